@@ -148,10 +148,13 @@ char *spec_identity(const struct spec *s)
 
 static char **parse_list(const json_t *list)
 {
-        char **texts = list ? mem_array(json_array_size(list) + 1, sizeof(char *)) : NULL;
         const json_t *item;
         size_t i, len = 0;
+        char **texts;
 
+        if (!json_is_array(list))
+                return NULL;
+        texts = mem_array(json_array_size(list) + 1, sizeof(char *));
         json_array_foreach (list, i, item)
                 if (json_is_string(item))
                         texts[len++] = mem_strdup(json_string_value(item));
@@ -205,18 +208,23 @@ bool spec_is_read(const struct spec *s)
 /* auth/MOUNT/login, auth/MOUNT/login/NAME, what makes tokens, and what tells the agent's own. Where another path does, its answer is refused. */
 bool spec_gives_token(const struct spec *s)
 {
-        if (strncmp(s->path, "auth/", 5) != 0 || strstr(s->path, "/role/"))
+        const char *last = strrchr(s->path, '/');
+
+        if (!last || strncmp(s->path, "auth/", 5) != 0 || strstr(s->path, "/role/"))
                 return false;
         return strncmp(s->path, "auth/token/create", 17) == 0 || strncmp(s->path, "auth/token/lookup", 17) == 0 ||
-               spec_verb_is(s, "login") || strcmp(strrchr(s->path, '/'), "/login") == 0;
+               spec_verb_is(s, "login") || strcmp(last, "/login") == 0;
 }
 
 bool spec_verb_is(const struct spec *s, const char *verb)
 {
-        const char *role = strrchr(s->path, '/');
-        size_t len = strlen(verb);
+        const char *word = NULL, *role = NULL; /* the last two parts that follow a slash */
 
-        if (!role || (size_t)(role - s->path) <= len)
-                return false;
-        return strncmp(role - len, verb, len) == 0 && role[-1 - (int)len] == '/';
+        for (const char *p = s->path; *p; p++) {
+                if (*p == '/') {
+                        word = role;
+                        role = p + 1;
+                }
+        }
+        return word && strcspn(word, "/") == strlen(verb) && strncmp(word, verb, strlen(verb)) == 0;
 }

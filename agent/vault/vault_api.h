@@ -135,7 +135,7 @@ struct vault_reply {
 };
 
 /*
- * Reads one reply for one operation. Durations past 10 years, negative ones and ones of a wrong type are VAULT_MALFORMED; so is
+ * Reads one reply for one operation. Durations are clamped to 10 years; negative ones and ones of a wrong type are VAULT_MALFORMED; so is
  * READ with a lease_id and no lease_duration, ISSUE without certificate. A deleted version of KV v2 is a 404: VAULT_NOT_FOUND.
  */
 void vault_reply_read(enum vault_op op, const struct http_client_reply *http, struct vault_reply *ret);

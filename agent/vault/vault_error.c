@@ -5,40 +5,46 @@
 #include "common/http/http_client.h"
 #include "common/secret.h"
 
-#include <ctype.h>
 #include <string.h>
 
-/* "2 errors occurred:\n\t* permission denied\n\t* invalid token\n\n": the text behind the colon, or the text itself. */
-static const char *skip_count(const char *text)
+/* The text behind a prefix; NULL where it begins otherwise. */
+static const char *behind(const char *text, const char *prefix)
 {
-        const char *p = text;
-
-        while (isdigit((unsigned char)*p))
-                p++;
-        if (p == text)
-                return text;
-        if (strncmp(p, " error occurred:", 16) == 0)
-                return p + 16;
-        if (strncmp(p, " errors occurred:", 17) == 0)
-                return p + 17;
+        for (; *prefix; prefix++, text++) {
+                if (*text == '\0' || *text != *prefix)
+                        return NULL;
+        }
         return text;
 }
 
-/* Bytes of the control character or blank at p; 0 where there is none. C1 controls too: terminals obey them. */
-static size_t blank_len(const char *p)
+/* "2 errors occurred:\n\t* permission denied\n\t* invalid token\n\n": the text behind the colon; NULL where it is no such list. */
+static const char *behind_count(const char *text)
 {
-        unsigned char c = (unsigned char)*p;
+        const char *rest;
+
+        if (*text < '0' || *text > '9')
+                return NULL;
+        while (*text >= '0' && *text <= '9')
+                text++;
+        rest = behind(text, " error occurred:");
+        return rest ? rest : behind(text, " errors occurred:");
+}
+
+/* The text behind the control character or blank at p, which is not its end; NULL where there is none. C1 controls too: terminals obey them. */
+static const char *behind_blank(const char *p)
+{
+        unsigned char c = (unsigned char)*p++;
 
         if (c <= 0x20 || c == 0x7f)
-                return c != '\0';
-        return c == 0xc2 && (unsigned char)p[1] >= 0x80 && (unsigned char)p[1] < 0xa0 ? 2 : 0;
+                return p;
+        return c == 0xc2 && *p && (unsigned char)*p >= 0x80 && (unsigned char)*p < 0xa0 ? p + 1 : NULL;
 }
 
 static void cut(struct buf *line)
 {
         size_t len = VAULT_ERROR_MAX - 3;
 
-        if (line->len <= VAULT_ERROR_MAX)
+        if (!line->data || line->len <= VAULT_ERROR_MAX)
                 return;
         while (len > 0 && ((unsigned char)line->data[len] & 0xc0) == 0x80) /* not in the middle of a character */
                 len--;
@@ -51,22 +57,20 @@ static void cut(struct buf *line)
 char *vault_error_line(const char *text)
 {
         struct buf line = BUF_INIT;
-        bool list = false, gap = false;
+        const char *list;
+        bool gap = false;
 
         if (!text)
                 return buf_take(&line);
-        list = skip_count(text) != text;
-        for (const char *p = skip_count(text); *p && line.len <= VAULT_ERROR_MAX;) {
-                size_t blank = blank_len(p);
+        list = behind_count(text);
+        for (const char *p = list ? list : text; *p && line.len <= VAULT_ERROR_MAX;) {
+                const char *item = list ? behind(p, "\n\t* ") : NULL, *next = item ? item : behind_blank(p);
 
-                if (blank > 0) {
-                        if (list && strncmp(p, "\n\t* ", 4) == 0) {
-                                if (line.len > 0)
-                                        buf_char(&line, ';');
-                                blank = 4;
-                        }
+                if (item && line.len > 0)
+                        buf_char(&line, ';');
+                if (next) {
                         gap = true;
-                        p += blank;
+                        p = next;
                         continue;
                 }
                 if (gap && line.len > 0)

@@ -51,10 +51,12 @@ static bool flag(const json_t *obj, const char *key, bool *ret_flag)
 /* Absent and null count as "". */
 static bool text(const json_t *obj, const char *key, char **ret_text)
 {
-        if (there(obj, key) && !json_is_string(json_object_get(obj, key)))
+        const char *value = json_str(obj, key);
+
+        if (!value && there(obj, key))
                 return false;
         mem_free(*ret_text);
-        *ret_text = mem_strdup(json_str(obj, key) ? json_str(obj, key) : "");
+        *ret_text = mem_strdup(value ? value : "");
         return true;
 }
 
@@ -162,7 +164,7 @@ static const char *read_certificate(const json_t *body, struct vault_reply *r)
 /* It goes into a header field. */
 static bool is_token(const char *token)
 {
-        return token && *token && strlen(token) <= TOKEN_LEN_MAX && parse_is_printable(token);
+        return *token && strlen(token) <= TOKEN_LEN_MAX && parse_is_printable(token);
 }
 
 static bool count(const json_t *obj, const char *key, uint64_t *ret_count)
@@ -196,7 +198,7 @@ static const char *read_login(const json_t *body, struct vault_reply *r)
         const json_t *auth = json_object_get(body, "auth");
         const char *token = json_str(auth, "client_token");
 
-        if (is_token(token)) {
+        if (token && is_token(token)) {
                 r->auth.token = secret_new_from(token, strlen(token));
         } else if (there(auth, "mfa_requirement")) {
                 r->outcome =
@@ -274,8 +276,9 @@ static const char *read_mount(const json_t *body, struct vault_reply *r)
 {
         const json_t *data = json_object_get(body, "data"), *options = json_object_get(data, "options");
         const char *path = json_str(data, "path"), *version = json_str(options, "version");
+        const char *slash = path ? strrchr(path, '/') : NULL;
 
-        if (!path || !*path || path[strlen(path) - 1] != '/')
+        if (!slash || slash[1] != '\0')
                 return "path is missing or no path of a mount";
         if (!there(data, "type") || !text(data, "type", &r->mount_type))
                 return "type is missing or no text";
@@ -321,5 +324,5 @@ bool vault_fields_needed(enum vault_op op)
 
 const char *vault_fields_read(enum vault_op op, const json_t *body, struct vault_reply *r)
 {
-        return vault_fields_needed(op) ? readers[op](body, r) : NULL;
+        return op < VAULT_OPS && readers[op] ? readers[op](body, r) : NULL;
 }

@@ -1,6 +1,7 @@
 /* agent/vault/vault_made.c: what an answer made at Vault, read out of one that cannot be used: it is to be revoked. */
 #include "agent/vault/vault_made.h"
 
+#include "common/http/http_client.h"
 #include "common/json.h"
 #include "common/mem.h"
 #include "common/parse.h"
@@ -25,11 +26,18 @@ static char next_sign(struct walk *w)
         return w->p < w->end ? *w->p : '\0';
 }
 
+/* Never past the end. */
+static void step(struct walk *w)
+{
+        if (w->p < w->end)
+                w->p++;
+}
+
 static bool take(struct walk *w, char sign)
 {
         if (next_sign(w) != sign)
                 return false;
-        w->p++;
+        step(w);
         return true;
 }
 
@@ -38,11 +46,13 @@ static bool skip_text(struct walk *w)
 {
         if (!take(w, '"'))
                 return false;
-        for (; w->p < w->end; w->p++) {
-                if (*w->p == '\\')
-                        w->p++;
-                else if (*w->p == '"')
-                        return w->p++ < w->end;
+        while (w->p < w->end) {
+                char c = *w->p++;
+
+                if (c == '"')
+                        return true;
+                if (c == '\\')
+                        step(w);
         }
         return false;
 }
@@ -51,41 +61,47 @@ static bool skip_text(struct walk *w)
 static bool skip_value(struct walk *w)
 {
         size_t depth = 0;
+        char sign;
 
-        while (next_sign(w) != '\0') {
-                if (*w->p == '"') {
+        while (depth <= HTTP_CLIENT_BODY_MAX && (sign = next_sign(w)) != '\0') {
+                if (sign == '"') {
                         if (!skip_text(w))
                                 return false;
-                } else if (*w->p == '{' || *w->p == '[') {
-                        depth++;
-                        w->p++;
-                } else if (depth == 0 && (*w->p == ',' || *w->p == '}' || *w->p == ']')) {
-                        return true;
-                } else {
-                        if (*w->p == '}' || *w->p == ']')
-                                depth--;
-                        w->p++;
+                        continue;
                 }
+                if (sign == '{' || sign == '[') {
+                        depth++;
+                } else if (sign == ',' || sign == '}' || sign == ']') {
+                        if (depth == 0)
+                                return true;
+                        depth -= sign != ',';
+                }
+                step(w);
         }
         return false;
+}
+
+static bool is_key(struct walk w, const char *name)
+{
+        if (!take(&w, '"'))
+                return false;
+        for (; *name && w.p < w.end && *w.p == *name; name++)
+                w.p++;
+        return !*name && w.p < w.end && *w.p == '"';
 }
 
 /* Leaves p at the value of the member; false: it does not come before the end, or the fault. */
 static bool find_member(struct walk *w, const char *name)
 {
-        size_t len = strlen(name);
-
         if (!take(w, '{'))
                 return false;
         do {
-                const char *key;
+                bool found = is_key(*w, name);
 
-                next_sign(w);
-                key = w->p + 1;
                 if (!skip_text(w) || !take(w, ':'))
                         return false;
-                if ((size_t)(w->p - key) > len && key[len] == '"' && memcmp(key, name, len) == 0)
-                        return next_sign(w) != '\0';
+                if (found)
+                        return true;
                 if (!skip_value(w))
                         return false;
         } while (take(w, ','));
@@ -98,11 +114,9 @@ static struct secret *read_name(struct walk w)
         cleanup_json json_t *value = NULL;
         const char *text;
 
-        next_sign(&w);
-        text = w.p;
-        if (!skip_text(&w))
+        if (next_sign(&w) != '"')
                 return NULL;
-        value = json_loadb(text, (size_t)(w.p - text), JSON_DECODE_ANY, NULL);
+        value = json_loadb(w.p, (size_t)(w.end - w.p), JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK, NULL);
         text = json_string_value(value);
         if (!text || !*text || json_string_length(value) > NAME_MAX_LEN || !parse_is_printable(text))
                 return NULL;

@@ -175,16 +175,13 @@ static char *refusal_text(enum vault_op op, const json_t *body, enum vault_outco
 /* A page in Vault's place: the request ended there. Not where Vault was waited for (504), nor where its own answer came spoilt. */
 static bool was_turned_away(enum vault_op op, const struct http_client_reply *http)
 {
-        const char *body = secret_bytes(http->body);
-        size_t len = secret_len(http->body);
+        const char *body = secret_bytes(http->body), *end = body + secret_len(http->body);
 
         if (http->status < 200 || http->status >= 300)
                 return http->status < 500 || http->status == 502 || http->status == 503;
-        while (len > 0 && strchr(" \t\r\n", *body)) {
+        while (body < end && strchr(" \t\r\n", *body))
                 body++;
-                len--;
-        }
-        return len > 0 ? *body == '<' : op != VAULT_WRITE;
+        return body < end ? *body == '<' : op != VAULT_WRITE;
 }
 
 /* Whatever it is about, it says nothing of our request: as if there were no answer (rule 9). */
@@ -286,8 +283,9 @@ static void keep_text(struct json_text body, struct vault_reply *r)
 {
         struct json_text data, inner;
 
-        if (json_text_find(body, "data", &data))
-                r->data_text = compact(data);
+        if (!json_text_find(body, "data", &data))
+                return;
+        r->data_text = compact(data);
         if (r->inner && json_text_find(data, "data", &inner))
                 r->inner_text = compact(inner);
 }
@@ -325,7 +323,7 @@ static void heed_node(struct vault_reply *r)
 
 static void read_answer(enum vault_op op, const struct http_client_reply *http, struct vault_reply *r)
 {
-        struct json_text text;
+        struct json_text text = {0};
         cleanup_json json_t *body = read_body(http->body, &text);
         bool is_own;
 

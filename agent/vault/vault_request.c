@@ -9,7 +9,8 @@
 
 #include <string.h>
 
-#define BODY_MAX ((size_t)256 << 10)
+#define BODY_MAX      ((size_t)256 << 10)
+#define VERSION_QUERY "?version="
 
 const char *vault_op_text(enum vault_op op)
 {
@@ -38,16 +39,19 @@ const char *vault_op_text(enum vault_op op)
 /* Of a path that names a version of KV version 2: "?version=N"; else "". Any other "?" is part of a name. */
 static const char *query_of(const char *path)
 {
-        const char *query = strstr(path, "?version=");
+        const char *query = strstr(path, VERSION_QUERY);
 
-        return query ? query : path + strlen(path);
+        return query ? query : "";
 }
 
 static char *api_path(const char *path, const char *end)
 {
-        cleanup_free char *alone = mem_strndup(path, (size_t)(query_of(path) - path));
+        cleanup_free char *alone = mem_strdup(path);
+        char *query = strstr(alone, VERSION_QUERY);
         struct buf b = BUF_INIT;
 
+        if (query)
+                *query = '\0';
         buf_str(&b, "/v1/");
         buf_percent(&b, alone, "/");
         buf_str(&b, end);
