@@ -124,6 +124,18 @@ static void node_whose_writes_fail_is_left(void **state)
         assert_kept();
 }
 
+/* Read your own writes: a standby that lags would say that the lease is unknown, or tell its old end. */
+static void rule_15_look_up_at_a_standby_names_the_last_write(void **state)
+{
+        (void)state;
+        world.node[2].behind = true;
+        start_at("http://127.0.0.1:2");
+        world_run_for(4000);
+        assert_true(world_asked(RENEW) > 0);
+        assert_true(world_asked("sys/leases/lookup") > 1);
+        assert_kept();
+}
+
 /* Rule 8: a refusal that counts is followed by a minute of waiting. */
 static void rule_8_fresh_secret_id_is_tried_again_at_a_standby(void **state)
 {
@@ -199,6 +211,8 @@ int main(void)
                 cmocka_unit_test_setup_teardown(rule_8_refusal_at_a_standby_is_said_twice_each_time, world_setup,
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(rule_8_refusal_of_the_leader_counts_at_once, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_15_look_up_at_a_standby_names_the_last_write, world_setup,
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(rule_10_list_of_nodes_may_change, world_setup, world_teardown),
         };

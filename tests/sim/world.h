@@ -39,6 +39,7 @@ struct world_node { /* of a cluster: the one at http://127.0.0.1:NUMBER */
         bool failing;   /* it was paused, and believes that it still leads: it reads, and cannot write */
         double lag_s;   /* a secret-id that is younger is unknown to it, and after one such refusal it takes none */
         bool locked;
+        bool behind;    /* it has seen no lease yet, and answers look-ups itself unless it is told what it must have seen */
         unsigned asked, probed;
 };
 
@@ -64,6 +65,7 @@ struct world {
         unsigned tokens;
         unsigned content; /* of the KV secrets */
         unsigned logins, refused_logins, probes;
+        unsigned index; /* of the newest write */
         bool exit_after_auth;
         int exit_code;
         bool running;

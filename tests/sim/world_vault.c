@@ -19,8 +19,9 @@
 #include "tests/sim/world.h"
 
 #define LATENCY_USEC (5 * USEC_PER_MSEC)
+#define INDEX        "X-Vault-Index: "
 /* {"cluster":"ab-1","value":"18446744073709551615"} */
-#define BEYOND_ALL   "X-Vault-Index: eyJjbHVzdGVyIjoiYWItMSIsInZhbHVlIjoiMTg0NDY3NDQwNzM3MDk1NTE2MTUifQ=="
+#define BEYOND_ALL   INDEX "eyJjbHVzdGVyIjoiYWItMSIsInZhbHVlIjoiMTg0NDY3NDQwNzM3MDk1NTE2MTUifQ=="
 #define TIMEOUT_USEC (60 * USEC_PER_SEC)
 
 struct answer {
@@ -28,6 +29,7 @@ struct answer {
         const char *location;
         json_t *body;
         double retry_after_s;
+        char index[16]; /* X-Vault-Index */
 };
 
 struct http_call {
@@ -38,6 +40,8 @@ struct http_call {
         char *path;
         json_t *body;
         bool by_leader; /* a standby hands it on, for it has not seen that much yet */
+        bool forwards;  /* X-Vault-Inconsistent: what the node has not seen yet is asked of the leader */
+        unsigned index; /* the write that the node must have seen */
         unsigned token; /* shown with it, counted from 1; 0: none, or an unknown one */
         struct answer answer;
         uint64_t sent_usec, deadline_usec;
@@ -338,6 +342,8 @@ static struct answer node_answer(struct http_call *c)
                 n->locked = true;
                 return a;
         }
+        if (n->behind && strcmp(c->path, "sys/leases/lookup") == 0 && !(c->forwards && c->index == world.index))
+                return refuse(400, "invalid lease");
         if (n->failing && !is_read(c->path) && strcmp(c->method, "POST") == 0)
                 return refuse(500, "internal error");
         return (struct answer){0};
@@ -397,7 +403,7 @@ static void on_answer(void *arg)
                                           .body = body,
                                           .content_type = "application/json",
                                           .location = a.location ? a.location : "",
-                                          .kept_header = "",
+                                          .kept_header = a.index,
                                           .retry_after_usec = (uint64_t)(a.retry_after_s * 1e6),
                                           .took_usec = clock_boottime_usec() - c->sent_usec};
         http_reply_fn fn = c->fn;
@@ -433,6 +439,8 @@ static void on_arrival(void *arg)
         double back_s = world_at(c->path)->back_s;
 
         c->answer = answer_of(c);
+        if (c->answer.status == 200 && !is_read(c->path) && !strstr(c->path, "/lookup") && !strstr(c->path, "/mounts/"))
+                snprintf(c->answer.index, sizeof(c->answer.index), "%u", ++world.index);
         if (c->client->node->hangs)
                 wait_for(c, c->deadline_usec, on_answer);
         else if (back_s > 0)
@@ -474,8 +482,12 @@ struct http_call *http_client_send(struct http_client *client, const struct http
                 c->body = json_read(secret_bytes(request->body), secret_len(request->body), error, sizeof(error));
         if (request->secret_value && secret_len(request->secret_value) > 1)
                 c->token = (unsigned)atoi(secret_bytes(request->secret_value) + 1);
-        for (const char *const *h = request->headers; h && *h; h++)
+        for (const char *const *h = request->headers; h && *h; h++) {
                 c->by_leader = c->by_leader || strcmp(*h, BEYOND_ALL) == 0;
+                c->forwards = c->forwards || strcmp(*h, "X-Vault-Inconsistent: forward-active-node") == 0;
+                if (strncmp(*h, INDEX, strlen(INDEX)) == 0)
+                        c->index = (unsigned)atoi(*h + strlen(INDEX));
+        }
         client->calls = c;
         c->sent_usec = clock_boottime_usec();
         c->deadline_usec = c->sent_usec + (request->timeout_usec ? request->timeout_usec : TIMEOUT_USEC);
