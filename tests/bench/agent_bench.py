@@ -222,7 +222,6 @@ state_dir = "{self.folder}/state"
         except (OSError, http.client.HTTPException):
             return False
 
-
     def run(self):
         done = super().run()
         return {**done, "turn_ms": self.longest_turn_ms(), "reload_cpu_s": self.reload()} if done["start_s"] else done
@@ -379,7 +378,7 @@ class Bench:
         p99_us = self.results.value(read, socket, "p99_us")
         return [report.Goal(f"{largest}: start, of bao agent's", "<= 0.2", self.ratio(largest, "start_s"), 3),
                 report.Goal(f"{largest}: CPU until then, of bao agent's", "<= 0.08", self.ratio(largest, "start_cpu_s"), 3),
-                report.Goal(f"{largest}: resident MB", "<= 16", self.resident_mb(largest, socket), 1),
+                report.Goal(f"{largest}: resident MB", "<= 16", self.resident_mb(largest, OURS), 1),
                 report.Goal(f"{largest}: CPU s of a reload", "<= 0.2", self.results.value(largest, OURS, "reload_cpu_s")),
                 report.Goal(f"{largest}: longest turn of the loop until all is published, ms", "<= 10",
                             self.results.value(largest, OURS, "turn_ms"), 0),

@@ -160,7 +160,7 @@ class Bench:
     def _start_ceilings(self):
         body = answers(self.app.port).decode()
         self.body_len = len(body)
-        self.static = self.nginx = None
+        self.static = self.nginx = self.nginx_file = None
         static = ceilings.Static(self.tools, self.logs, body)
         self.static = Running("evhttp", static.label, static.start(), static.port)
         self.started.append(self.static)
@@ -173,7 +173,8 @@ class Bench:
             return
         self.nginx = Running("nginx", nginx.label, nginx.start(), nginx.port, nginx.tls_port)
         self.started.append(self.nginx)
-        self.nginx.process.wait_for("nginx to answer", lambda: answers(nginx.port))
+        self.nginx.process.wait_for("nginx to answer", lambda: answers(nginx.port) and answers(nginx.file_port))
+        self.nginx_file = Running("nginx-file", "nginx, same bytes from a file", self.nginx.process, nginx.file_port)
         self.versions["nginx"] = nginx.version()
 
     def seed(self):
@@ -207,7 +208,7 @@ class Bench:
         for mode, connections in CELLS:
             whom = self.everyone()
             if mode == "list":
-                whom = [w for w in (self.static, self.nginx) if w] + whom
+                whom = [w for w in (self.static, self.nginx, self.nginx_file) if w] + whom
             # Who goes first changes from round to round.
             for who in whom[number % len(whom):] + whom[:number % len(whom)]:
                 if who.name == "flask-sample" and (mode == "mix" or connections == 128):

@@ -40,15 +40,16 @@ class Tools:
 
 
 class Nginx:
-    """`return 200` of the same bytes, plain and with TLS, one worker."""
+    """The same bytes, one worker: by `return 200`, plain and with TLS; and from a file, as Debian's own configuration serves one."""
 
     name, label = "nginx", "nginx `return 200`, same bytes"
 
     def __init__(self, tools, folder, body, tls):
         self.program = tools.nginx()
-        self.port, self.tls_port = free_port(), free_port()
+        self.port, self.tls_port, self.file_port = free_port(), free_port(), free_port()
         self.folder = folder
         quoted = body.rstrip("\n").replace("\\", "\\\\").replace("'", "\\'").replace("$", "")
+        write_private(os.path.join(folder, "nginx-body"), body)
         self.config = os.path.join(folder, "nginx.conf")
         user = "user root;\n" if os.geteuid() == 0 else ""
         write_private(self.config, f"""{user}worker_processes 1;
@@ -71,6 +72,12 @@ http {{
     ssl_certificate_key {tls[1]};
     location / {{ return 200 '{quoted}'; }}
     location /none {{ return 404 'none'; }}
+  }}
+  server {{
+    listen 127.0.0.1:{self.file_port} reuseport;
+    sendfile on;
+    tcp_nopush on;
+    location = /api/v1/notes {{ alias {folder}/nginx-body; }}
   }}
 }}
 """)

@@ -106,7 +106,7 @@ class AppReport:
     def loops(self):
         cells = [f"{mode} {c}" for mode, _ in LOOPS for c in CONNECTIONS]
         rows = [[self.labels[w.name]] + [number(self.value(c, w.name)) for c in cells] for w in self.everyone]
-        for who in (self.bench.static, self.bench.nginx):
+        for who in (self.bench.static, self.bench.nginx, self.bench.nginx_file):
             if who:
                 rows.append([who.label] + [number(self.value(c, who.name)) for c in cells])
         return table(["requests/s; connections:"] + cells, rows)
@@ -192,10 +192,11 @@ class AppReport:
                                 ("mix", 128, 3)):
             ratio, name = self._ratio(f"{mode} {c}")
             goals.append(Goal(f"{mode} {c} / fastest peer ({name})", f">= {wanted}", ratio, cpu=self._cpu_ratio(f"{mode} {c}")))
-        for c in (32, 128):
-            static, cell = self.value(f"list {c}", "evhttp"), f"list {c}"
-            goals.append(Goal(f"{cell} / static evhttp", ">= 0.75", self.value(cell, "notesd") / static if static else None,
-                              cpu=self.value(cell, "evhttp", "app_us") / self._cpu(cell, "notesd") if static else None))
+        for cell, who, label, wanted in (("list 32", "evhttp", "static evhttp", 0.75), ("list 128", "evhttp", "static evhttp", 0.75),
+                                         ("list 32", "nginx-file", "nginx from a file", 0.8)):
+            static = self.value(cell, who)
+            goals.append(Goal(f"{cell} / {label}", f">= {wanted}", self.value(cell, "notesd") / static if static else None,
+                              cpu=self.value(cell, who, "app_us") / self._cpu(cell, "notesd") if static else None))
         best, _ = self.best_peer("list 128", "p50_us", min)
         goals.append(Goal("list 128: our p99 / fastest peer's p50", "<= 1",
                           self.value("list 128", "notesd", "p99_us") / best if best else None))
