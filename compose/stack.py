@@ -126,7 +126,7 @@ def bring_authorities():
 
 
 def check_base():
-    """A base that is neither here nor can be had is said in one line, before ten others are."""
+    """A base that is missing and cannot be pulled is reported in one line, before ten others are."""
     env = compose_env()
     for variable, (suite, usual) in BASES.items():
         if variable == "SID_IMAGE" and env.get("DB") != "mysql":

@@ -354,7 +354,7 @@ static bool judge(struct auth *a)
         return true;
 }
 
-/* Rule 7: once in 10 s for all who ask; who asks sooner is answered then. Return: when that is. */
+/* Rule 7: once in 10 s for all callers; an earlier call waits until then. Return: when that is. */
 static uint64_t settle_doubt(struct auth *a, uint64_t now_usec)
 {
         uint64_t from_usec = a->doubted_usec ? a->doubted_usec + DOUBT_APART_USEC : 0;
