@@ -211,8 +211,10 @@ static bool do_next(struct keeper *k)
         case LIFE_STALE: life_stale(&k->life); return true;
         default: break;
         }
-        if (k->all->on_finished)
+        if (k->all->on_finished) { /* nothing is asked any more, but what is served still ends */
+                loop_timer_at(k->timer, k->life.has_current ? lease_end_usec(&k->life.current, now) : USEC_NEVER);
                 return false;
+        }
         if (auth_token(k->all->ctx.auth)) {
                 begin(k, now, &action);
                 return true;

@@ -1,6 +1,7 @@
 /* agent/keeper/keepers_farewell.c: the end: what is being made is waited for; with on_stop = "revoke" each lease goes that does not with its token. */
 #include "agent/keeper/keeper.h"
 
+#include "agent/keeper/keeper_state.h"
 #include "agent/login/auth.h"
 #include "agent/rules/token.h"
 #include "common/log.h"
@@ -17,6 +18,24 @@ static bool is_minting(const struct keepers *all)
         return false;
 }
 
+/* The queue would go on sending until the wait is over, and nobody would hear the last answers. */
+static void take_back_queued(struct keepers *all)
+{
+        const struct instant now = keeper_now();
+
+        for (struct keeper *k = all->first; k; k = k->next)
+                if (k->call && k->life.in_flight == LIFE_MINT && vault_link_is_queued(k->call))
+                        life_on_unsent(&k->life, now);
+        /* Once all draws are given back: secrets of one path share a budget, and each saves it. */
+        for (struct keeper *k = all->first; k; k = k->next) {
+                if (!k->call || k->life.in_flight != LIFE_WAIT)
+                        continue;
+                keeper_give_up(k);
+                if (k->life.in_flight_drew)
+                        keeper_save(k);
+        }
+}
+
 static void nobody(void *arg)
 {
         (void)arg;
@@ -24,8 +43,10 @@ static void nobody(void *arg)
 
 int keepers_finish(struct keepers *all, void (*done)(void *arg), void *arg)
 {
-        int r = is_minting(all);
+        int r;
 
+        take_back_queued(all);
+        r = is_minting(all);
         all->on_finished = r ? done : nobody;
         all->finished_arg = arg;
         return r;

@@ -501,6 +501,11 @@ void vault_link_cancel(struct link_call *call)
         loop_defer(link->loop, on_pump_soon, link);
 }
 
+bool vault_link_is_queued(const struct link_call *call)
+{
+        return !call->sent;
+}
+
 bool vault_link_is_open(const struct vault_link *link)
 {
         return link->open;

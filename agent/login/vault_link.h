@@ -47,6 +47,7 @@ struct vault_link *vault_link_free(struct vault_link *link); /* calls end withou
 struct link_call *vault_link_send(struct vault_link *link, enum link_class class, struct vault_request *request,
                                   struct token *token, uint64_t timeout_usec, link_fn fn, void *arg);
 void vault_link_cancel(struct link_call *call); /* takes NULL; no callback any more */
+bool vault_link_is_queued(const struct link_call *call); /* it waits for its turn: cancelled now, it makes nothing */
 
 /*
  * The gate (rule 4): an answer that says unreachable or sealed makes sys/health be asked, for it may be the fault of one path, or of

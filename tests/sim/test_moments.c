@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "common/buf.h"
 #include "common/mem.h"
 #include "tests/sim/world.h"
 
@@ -58,6 +59,49 @@ static void told_to_end_while_a_mint_is_under_way_leaves_a_known_lease(void **st
         world_run_for(5);
         assert_int_equal(world.leases, 1);
         assert_non_null(world_served("db"));
+        (void)state;
+}
+
+/* Those that were sent in the last moments of the wait would be known to nobody. Nor have they cost their draw. */
+static void told_to_end_it_sends_no_mint_that_waits_in_the_queue(void **state)
+{
+        cleanup_buf struct buf text = BUF_INIT;
+        const unsigned secrets = 40;
+        unsigned made;
+
+        for (unsigned i = 0; i < secrets; i++)
+                buf_printf(&text, "secret \"s%u\" { path = \"" DB "\"  mint_burst = %u  file \"%s/s%u\" { } }\n", i,
+                           secrets, world.dir, i);
+        world_at(DB)->back_s = 0.9;
+        configure(buf_text(&text));
+        world_start();
+        world_run_for(0.5);
+        made = world.leases;
+        assert_in_range(made, 1, secrets / 4);
+        world_signal(SIGTERM);
+        world_run_for(4);
+        assert_false(world.running);
+        assert_int_equal(world.leases, made);
+        world_start();
+        world_run_for(20);
+        assert_int_equal(world.leases, secrets);
+        (void)state;
+}
+
+static void told_to_end_it_serves_nothing_beyond_its_end(void **state)
+{
+        cleanup_free char *db = one("db", DB), *slow = one("slow", DB "-slow"), *both = mem_printf("%s%s", db, slow);
+
+        world.lease_s = 2;
+        world_at(DB "-slow")->back_s = 10;
+        configure(both);
+        world_start();
+        world_run_for(0.5);
+        assert_non_null(world_served("db"));
+        world_signal(SIGTERM);
+        world_run_for(2.5);
+        assert_true(world.running);
+        assert_null(world_served("db"));
         (void)state;
 }
 
@@ -556,6 +600,8 @@ int main(void)
                 TEST(revoke_on_stop_knows_the_token_of_a_login_under_way),
                 TEST(revoke_on_stop_knows_the_replaced_token),
                 TEST(static_secret_is_not_replaced_by_date),
+                TEST(told_to_end_it_sends_no_mint_that_waits_in_the_queue),
+                TEST(told_to_end_it_serves_nothing_beyond_its_end),
         };
 
         cmocka_set_test_filter(getenv("SIM_TEST"));
