@@ -46,10 +46,10 @@ static void on_held(struct store_secret *s, uint64_t version, enum store_holder 
         keepers_held(a->keepers, s, version, holder, held);
 }
 
-static void on_let_go(struct store_secret *s, enum store_holder holder, uint64_t before, void *arg)
+static void on_let_go(struct store_secret *s, enum store_holder holder, void *arg)
 {
         (void)arg;
-        keepers_let_go(s, holder, before);
+        keepers_let_go(s, holder);
 }
 
 static int on_rotate(const char *name, json_t **ret_body, uint64_t *ret_retry_after_usec, void *arg)

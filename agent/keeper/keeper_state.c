@@ -34,7 +34,7 @@ static json_t *pack_lease(const struct lease *l)
                               "revoke_refused", l->revoke_refused, "first_usec", (json_int_t)l->first_usec);
 
         /* What hooks hold they save themselves, and the agent's child ended with it. */
-        json_object_set_new(j, "in_template", json_boolean(l->held & STORE_TEMPLATE));
+        json_object_set_new(j, "in_template", json_boolean(l->held & STORE_TEMPLATES));
         json_object_set_new(j, "issued_wall_usec", pack_time(l->issued_wall_usec));
         json_object_set_new(j, "end_usec", pack_time(l->end_usec));
         json_object_set_new(j, "late_usec", pack_time(l->late_usec));
@@ -63,7 +63,7 @@ static int unpack_lease(struct keeper *k, const json_t *j, struct lease *ret_lea
         l.verify_every_usec = time_of(j, "verify_every_usec");
         if (l.verify_every_usec == USEC_NEVER)
                 l.verify_every_usec = 0;
-        l.held = json_flag(j, "in_template") ? STORE_TEMPLATE : 0;
+        l.held = json_flag(j, "in_template") ? STORE_TEMPLATE_SAVED : 0;
         l.movable = json_flag(j, "movable");
         l.failing = json_flag(j, "failing");
         l.acked = json_flag(j, "acked");

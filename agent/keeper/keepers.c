@@ -321,16 +321,21 @@ void keepers_rejected(struct keepers *all, struct store_secret *s, bool denied)
 void keepers_held(struct keepers *all, struct store_secret *s, uint64_t version, uint8_t holder, bool held)
 {
         struct keeper *k = store_tag(s);
+        const struct lease *lease = life_find(&k->life, version);
+        bool is_news =
+                held && holder == STORE_TEMPLATE && lease && *lease->id != '\0' && !(lease->held & STORE_TEMPLATES);
 
         (void)all;
         life_hold(&k->life, keeper_now(), version, holder, held);
+        if (is_news) /* the next life may be unable to write that file */
+                keeper_save(k);
         keeper_step(k);
 }
 
-void keepers_let_go(struct store_secret *s, uint8_t holder, uint64_t before)
+void keepers_let_go(struct store_secret *s, uint8_t holder)
 {
         struct keeper *k = store_tag(s);
 
-        if (life_let_go(&k->life, keeper_now(), holder, before))
+        if (life_let_go(&k->life, keeper_now(), holder))
                 keeper_step(k);
 }

@@ -73,7 +73,7 @@ void keepers_acked(struct keepers *all, struct store_secret *s);
 void keepers_rejected(struct keepers *all, struct store_secret *s, bool denied);
 void keepers_held(struct keepers *all, struct store_secret *s, uint64_t version, uint8_t holder,
                   bool held);                                                 /* as store_hold_version() */
-void keepers_let_go(struct store_secret *s, uint8_t holder, uint64_t before); /* as store_let_go() */
+void keepers_let_go(struct store_secret *s, uint8_t holder); /* as store_let_go() */
 
 /* --- what outputs want that nobody configured (docs/LEASES.md) --- */
 

@@ -85,7 +85,7 @@ static json_t *holders_of(const struct keeper *k)
                 json_decref(some);
                 if (k->life.replaced[i].held & STORE_HOOK)
                         json_array_append_new(all, json_string("(hook)"));
-                if (k->life.replaced[i].held & STORE_TEMPLATE)
+                if (k->life.replaced[i].held & STORE_TEMPLATES)
                         json_array_append_new(all, json_string("(template)"));
                 if (k->life.replaced[i].held & STORE_CHILD)
                         json_array_append_new(all, json_string("(child)"));

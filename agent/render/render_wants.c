@@ -30,6 +30,7 @@ struct render_edge { /* this template needs that secret */
         uint64_t written; /* the version that the template's file was made of; 0: none yet */
         uint64_t used;    /* the one that programs have, for all that is known: its lease is kept; 0: none */
         unsigned pass;    /* the last that asked for it */
+        bool is_known;    /* since the start its file was written and programs were told of it; or it has no file */
 };
 
 struct render_wants {
@@ -39,7 +40,7 @@ struct render_wants {
         struct want **all;
         size_t len, cap;
         size_t heirs;   /* how many have one */
-        bool all_asked; /* each template has been rendered since the start, or tried to be */
+        bool all_asked; /* each template has been rendered since the start or the last reload, or tried to be */
         bool is_ending;
 };
 
@@ -75,13 +76,20 @@ struct render_wants *render_wants_free(struct render_wants *w)
 
 /* --- a secret --- */
 
+static bool has_no_file(const struct render *render)
+{
+        return render->cfg && render->cfg->is_variable;
+}
+
 static void set_secret(struct render_wants *w, struct want *want, struct store_secret *s)
 {
         if (want->name)
                 name_map_remove(w->by_name, want->name);
         mem_free(want->name);
-        for (struct render_edge *e = want->edges; e && s != want->secret; e = e->next_of_want)
+        for (struct render_edge *e = want->edges; e && s != want->secret; e = e->next_of_want) {
                 e->written = e->used = 0; /* of that secret */
+                e->is_known = has_no_file(e->render);
+        }
         want->secret = s;
         want->name = s ? mem_strdup(store_name(s)) : NULL;
         if (s)
@@ -189,20 +197,25 @@ static struct render_edge *edge_new(struct want *want, struct render *render, st
 
         *e = (struct render_edge){
                 .want = want, .render = render, .next = *edges, .next_of_want = want->edges, .at_want = &want->edges};
+        e->is_known = has_no_file(render);
         if (want->edges)
                 want->edges->at_want = &e->next_of_want;
         want->edges = *edges = e;
         return e;
 }
 
-/* 0: one of its templates has not been written since the start, and may have any; UINT64_MAX: none has one. */
-static uint64_t oldest_used(const struct want *want)
+/* What an earlier life of the agent had in files is kept until each template of that secret is known, or gone. */
+static void let_go_if_known(const struct render_wants *w, struct store_secret *s)
 {
-        uint64_t oldest = UINT64_MAX;
+        const struct want *want;
 
+        if (!s || !w->all_asked || w->is_ending)
+                return;
+        want = name_map_get(w->by_name, store_name(s));
         for (const struct render_edge *e = want ? want->edges : NULL; e; e = e->next_of_want)
-                oldest = e->used < oldest ? e->used : oldest;
-        return oldest;
+                if (!e->is_known)
+                        return;
+        store_let_go(w->store, s, STORE_TEMPLATE_SAVED);
 }
 
 static bool is_used(const struct want *want, uint64_t version)
@@ -227,8 +240,6 @@ static void use(const struct render_wants *w, struct render_edge *e, uint64_t ve
                 store_hold_version(w->store, s, version, STORE_TEMPLATE, true);
         if (before > 0 && !is_used(e->want, before))
                 store_hold_version(w->store, s, before, STORE_TEMPLATE, false);
-        if (before == 0 && w->all_asked)
-                store_let_go(w->store, s, STORE_TEMPLATE, oldest_used(e->want));
 }
 
 static void edge_free(struct render_wants *w, struct render_edge *e)
@@ -239,6 +250,8 @@ static void edge_free(struct render_wants *w, struct render_edge *e)
         *e->at_want = e->next_of_want;
         if (e->next_of_want)
                 e->next_of_want->at_want = e->at_want;
+        if (!e->is_known)
+                let_go_if_known(w, want->secret);
         mem_free(e);
         if (want->edges || want->is_idle)
                 return;
@@ -288,9 +301,14 @@ void render_wants_written(struct render_edge *edges)
 
 void render_wants_settle(const struct render_wants *w, struct render_edge *edges, bool is_told)
 {
-        for (struct render_edge *e = edges; e; e = e->next)
+        for (struct render_edge *e = edges; e; e = e->next) {
                 if (is_told || e->used == 0)
                         use(w, e, e->written);
+                if (is_told && e->written > 0 && !e->is_known) {
+                        e->is_known = true;
+                        let_go_if_known(w, e->want->secret);
+                }
+        }
 }
 
 void render_wants_inherit(struct render *heir, struct render_edge **edges, const struct render_edge *old)
@@ -302,6 +320,7 @@ void render_wants_inherit(struct render *heir, struct render_edge **edges, const
                         continue;
                 e->written = old->written;
                 e->used = old->used;
+                e->is_known = old->is_known;
         }
 }
 
@@ -325,7 +344,7 @@ static void let_go_saved(struct render_wants *w)
 {
         w->all_asked = true;
         for (struct store_secret *s = store_next(w->store, NULL); s; s = store_next(w->store, s))
-                store_let_go(w->store, s, STORE_TEMPLATE, oldest_used(name_map_get(w->by_name, store_name(s))));
+                let_go_if_known(w, s);
 }
 
 void render_wants_sweep(struct render_wants *w)
@@ -358,6 +377,7 @@ static void tell_all(const struct want *want, void (*changed)(struct render *ren
 
 void render_wants_reconfigure(struct render_wants *w, void (*changed)(struct render *render))
 {
+        w->all_asked = false; /* a block that is back has adopted what was saved */
         for (size_t i = 0; i < w->len; i++)
                 if (w->all[i]->secret && find_secret(w, w->all[i]))
                         tell_all(w->all[i], changed);

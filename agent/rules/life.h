@@ -152,7 +152,7 @@ void life_all_moved_on(struct life *l, struct instant now, uint64_t number); /* 
 void life_put_off(struct life *l, uint64_t usec); /* all that was replaced is revoked so much later */
 /* holder, one bit, uses that version; held false: it does no more, and a replaced one that nobody holds has its g from now on. */
 void life_hold(struct life *l, struct instant now, uint64_t number, uint8_t holder, bool held);
-bool life_let_go(struct life *l, struct instant now, uint8_t holder, uint64_t before); /* each older than `before`. Were there any? */
+bool life_let_go(struct life *l, struct instant now, uint8_t holder); /* of each version. Were there any? */
 void life_on_reject(struct life *l, struct instant now, bool denied);        /* of the current version; denied: the server refused the login */
 
 void life_on_vault_away(struct life *l); /* nothing can be asked until life_on_vault_back() */

@@ -420,14 +420,14 @@ void life_hold(struct life *l, struct instant now, uint64_t number, uint8_t hold
                 lease_replaced(lease, now, l->config.grace_usec);
 }
 
-bool life_let_go(struct life *l, struct instant now, uint8_t holder, uint64_t before)
+bool life_let_go(struct life *l, struct instant now, uint8_t holder)
 {
         bool any = false;
 
         for (size_t i = 0; i <= l->replaced_len; i++) {
                 const struct lease *lease = i < l->replaced_len ? &l->replaced[i] : &l->current;
 
-                if ((lease != &l->current || l->has_current) && lease->number < before && (lease->held & holder)) {
+                if ((lease != &l->current || l->has_current) && (lease->held & holder)) {
                         life_hold(l, now, lease->number, holder, false);
                         any = true;
                 }

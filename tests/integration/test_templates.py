@@ -166,6 +166,23 @@ def test_a_command_that_was_owed_runs_after_a_restart(run):
     wait_until("the state to forget them", lambda: not glob.glob(os.path.join(agent.folder, "run/state/owed-*")))
 
 
+def test_a_restart_keeps_the_user_of_a_program_whose_command_fails(run):
+    revoking = "the policy forbids sys/leases/revoke"  # that of the cases does: the first try is told
+    agent = run('secret "db" {\n path = "database/creds/app"\n grace = "1s"\n}\n'
+                + template("user", USER, 'command = "test ! -e @DIR@/broken && echo done >@DIR@/out/ran"'))
+    agent.wait_for("ran")
+    cases.write(os.path.join(agent.folder, "broken"), "")
+    agent.process.send_signal(signal.SIGUSR1)
+    wait_until("the failure", lambda: "the command of template" in agent.log())
+    agent.stop()
+    agent.start()
+    wait_until("the failure again", lambda: agent.log().count("the command of template") > 1)
+    time.sleep(3)  # three times its grace
+    assert revoking not in agent.log()
+    os.unlink(os.path.join(agent.folder, "broken"))
+    wait_until("the first user to be let go", lambda: revoking in agent.log(), 60)
+
+
 def test_the_metrics_tell_of_a_hook_that_fails(run):
     agent = run(template("a", "x", 'on_change { exec = ["/bin/false"] }') + 'listener "unix" { address = "@DIR@/s" }\n')
     wait_until("the failure", lambda: 'on_change "' in agent.log())

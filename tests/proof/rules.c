@@ -324,7 +324,7 @@ static void disturb(struct life *l, struct token *t, struct instant now)
         case 15: life_on_vault_back(l, now); break;
         case 16: life_on_token_gone(l, now, t); break;
         case 17: life_adopt_replaced(l, now, &saved); break;
-        case 18: life_let_go(l, now, (uint8_t)any_int(0, 255), number); break;
+        case 18: life_let_go(l, now, (uint8_t)any_int(0, 255)); break;
         default: life_adopt_current(l, now, &saved); break;
         }
 }

@@ -130,6 +130,72 @@ static void rule_3_restart_keeps_what_the_file_of_a_template_has(void **state)
         (void)state;
 }
 
+/* The file has the first login; after a restart it cannot be written, and that login is replaced. */
+static void restart_with_a_stuck_template(const char *more, const char *name)
+{
+        cleanup_free char *folder = mem_printf("%s/sub", world.dir), *away = mem_printf("%s/away", world.dir);
+
+        configure("sub/db", USER, more);
+        world_start();
+        world_run_for(1);
+        world_kill();
+        assert_int_equal(rename(folder, away), 0);
+        world_file("sub", "a file where the folder was");
+        world_start();
+        world_run_for(1);
+        assert_int_equal(world_rotate(name), 202);
+        world_run_for(60);
+}
+
+static void rule_3_what_a_template_has_is_saved_at_once(void **state)
+{
+        restart_with_a_stuck_template("", DB);
+        assert_int_equal(world_live(), 2);
+        (void)state;
+}
+
+static void rule_3_after_a_restart_no_template_lets_go_for_another(void **state)
+{
+        cleanup_free char *second = block("second", USER);
+
+        restart_with_a_stuck_template(second, DB);
+        assert_int_equal(world_live(), 2);
+        (void)state;
+}
+
+static void template_that_goes_unwritten_since_a_restart_keeps_no_lease(void **state)
+{
+        cleanup_free char *more =
+                mem_printf("secret \"db\" { path = \"" DB "\"  file \"%s/db.json\" { } }\n", world.dir);
+
+        restart_with_a_stuck_template(more, "db");
+        assert_int_equal(world_live(), 2);
+        configure(NULL, NULL, more);
+        reload();
+        world_run_for(60);
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+/* A reload, too, adopts what the state holds. */
+static void block_that_is_back_without_its_template_keeps_no_old_lease(void **state)
+{
+        cleanup_free char *other = kv_block();
+        cleanup_free char *more =
+                mem_printf("secret \"db\" { path = \"" DB "\"  file \"%s/db.json\" { } }\n", world.dir);
+
+        configure("db", USER, more);
+        world_start();
+        world_run_for(1);
+        configure(NULL, NULL, other);
+        reload();
+        configure(NULL, NULL, more);
+        reload();
+        world_run_for(60);
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
 /* Nobody is there to let it go once the template is not. */
 static void template_that_went_while_the_agent_was_down_keeps_no_lease(void **state)
 {
@@ -461,6 +527,10 @@ int main(void)
                 test(templates_and_a_block_of_one_path_share_one_lease),
                 test(template_follows_a_rotation),
                 test(rule_3_restart_keeps_what_the_file_of_a_template_has),
+                test(rule_3_what_a_template_has_is_saved_at_once),
+                test(rule_3_after_a_restart_no_template_lets_go_for_another),
+                test(template_that_goes_unwritten_since_a_restart_keeps_no_lease),
+                test(block_that_is_back_without_its_template_keeps_no_old_lease),
                 test(template_that_went_while_the_agent_was_down_keeps_no_lease),
                 test(rule_14_reload_leaves_the_lease_of_a_template_alone),
                 test(rule_14_what_no_template_asks_for_is_revoked_after_g),
