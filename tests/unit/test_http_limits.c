@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
+#include "common/http/http_private.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/unixsock.h"
@@ -197,28 +198,36 @@ static void send_part(struct http_client_raw *c, size_t len)
         raw_send_bytes(c, body, len);
 }
 
+/* The requests that are being received began so long ago, however slow this machine is. Return: true, to stand in a condition. */
+static bool set_age(struct http_scene *s, uint64_t usec)
+{
+        struct http_conn *c;
+
+        TAILQ_FOREACH (c, &s->server->receiving, link)
+                c->request_usec = clock_boottime_usec() - usec;
+        return true;
+}
+
 /* The same for what is received: the slow one makes way once it has been slow, until then a new one is told to come again. */
 static void slow_senders_make_way_together(void **state)
 {
         struct http_scene *s = *state;
         struct http_client_raw *slow, *early, *late;
-        uint64_t begin;
 
         s->limits.held_max = 100 << 10; /* a handshake and a TLS record count, too */
         s->limits.body_max = 160 << 10;
         http_scene_start(s, s->transport);
         slow = http_scene_client(s);
         send_part(slow, 120 << 10);
-        begin = clock_monotonic_usec();
         for (unsigned i = 0; i < 20; i++)
                 http_scene_turn(s);
         early = http_scene_client(s);
         send_part(early, 160000);
-        wait_for(s, raw_has(early, "HTTP/1.1 503 Service Unavailable\r\n"));
+        wait_for(s, set_age(s, 0) && raw_has(early, "HTTP/1.1 503 Service Unavailable\r\n"));
         raw_send(http_scene_client(s), GET("/x")); /* a small one needs no room */
-        wait_for(s, s->requests == 1);
+        wait_for(s, set_age(s, 0) && s->requests == 1);
         assert_false(slow->closed);
-        wait_for(s, clock_monotonic_usec() - begin > 1100 * USEC_PER_MSEC);
+        set_age(s, USEC_PER_SEC);
         late = http_scene_client(s);
         send_part(late, 60000);
         wait_for(s, slow->closed);
