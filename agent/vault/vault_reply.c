@@ -95,6 +95,9 @@ static enum vault_outcome outcome_of(enum vault_op op, long status, const json_t
                 if (status == 503)
                         return VAULT_SEALED;
         }
+        /* A 500 for a token, where a lease gets a 400: no later renewal can succeed. */
+        if (op == VAULT_TOKEN_RENEW && vault_error_says(body, "past the max ttl"))
+                return VAULT_REFUSED;
         switch (status) {
         case 403: return VAULT_FORBIDDEN;
         case 404: return VAULT_NOT_FOUND;
