@@ -34,7 +34,6 @@
 #define EXTEND_BY_USEC      (30 * USEC_PER_SEC)
 #define CONSUMERS_WAIT_USEC (5 * USEC_PER_SEC)
 #define REVOKE_WAIT_USEC    (3 * USEC_PER_SEC)
-#define MINT_WAIT_USEC      (3 * USEC_PER_SEC)
 #define LOOK_TURNS_MAX      50
 #define LOOK_USEC           (20 * USEC_PER_MSEC) /* what changes in between is looked at once */
 
@@ -63,6 +62,8 @@ static void on_look(void *arg)
         cleanup_free char *missing = NULL;
 
         a->looking = false;
+        if (a->ending)
+                return;
         if (a->ready) {
                 mem_give_back();
                 return;
@@ -82,10 +83,8 @@ static void on_look(void *arg)
         log_info("ready: all required secrets are published");
         sdnotify_ready("all required secrets are published");
         loop_timer_in(a->look_timer, AGENT_SETTLE_USEC);
-        if (a->options.exit_after_auth) {
-                a->exit_code = 0;
-                loop_stop(a->loop);
-        }
+        if (a->options.exit_after_auth)
+                agent_exit(a, 0);
 }
 
 /* A look goes over all secrets: while hundreds are missing it is worth less. */
@@ -255,16 +254,6 @@ static void on_finished(void *arg)
         loop_timer_in(a->end_timer, store_consumers(a->store) > 0 ? CONSUMERS_WAIT_USEC : 0);
 }
 
-static void leave(struct agent *a)
-{
-        if (keepers_finish(a->keepers, on_finished, a) == 0) {
-                on_finished(a);
-                return;
-        }
-        a->end_timer = loop_timer_new(a->loop, on_finished, a);
-        loop_timer_in(a->end_timer, MINT_WAIT_USEC);
-}
-
 static void on_program_end(int code, void *agent)
 {
         struct agent *a = agent;
@@ -274,7 +263,7 @@ static void on_program_end(int code, void *agent)
         a->ending = true;
         if (code)
                 a->program_code = code;
-        leave(a);
+        agent_finish(a, on_finished);
 }
 
 static void on_term(void *arg)
@@ -287,7 +276,7 @@ static void on_term(void *arg)
         log_info("told to end%s", a->config->revoke_on_stop ? ": revoking every lease" : "");
         sdnotify_stopping();
         if (!outputs_leave(a->outputs))
-                leave(a);
+                agent_finish(a, on_finished);
 }
 
 static void on_clock_step(void *arg)

@@ -42,5 +42,8 @@ void agent_reload_done(struct agent *a);
 /* --- agent_control.c --- */
 void agent_control_set(struct agent *a); /* answers what comes from below the seam */
 void agent_give_up(struct agent *a);     /* the process ends with 1, once the program of exec has ended */
+/* Nothing new is requested; done(a) is called when the mints under way are saved, after 3 s at most. Each way to end passes here. */
+void agent_finish(struct agent *a, void (*done)(void *agent));
+void agent_exit(struct agent *a, int code); /* agent_finish(), then the process ends; nothing is revoked */
 
 #endif

@@ -105,6 +105,39 @@ static void told_to_end_it_serves_nothing_beyond_its_end(void **state)
         (void)state;
 }
 
+/* What is optional does not hold up the end, but a lease that is being made for it must be known to the next start. */
+static void exit_after_auth_waits_for_a_mint_under_way(void **state)
+{
+        cleanup_free char *info = one("info", KV);
+        cleanup_free char *both = mem_printf(
+                "%ssecret \"db\" { path = \"" DB "\"  required = false  file \"%s/db\" { } }\n", info, world.dir);
+
+        world_at(DB)->back_s = 2;
+        world.exit_after_auth = true;
+        configure(both);
+        for (unsigned i = 0; i < 2; i++) {
+                world_start();
+                world_run_for(10);
+                assert_false(world.running);
+                assert_int_equal(world.exit_code, 0);
+                assert_int_equal(world.leases, 1);
+        }
+        (void)state;
+}
+
+/* Vault counts whole seconds: a renewal may fall behind max_ttl, and is answered with 500. No later one can succeed. */
+static void token_past_its_max_ttl_is_replaced_at_once(void **state)
+{
+        world.token_s = 600;
+        start_with("db", DB);
+        world_at("auth/token/renew-self")->status = 500;
+        world_at("auth/token/renew-self")->error = "1 error occurred:\n\t* past the max TTL, cannot renew\n\n";
+        world_run_to(430);
+        assert_int_equal(world_asked("auth/token/renew-self"), 1);
+        assert_int_equal(world.logins, 2);
+        (void)state;
+}
+
 static void told_to_end_while_a_mint_hangs_it_waits_three_seconds(void **state)
 {
         world_at(DB)->back_s = 10;
@@ -602,6 +635,8 @@ int main(void)
                 TEST(static_secret_is_not_replaced_by_date),
                 TEST(told_to_end_it_sends_no_mint_that_waits_in_the_queue),
                 TEST(told_to_end_it_serves_nothing_beyond_its_end),
+                TEST(exit_after_auth_waits_for_a_mint_under_way),
+                TEST(token_past_its_max_ttl_is_replaced_at_once),
         };
 
         cmocka_set_test_filter(getenv("SIM_TEST"));
