@@ -157,7 +157,7 @@ static void allow_write(struct needs *n, const char *path)
 static void allow_list(struct needs *n, const char *path)
 {
         allow(n, path, CAN_LIST);
-        if (!is_own(path))
+        if (!is_own(path) && strcmp(path + strcspn(path, "/"), "/metadata") != 0)
                 allow_short_form(n, path, kv_mount_len(path), "metadata", CAN_LIST);
 }
 

@@ -293,7 +293,7 @@ static void mount_told(struct keeper *k, const struct vault_reply *reply)
         } else if (sent) {
                 if (reply->outcome == VAULT_OK)
                         mounts_add(mounts, reply->mount_path, reply->mount_type, reply->kv_version);
-                else
+                if (reply->outcome != VAULT_OK || !mounts_find(mounts, k->asked_about)) /* or it is asked for ever */
                         mounts_hide(mounts, k->asked_about);
                 life_on_mint_aborted(&k->life, keeper_now(), 0);
                 k->waits_for_mount = true;

@@ -5,9 +5,20 @@
 
 #include "common/mem.h"
 
-static bool lies_under(const char *path, const char *mount_path)
+static bool begins_with(const char *path, const char *folder)
 {
-        return strncmp(path, mount_path, strlen(mount_path)) == 0;
+        return strncmp(path, folder, strlen(folder)) == 0;
+}
+
+/* "kv" lies under "kv/" too: it is the top, which can be listed. */
+static bool lies_under(const char *path, const char *folder)
+{
+        return begins_with(path, folder) || (begins_with(folder, path) && strcmp(folder + strlen(path), "/") == 0);
+}
+
+static const char *behind(const struct mount *mount, const char *path)
+{
+        return path + strnlen(path, strlen(mount->path));
 }
 
 const struct mount *mounts_find(const struct mounts *m, const char *path)
@@ -116,15 +127,16 @@ bool mount_is_static(const struct mount *mount)
 
 bool mount_is_kv2_data(const struct mount *mount, const char *path)
 {
-        return mount && mount->kv_version == 2 && !lies_under(path + strlen(mount->path), "metadata/");
+        return mount && mount->kv_version == 2 && !begins_with(behind(mount, path), "metadata/");
 }
 
 char *mount_api_path(const struct mount *mount, const char *path, const char *verb)
 {
-        size_t len = mount ? strlen(mount->path) : 0;
-        const char *rest = path + len;
+        const char *rest = mount ? behind(mount, path) : path;
+        bool lists_top = strcmp(verb, "metadata") == 0 && strcmp(rest, verb) == 0;
 
-        if (!mount || mount->kv_version != 2 || lies_under(rest, "data/") || lies_under(rest, "metadata/"))
+        if (!mount || mount->kv_version != 2 || lists_top || begins_with(rest, "data/") ||
+            begins_with(rest, "metadata/"))
                 return mem_strdup(path);
         return mem_printf("%s%s/%s", mount->path, verb, rest);
 }

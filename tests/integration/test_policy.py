@@ -121,6 +121,12 @@ def test_the_policy_of_a_template_that_lists_and_reads(stand):
 
 
 @side_by_side
+def test_the_policy_of_a_template_that_lists_a_mount(stand):
+    mount = stand.names.kv2_mount
+    prove_template(stand, f'{{{{ secrets "{mount}/" }}}}', unused=[mount])
+
+
+@side_by_side
 def test_the_policy_of_a_template_that_writes(stand):
     mount = stand.names.kv1_mount
     prove_template(stand, f'{{{{ with pkiCert "{stand.names.issue_path}" "common_name=localhost" }}}}{{{{ .Cert }}}}{{{{ end }}}}'

@@ -323,3 +323,10 @@ def test_an_operator_rotates_what_only_a_template_names(run):
         ctl("rotate", name)
     for name, before in files.items():
         wait_until(f"another {name}", lambda name=name, before=before: agent.read(name) != before)
+
+
+@pytest.mark.parametrize("path", ["kv1/", "kv/", "kv/metadata/"])
+def test_the_top_of_a_mount_is_listed(run, path):
+    agent = run(template("a", '{{ secrets "%s" | contains "top" }}' % path),
+                [["POST", "kv1/top", {"v": "1"}], ["POST", "kv/data/top", {"data": {"v": "1"}}]])
+    assert agent.wait_for("a") == "true"
