@@ -40,8 +40,8 @@ struct metric {
         void *rows_arg;
 };
 
-struct filter { /* label NULL: all is wanted */
-        const char *label;
+struct filter { /* labels NULL: all is wanted */
+        const char *const *labels;
         metrics_wanted_fn fn;
         void *arg;
 };
@@ -168,17 +168,26 @@ static void begin(struct metric_rows *rows)
         rows->begun = true;
 }
 
-/* The number of the label that the filter asks about; labels_len: the family has none of that name. */
+static bool is_filtered(const struct filter *filter, const char *name)
+{
+        const char *const *label = filter->labels;
+
+        while (*label && strcmp(*label, name) != 0)
+                label++;
+        return *label != NULL;
+}
+
+/* The number of the first label that the filter asks about; labels_len: the family has none of them. */
 static unsigned filtered_label(const struct metric *f, const struct filter *filter)
 {
         const char *name = f->label_names;
         unsigned i = 0;
 
-        while (filter->label && i < f->labels_len && strcmp(name, filter->label) != 0) {
+        while (filter->labels && i < f->labels_len && !is_filtered(filter, name)) {
                 name += strlen(name) + 1;
                 i++;
         }
-        return filter->label ? i : f->labels_len;
+        return filter->labels ? i : f->labels_len;
 }
 
 static bool is_row_wanted(const struct metric_rows *rows, va_list values)
@@ -504,7 +513,7 @@ void metrics_write(struct metrics *m, struct buf *out)
         write_all(m, out, &(struct filter){0});
 }
 
-void metrics_write_for(struct metrics *m, struct buf *out, const char *label, metrics_wanted_fn fn, void *arg)
+void metrics_write_for(struct metrics *m, struct buf *out, const char *const *labels, metrics_wanted_fn fn, void *arg)
 {
-        write_all(m, out, &(struct filter){label, fn, arg});
+        write_all(m, out, &(struct filter){labels, fn, arg});
 }

@@ -136,13 +136,14 @@ static bool may_hear_of(const char *secret, void *arg)
  */
 void socket_metrics(const struct socket_call *call)
 {
+        static const char *const naming[] = {"secret", "name", "template", NULL};
         struct audience audience = {.store = call->o->ctx.store, .view = {.peer = call->peer}};
         cleanup_buf struct buf b = BUF_INIT;
 
         if (!call->peer || policy_is_operator(call->o->ctx.config, call->peer))
                 metrics_write(call->o->ctx.metrics, &b);
         else
-                metrics_write_for(call->o->ctx.metrics, &b, "secret", may_hear_of, &audience);
+                metrics_write_for(call->o->ctx.metrics, &b, naming, may_hear_of, &audience);
         policy_view_done(&audience.view);
         socket_reply(call, 200, "text/plain; version=0.0.4; charset=utf-8", buf_text(&b), b.len);
 }

@@ -63,8 +63,10 @@ def saved_secret_id(stand):
 def test_health_and_metrics_tell_strangers_no_names(stand):
     """A reader hears of what it may read, the port gives labels, an operator hears Vault's words; nobody else does."""
     stand.provision(**CALM)
-    stand.start_agent(secrets=block(stand, "gone", stand.names.kv1_mount + "/notes/nothing", "required = false", user=stand.ids.agent))
-    agent = stand.agent
+    agent = stand.make_agent(secrets=block(stand, "gone", stand.names.kv1_mount + "/notes/nothing",
+                                           'required = false  on_change { exec = ["/bin/true"] }', user=stand.ids.agent))
+    agent.config.secrets += f'template {{ contents = "x"  destination = "{agent.out}/x" }}\n'
+    agent.start()
     said = wait_until("the refusal", lambda: [r for r in agent.ask("GET", "/agent/v1/health").json()["reasons"]
                                               if r.startswith("gone: ") and "permission denied" in r], 20, 0.1)
     assert "403" in said[0] or "permission denied" in said[0]
@@ -73,7 +75,7 @@ def test_health_and_metrics_tell_strangers_no_names(stand):
         health = who.ask(agent.socket, "GET", "/agent/v1/health").json()
         assert health == {"status": "degraded", "reasons": ["1 not named here: nothing valid"]}
         page = who.ask(agent.socket, "GET", "/agent/v1/metrics").text
-        assert set(re.findall(r'secret="([^"]*)"', page)) == names
+        assert set(re.findall(r'(?:secret|name|template)="([^"]*)"', page)) == names
         assert "leasekeeper_revocations_total" in page and "permission denied" not in page
     assert set(re.findall(r'secret="([^"]*)"', agent.ask("GET", "/agent/v1/metrics").text)) >= {"db", "gone"}
 

@@ -280,7 +280,7 @@ static void samples_of_a_label_are_left_out(void **state)
         metric_set(kept, 2, "b");
         metric_inc(gone, 1, "a", "b");
         metric_set(other, 3, "b");
-        metrics_write_for(m, &out, "secret", is_not_b, &asked);
+        metrics_write_for(m, &out, (const char *const[]){"none", "secret", NULL}, is_not_b, &asked);
         assert_string_equal(buf_text(&out), "# HELP k Kept.\n# TYPE k gauge\nk{secret=\"a\"} 1\n"
                                             "# HELP o Other.\n# TYPE o gauge\no{name=\"b\"} 3\n"
                                             "# HELP r Rows.\n# TYPE r gauge\nr{state=\"x\",secret=\"a\"} 1\n");
