@@ -115,6 +115,8 @@ static const struct config_key template_keys[] = {
         {"perms", CONFIG_KEY_BUILT, config_read_mode, AT(mode), NULL},
         {"user", CONFIG_KEY_BUILT, read_user, AT(uid), NULL},
         {"group", CONFIG_KEY_BUILT, read_group, AT(gid), NULL},
+        {"uid", CONFIG_KEY_BUILT, read_user, AT(uid), NULL},
+        {"gid", CONFIG_KEY_BUILT, read_group, AT(gid), NULL},
         {"backup", CONFIG_KEY_BUILT, config_read_bool, AT(backup), NULL},
         {"error_on_missing_key", CONFIG_KEY_BUILT, config_read_bool, AT(missing_key_is_error), NULL},
         {"error_fatal", CONFIG_KEY_BUILT, config_read_bool, AT(error_is_fatal), NULL},

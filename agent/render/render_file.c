@@ -31,16 +31,6 @@ static int read_old(const struct render_file *f, struct secret **ret_old, struct
         return r;
 }
 
-static int write_backup(const struct render_file *f)
-{
-        cleanup_free char *path = mem_printf("%s.bak", f->path);
-        cleanup_secret struct secret *old = NULL;
-        struct fs_owner owner;
-        int r = read_old(f, &old, &owner);
-
-        return r < 0 ? r : fs_write_whole(path, secret_bytes(old), secret_len(old), &owner);
-}
-
 /* A user that is configured and does not own the file is a difference, too; a mode is none, as with Vault Agent. */
 static bool is_same(const struct render_file *f, const struct stat *st, const void *bytes, size_t len)
 {
@@ -50,18 +40,60 @@ static bool is_same(const struct render_file *f, const struct stat *st, const vo
         return fs_same_content(f->path, bytes, len, &as_it_is, &same) == 0 && same;
 }
 
+/* As in /tmp: anybody may have made the old file, to be given the new one. */
+static bool may_be_planted(const char *path)
+{
+        cleanup_free char *copy = mem_strdup(path);
+        struct stat st;
+
+        return stat(dirname(copy), &st) < 0 || (st.st_mode & S_IWOTH);
+}
+
 static struct fs_owner owner_of(const struct render_file *f, const struct stat *st)
 {
         struct fs_owner owner = f->owner;
 
-        if (owner.mode != MODE_UNSET)
+        if (owner.mode == MODE_UNSET)
+                owner.mode = st ? st->st_mode & 0777 : DEFAULT_MODE;
+        else if (st && may_be_planted(f->path))
                 return owner;
-        owner.mode = st ? st->st_mode & 0777 : DEFAULT_MODE;
         if (st && owner.uid == (uid_t)-1)
                 owner.uid = st->st_uid;
         if (st && owner.gid == (gid_t)-1)
                 owner.gid = st->st_gid;
         return owner;
+}
+
+static bool is_owner_refused(int r)
+{
+        return r == -EPERM || r == -EINVAL; /* the second: an id that this user namespace does not have */
+}
+
+/* An owner that is configured must be set; that of the old file is kept as far as the agent may. */
+static int write_as(const char *path, const void *bytes, size_t len, struct fs_owner owner,
+                    const struct fs_owner *configured)
+{
+        int r = fs_write_whole(path, bytes, len, &owner);
+
+        if (is_owner_refused(r) && owner.uid != configured->uid) {
+                owner.uid = configured->uid;
+                r = fs_write_whole(path, bytes, len, &owner);
+        }
+        if (is_owner_refused(r) && owner.gid != configured->gid) {
+                owner.gid = configured->gid;
+                r = fs_write_whole(path, bytes, len, &owner);
+        }
+        return r;
+}
+
+static int write_backup(const struct render_file *f)
+{
+        cleanup_free char *path = mem_printf("%s.bak", f->path);
+        cleanup_secret struct secret *old = NULL;
+        struct fs_owner owner;
+        int r = read_old(f, &old, &owner);
+
+        return r < 0 ? r : write_as(path, secret_bytes(old), secret_len(old), owner, &f->owner);
 }
 
 static int make_folders(const struct render_file *f, char **ret_error)
@@ -89,7 +121,7 @@ static int append(const struct render_file *f, const void *bytes, size_t len, co
         whole = secret_new(secret_len(old) + len);
         (void)secret_append(whole, secret_bytes(old), secret_len(old));
         (void)secret_append(whole, bytes, len);
-        return fs_write_whole(f->path, secret_bytes(whole), secret_len(whole), owner);
+        return write_as(f->path, secret_bytes(whole), secret_len(whole), *owner, &f->owner);
 }
 
 int render_file_write(const struct render_file *f, const void *bytes, size_t len, char **ret_error)
@@ -106,7 +138,8 @@ int render_file_write(const struct render_file *f, const void *bytes, size_t len
         if (r == 0 && exists && f->backup)
                 r = write_backup(f);
         if (r == 0)
-                r = exists && f->append ? append(f, bytes, len, &owner) : fs_write_whole(f->path, bytes, len, &owner);
+                r = exists && f->append ? append(f, bytes, len, &owner)
+                                        : write_as(f->path, bytes, len, owner, &f->owner);
         if (r == -ELOOP && !*ret_error)
                 *ret_error = mem_strdup("a symbolic link of another user stands in its path; make it root's");
         return r;

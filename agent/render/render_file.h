@@ -11,7 +11,7 @@
 
 struct render_file {
         const char *path;
-        struct fs_owner owner; /* mode (mode_t)-1: as the old file's, with its owner; without one 0644 */
+        struct fs_owner owner; /* each that is -1: as the old file's; without one the agent's, 0644 */
         bool create_folders, backup, append;
 };
 

@@ -51,6 +51,7 @@ class Run(cases.Case):
     """An agent that stays, on template blocks of the test's own."""
 
     number = 0
+    prefix = ()  # in the place of the program
 
     def __init__(self, folder, vault, config, requests=()):
         Run.number += 1
@@ -59,7 +60,8 @@ class Run(cases.Case):
         self.prepare()
 
     def command(self):
-        return super().command()[:-1]
+        command = super().command()[:-1]
+        return [*self.prefix, *command[1:]] if self.prefix else command
 
     def start(self):
         self.process = super().start()
@@ -76,6 +78,13 @@ class Run(cases.Case):
         except FileNotFoundError:
             return None
 
+    def ended(self, code=0):
+        assert self.process.wait(60) == code, self.log()
+        return self
+
+    def stat(self, name, form):
+        return subprocess.check_output(["stat", "--printf", form, os.path.join(self.folder, "out", name)], text=True)
+
     def wait_for(self, name, seconds=30):
         try:
             return wait_until(name, lambda: self.read(name), seconds)
@@ -90,12 +99,16 @@ class Run(cases.Case):
 
 @pytest.fixture
 def run(scratch, servers):
-    """run(config, requests): started."""
+    """run(config, requests, before, uid): started, after the line of shell `before` in its folder out/."""
     runs = []
 
-    def make(config, requests=()):
+    def make(config, requests=(), before=":", uid=None):
         folder = scratch.folder(f"run{Run.number}", os.geteuid(), 0o755)  # short: the path of a socket is
         runs.append(Run(folder, servers[0].vault(), 'on_hup = "reload"\n' + config, requests))
+        if uid:
+            subprocess.run(["chown", "-R", str(uid), folder], check=True)
+            runs[-1].prefix = [*scratch.ids.prefix(uid), scratch.program(runs[-1].command()[0], uid)]
+        subprocess.run(["sh", "-ec", before], cwd=os.path.join(folder, "out"), check=True)
         return runs[-1].start()
     yield make
     for one in runs:
@@ -108,6 +121,7 @@ def template(name, contents, more=""):
     return f'template {{\n contents = "{text}"\n destination = "@DIR@/out/{name}"\n {more}\n}}\n'
 
 
+ONCE = "exit_after_auth = true\n"
 USER = '{{ with secret "database/creds/app" }}{{ .Data.username }}{{ end }}'
 
 
@@ -330,3 +344,20 @@ def test_the_top_of_a_mount_is_listed(run, path):
     agent = run(template("a", '{{ secrets "%s" | contains "top" }}' % path),
                 [["POST", "kv1/top", {"v": "1"}], ["POST", "kv/data/top", {"data": {"v": "1"}}]])
     assert agent.wait_for("a") == "true"
+
+
+# --- what is at the destination before ---
+
+
+@pytest.mark.root
+def test_a_file_keeps_its_owner_beside_perms(run):
+    agent = run(ONCE + template("a", "x", 'perms = "0600"') + template("open/a", "x", 'perms = "0600"')
+                + template("b", "x", "uid = 7  gid = 8"), before="mkdir -m 1777 open; touch a open/a; chown 5:6 a open/a").ended()
+    assert [agent.stat(name, "%u:%g %a") for name in ("a", "open/a", "b")] == ["5:6 600", "0:0 600", "7:8 644"]
+
+
+@pytest.mark.root
+def test_an_owner_that_cannot_be_kept_is_no_failure_unless_it_is_configured(run, scratch):
+    agent = run(ONCE + template("a", "x", "backup = true") + template("b", "x", 'user = "5"'),
+                before="printf old >a; chmod 644 a", uid=scratch.ids.agent).ended(1)
+    assert [agent.read(name) for name in ("a", "a.bak", "b")] == ["x", "old", None]
