@@ -28,6 +28,11 @@ static int go_to(struct walk *w, int fd)
         return 0;
 }
 
+static bool is_trusted(uid_t owner)
+{
+        return owner == 0 || owner == geteuid();
+}
+
 /* The path goes on where the link leads. */
 static int take_link(struct walk *w, int fd, uid_t owner)
 {
@@ -36,7 +41,7 @@ static int take_link(struct walk *w, int fd, uid_t owner)
 
         if (len < 0)
                 return -errno;
-        if ((owner != 0 && owner != geteuid()) || ++w->links > LINKS_MAX)
+        if (!is_trusted(owner) || ++w->links > LINKS_MAX)
                 return -ELOOP;
         target[len] = '\0';
         rest = mem_printf("%s%s", target, w->rest);
@@ -107,4 +112,47 @@ int fs_folder_open(const char *path)
         int fd = open_without_links(path);
 
         return fd < 0 ? open_along_links(path) : fd;
+}
+
+/* name: the last part of path */
+static int open_last(const char *path, const char *name)
+{
+        cleanup_free char *folder = mem_printf("%.*s.", (int)(name - path), path);
+        int fd, at = fs_folder_open(folder);
+
+        if (at < 0)
+                return at;
+        fd = openat(at, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+        close(at);
+        return fd;
+}
+
+/* Return: new: where it leads; NULL: it is no link, or one of somebody else. */
+static char *follow_one(const char *path)
+{
+        const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
+        int fd = open_last(path, name);
+        char target[PATH_MAX];
+        ssize_t len = 0;
+        struct stat st;
+
+        if (fd < 0)
+                return NULL;
+        if (fstat(fd, &st) == 0 && S_ISLNK(st.st_mode) && is_trusted(st.st_uid))
+                len = readlinkat(fd, "", target, sizeof(target));
+        close(fd);
+        if (len <= 0)
+                return NULL;
+        return mem_printf("%.*s%.*s", *target == '/' ? 0 : (int)(name - path), path, (int)len, target);
+}
+
+char *fs_follow_links(const char *path)
+{
+        char *at = mem_strdup(path), *next;
+
+        for (unsigned i = 0; i < LINKS_MAX && (next = follow_one(at)); i++) {
+                mem_free(at);
+                at = next;
+        }
+        return at;
 }

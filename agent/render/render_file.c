@@ -124,14 +124,14 @@ static int append(const struct render_file *f, const void *bytes, size_t len, co
         return write_as(f->path, secret_bytes(whole), secret_len(whole), *owner, &f->owner);
 }
 
-int render_file_write(const struct render_file *f, const void *bytes, size_t len, char **ret_error)
+/* st: of the old file, or of the one behind the link that is replaced; NULL: none. exists: the first */
+static int replace(const struct render_file *f, const struct stat *st, bool exists, const void *bytes, size_t len,
+                   char **ret_error)
 {
-        struct stat st;
-        bool exists = lstat(f->path, &st) == 0 && S_ISREG(st.st_mode);
-        struct fs_owner owner = owner_of(f, exists ? &st : NULL);
+        struct fs_owner owner = owner_of(f, st);
         int r = 0;
 
-        if (exists && !f->append && is_same(f, &st, bytes, len))
+        if (exists && !f->append && is_same(f, st, bytes, len))
                 return RENDER_FILE_SAME;
         if (!exists)
                 r = make_folders(f, ret_error);
@@ -143,4 +143,30 @@ int render_file_write(const struct render_file *f, const void *bytes, size_t len
         if (r == -ELOOP && !*ret_error)
                 *ret_error = mem_strdup("a symbolic link of another user stands in its path; make it root's");
         return r;
+}
+
+static int write_at_link(const struct render_file *f, const void *bytes, size_t len, char **ret_error)
+{
+        cleanup_free char *path = fs_follow_links(f->path);
+        struct render_file behind = *f;
+        struct stat st;
+        bool exists = lstat(path, &st) == 0 && S_ISREG(st.st_mode);
+
+        behind.path = path;
+        if (f->follows_link)
+                return replace(&behind, exists ? &st : NULL, exists, bytes, len, ret_error);
+        if (exists && is_same(&behind, &st, bytes, len))
+                return RENDER_FILE_SAME;
+        return replace(f, exists ? &st : NULL, false, bytes, len, ret_error);
+}
+
+int render_file_write(const struct render_file *f, const void *bytes, size_t len, char **ret_error)
+{
+        struct stat st;
+
+        if (lstat(f->path, &st) < 0)
+                return replace(f, NULL, false, bytes, len, ret_error);
+        if (S_ISREG(st.st_mode))
+                return replace(f, &st, true, bytes, len, ret_error);
+        return write_at_link(f, bytes, len, ret_error);
 }

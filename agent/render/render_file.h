@@ -13,6 +13,7 @@ struct render_file {
         const char *path;
         struct fs_owner owner; /* each that is -1: as the old file's; without one the agent's, 0644 */
         bool create_folders, backup, append;
+        bool follows_link; /* of root or the agent: the file behind it is replaced, and not the link */
 };
 
 /* Return: 0; RENDER_FILE_SAME; -errno, ret_error (new) says more. */

@@ -142,6 +142,7 @@ static int write_file(void *context, const struct template_write *w, char **ret_
         struct render_file f = {.path = path,
                                 .owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = w->mode & 0777},
                                 .create_folders = true,
+                                .follows_link = true,
                                 .append = w->append};
         int r;
 

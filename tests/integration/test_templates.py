@@ -361,3 +361,21 @@ def test_an_owner_that_cannot_be_kept_is_no_failure_unless_it_is_configured(run,
     agent = run(ONCE + template("a", "x", "backup = true") + template("b", "x", 'user = "5"'),
                 before="printf old >a; chmod 644 a", uid=scratch.ids.agent).ended(1)
     assert [agent.read(name) for name in ("a", "a.bak", "b")] == ["x", "old", None]
+
+
+def write_to(name):
+    return '{{ "x" | writeToFile "@DIR@/out/%s" "" "" "0600" }}' % name
+
+
+def test_links_of_our_own_count_as_their_files(run):
+    agent = run(ONCE + template("a", "x" + write_to("b")) + template("c", "old"),
+                before="umask 077; for f in a b c; do printf old >$f.real; ln -s $f.real $f; done").ended()
+    assert [agent.stat(name, "%A") for name in "abc"] == ["-rw-------", "lrwxrwxrwx", "lrwxrwxrwx"]
+    assert [agent.read(name) for name in ("a", "a.real", "b.real")] == ["x", "old", "x"]
+
+
+@pytest.mark.root
+def test_nothing_is_written_through_a_link_of_somebody_else(run):
+    agent = run(ONCE + template("a", write_to("theirs")) + template("b", write_to("folder/ours")),
+                before='printf old >real; ln -s real theirs; ln -s "$PWD/real" ours; ln -s . folder; chown -h 5 theirs folder').ended(1)
+    assert (agent.read("theirs"), agent.read("real")) == ("x", "old")
