@@ -18,6 +18,7 @@
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #define RANDOM_DIGITS 16
@@ -67,6 +68,20 @@ int fs_is_memory(const char *path, bool *ret_memory)
                 return -errno;
         *ret_memory = fs.f_type == TMPFS_MAGIC || fs.f_type == RAMFS_MAGIC;
         return 0;
+}
+
+bool fs_is_device(const char *path)
+{
+        struct stat st;
+
+        return stat(path, &st) == 0 && (S_ISCHR(st.st_mode) || S_ISBLK(st.st_mode));
+}
+
+bool fs_is_null(const char *path)
+{
+        struct stat st;
+
+        return stat(path, &st) == 0 && S_ISCHR(st.st_mode) && st.st_rdev == makedev(1, 3);
 }
 
 static int make_one_folder(const char *path, mode_t mode)

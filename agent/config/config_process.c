@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "common/fs.h"
 #include "common/log.h"
 #include "common/mem.h"
 
@@ -35,6 +36,12 @@ static void check_file(struct config_reader *r, char **path, const char *what)
 
 void config_check_process(struct config_reader *r)
 {
-        check_file(r, &r->config->process.pid_file, "pid_file");
-        check_file(r, &r->config->process.log_file, "log_file");
+        struct config_process *p = &r->config->process;
+
+        if (p->pid_file && fs_is_device(p->pid_file)) /* it would be replaced, and removed at the end */
+                p->pid_file = mem_free(p->pid_file);
+        if (p->log_file && fs_is_null(p->log_file))
+                p->log_file = mem_free(p->log_file);
+        check_file(r, &p->pid_file, "pid_file");
+        check_file(r, &p->log_file, "log_file");
 }

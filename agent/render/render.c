@@ -76,7 +76,10 @@ static void write_output(struct render *r, const struct secret *output)
         int err;
 
         render_owed_save(r, true);
-        err = render_file_write(&f, secret_bytes(output), secret_len(output), &error);
+        if (c->is_overruled)
+                err = secret_len(output) > 0 ? 0 : RENDER_FILE_SAME;
+        else
+                err = render_file_write(&f, secret_bytes(output), secret_len(output), &error);
         if (err < 0) {
                 render_owed_save(r, false);
                 fail(r,

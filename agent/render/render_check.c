@@ -62,6 +62,7 @@ static void check_calls(struct config_reader *r, struct render_config *c, struct
                 const char *path = calls[i].literals[0];
                 struct spec spec = {0};
 
+                c->writes_files = c->writes_files || strcmp(calls[i].function, "writeToFile") == 0;
                 if (!asks_secrets(&calls[i]))
                         continue;
                 c->asks_secrets = true;
@@ -133,7 +134,7 @@ static bool is_open_to_all(const struct render_config *c)
 
         if (mode == MODE_UNSET)
                 mode = stat(c->destination, &st) == 0 ? st.st_mode : DEFAULT_MODE;
-        return (mode & 0004) != 0;
+        return (mode & 0004) != 0 && !S_ISCHR(mode);
 }
 
 static bool is_on_disk(const struct render_config *c)
@@ -152,7 +153,7 @@ void render_warnings(const struct renders_config *all, void (*warn)(const char *
         for (size_t i = 0; i < all->len; i++) {
                 const struct render_config *c = &all->items[i];
 
-                if (!c->destination || !c->asks_secrets || c->is_variable)
+                if (!c->destination || !c->asks_secrets || c->is_variable || c->is_overruled)
                         continue;
                 if (is_open_to_all(c))
                         count(&open, c);
@@ -173,18 +174,37 @@ static void on_warning(const char *where, const char *text, void *reader)
         config_warn_at(reader, where, "%s", text);
 }
 
+/* What it does beside its own file is still done. Its destination is its name in metrics and state, so it gets one of its own. */
+static void overrule(struct render_config *c, size_t number)
+{
+        char *name;
+
+        if (!c->writes_files && !fs_is_null(c->destination))
+                return;
+        name = mem_printf("%s#%zu", c->destination, number);
+        mem_free(c->destination);
+        c->destination = name;
+        c->name = c->source ? c->source : name;
+        c->is_overruled = true;
+}
+
 /* Of two templates with one destination the later one wins, as with Vault Agent. */
 static void claim(struct config_reader *r, const struct renders_config *all)
 {
-        cleanup_name_map struct name_map *claimed = name_map_new(all->len);
+        cleanup_name_map struct name_map *last = name_map_new(all->len);
 
+        for (size_t i = all->len; i-- > 0;)
+                if (all->items[i].destination && !name_map_get(last, all->items[i].destination))
+                        name_map_put(last, all->items[i].destination, &all->items[i]);
         for (size_t i = 0; i < all->len; i++) {
-                const struct render_config *c = &all->items[i];
+                struct render_config *c = &all->items[i];
 
-                if (!c->destination || c->is_variable || name_map_get(claimed, c->destination))
+                if (!c->destination || c->is_variable)
                         continue;
-                name_map_put(claimed, c->destination, &all->items[i]);
-                config_claim(r, CLAIM_FILE, c->destination, "the destination of a template", c->where);
+                if (name_map_get(last, c->destination) == c)
+                        config_claim(r, CLAIM_FILE, c->destination, "the destination of a template", c->where);
+                else
+                        overrule(c, i + 1);
         }
 }
 

@@ -24,6 +24,8 @@ struct render_config { /* one template block */
         bool required;
         bool allow_disk;
         bool asks_secrets;
+        bool writes_files; /* by writeToFile */
+        bool is_overruled; /* a later one has its destination: its own text goes nowhere */
         mode_t mode;                     /* MODE_UNSET: as the old file, else 0644 */
         uid_t uid;                       /* (uid_t)-1: leave */
         gid_t gid;                       /* (gid_t)-1: leave */

@@ -168,5 +168,11 @@ int render_file_write(const struct render_file *f, const void *bytes, size_t len
                 return replace(f, NULL, false, bytes, len, ret_error);
         if (S_ISREG(st.st_mode))
                 return replace(f, &st, true, bytes, len, ret_error);
+        if (fs_is_null(f->path))
+                return len > 0 ? 0 : RENDER_FILE_SAME;
+        if (fs_is_device(f->path)) {
+                *ret_error = mem_printf("%s is a device; name a file, or /dev/null", f->path);
+                return -EINVAL;
+        }
         return write_at_link(f, bytes, len, ret_error);
 }

@@ -379,3 +379,17 @@ def test_nothing_is_written_through_a_link_of_somebody_else(run):
     agent = run(ONCE + template("a", write_to("theirs")) + template("b", write_to("folder/ours")),
                 before='printf old >real; ln -s real theirs; ln -s "$PWD/real" ours; ln -s . folder; chown -h 5 theirs folder').ended(1)
     assert (agent.read("theirs"), agent.read("real")) == ("x", "old")
+
+
+def test_templates_with_one_destination_all_write_their_other_files(run):
+    agent = run(ONCE + template("a", "1" + write_to("b")) + template("a", "2" + write_to("c"))).ended()
+    assert [agent.read(os.path.basename(path)) for path in agent.out()] == ["2", "x", "x"]
+
+
+def test_no_device_is_replaced(run):
+    """By links: where this fails the machine keeps its devices."""
+    agent = run(ONCE + 'pid_file = "@DIR@/out/pid"\n' + template("null", "x", 'command = "printf x >out/ran"')
+                + template("null", write_to("a")) + template("zero", "x"),
+                before="ln -s /dev/null /dev/zero .; ln -s /dev/null pid").ended(1)
+    assert {agent.stat(name, "%A") for name in ("null", "zero", "pid")} == {"lrwxrwxrwx"}
+    assert agent.read("a") == agent.read("ran") == "x" and "zero is a device" in agent.log()
