@@ -38,6 +38,8 @@ static void on_store(struct store_secret *s, enum store_change change, void *arg
                 all->is_ending = true;
                 render_wants_stop(all->wants);
         }
+        if (change == STORE_FAILING && !all->is_ending) /* commands wait for its templates no longer */
+                loop_timer_in(all->commands, 0);
         if (change == STORE_FAILING)
                 render_wants_tell(all->wants, s, false, render_on_failing);
         else if (!store_is_stopping(s) && (change == STORE_NEW || store_is_removed(s)))

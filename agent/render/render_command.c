@@ -138,7 +138,8 @@ static bool waits_for_files(const struct renders *all)
         if (clock_boottime_usec() >= all->patience_usec)
                 return false;
         for (size_t i = 0; i < all->len; i++)
-                if (!all->items[i]->complete && !target_trouble(all->items[i]->target))
+                if (!all->items[i]->complete && !target_trouble(all->items[i]->target) &&
+                    !render_wants_fail(all->wants, all->items[i]->edges))
                         return true;
         return false;
 }

@@ -433,3 +433,11 @@ const char *render_wants_missing(const struct render_wants *w, const struct rend
         }
         return NULL;
 }
+
+bool render_wants_fail(const struct render_wants *w, const struct render_edge *edges)
+{
+        const char *why = NULL;
+        unsigned tries;
+
+        return render_wants_missing(w, edges, &why, &tries) && why;
+}

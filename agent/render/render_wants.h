@@ -45,5 +45,6 @@ void render_wants_used(const struct render_wants *w, void (*fn)(struct store_sec
 
 /* Of what a template needs, the first that is not there: its name, why, and how often it was tried. Borrowed; NULL: all is there */
 const char *render_wants_missing(const struct render_wants *w, const struct render_edge *edges, const char **ret_why, unsigned *ret_tries);
+bool render_wants_fail(const struct render_wants *w, const struct render_edge *edges); /* asking for that one has failed */
 
 #endif
