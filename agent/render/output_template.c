@@ -125,6 +125,7 @@ static struct render *render_new(struct renders *all, const struct render_config
 
         r->all = all;
         r->cfg = cfg;
+        r->required = cfg->required && (cfg->error_is_fatal || !all->ctx.ends_once_current);
         r->target = target_new(all->ctx.loop, on_again, r);
         r->command = render_command_new(r);
         r->hooks = render_hooks_new(r);
@@ -294,17 +295,23 @@ static void reconfigure(void *self, const struct config *config)
         loop_timer_in(all->timer, 0); /* also where there is none any more */
 }
 
+/* With -exit-after-auth there is no later: one that is not required has its try too. */
+static bool is_waited_for(const struct render *r)
+{
+        if (!r->all->ctx.ends_once_current)
+                return r->required && !r->complete;
+        if (!r->complete)
+                return r->required || (!target_trouble(r->target) && !render_wants_fail(r->all->wants, r->edges));
+        return !render_hooks_are_done(r) || (r->required ? r->owes_command : r->command_due || r->in_run);
+}
+
 static bool is_current(void *self)
 {
         const struct renders *all = self;
 
-        for (size_t i = 0; i < all->len; i++) {
-                const struct render *r = all->items[i];
-
-                if (r->cfg->required &&
-                    (!r->complete || (all->ctx.ends_once_current && (r->owes_command || !render_hooks_are_done(r)))))
+        for (size_t i = 0; i < all->len; i++)
+                if (is_waited_for(all->items[i]))
                         return false;
-        }
         return all->due_len == 0 && child_is_current(all->child);
 }
 

@@ -29,6 +29,7 @@ struct render {
         struct hooks *hooks;         /* on_change, on_failure; NULL: none */
         struct secret *variable;     /* of an env_template: as the program of exec gets it; NULL: none yet */
         uint64_t version;            /* of the file, for the hooks */
+        bool required;               /* the agent is not ready, and -exit-after-auth no success, without it */
         bool hooks_due;              /* the file changed, and they are to be told after the others of its pass */
         bool due;                    /* it stands in the list of those to be rendered */
         bool complete;               /* the file has what was there at the last pass */

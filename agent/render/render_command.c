@@ -95,8 +95,8 @@ static void on_end(const struct runner_end *end, void *arg)
                 if (!r->in_run)
                         continue;
                 r->in_run = false;
-                if (trouble) { /* the first tries again for all of them */
-                        first = first ? first : r;
+                if (trouble) { /* one tries again for all of them: a required one, for that is judged */
+                        first = first && (first->required || !r->required) ? first : r;
                         continue;
                 }
                 r->owes_command = false;

@@ -37,7 +37,7 @@ static enum outlook outlook_of(const struct render *r, char **ret_why)
         unsigned tries = 0, most = r->all->ctx.config->vault.tries;
         const char *trouble = target_trouble(r->target), *why = NULL, *missing;
 
-        if (!r->cfg->error_is_fatal)
+        if (r->all->ctx.ends_once_current ? !r->required : !r->cfg->error_is_fatal)
                 return GOOD;
         if (r->complete)
                 return outlook_of_command(r, ret_why);

@@ -272,8 +272,8 @@ struct store_secret *render_wants_get(struct render_wants *w, struct render *ren
         if (!e)
                 e = edge_new(want, render, edges);
         e->pass = pass;
-        if (!want->secret || want->has_heir || (render->cfg->required && !want->required)) {
-                want->required = want->required || render->cfg->required;
+        if (!want->secret || want->has_heir || (render->required && !want->required)) {
+                want->required = want->required || render->required;
                 (void)find_secret(w, want);
         }
         return want->secret;

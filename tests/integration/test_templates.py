@@ -393,3 +393,24 @@ def test_no_device_is_replaced(run):
                 before="ln -s /dev/null /dev/zero .; ln -s /dev/null pid").ended(1)
     assert {agent.stat(name, "%A") for name in ("null", "zero", "pid")} == {"lrwxrwxrwx"}
     assert agent.read("a") == agent.read("ran") == "x" and "zero is a device" in agent.log()
+
+
+# --- the process ---
+
+
+@pytest.mark.parametrize("key", ["required", "error_fatal"])
+def test_exit_after_auth_tries_what_it_can_do_without(run, key):
+    more = f"{key} = false\n"
+    agent = run(ONCE + template("a", USER, more + 'command = "cp out/a out/ran"') + template("b", '{{ parseInt "x" }}', more)
+                + template("c", '{{ secret "kv/data/forbidden/x" }}', more) + template("d", "x", more + 'command = "false"')).ended()
+    assert agent.read("ran").startswith("v-")
+
+
+def test_a_failing_command_counts_where_one_of_its_templates_is_required(run):
+    run(ONCE + template("a", "x", 'required = false  command = "false"') + template("b", "x", 'command = "false"')).ended(1)
+
+
+def test_exit_after_auth_gives_up_after_num_retries(run):
+    agent = run(ONCE + template("a", '{{ secret "kv1/never" }}'),
+                before="sed -i 's/^vault {/& retry { num_retries = -1 }/' ../agent.hcl").ended(1)
+    assert "needs kv1/never" in agent.log()
