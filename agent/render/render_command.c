@@ -1,7 +1,9 @@
 /* agent/render/render_command.c: the commands of templates: after all files of a pass, in the order of the configuration, equal ones once. */
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/config/config.h"
 #include "agent/render/render.h"
 #include "agent/runner/runner.h"
 #include "common/clock.h"
@@ -113,10 +115,39 @@ static void on_end(const struct runner_end *end, void *arg)
                 loop_timer_in(all->judge, 0);
 }
 
+/* New, and so are its texts. Vault Agent tells its commands the way to Vault; the agent's own environment goes before. */
+static char **command_environment(const struct config_vault *v)
+{
+        static const char *const prefixes[] = {"VAULT", "BAO"};
+        cleanup_free char *address = mem_strndup(v->address, strcspn(v->address, ","));
+        const char *const told[][2] = {{"ADDR", address},
+                                       {"CACERT", v->ca_cert},
+                                       {"CAPATH", v->ca_path},
+                                       {"TLS_SERVER_NAME", v->tls_server_name}};
+        cleanup_free const char **own = render_environment();
+        size_t len = 0;
+        char **env;
+
+        while (own[len])
+                len++;
+        env = mem_array(len + array_len(prefixes) * array_len(told) + 1, sizeof(*env));
+        for (size_t i = 0; i < len; i++)
+                env[i] = mem_strdup(own[i]);
+        for (size_t p = 0; p < array_len(prefixes); p++) {
+                for (size_t i = 0; i < array_len(told); i++) {
+                        cleanup_free char *name = mem_printf("%s_%s", prefixes[p], told[i][0]);
+
+                        if (told[i][1] && !getenv(name))
+                                env[len++] = mem_printf("%s=%s", name, told[i][1]);
+                }
+        }
+        return env;
+}
+
 static void begin(struct renders *all, const struct render_config *cfg)
 {
-        cleanup_free const char **env = render_environment();
-        struct runner_command command = render_program(cfg->command, env);
+        char **env = command_environment(&all->ctx.config->vault);
+        struct runner_command command = render_program(cfg->command, (const char *const *)env);
 
         command.timeout_usec = cfg->command_usec;
         for (size_t i = 0; i < all->followed_len; i++) {
@@ -128,6 +159,7 @@ static void begin(struct renders *all, const struct render_config *cfg)
                 r->command_due = false;
         }
         all->run = runner_run(all->ctx.runner, &command, on_end, all);
+        child_config_free_list(env);
 }
 
 /* --- the next --- */

@@ -414,3 +414,8 @@ def test_exit_after_auth_gives_up_after_num_retries(run):
     agent = run(ONCE + template("a", '{{ secret "kv1/never" }}'),
                 before="sed -i 's/^vault {/& retry { num_retries = -1 }/' ../agent.hcl").ended(1)
     assert "needs kv1/never" in agent.log()
+
+
+def test_a_command_is_told_the_way_to_vault(run):
+    agent = run(ONCE + template("a", "x", 'command = "echo $VAULT_ADDR $BAO_CACERT >out/ran"')).ended()
+    assert agent.read("ran").split() == [agent.vault.address, agent.vault.ca_file]
