@@ -1,5 +1,6 @@
 /* agent/main.c: the command line of leasekeeperd. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
@@ -166,6 +167,17 @@ static int set_up_log(const struct command_line *cl, const struct config_process
         return err;
 }
 
+/* For a file that was made for the agent in a folder that is closed to it, like /run. */
+static bool write_in_place(const char *path, const char *text, size_t len)
+{
+        int fd = open(path, O_WRONLY | O_TRUNC | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+        bool written = fd >= 0 && write(fd, text, len) == (ssize_t)len;
+
+        if (fd >= 0)
+                close(fd);
+        return written;
+}
+
 static int write_pid_file(const char *path)
 {
         const struct fs_owner owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = 0644};
@@ -173,6 +185,8 @@ static int write_pid_file(const char *path)
         int len = snprintf(text, sizeof(text), "%d\n", (int)getpid()),
             err = path ? fs_write_whole(path, text, (size_t)len, &owner) : 0;
 
+        if (err == -EACCES && write_in_place(path, text, (size_t)len))
+                return 0;
         if (err < 0)
                 log_error("writing pid_file %s failed: %s", path, strerror(-err));
         return err;

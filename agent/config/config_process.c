@@ -12,6 +12,8 @@ void config_read_log_level(struct config_reader *r, const struct hcl_node *value
         struct config_process *p = field;
         enum log_level level = LOG_LEVEL_INFO;
 
+        if (value->text && !*value->text)
+                return;
         if (!value->text || (strcmp(value->text, "notice") != 0 && log_level_parse(value->text, &level) < 0))
                 config_error(r, value, "\"log_level\" is error, warn, info, debug or trace; correct it");
         p->has_log_level = true;
@@ -22,6 +24,8 @@ void config_read_log_format(struct config_reader *r, const struct hcl_node *valu
 {
         static const char *const words[] = {"standard", "json"};
 
+        if (value->text && !*value->text)
+                return;
         ((struct config_process *)field)->log_json = config_read_choice(r, value, words, array_len(words)) == 1;
 }
 
@@ -34,6 +38,16 @@ static void check_file(struct config_reader *r, char **path, const char *what)
                 config_claim(r, CLAIM_FILE, *path, what, r->top);
 }
 
+static void name_log_in_folder(char **path)
+{
+        char *folder = *path, *slash = folder ? strrchr(folder, '/') : NULL;
+
+        if (!slash || slash[1])
+                return;
+        *path = mem_printf("%sleasekeeperd.log", folder);
+        mem_free(folder);
+}
+
 void config_check_process(struct config_reader *r)
 {
         struct config_process *p = &r->config->process;
@@ -42,6 +56,7 @@ void config_check_process(struct config_reader *r)
                 p->pid_file = mem_free(p->pid_file);
         if (p->log_file && fs_is_null(p->log_file))
                 p->log_file = mem_free(p->log_file);
+        name_log_in_folder(&p->log_file);
         check_file(r, &p->pid_file, "pid_file");
         check_file(r, &p->log_file, "log_file");
 }

@@ -419,3 +419,15 @@ def test_exit_after_auth_gives_up_after_num_retries(run):
 def test_a_command_is_told_the_way_to_vault(run):
     agent = run(ONCE + template("a", "x", 'command = "echo $VAULT_ADDR $BAO_CACERT >out/ran"')).ended()
     assert agent.read("ran").split() == [agent.vault.address, agent.vault.ca_file]
+
+
+def test_log_file_may_be_a_folder_and_log_keys_empty(run):
+    agent = run(ONCE + 'log_file = "@DIR@/out/"  log_level = ""  log_format = ""\n' + template("a", "x")).ended()
+    assert "is written" in agent.read("leasekeeperd.log")
+
+
+@pytest.mark.root
+def test_pid_file_in_a_closed_folder(run, scratch):
+    agent = run(ONCE + 'pid_file = "@DIR@/out/run/pid"\n' + template("a", "x"), uid=scratch.ids.agent,
+                before=f"mkdir -m 755 run; touch run/pid; chown {scratch.ids.agent} run/pid").ended()
+    assert int(agent.read("run/pid")) == agent.process.pid
