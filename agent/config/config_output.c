@@ -71,6 +71,8 @@ static void check_memory(struct config_reader *r, const struct hcl_node *body, c
         bool is_memory = true;
         int found;
 
+        if (fs_is_device(o->path)) /* /dev is a tmpfs */
+                config_error(r, body, "%s is a device, and would be replaced; name a file", title);
         if (o->allow_disk)
                 return;
         found = fs_is_memory(o->path, &is_memory);

@@ -395,6 +395,11 @@ def test_no_device_is_replaced(run):
     assert agent.read("a") == agent.read("ran") == "x" and "zero is a device" in agent.log()
 
 
+def test_a_file_block_refuses_a_device(run):
+    agent = run(ONCE + 'secret "a" { path = "pki/cert/ca"  file "@DIR@/out/null" { } }', before="ln -s /dev/null .").ended(1)
+    assert "is a device" in agent.log()
+
+
 # --- the process ---
 
 
