@@ -139,6 +139,32 @@ def test_ldap_lives_on(stand):
     lives_on(stand, Ldap)
 
 
+@pytest.mark.root
+@side_by_side
+def test_ldap_leaves_nothing(stand):
+    leaves_nothing(stand, Ldap)
+
+
+@pytest.mark.root
+@side_by_side
+def test_cert_leaves_nothing_of_a_replaced_key(stand):
+    """The key in use is kept: renewals go over it."""
+    method, agent, _ = make(stand, Cert, "reload = true")
+    stand.vault.write(f"auth/{method.mount}/certs/notes", {"token_ttl": "1h", "token_max_ttl": "24h"})
+    pair = method.good()
+    needle = pair[pair.rindex("-----BEGIN"):].splitlines()[1].encode()
+    method.put(agent, pair)
+    agent.launch()
+    agent.wait_ready(30)
+    assert needle in memory(agent.process.pid), "the agent's memory was not read well enough"
+    first = accessor(stand)
+    method.put(agent, method.good())
+    wait_until("the old token to be gone", lambda: not token_lives(stand, first), 30, 0.1)
+    wait_until("its key to leave the state", lambda: needle not in read_bytes(os.path.join(agent.state, "tokens.json")))
+    wait_until("its key to be wiped", lambda: needle not in memory(agent.process.pid), 30, 0.5)
+    assert needle not in read_bytes(agent.log)
+
+
 @side_by_side
 def test_cert_lives_on(stand):
     """The pair is another one before the token ends: it is renewed over the old one, and the next login shows the new."""
