@@ -320,3 +320,19 @@ def test_hvac_reads_through_the_agent(stand, port_agent, way):
     assert said["kv2"]["data"]["data"] == stand.dbinfo()
     assert "permission denied" in said["write"]
     assert not made.asked()
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("go"), reason="needs Go 1.19 or later")
+def test_the_go_client_reads_through_the_agent(stand, port_agent):
+    program = os.path.join(TOP, "build", "go-client")
+    subprocess.run(["go", "build", "-buildvcs=false", "-o", program, "."], cwd=os.path.join(TOP, "tests", "clients", "go"),
+                   env={**os.environ, "GOTOOLCHAIN": "local", "CGO_ENABLED": "0"}, check=True)
+    names, ids = stand.names, stand.ids
+    for url in (*port_agent.urls, f"unix://{port_agent.socket}"):
+        client = run([*ids.prefix(ids.app), stand.scratch.program(program, ids.app), names.creds_path, names.kv1_mount,
+                      names.kv2_mount], {"VAULT_ADDR": url})
+        assert client.returncode == 0, client.stderr
+        said = json.loads(client.stdout)
+        assert "permission denied" in said.pop("write")
+        assert said == {"sealed": False, "creds": stand.secret("db")["data"], "kv1": stand.dbinfo(), "kv2": stand.dbinfo()}

@@ -1,5 +1,6 @@
 """Secrets that are made by a POST with parameters, on the real server."""
 
+import base64
 import os
 import subprocess
 
@@ -64,3 +65,19 @@ secret "otp" {{
     assert secret["kind"] == "dynamic" and secret["data"]["ip"] == "10.1.2.3" and secret["data"]["key"]
     assert stand.app_peer.ask(stand.agent.socket, "GET", f"/v1/{mount}/creds/otp").status == 405
     assert len(stand.vault.call("LIST", f"sys/leases/lookup/{mount}/creds/otp")["data"]["keys"]) == 1
+
+
+def test_a_data_key_of_transit_is_made_again_at_refresh(stand):
+    stand.provision()
+    mount = f"{stand.names.prefix}transit"
+    path = f"{mount}/datakey/plaintext/app"
+    stand.vault.write(f"sys/mounts/{mount}", {"type": "transit"})
+    stand.vault.write(f"{mount}/keys/app", {})
+    rules = policy_text(stand.names) + f'path "{path}" {{ capabilities = ["update"] }}\n'
+    stand.vault.call("PUT", f"sys/policies/acl/{stand.names.policy}", {"policy": rules})
+    stand.start_agent(secrets=f'secret "key" {{ path = "{path}"  parameters {{ bits = 128 }}  refresh = "1s"  mint_burst = 100\n'
+                              f'allow {{ user = "{stand.ids.app}" }} }}\n')
+    first = stand.secret("key")
+    second = stand.secret("key", f"?consumer=looker&after={first['version']}&wait=30s")["data"]
+    assert second != first["data"] and len(base64.b64decode(second["plaintext"])) == 16
+    assert stand.vault.write(f"{mount}/decrypt/app", {"ciphertext": second["ciphertext"]})["data"]["plaintext"] == second["plaintext"]

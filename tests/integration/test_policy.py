@@ -115,15 +115,9 @@ def test_the_policy_of_a_template_that_makes_a_certificate(stand):
 def test_the_policy_of_a_template_that_lists_and_reads(stand):
     """KV version 2, by its short path: what is printed for version 1 is not used."""
     mount = stand.names.kv2_mount
-    prove_template(stand, f'{{{{ range secrets "{mount}/notes/" }}}}{{{{ . }}}}{{{{ end }}}}'
+    prove_template(stand, f'{{{{ range secrets "{mount}/notes/" }}}}{{{{ . }}}}{{{{ end }}}}{{{{ secrets "{mount}/" }}}}'
                           f'{{{{ with secret "{mount}/notes/dbinfo" }}}}{{{{ .Data.data.database }}}}{{{{ end }}}}',
-                   unused=[f"{mount}/notes", f"{mount}/notes/dbinfo"])
-
-
-@side_by_side
-def test_the_policy_of_a_template_that_lists_a_mount(stand):
-    mount = stand.names.kv2_mount
-    prove_template(stand, f'{{{{ secrets "{mount}/" }}}}', unused=[mount])
+                   unused=[mount, f"{mount}/notes", f"{mount}/notes/dbinfo"])
 
 
 @side_by_side

@@ -169,6 +169,13 @@ def test_a_command_of_two_templates_that_fails_is_owed_to_both(run):
     assert agent.wait_for("ran") == "done\n"
 
 
+def test_a_forbidden_path_delays_no_command_of_a_neighbour(run):
+    """Each reload begins the wait for all files anew: a command that waited for this one would never run."""
+    agent = run(template("a", "x", 'command = "echo >out/ran"') + template("b", '{{ secret "kv/data/forbidden/x" }}'))
+    wait_until("the refusal", lambda: "reading failed" in agent.log())
+    wait_until("the command", lambda: agent.read("ran") or agent.process.send_signal(signal.SIGHUP), 30, 1)
+
+
 def test_a_command_that_was_owed_runs_after_a_restart(run):
     agent = run(template("a", "x", 'command = "test -e @DIR@/allowed && echo done >@DIR@/out/ran"')
                 + template("b", "y", 'on_change { exec = ["/bin/sh", "-c", "test -e @DIR@/allowed && echo done >@DIR@/out/told"] }'))
@@ -297,6 +304,18 @@ def test_the_example_of_a_migration_runs_as_it_is(run, servers):
     ours.wait_for("ran")
     assert len(login) == len(ours.read("db.env").splitlines()) == 2
     assert login["DB_USER"] in {row[0] for row in servers[1].sql("SELECT User FROM mysql.global_priv")}
+
+
+def test_the_way_back_and_forth_takes_the_same_file(run, servers):
+    """Ours, the real `bao agent`, ours again: which finds its login in the state."""
+    before = examples_of("MIGRATING.md")[0]
+    agent = run(ONCE + before[before.index("template {"):].replace("/run/app", "@DIR@/out")
+                .replace("systemctl restart app", "cat out/db.env >>out/ran")).ended()
+    for agent.kind in ("bao", "leasekeeperd"):
+        agent.start().ended()
+    first, theirs, last = re.fullmatch(r"DB_USER=(\S+)\nDB_PASSWORD=\S+\n" * 3, agent.read("ran")).groups()
+    assert first == last != theirs
+    assert {first, theirs} <= {row[0] for row in servers[1].sql("SELECT User FROM mysql.global_priv")}
 
 
 def test_what_no_try_heals_ends_the_process_within_20_seconds(run):
