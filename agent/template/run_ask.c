@@ -173,6 +173,19 @@ static struct value member_of(struct value data, const char *name)
         return found ? *found : (struct value){.type = VALUE_NIL};
 }
 
+/* With format=pem_bundle the private key stands before the certificate, and the chain behind it. */
+static struct value leaf_of(struct value v)
+{
+        static const char first[] = "-----BEGIN CERTIFICATE-----", last[] = "-----END CERTIFICATE-----";
+        const char *begin, *end;
+
+        if (v.type != VALUE_STRING || v.text.len == 0)
+                return v;
+        begin = memmem(v.text.p, v.text.len, first, strlen(first));
+        end = begin ? memmem(begin, v.text.len - (size_t)(begin - v.text.p), last, strlen(last)) : NULL;
+        return end ? value_text((struct text){begin, (size_t)(end - begin) + strlen(last)}) : v;
+}
+
 static struct value certificate_of(struct run *r, const struct template_reply *reply)
 {
         struct text json = {reply->data ? reply->data : "{}", reply->data ? reply->data_len : 2};
@@ -186,7 +199,7 @@ static struct value certificate_of(struct run *r, const struct template_reply *r
                 chain = nil_list(r, VALUE_LIST);
 
         const struct value_entry members[] = {
-                {TEXT("Cert"), pem(r, member_of(data, "certificate"))},
+                {TEXT("Cert"), pem(r, leaf_of(member_of(data, "certificate")))},
                 {TEXT("Key"), pem(r, member_of(data, "private_key"))},
                 {TEXT("CA"), pem(r, member_of(data, "issuing_ca"))},
                 {TEXT("CAChain"), texts_of(r, chain)},

@@ -365,6 +365,11 @@ def test_the_top_of_a_mount_is_listed(run, path):
     assert agent.wait_for("a") == "true"
 
 
+def test_the_cert_of_a_bundle_holds_no_key(run):
+    agent = run(template("a", '{{ (pkiCert "pki/issue/web" "common_name=a" "format=pem_bundle").Cert }}'))
+    assert re.fullmatch(cases.SHAPES["cert"] + "\n", agent.wait_for("a"))
+
+
 # --- what is at the destination before ---
 
 
@@ -396,7 +401,8 @@ def test_links_of_our_own_count_as_their_files(run):
 @pytest.mark.root
 def test_nothing_is_written_through_a_link_of_somebody_else(run):
     agent = run(ONCE + template("a", write_to("theirs")) + template("b", write_to("folder/ours")),
-                before='printf old >real; ln -s real theirs; ln -s "$PWD/real" ours; ln -s . folder; chown -h 5 theirs folder').ended(1)
+                before='printf old >real; ln -s real theirs; ln -s "$PWD/real" ours; ln -s . folder;'
+                       'chown -h 5 theirs folder').ended(1)
     assert (agent.read("theirs"), agent.read("real")) == ("x", "old")
 
 
