@@ -1,6 +1,8 @@
 /* agent/keeper/keeper_mint.c: a mint, or the reading of a static secret, from the wish to the content (rules 4, 5, 10, 11, 12). */
 #include "agent/keeper/keeper_mint.h"
 
+#include <string.h>
+
 #include "agent/keeper/keeper_state.h"
 #include "agent/pki/keypair.h"
 #include "agent/login/auth.h"
@@ -16,15 +18,35 @@
 #define NEW_TOKEN_WAIT_USEC (2 * USEC_PER_SEC)
 #define MOUNT_WAIT_USEC     (5 * USEC_PER_SEC) /* for somebody else's question; its answer ends the wait */
 
+/* Where the mount is hidden no data/ is put in. Return: new: the error, with the path that may be meant; NULL: there is none. */
+static char *with_likely_path(const struct keeper *k, const struct vault_reply *reply)
+{
+        const struct mount *mount = k->cfg && reply->outcome == VAULT_NOT_FOUND ? keeper_mount(k) : NULL;
+        const char *path, *rest;
+
+        if (!mount || !mount->hidden || !spec_is_read(&k->cfg->spec))
+                return NULL;
+        path = k->cfg->spec.path;
+        rest = strchr(path + k->cfg->namespace_len, '/');
+        if (!rest || strstr(rest, "/data/") || strstr(rest, "/metadata/"))
+                return NULL;
+        return mem_printf("%s; on KV version 2 it is %.*s/data%s", reply->error, (int)(rest - path), path, rest);
+}
+
 static void mint_failed(struct keeper *k, const struct vault_reply *reply, const char *what)
 {
+        cleanup_free char *hint = with_likely_path(k, reply);
+        struct vault_reply told = *reply;
+
+        if (hint)
+                told.error = hint;
         if (reply->turned_away)
                 life_on_mint_turned_away(&k->life, keeper_now(), reply->retry_after_usec);
         else
                 life_on_mint_failed(&k->life, keeper_now(), reply->outcome, reply->retry_after_usec);
         if (reply->outcome == VAULT_FORBIDDEN && k->asked_with != auth_token(k->all->ctx.auth))
                 k->life.mint_retry_usec = 0; /* of a token that is no more: it says nothing about the path */
-        keeper_call_failed(k, what, reply, k->life.mint_retry_usec);
+        keeper_call_failed(k, what, &told, k->life.mint_retry_usec);
         k->key = keypair_free(k->key);
 }
 

@@ -233,3 +233,11 @@ def test_a_mount_that_is_hidden_is_read_by_its_answers_shape(scene):
     assert scene.data("two")["data"] == {"a": "b"}
     assert scene.data("one")["data"] == {"data": {"a": "b"}, "metadata": {}}
     assert scene.count("sys/internal/ui/mounts/*") == 2 and scene.count("auth/token/lookup-self") == 1
+
+
+@scene_of
+def test_a_404_under_a_hidden_mount_names_the_likely_path(scene):
+    scene.vault.script("sys/internal/ui/mounts/*", forever({"status": 403, "body": {"errors": ["preflight"]}}))
+    scene.vault.script("kv2/a", forever({"status": 404, "body": {"errors": []}}))
+    scene.start(secret("short", "kv2/a", "required = false"), secret("db"))
+    wait_until("the hint", lambda: "it is kv2/data/a" in scene.agent.process.log_text())
