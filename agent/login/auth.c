@@ -146,7 +146,7 @@ static void install(struct auth *a, struct token *t)
         if (a->record.token && token_alive(a->record.token, now))
                 auth_record_retire(&a->record, a->record.token);
         else
-                token_unref(a->record.token);
+                auth_record_release(a->record.token);
         a->record.token = t;
         vault_link_cancel(a->token_call); /* it was about the token before, and so would its answer be */
         a->token_call = NULL;

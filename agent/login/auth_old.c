@@ -7,7 +7,6 @@
 #include "agent/login/vault_link.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/secret.h"
 
 struct auth_old {
         struct vault_link *link;
@@ -57,9 +56,7 @@ bool auth_old_holds_login(const struct auth_old *o)
 
 static void drop(struct auth_record *r, size_t i)
 {
-        /* A keeper refers to the token of its last request, maybe for days. The key is good for a new login. */
-        r->old[i]->identity = secret_free(r->old[i]->identity);
-        token_unref(r->old[i]);
+        auth_record_release(r->old[i]);
         r->old_len--;
         memmove(&r->old[i], &r->old[i + 1], (r->old_len - i) * sizeof(r->old[0]));
 }

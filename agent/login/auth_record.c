@@ -157,10 +157,18 @@ struct token *auth_record_token(const struct auth_record *r)
         return r->token && token_alive(r->token, auth_now()) ? r->token : NULL;
 }
 
+/* A keeper refers to the token of its last request, maybe for days; and the key is good for a new login. */
+void auth_record_release(struct token *t)
+{
+        if (t)
+                t->identity = secret_free(t->identity);
+        token_unref(t);
+}
+
 void auth_record_retire(struct auth_record *r, struct token *t)
 {
         if (r->old_len == AUTH_OLD_MAX) { /* left to its end */
-                token_unref(r->old[0]);
+                auth_record_release(r->old[0]);
                 memmove(r->old, r->old + 1, (AUTH_OLD_MAX - 1) * sizeof(r->old[0]));
                 r->old_len--;
         }

@@ -36,5 +36,6 @@ void auth_record_retire(struct auth_record *r, struct token *t);     /* steals t
 /* Is it ours to revoke, and its leases with it? What somebody put into a file is his, and a batch token cannot be revoked (rule 6). */
 bool auth_record_can_revoke(const struct auth_record *r, const struct token *t);
 json_t *auth_record_status(const struct auth_record *r, const char *error); /* new: for status; no secret in it */
+void auth_record_release(struct token *t); /* steals one that has left the record, and wipes its client key; takes NULL */
 
 #endif
