@@ -7,9 +7,11 @@ import time
 
 import pytest
 
-from box import Unchanged, other_version, settle
+from box import TOP, Unchanged, other_version, settle
 from load import Load
 from servers import free_port, wait_until
+from test_hooks import Handshakes
+from test_recipes import block as recipe
 
 
 def exposure(deployment, unit):
@@ -242,6 +244,46 @@ def test_a_hook_reloads_a_unit(deployed):
     finally:
         d.box.put("/etc/leasekeeper/agent.hcl", config, "0640", "root:leasekeeper")
         d.box.sh("leasekeeper reload; systemctl stop nginx; rm /etc/systemd/system/nginx.service; systemctl daemon-reload")
+
+
+def start_nginx(d, port):
+    d.box.copy_in(os.path.join(TOP, "build", "nginx", "usr", "sbin", "nginx"), "/usr/sbin/nginx")
+    d.box.put("/run/nginx/conf", f"""pid /run/nginx/pid; daemon off; user nobody nogroup; error_log stderr; events {{ }}
+http {{
+  access_log off;
+  client_body_temp_path b; proxy_temp_path p; fastcgi_temp_path f; uwsgi_temp_path u; scgi_temp_path s;
+  server {{ listen 127.0.0.1:{port} ssl; {recipe("nginx", "nginx")} }}
+}}
+""")
+    d.box.put("/etc/systemd/system/nginx.service", "[Service]\nExecStart=/usr/sbin/nginx -e stderr -p /run/nginx/ -c conf\n"
+              "ExecReload=/usr/sbin/nginx -e stderr -p /run/nginx/ -c conf -s reload\n")
+    d.box.sh("systemctl daemon-reload && systemctl start nginx")
+    wait_until("nginx", lambda: d.box.try_sh("test -s /run/nginx/pid").returncode == 0)
+
+
+def test_nginx_is_reloaded_by_its_unit_under_load(deployed):
+    """The recipe of docs/RECIPES.md: each certificate is served, and no handshake fails."""
+    d, config, port = deployed, deployed.agent_config(), free_port()
+    shown = (recipe("nginx", "hcl").replace('"tls" {', '"web" { mint_burst = 20').replace("notes.example", "localhost")
+             .replace("pki_int/sign/notes", d.stand.names.issue_path))  # whose budget no other test has used
+    client = Handshakes(port, d.stand.pair.root_ca)
+    try:
+        d.box.sh("cp /usr/share/doc/leasekeeper/examples/leasekeeper-hooks.rules /etc/polkit-1/rules.d/")
+        d.box.put("/etc/leasekeeper/agent.hcl", config + shown, "0640", "root:leasekeeper")
+        d.box.sh("leasekeeper reload")
+        wait_until("the file", lambda: d.box.try_sh("test -s /run/leasekeeper/out/nginx.pem").returncode == 0)
+        start_nginx(d, port)
+        client.start()
+        wait_until("a handshake", lambda: client.serials)
+        for count in (2, 3):
+            d.box.sh("leasekeeper rotate web")
+            wait_until(f"{count} certificates on the wire", lambda n=count: len(client.serials) >= n, 90)
+        assert client.failures == []
+    finally:
+        client.ended.set()
+        d.box.put("/etc/leasekeeper/agent.hcl", config, "0640", "root:leasekeeper")
+        d.box.sh("leasekeeper reload; systemctl stop nginx; rm -rf /run/nginx /etc/systemd/system/nginx.service "
+                 "/etc/polkit-1/rules.d/leasekeeper-hooks.rules; systemctl daemon-reload")
 
 
 def test_a_program_under_the_agent_ends_with_it(deployed):
