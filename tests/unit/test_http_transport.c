@@ -491,6 +491,9 @@ static void clients_that_read_nothing_make_way(void **state)
                 http_scene_turn(s);
         }
         for (size_t i = 0; i < array_len(deaf); i++) { /* each newcomer takes the place of a deaf one */
+                slow->paused = false;
+                raw_receive(slow);
+                slow->paused = true;
                 c = http_scene_client(s);
                 raw_send(c, GET("/later"));
                 wait_for(s, s->held);

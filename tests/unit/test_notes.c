@@ -619,7 +619,13 @@ static void killed_sessions_lose_and_double_nothing(void **state)
         desk_ready(&d);
         stream_begin(&s, &d, 8000);
         while (!stream_is_done(&s)) {
-                desk_turn(&d, 5000);
+                const struct stream before = s;
+
+                /* By the clock alone, a busy machine would see each session killed before it has logged in. */
+                while (!stream_is_done(&s) && (s.created == before.created || s.lists == before.lists) && !s.bad)
+                        desk_turn(&d, 5000);
+                if (s.bad)
+                        break;
                 mariadb_kill_user(server, "app");
         }
         stream_end(&s);
