@@ -290,6 +290,7 @@ _Noreturn void runner_helper(int fd)
         (void)prctl(PR_SET_NAME, "leasekeeper-run");
         (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
         h.wire = wire_new(h.loop, agent_fd, on_frame, on_closed, &h);
+        mem_give_back();
         loop_run(h.loop);
         _exit(0);
 }
