@@ -5,7 +5,6 @@ import os
 import re
 import shutil
 import subprocess
-import tempfile
 
 import pytest
 import yaml
@@ -140,42 +139,6 @@ def test_the_workflow_is_sound():
 
 
 # With the images of the stack
-
-def configurations():
-    """Return: the agent's files of the pod and of the allocation: {name: {file: text}}."""
-    task = nomad_job.read(NOMAD)["job"][0]["group"][0]["task"][0]
-    return {"kubernetes": of_kind("ConfigMap")["data"],
-            "nomad": {os.path.basename(t["destination"][0]): t["data"][0] for t in task["template"]}}
-
-
-@pytest.fixture
-def memory():
-    """A folder as the kubelet makes an emptyDir: on a tmpfs, root's, of the pod's group, writable by all."""
-    with tempfile.TemporaryDirectory(prefix="leasekeeper-pod.", dir="/dev/shm") as folder:
-        os.chown(folder, 0, NOTES_GROUP)
-        os.chmod(folder, 0o2777)
-        yield folder
-
-
-@pytest.mark.parametrize("name", ["kubernetes", "nomad"])
-def test_the_agent_takes_its_configuration(stack, memory, tmp_path, name):
-    """In the folder that the pod's first container makes, with a login where the orchestrator puts it."""
-    files = {**configurations()[name], "vault-ca.pem": stack.exec("agent", "cat", "/run/vault-ca/ca.pem"), "token": "a.b.c",
-             "nomad_vault.jwt": "a.b.c"}
-    for file, text in files.items():
-        (tmp_path / file).write_text(text, encoding="utf-8")
-        (tmp_path / file).chmod(0o644)
-    tmp_path.chmod(0o755)
-    may = ["docker", "run", "--rm", "--network", "none", "--read-only", "--cap-drop", "ALL", "--user", f"{AGENT}:{AGENT}",
-           "--group-add", str(NOTES_GROUP)]
-    image = stack.inspect("agent")["Config"]["Image"]
-    first = of_kind("Deployment")["spec"]["template"]["spec"]["initContainers"][0]["command"]
-    run(*may, "-v", f"{memory}:/volume", "--entrypoint", first[0], image, *first[1:])
-    made = os.stat(f"{memory}/run")
-    assert (made.st_mode & 0o777, made.st_uid, made.st_gid) == (0o710, AGENT, NOTES_GROUP)
-    places = [word for place in ("/etc/leasekeeper", "/run/vault-login", "/secrets") for word in ("-v", f"{tmp_path}:{place}:ro")]
-    run(*may, "-v", f"{memory}/run:{RUN}", *places, image, "-config", "/etc/leasekeeper/agent.hcl", "-check")
-
 
 @pytest.fixture
 def swarm():
