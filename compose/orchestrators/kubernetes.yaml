@@ -3,8 +3,9 @@
 #   kubectl apply -f kubernetes.yaml
 #
 # To be set before: the images' registry, Vault's address and authority (ConfigMap notes-agent), and where Vault and the database
-# are (NetworkPolicy). Vault needs the policy of compose/vault/provision.py and a role for the service account:
+# are (NetworkPolicy). Vault needs what compose/vault/provision.py sets up, the certificate's name, and a role for the service account:
 #
+#   vault patch pki_int/roles/notes allowed_domains=notes.notes.svc
 #   vault write auth/kubernetes/role/notes bound_service_account_names=notes bound_service_account_namespaces=notes \
 #         audience=vault token_policies=notes
 apiVersion: v1

@@ -2,13 +2,14 @@
 #
 #   nomad var put nomad/jobs/notes vault_ca=@vault-ca.pem && nomad job run notes.nomad.hcl
 #
-# To be set before: the images' registry, and Vault's address. Vault needs the policy of compose/vault/provision.py and a role for
-# Nomad's workload identities:
+# To be set before: the images' registry, and Vault's address. Vault needs what compose/vault/provision.py sets up, the certificate's
+# name, and a role for Nomad's workload identities:
 #
+#   vault patch pki_int/roles/notes allowed_domains=notes.service.consul
 #   vault auth enable -path=jwt-nomad jwt
 #   vault write auth/jwt-nomad/config jwks_url=https://nomad.example:4646/.well-known/jwks.json
-#   vault write auth/jwt-nomad/role/notes role_type=jwt user_claim=nomad_job_id bound_audiences=vault \
-#         bound_claims=nomad_job_id=notes bound_claims=nomad_task=agent token_policies=notes
+#   echo '{"bound_claims": {"nomad_job_id": "notes", "nomad_task": "agent"}}' | \
+#         vault write auth/jwt-nomad/role/notes - role_type=jwt user_claim=nomad_job_id bound_audiences=vault token_policies=notes
 job "notes" {
   group "notes" {
     count = 2
