@@ -20,6 +20,7 @@ struct want { /* one secret */
         bool required; /* by one of its templates */
         bool has_heir; /* a block was made for the same, and has no version yet */
         bool is_idle;  /* in the list of those that may be given up */
+        bool is_past;  /* its block is for something else now: in neither map, it only keeps what files have */
 };
 
 struct render_edge { /* this template needs that secret */
@@ -40,6 +41,7 @@ struct render_wants {
         struct want **all;
         size_t len, cap;
         size_t heirs;   /* how many have one */
+        size_t past;    /* how many are */
         bool all_asked; /* each template has been rendered since the start or the last reload, or tried to be */
         bool is_ending;
 };
@@ -118,6 +120,44 @@ static void set_heir(struct render_wants *w, struct want *want, bool has_heir)
         want->has_heir = has_heir;
 }
 
+static bool is_used(const struct want *want, uint64_t version)
+{
+        const struct render_edge *e = want->edges;
+
+        while (e && e->used != version)
+                e = e->next_of_want;
+        return e != NULL;
+}
+
+/* A block that gets its path back has the same version for two. */
+static bool is_used_by_any(const struct render_wants *w, const struct want *want, uint64_t version)
+{
+        for (size_t i = 0; w->past > 0 && i < w->len; i++)
+                if (w->all[i]->secret == want->secret && is_used(w->all[i], version))
+                        return true;
+        return is_used(want, version);
+}
+
+/* The new one is held before the old one is let go. */
+static void use(const struct render_wants *w, struct render_edge *e, uint64_t version)
+{
+        struct store_secret *s = e->want->secret;
+        uint64_t before = e->used;
+
+        if (version == before || !s || w->is_ending)
+                return;
+        e->used = version;
+        if (version > 0)
+                store_hold_version(w->store, s, version, STORE_TEMPLATE, true);
+        if (before > 0 && !is_used_by_any(w, e->want, before))
+                store_hold_version(w->store, s, before, STORE_TEMPLATE, false);
+}
+
+static bool has_version(const struct store_secret *s)
+{
+        return store_current(s) && !store_current(s)->before;
+}
+
 /*
  * A block that asks for the same takes the place of a secret that nobody had configured, once it has a version: until then files have the
  * other's. Return: is it another one?
@@ -125,11 +165,13 @@ static void set_heir(struct render_wants *w, struct want *want, bool has_heir)
 static bool find_secret(struct render_wants *w, struct want *want)
 {
         struct store_secret *old = want->secret, *s = ask_for(w, want);
-        bool waits = s && s != old && old && store_current(old) && !store_current(s);
+        bool waits = s && s != old && old && has_version(old) && !has_version(s);
 
         set_heir(w, want, waits);
         if (waits || s == old)
                 return false;
+        for (struct render_edge *e = want->edges; e; e = e->next_of_want)
+                use(w, e, 0);
         set_secret(w, want, s);
         if (old)
                 give_up(w, old);
@@ -216,30 +258,6 @@ static void let_go_if_known(const struct render_wants *w, struct store_secret *s
                 if (!e->is_known)
                         return;
         store_let_go(w->store, s, STORE_TEMPLATE_SAVED);
-}
-
-static bool is_used(const struct want *want, uint64_t version)
-{
-        const struct render_edge *e = want->edges;
-
-        while (e && e->used != version)
-                e = e->next_of_want;
-        return e != NULL;
-}
-
-/* The new one is held before the old one is let go. */
-static void use(const struct render_wants *w, struct render_edge *e, uint64_t version)
-{
-        struct store_secret *s = e->want->secret;
-        uint64_t before = e->used;
-
-        if (version == before || !s || w->is_ending)
-                return;
-        e->used = version;
-        if (version > 0)
-                store_hold_version(w->store, s, version, STORE_TEMPLATE, true);
-        if (before > 0 && !is_used(e->want, before))
-                store_hold_version(w->store, s, before, STORE_TEMPLATE, false);
 }
 
 static void edge_free(struct render_wants *w, struct render_edge *e)
@@ -335,7 +353,10 @@ static void forget(struct render_wants *w, struct want *want)
 
         w->all[want->at] = last;
         last->at = want->at;
-        name_map_remove(w->by_identity, want->identity);
+        if (want->is_past)
+                w->past--;
+        else
+                name_map_remove(w->by_identity, want->identity);
         want_free(want);
 }
 
@@ -375,11 +396,26 @@ static void tell_all(const struct want *want, void (*changed)(struct render *ren
                 changed(e->render);
 }
 
+/* A template that still asks for the same gets a new want. */
+static void set_past_if_moved(struct render_wants *w, struct want *want)
+{
+        if (want->is_past || !want->secret || spec_same(&store_config(want->secret)->spec, &want->spec))
+                return;
+        name_map_remove(w->by_identity, want->identity);
+        name_map_remove(w->by_name, want->name);
+        want->name = mem_free(want->name);
+        set_heir(w, want, false);
+        want->is_past = true;
+        w->past++;
+}
+
 void render_wants_reconfigure(struct render_wants *w, void (*changed)(struct render *render))
 {
         w->all_asked = false; /* a block that is back has adopted what was saved */
         for (size_t i = 0; i < w->len; i++)
-                if (w->all[i]->secret && find_secret(w, w->all[i]))
+                set_past_if_moved(w, w->all[i]);
+        for (size_t i = 0; i < w->len; i++)
+                if (w->all[i]->secret && !w->all[i]->is_past && find_secret(w, w->all[i]))
                         tell_all(w->all[i], changed);
 }
 
@@ -388,6 +424,9 @@ void render_wants_tell(struct render_wants *w, const struct store_secret *s, boo
 {
         struct want *want = name_map_get(w->by_name, store_name(s));
 
+        for (size_t i = 0; is_removed && w->past > 0 && i < w->len; i++)
+                if (w->all[i]->is_past && w->all[i]->secret == s)
+                        set_secret(w, w->all[i], NULL);
         for (size_t i = 0; !want && w->heirs > 0 && i < w->len; i++)
                 if (w->all[i]->has_heir && spec_same(&store_config(s)->spec, &w->all[i]->spec))
                         tell_all(w->all[i], changed);
@@ -426,7 +465,7 @@ const char *render_wants_missing(const struct render_wants *w, const struct rend
         for (const struct render_edge *e = edges; e; e = e->next) {
                 struct store_secret *s = e->want->secret;
 
-                if (!s || (store_current(s) && !store_current(s)->before))
+                if (!s || e->want->is_past || has_version(s))
                         continue;
                 *ret_why = control->trouble(s, ret_tries, arg);
                 return e->want->name;

@@ -519,6 +519,97 @@ static void rule_3_lease_in_a_file_outlives_a_template_that_fails(void **state)
         (void)state;
 }
 
+/* --- a block that templates share gets another path --- */
+
+#define ADMIN      "database/creds/admin"
+#define ADMIN_USER "{{ with secret \\\"" ADMIN "\\\" }}{{ .Data.username }}{{ end }}"
+
+static void configure_beside_block(const char *text, const char *path)
+{
+        cleanup_free char *more =
+                mem_printf("secret \"db\" { path = \"%s\"  file \"%s/db.json\" { } }\n", path, world.dir);
+
+        configure("db", text, more);
+        if (world.running)
+                reload();
+        else
+                world_start();
+        world_run_for(60);
+}
+
+static void rule_14_template_gets_nothing_of_the_new_path_of_a_block(void **state)
+{
+        configure_beside_block(USER, DB);
+        world_at(DB)->status = 500;
+        configure_beside_block(USER, ADMIN);
+        assert_true(says("db", "u1"));
+        assert_true(world_lease_lives(&world.lease[0]));
+        world_at(DB)->status = 0;
+        world_run_for(120);
+        assert_true(says("db", "u3"));
+        assert_int_equal(world_live(), 2);
+        (void)state;
+}
+
+static void rule_14_template_that_moves_with_its_block_follows_it(void **state)
+{
+        configure_beside_block(USER, DB);
+        configure_beside_block(ADMIN_USER, ADMIN);
+        assert_int_equal(world_rotate("db"), 202);
+        world_run_for(60);
+        assert_true(says("db", "u3"));
+        assert_int_equal(world.leases, 3);
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+static void rule_3_block_that_moves_to_a_template_in_vain_costs_it_no_lease(void **state)
+{
+        configure_beside_block(USER, ADMIN);
+        world_at(DB)->status = 500;
+        configure_beside_block(USER, DB);
+        assert_int_equal(world_live(), 2);
+        world_at(DB)->status = 0;
+        world_run_for(120);
+        assert_true(says("db", "u3"));
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+static void block_that_has_moved_can_come_back_or_go(void **state)
+{
+        configure_beside_block(USER, DB);
+        world_at(DB)->status = world_at(ADMIN)->status = 500;
+        configure_beside_block(USER, ADMIN);
+        configure_beside_block(USER, DB);
+        configure_beside_block(USER, ADMIN);
+        assert_true(says("db", "u1"));
+        configure("db", USER, "");
+        reload();
+        world_at(DB)->status = 0;
+        world_run_for(120);
+        assert_true(says("db", "u2"));
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+/* Of two equal blocks templates have the first. */
+static void template_that_changes_blocks_keeps_no_lease_of_the_first(void **state)
+{
+        cleanup_free char *both = mem_printf("secret \"new\" { path = \"" DB "\"  file \"%s/new.json\" { } }\n"
+                                             "secret \"db\" { path = \"" DB "\"  file \"%s/db.json\" { } }\n",
+                                             world.dir, world.dir);
+
+        configure_beside_block(USER, DB);
+        configure("db", USER, both);
+        reload();
+        world_run_for(60);
+        assert_int_equal(world_rotate("db"), 202);
+        world_run_for(60);
+        assert_int_equal(world_live(), 2);
+        (void)state;
+}
+
 #define test(name) cmocka_unit_test_setup_teardown(name, world_setup, world_teardown)
 int main(void)
 {
@@ -545,6 +636,11 @@ int main(void)
                 test(rule_3_lease_in_a_file_lives_until_the_file_is_another),
                 test(rule_3_block_that_gets_nothing_costs_no_template_its_lease),
                 test(rule_3_lease_in_a_file_outlives_a_template_that_fails),
+                test(rule_14_template_gets_nothing_of_the_new_path_of_a_block),
+                test(rule_14_template_that_moves_with_its_block_follows_it),
+                test(rule_3_block_that_moves_to_a_template_in_vain_costs_it_no_lease),
+                test(block_that_has_moved_can_come_back_or_go),
+                test(template_that_changes_blocks_keeps_no_lease_of_the_first),
                 test(exit_after_auth_reads_static_secrets_again),
                 test(exit_after_auth_gives_up_on_what_no_try_heals),
                 test(exit_after_auth_gives_up_on_a_path_that_is_not_there_after_some_tries),
