@@ -131,6 +131,25 @@ static void take_content(struct keeper *k, const struct vault_reply *reply, cons
                  k->life.replaced_len > 0 ? "; the replaced one is revoked once its consumers have moved on" : "");
 }
 
+static bool is_token(const struct secret *token, const char *text)
+{
+        return text && strcmp(secret_bytes(token), text) == 0;
+}
+
+/* A look-up has more spellings than spec_gives_token() knows: below a namespace, or such as Vault redirects. */
+static bool tells_own_token(const struct keeper *k, const json_t *data)
+{
+        return k->asked_with && json_object_get(data, "accessor") &&
+               is_token(k->asked_with->value, json_str(data, "id"));
+}
+
+/* The answer to a renewal repeats a token that it did not make. */
+static bool made_token(const struct keeper *k, const struct secret *token)
+{
+        return token && !(k->asked_with && secret_equal(token, k->asked_with->value)) &&
+               !is_token(token, json_str(k->asked_for->parameters, "token"));
+}
+
 static int read_content(const struct keeper *k, const struct vault_reply *reply, struct source_content *ret,
                         char **ret_error)
 {
@@ -138,9 +157,9 @@ static int read_content(const struct keeper *k, const struct vault_reply *reply,
                 .name = k->name, .spec = k->asked_for, .reply = reply, .key = k->key, .mount = keeper_mount(k)};
 
         *ret = (struct source_content){.grant = {.id = reply->lease_id, .token = k->asked_with}};
-        if (reply->data)
+        if (reply->data && !tells_own_token(k, reply->data))
                 return k->source->read(&answer, ret, ret_error);
-        *ret_error = mem_strdup("it has no data");
+        *ret_error = mem_strdup(reply->data ? "it gives a token, and tokens are given to nobody" : "it has no data");
         return -1;
 }
 
@@ -201,7 +220,7 @@ static void minted(struct keeper *k, const struct vault_reply *reply)
                 on_unwanted(k, reply);
         } else {
                 discard_lease(k, reply);
-                if (reply->auth.token) {
+                if (made_token(k, reply->auth.token)) {
                         log_warn("%s: the answer gives a token: that is revoked", k->name);
                         stray_tokens_revoke(&k->all->strays, reply->auth.token);
                 }

@@ -213,7 +213,7 @@ bool spec_gives_token(const struct spec *s)
         if (!last || strncmp(s->path, "auth/", 5) != 0 || strstr(s->path, "/role/"))
                 return false;
         return strncmp(s->path, "auth/token/create", 17) == 0 || strncmp(s->path, "auth/token/lookup", 17) == 0 ||
-               spec_verb_is(s, "login") || strcmp(last, "/login") == 0;
+               strncmp(s->path, "auth/token/renew", 16) == 0 || spec_verb_is(s, "login") || strcmp(last, "/login") == 0;
 }
 
 bool spec_verb_is(const struct spec *s, const char *verb)
