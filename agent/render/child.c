@@ -35,7 +35,7 @@ struct child {
         int stop_signo;           /* as configured when it started */
         uint64_t kill_usec;
         bool is_stopping; /* it was told to end */
-        bool is_leaving;  /* so was the agent: no other one follows */
+        bool is_leaving;  /* the agent ends: no other one follows */
         bool is_outdated; /* a reload has changed the exec block */
 };
 
@@ -162,6 +162,7 @@ static void on_end(const struct runner_end *end, void *arg)
         const struct output_context *ctx = &c->all->ctx;
         cleanup_free char *trouble = runner_end_trouble(end);
         bool was_told = c->is_stopping && !end->error;
+        int code = c->is_leaving ? 0 : code_of(end);
 
         c->run = NULL;
         c->is_stopping = false;
@@ -171,7 +172,8 @@ static void on_end(const struct runner_end *end, void *arg)
                 return;
         }
         log_info("exec: %s has ended%s%s; so does the agent", c->program, trouble ? ": " : "", trouble ? trouble : "");
-        ctx->on_program_end(c->is_leaving ? 0 : code_of(end), ctx->agent);
+        c->is_leaving = true;
+        ctx->on_program_end(code, ctx->agent);
 }
 
 static void start(struct child *c, struct secret *variables)

@@ -1,6 +1,7 @@
 """Connections to Vault that break, hang, or lead to somebody else: the real daemon against a Vault that misbehaves on cue."""
 
 import os
+import pathlib
 import ssl
 import subprocess
 import sys
@@ -217,6 +218,22 @@ def test_a_templates_command_does_not_wait_for_ever_for_the_others(scene):
                 f'  destination = "{out}/late"\n}}\n', ready=False)
     wait_until("the command", lambda: os.path.exists(f"{out}/ran"), 20)
     assert os.path.exists(f"{out}/first") and not os.path.exists(f"{out}/late")
+
+
+@scene_of
+def test_a_program_that_has_ended_is_not_started_again_while_a_mint_is_waited_for(scene):
+    value, go = (pathlib.Path(scene.agent.out, name) for name in ("value", "go"))
+    value.write_text("1")
+    scene.vault.script("database/creds/db", forever({"half_open": True}))
+    agent = scene.start(secret("db"), f'env_template "V" {{ contents = "{{{{ file `{value}` }}}}" }}\n',
+                        f'exec {{ command = ["sh", "-c", "until [ -e {go} ]; do sleep 0.05; done"] }}\n', ready=False)
+    scene.vault.wait_for("database/creds/db", 1, 30)
+    go.touch()
+    scene.wait_log("so does the agent")
+    value.write_text("2")
+    process = agent.process
+    agent.stop()
+    assert process.log_text().count("exec: starting") == 1
 
 
 @scene_of
