@@ -302,7 +302,9 @@ static bool is_waited_for(const struct render *r)
                 return r->required && !r->complete;
         if (!r->complete)
                 return r->required || (!target_trouble(r->target) && !render_wants_fail(r->all->wants, r->edges));
-        return !render_hooks_are_done(r) || (r->required ? r->owes_command : r->command_due || r->in_run);
+        if (r->required)
+                return r->owes_command || !render_hooks_are_done(r);
+        return r->command_due || r->in_run || (!render_hooks_are_done(r) && !hooks_trouble(r->hooks));
 }
 
 static bool is_current(void *self)

@@ -12,11 +12,13 @@ static void on_done(void *arg)
 
 struct hooks *render_hooks_new(struct render *r)
 {
+        struct output_context ctx = r->all->ctx;
         struct hooks *h;
 
         if (r->cfg->hooks.len == 0)
                 return NULL;
-        h = hooks_new(&r->all->ctx, r->cfg->destination, on_done, r);
+        ctx.ends_once_current = ctx.ends_once_current && r->required; /* else their failure ends nothing */
+        h = hooks_new(&ctx, r->cfg->destination, on_done, r);
         hooks_configure(h, &r->cfg->hooks);
         return h;
 }

@@ -450,6 +450,11 @@ def test_exit_after_auth_tries_what_it_can_do_without(run, key):
     assert agent.read("ran").startswith("v-")
 
 
+def test_exit_after_auth_does_without_the_hook_of_an_optional_template(run):
+    agent = run(ONCE + template("a", "x", 'required = false  on_change { exec = ["/bin/false"] }')).ended()
+    assert '"/bin/false" failed' in agent.log()
+
+
 def test_a_failing_command_counts_where_one_of_its_templates_is_required(run):
     run(ONCE + template("a", "x", 'required = false  command = "false"') + template("b", "x", 'command = "false"')).ended(1)
 
