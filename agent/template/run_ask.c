@@ -7,6 +7,7 @@
 #include "agent/template/function.h"
 #include "agent/template/run.h"
 #include "common/mem.h"
+#include "common/parse.h"
 #include "common/secret.h"
 
 struct run_write {
@@ -30,6 +31,8 @@ static void read_parameters(struct run *r, struct template_ask *ask, struct valu
                         continue;
                 if (!equals)
                         run_fail(r, "argument %zu is not \"key=value\"", i + 2);
+                if (!parse_is_utf8(t.p, t.len))
+                        run_fail(r, "argument %zu is no UTF-8, so JSON cannot carry it; use base64Encode", i + 2);
                 key = value_text((struct text){t.p, (size_t)(equals - t.p)});
                 value = value_text((struct text){equals + 1, t.len - key.text.len - 1});
                 value_set(r, all.map, function_trim_space(r, &key, 1).text, function_trim_space(r, &value, 1));

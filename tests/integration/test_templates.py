@@ -379,6 +379,11 @@ def test_a_template_that_renews_a_token_is_refused(run):
     assert agent.process.wait(60) != 0 and "gives a token" in agent.log()
 
 
+def test_no_write_is_sent_without_an_argument_that_is_no_text(run):
+    agent = run(ONCE + template("a", '{{ secret "kv1/binary" (print "a=" (base64Decode "/w==")) "b=1" }}')).ended(1)
+    assert "no UTF-8" in agent.log()
+
+
 def test_the_cert_of_a_bundle_holds_no_key(run):
     agent = run(template("a", '{{ (pkiCert "pki/issue/web" "common_name=a" "format=pem_bundle").Cert }}'))
     assert re.fullmatch(cases.SHAPES["cert"] + "\n", agent.wait_for("a"))
