@@ -157,6 +157,8 @@ static int write_at_link(const struct render_file *f, const void *bytes, size_t 
                 return replace(&behind, exists ? &st : NULL, exists, bytes, len, ret_error);
         if (exists && is_same(&behind, &st, bytes, len))
                 return RENDER_FILE_SAME;
+        if (f->owner.mode != MODE_UNSET && may_be_planted(path))
+                exists = false;
         return replace(f, exists ? &st : NULL, false, bytes, len, ret_error);
 }
 

@@ -418,6 +418,13 @@ def test_links_of_our_own_count_as_their_files(run):
 
 
 @pytest.mark.root
+def test_a_file_planted_behind_a_link_gives_no_owner(run):
+    agent = run(ONCE + template("a", "x", 'perms = "0600"'),
+                before="mkdir -m 1777 open; touch open/a; chown 5:6 open/a; ln -s open/a a").ended()
+    assert agent.stat("a", "%u:%g %a") == "0:0 600"
+
+
+@pytest.mark.root
 def test_nothing_is_written_through_a_link_of_somebody_else(run):
     agent = run(ONCE + template("a", write_to("theirs")) + template("b", write_to("folder/ours")),
                 before='printf old >real; ln -s real theirs; ln -s "$PWD/real" ours; ln -s . folder;'
