@@ -66,12 +66,19 @@ static void life_goes_on(struct token *t, struct instant now, uint64_t asked_use
         uint64_t earliest = usec_add(asked_usec, ttl_usec), latest = usec_add(now.boot_usec, ttl_usec + USEC_PER_SEC);
 
         /* It counts whole seconds: what is known better stays. 0: less than one is left, not that it does not end. */
-        if (ttl_usec > 0 && (earliest > t->end_usec || latest < t->end_usec))
+        if (ttl_usec > 0 && latest < t->end_usec) {
+                uint64_t planned_usec = t->renew_usec;
+
                 t->end_usec = earliest;
+                plan_renewal(t, now);
+                t->renew_usec = usec_min(t->renew_usec, planned_usec);
+        } else if (ttl_usec > 0 && earliest > t->end_usec) {
+                t->end_usec = earliest;
+        }
         t->renewable = t->renewable && renewable;
 }
 
-/* A look-up that finds the life that is known already leaves its start, its next renewal and a failing one as they are. */
+/* A look-up that finds the life that is known already leaves its start as it is, and never puts a renewal off. */
 void token_granted(struct token *t, struct instant now, uint64_t asked_usec, uint64_t ttl_usec, bool renewable,
                    bool is_batch)
 {

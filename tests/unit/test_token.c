@@ -88,6 +88,19 @@ static void rule_6_look_up_leaves_a_renewal_where_it_was(void **state)
         (void)state;
 }
 
+static void rule_6_look_up_that_finds_an_earlier_end_moves_the_renewal(void **state)
+{
+        for (int renewable = 0; renewable < 2; renewable++) {
+                struct token *t = granted(1000, renewable, false);
+
+                token_granted(t, at(100), at(100).boot_usec, 100 * S, renewable, false);
+                assert_int_equal(next(t, 164), TOKEN_WAIT);
+                assert_int_equal(next(t, 166), renewable ? TOKEN_RENEW : TOKEN_LOGIN);
+                token_unref(t);
+        }
+        (void)state;
+}
+
 static void rule_6_token_renewed_by_somebody_else_has_a_new_life(void **state)
 {
         struct token *t = granted(1000, true, false);
@@ -220,6 +233,7 @@ int main(void)
                 cmocka_unit_test(rule_6_last_life_is_not_used_up),
                 cmocka_unit_test(rule_6_look_up_of_a_last_life_starts_none),
                 cmocka_unit_test(rule_6_look_up_leaves_a_renewal_where_it_was),
+                cmocka_unit_test(rule_6_look_up_that_finds_an_earlier_end_moves_the_renewal),
                 cmocka_unit_test(rule_6_token_renewed_by_somebody_else_has_a_new_life),
                 cmocka_unit_test(rule_6_failing_renewals_lead_to_a_login_in_the_last_tenth),
                 cmocka_unit_test(rule_6_failing_renewals_are_apart),
