@@ -72,8 +72,12 @@ int fs_is_memory(const char *path, bool *ret_memory)
 
 bool fs_is_device(const char *path)
 {
+        static const char descriptors[] = "/proc/self/fd/";
+        char target[sizeof(descriptors)] = "";
         struct stat st;
 
+        if (readlink(path, target, sizeof(target) - 1) > 0 && strcmp(target, descriptors) == 0)
+                return true;
         return stat(path, &st) == 0 && (S_ISCHR(st.st_mode) || S_ISBLK(st.st_mode));
 }
 

@@ -16,7 +16,7 @@ struct fs_owner {
 
 /* Does it lie on tmpfs or ramfs? Of a file that is not there, its folder tells, or the nearest parent that exists. */
 int fs_is_memory(const char *path, bool *ret_memory);
-bool fs_is_device(const char *path); /* links are followed */
+bool fs_is_device(const char *path); /* links are followed; /dev/stdout and its like count, wherever they lead */
 bool fs_is_null(const char *path);   /* /dev/null, by any name */
 /* Makes the folder and its parents; one that is there stays as it is. -ENOTDIR where something else has the name. */
 int fs_mkdir_parents(const char *path, mode_t mode);

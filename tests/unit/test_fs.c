@@ -377,9 +377,26 @@ static void lock_has_one_holder(void **state)
 
 #define IN_FOLDER(test) cmocka_unit_test_setup_teardown(test, enter_folder, leave_folder)
 
+/* A root agent would replace the link itself. */
+static void standard_streams_are_devices_also_where_they_are_pipes(void **state)
+{
+        int ends[2], saved = dup(STDIN_FILENO);
+
+        (void)state;
+        assert_int_equal(pipe(ends), 0);
+        assert_int_equal(dup2(ends[0], STDIN_FILENO), STDIN_FILENO);
+        assert_true(fs_is_device("/dev/stdin"));
+        assert_false(fs_is_device("/proc/self/exe"));
+        dup2(saved, STDIN_FILENO);
+        close(saved);
+        close(ends[0]);
+        close(ends[1]);
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
+                cmocka_unit_test(standard_streams_are_devices_also_where_they_are_pipes),
                 IN_FOLDER(file_is_replaced_as_a_whole),
                 IN_FOLDER(failed_write_leaves_the_old_file),
                 IN_FOLDER(full_device_leaves_the_old_file),
