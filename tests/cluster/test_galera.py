@@ -121,7 +121,7 @@ def test_the_node_in_use_gives_another_all_its_data(stand, galera):
 
 
 def test_commits_that_collide_with_another_node(stand, galera):
-    """Each note changes one row that another node changes all the time: what the cluster refuses is written again."""
+    """Each note changes one row that another node changes in bursts: what the cluster refuses is written again."""
     database = stand.names.database
     galera.nodes[1].sql(f"""USE `{database}`;
         CREATE TABLE hot (id INT PRIMARY KEY, notes INT, others INT); INSERT INTO hot VALUES (1, 0, 0);
@@ -131,7 +131,9 @@ def test_commits_that_collide_with_another_node(stand, galera):
         BEGIN NOT ATOMIC
             DECLARE end_at DATETIME DEFAULT NOW() + INTERVAL 8 SECOND;
             DECLARE CONTINUE HANDLER FOR 1213 BEGIN END;
-            WHILE NOW() < end_at DO UPDATE hot SET others = others + 1; END WHILE;
+            WHILE NOW() < end_at DO  -- without a pause it may win each time, for longer than a write waits
+                    IF SECOND(NOW()) % 2 THEN UPDATE hot SET others = others + 1; ELSE DO SLEEP(0.01); END IF;
+                END WHILE;
         END //"""):
         traffic = under_load(stand, galera, "collisions", lambda: None, 5)
     assert "1213" in stand.app.process.log_text()

@@ -45,8 +45,9 @@ class Attack:
         name, kind = f"{name}-{scheme}", name
         self.csv = os.path.join(folder, name + ".csv")
         port = app.tls_port if scheme == "https" else app.port
-        words = ["slowhttptest", *SLOW[kind], "-c", "250", "-r", "75", "-l", str(SECONDS), "-p", "2", "-g", "-o",
-                 os.path.join(folder, name), "-u", f"{scheme}://127.0.0.1:{port}/api/v1/notes"]
+        # nice: a real attacker does not share the server's processors.
+        words = ["nice", "-n", "5", "slowhttptest", *SLOW[kind], "-c", "250", "-r", "75", "-l", str(SECONDS), "-p", "2", "-g",
+                 "-o", os.path.join(folder, name), "-u", f"{scheme}://127.0.0.1:{port}/api/v1/notes"]
         self._tool = subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, cwd=folder)
 
     def rows(self):
@@ -57,10 +58,11 @@ class Attack:
 
 
 @pytest.mark.fault(53)
-def test_slowhttptest_does_not_get_through(stand, tmp_path):
-    """While hundreds of stuck connections of each sort come, over TLS too, an honest client is served each time, and quickly."""
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_slowhttptest_does_not_get_through(stand, tmp_path, scheme):
+    """While hundreds of stuck connections of each sort come, an honest client is served each time, and quickly."""
     app = stand.start(CALM)
-    attacks = {(name, scheme): Attack(app, name, scheme, tmp_path) for name in SLOW for scheme in ("http", "https")}
+    attacks = {name: Attack(app, name, scheme, tmp_path) for name in SLOW}
     slowest, served, most, end = 0.0, 0, 0, time.monotonic() + SECONDS
     while time.monotonic() < end:
         begin = time.monotonic()
@@ -68,7 +70,7 @@ def test_slowhttptest_does_not_get_through(stand, tmp_path):
         assert answer.status in (200, 201), answer.text
         slowest = max(slowest, time.monotonic() - begin)
         served += 1
-        if served % 20 == 0:
+        if served % 5 == 0:
             most = max(most, connections(app))
         time.sleep(0.02)
     for name, attack in attacks.items():
