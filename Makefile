@@ -42,7 +42,7 @@ BIN        := $(BUILD)/leasekeeperd $(BUILD)/leasekeeper $(BUILD)/notesd
 LIB        := $(BUILD)/libleasekeeper.so.0
 SRC_LIB    := $(wildcard common/client/*.c) common/backoff.c
 
-.PHONY: all binaries deps deps-demo lint unit mutants model integration faults sanitized-example browser test sanitize demo fuzz fuzz-targets bench scale history soak screenshots install uninstall deb test-deploy compat test-cluster test-vm map format clean \
+.PHONY: all binaries deps deps-demo lint unit mutants model integration faults sanitized-example browser test sanitize demo fuzz fuzz-targets bench scale history soak screenshots install uninstall deb test-deploy test-debian13 compat test-cluster test-vm map format clean \
         up down images base-image logs db-users db-query-logs vault-revoke rotate
 .DEFAULT_GOAL := all
 EXAMPLES   := $(patsubst %.c,$(BUILD)/%,$(wildcard docs/examples/*.c))
@@ -207,6 +207,8 @@ deb:
 	$(Q)systemd/make-deb.sh $(VERSION)
 test-deploy: deps
 	$(Q)tests/run-deploy.sh $(PYTEST_ARGS)
+test-debian13: deps
+	$(Q)DEBIAN13_ALL=1 tests/run-deploy.sh -k debian_13
 test-cluster: deps all
 	$(Q)tests/run-cluster.sh $(PYTEST_ARGS)
 test-vm: deps
