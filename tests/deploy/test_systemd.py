@@ -8,9 +8,8 @@ import time
 import pytest
 
 from box import TOP, Unchanged, other_version, settle
-from load import Load
+from load import Handshakes, Load
 from servers import free_port, wait_until
-from test_hooks import Handshakes
 from test_recipes import block as recipe
 
 

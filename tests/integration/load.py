@@ -1,6 +1,8 @@
 """A load client that retries nothing and believes nothing: every answer that is not the expected one is a failure."""
 
 import http.client
+import socket
+import ssl
 import threading
 import time
 
@@ -121,3 +123,27 @@ class Load:
             counts[text] = counts.get(text, 0) + 1
         wrong = {text: counts.get(text, 0) for text in self.written if counts.get(text, 0) != 1}
         assert not wrong, f"confirmed notes that do not stand in the table exactly once: {list(wrong.items())[:10]}"
+
+
+class Handshakes(threading.Thread):
+    """One TLS connection after the other, each checked against the authority's certificate."""
+
+    def __init__(self, port, root_ca):
+        super().__init__(daemon=True)
+        self.port, self.tls = port, ssl.create_default_context(cadata=root_ca)
+        self.done, self.failures, self.serials, self.ended = 0, [], [], threading.Event()
+
+    def serial(self):
+        with socket.create_connection(("127.0.0.1", self.port), timeout=20) as plain:
+            with self.tls.wrap_socket(plain, server_hostname="localhost") as connection:
+                return connection.getpeercert()["serialNumber"]
+
+    def run(self):
+        while not self.ended.is_set():
+            try:
+                serial = self.serial()
+                if serial not in self.serials:
+                    self.serials.append(serial)
+            except OSError as e:
+                self.failures.append(f"{type(e).__name__}: {e}")
+            self.done += 1

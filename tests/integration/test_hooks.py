@@ -5,13 +5,11 @@ import os
 import re
 import shutil
 import signal
-import socket
-import ssl
-import threading
 
 import pytest
 
 from lease_support import block, relaunch, reload, run_leasekeeperd, status_of, version_of, wait_for_log, wait_for_other_version
+from load import Handshakes
 from servers import TOP, Process, free_port, wait_until
 from test_boundary import agents_token, helper_of, memory, saved_secret_id
 
@@ -65,30 +63,6 @@ http {{
     command = [*agent.ids.prefix(agent.uid), agent.scratch.program(NGINX, agent.uid), "-e", "stderr", "-p", agent.run + "/",
                "-c", config]
     return Process("nginx", command, os.path.join(agent.scratch.root, f"{agent.name}-nginx.log")), port
-
-
-class Handshakes(threading.Thread):
-    """One TLS connection after the other, each checked against the authority's certificate."""
-
-    def __init__(self, port, root_ca):
-        super().__init__(daemon=True)
-        self.port, self.tls = port, ssl.create_default_context(cadata=root_ca)
-        self.done, self.failures, self.serials, self.ended = 0, [], [], threading.Event()
-
-    def serial(self):
-        with socket.create_connection(("127.0.0.1", self.port), timeout=20) as plain:
-            with self.tls.wrap_socket(plain, server_hostname="localhost") as connection:
-                return connection.getpeercert()["serialNumber"]
-
-    def run(self):
-        while not self.ended.is_set():
-            try:
-                serial = self.serial()
-                if serial not in self.serials:
-                    self.serials.append(serial)
-            except OSError as e:
-                self.failures.append(f"{type(e).__name__}: {e}")
-            self.done += 1
 
 
 def test_nginx_is_reloaded_under_load(stand):
