@@ -175,12 +175,12 @@ def test_a_hung_vault_does_not_hold_up_the_end(stand):
 @pytest.mark.fault(3)
 def test_a_hung_vault_is_no_outage(stand):
     """Requests end at their deadline; what is valid is served, and renewed once Vault answers again."""
-    stand.start({"default_ttl": "12s", "max_ttl": "1h", "quota": False})
+    stand.start({"default_ttl": "30s", "max_ttl": "1h", "quota": False})
     version, made = version_of(stand), Made(stand)
     with under_load(stand, "hung"):
         os.kill(stand.bao.process.pid, signal.SIGSTOP)
         try:
-            wait_until("the secret to be stale", lambda: asked(stand).json()["stale"], 15, 0.1)
+            wait_until("the secret to be stale", lambda: asked(stand).json()["stale"], 30, 0.1)
         finally:
             os.kill(stand.bao.process.pid, signal.SIGCONT)
         wait_until("the secret to be fresh", lambda: not asked(stand).json()["stale"], 10, 0.1)

@@ -85,14 +85,7 @@ def test_a_local_key_never_goes_to_vault(scene):
     assert not [r.path for r in scene.vault.requests() for line in keys if line in r.body]
 
 
-@pytest.mark.fault(22)
-@scene_of
-def test_one_unit_is_refused_alone(scene):
-    """Each of sixteen gets a certificate that cannot be: its old one stays, the good ones beside it are replaced."""
-    bad = bad_answers(scene)
-    paths = {name: f"pki/{'sign' if name.startswith('sign') else 'issue'}/{name}" for name in (*bad, "good", "sign-good")}
-    scene.start(*(certificate(name, path, "mint_burst = 100") for name, path in paths.items()), secret("db"), ready=False)
-    scene.agent.wait_ready(90)  # the fake takes its time to sign so many
+def refuse_and_heal(scene, bad, paths):
     before, contents = scene.versions(), {name: scene.data(name)["data"] for name in bad}
     for name, (reply, _) in bad.items():
         scene.vault.script(paths[name], forever(reply))
@@ -110,6 +103,18 @@ def test_one_unit_is_refused_alone(scene):
     for name in bad:
         scene.wait_other(name, before[name], 40)
     scene.wait_good()
+
+
+@pytest.mark.fault(22)
+@scene_of
+def test_one_unit_is_refused_alone(scene):
+    """Each of sixteen gets a certificate that cannot be: its old one stays, the good ones beside it are replaced."""
+    bad = bad_answers(scene)
+    paths = {name: f"pki/{'sign' if name.startswith('sign') else 'issue'}/{name}" for name in (*bad, "good", "sign-good")}
+    scene.start(*(certificate(name, path, "mint_burst = 100") for name, path in paths.items()), secret("db"), ready=False)
+    scene.agent.wait_ready(90)  # the fake takes its time to sign so many
+    for first in range(0, len(bad), 4):  # it could not sign for the retries of all of them at once
+        refuse_and_heal(scene, dict(list(bad.items())[first:first + 4]), paths)
 
 
 @pytest.mark.fault(22)

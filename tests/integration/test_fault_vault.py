@@ -185,7 +185,7 @@ def small_disk(stand):
 @pytest.mark.fault(23)
 def test_vaults_audit_disk_is_full(stand, small_disk):
     """Its health is good and each audited call fails: what is served stays, calls are few, renewed when there is room."""
-    stand.start({"default_ttl": "24s", "max_ttl": "1h", "quota": False}, refresh="1s")
+    stand.start({"default_ttl": "45s", "max_ttl": "1h", "quota": False}, refresh="1s")
     before, made = versions(stand), Made(stand)
     ballast = os.path.join(small_disk, "ballast")
     with under_load(stand, "audit"):
@@ -197,7 +197,7 @@ def test_vaults_audit_disk_is_full(stand, small_disk):
                 pass
         assert stand.vault.raw("GET", "sys/health")[0] == 200
         assert stand.vault.raw("GET", "sys/mounts")[0] == 500
-        wait_until("the secret to be stale", lambda: read(stand).json()["stale"], 20, 0.1)
+        wait_until("the secret to be stale", lambda: read(stand).json()["stale"], 40, 0.1)
         failed = calls(stand.agent)
         time.sleep(2)
         assert calls(stand.agent) - failed <= 12

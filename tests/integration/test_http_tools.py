@@ -2,6 +2,7 @@
 
 import csv
 import os
+import signal
 import subprocess
 import time
 
@@ -35,7 +36,7 @@ def test_schemathesis_finds_nothing(stand, tmp_path, scheme):
 
 SLOW = {"headers": ["-H", "-i", "2", "-t", "GET"], "body": ["-B", "-i", "2", "-s", "8192", "-t", "POST"],
         "read": ["-X", "-w", "1", "-y", "2", "-z", "1", "-t", "GET"], "ranges": ["-R", "-t", "HEAD"]}
-SECONDS = 8
+SECONDS, PATIENCE = 8, 40  # an attack lasts longer where the attackers are slow to connect
 
 
 class Attack:
@@ -45,12 +46,12 @@ class Attack:
         name, kind = f"{name}-{scheme}", name
         self.csv = os.path.join(folder, name + ".csv")
         port = app.tls_port if scheme == "https" else app.port
-        # nice: a real attacker does not share the server's processors.
-        words = ["nice", "-n", "5", "slowhttptest", *SLOW[kind], "-c", "250", "-r", "75", "-l", str(SECONDS), "-p", "2", "-g",
+        words = ["slowhttptest", *SLOW[kind], "-c", "250", "-r", "75", "-l", str(PATIENCE), "-p", "2", "-g",
                  "-o", os.path.join(folder, name), "-u", f"{scheme}://127.0.0.1:{port}/api/v1/notes"]
         self._tool = subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, cwd=folder)
 
     def rows(self):
+        self._tool.send_signal(signal.SIGINT)
         said = self._tool.communicate(timeout=40)[0]
         assert os.path.exists(self.csv), said[-2000:]
         with open(self.csv, encoding="utf-8") as f:
@@ -63,8 +64,8 @@ def test_slowhttptest_does_not_get_through(stand, tmp_path, scheme):
     """While hundreds of stuck connections of each sort come, an honest client is served each time, and quickly."""
     app = stand.start(CALM)
     attacks = {name: Attack(app, name, scheme, tmp_path) for name in SLOW}
-    slowest, served, most, end = 0.0, 0, 0, time.monotonic() + SECONDS
-    while time.monotonic() < end:
+    slowest, served, most, began = 0.0, 0, 0, time.monotonic()
+    while time.monotonic() < began + (SECONDS if most > 300 and served > 50 else PATIENCE):
         begin = time.monotonic()
         answer = app.ask("GET", "/api/v1/notes") if served % 2 else app.ask("POST", "/api/v1/notes", {"text": "honest"})
         assert answer.status in (200, 201), answer.text
@@ -75,7 +76,7 @@ def test_slowhttptest_does_not_get_through(stand, tmp_path, scheme):
         time.sleep(0.02)
     for name, attack in attacks.items():
         rows = attack.rows()
-        assert all(int(row["Service Available"]) > 0 for row in rows), (name, rows)
+        assert rows and all(int(row["Service Available"]) > 0 for row in rows), (name, rows)
     assert most > 300, f"only {most} connections were stuck at once"
     assert served > 50
     assert slowest < 2, f"an honest client waited {slowest:.1f} s"

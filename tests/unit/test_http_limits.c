@@ -19,7 +19,7 @@
 
 #define GET(path) "GET " path " HTTP/1.1\r\nHost: a\r\n\r\n"
 #define HELLO     "\r\n\r\nhello\n"
-#define SHORT     (300 * USEC_PER_MSEC)
+#define SHORT     (600 * USEC_PER_MSEC) /* a TLS handshake must fit, on a busy machine too */
 
 /* --- deadlines --- */
 
@@ -238,13 +238,14 @@ static void stream_has_no_deadline(void **state)
 {
         struct http_scene *s = *state;
         struct http_client_raw *c;
-        uint64_t start = clock_monotonic_usec();
+        uint64_t start;
 
-        s->limits.request_usec = s->limits.receive_usec = s->limits.idle_usec = SHORT / 3;
+        s->limits.request_usec = s->limits.receive_usec = s->limits.idle_usec = SHORT;
         http_scene_start(s, s->transport);
         c = http_scene_client(s);
         raw_send(c, GET("/stream"));
         wait_for(s, s->held);
+        start = clock_monotonic_usec();
         while (clock_monotonic_usec() - start < 2 * SHORT)
                 http_scene_turn(s);
         http_stream_write(s->held, "still here", 10);
