@@ -137,9 +137,11 @@ class Scene:
         return answer.json()
 
     def rotate(self, *names):
+        """The bad answer for one may count as an outage: the next then waits, and is replaced by itself."""
         for name in names:
             answer = self.ask("POST", f"/agent/v1/rotate/{name}")
-            assert answer.status == 202, f"{name}: {answer.status} {answer.text}"
+            waits = answer.status == 429 and [w["name"] for w in answer.json()["waiting"]] == [name]
+            assert answer.status == 202 or waits, f"{name}: {answer.status} {answer.text}"
 
     def versions(self):
         return self.agent.versions()
