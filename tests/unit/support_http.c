@@ -20,19 +20,14 @@
 #include "common/parse.h"
 #include "common/secret.h"
 #include "common/unixsock.h"
+#include "tests/unit/support_clock.h"
 #include "tests/unit/support_http.h"
-
-static void on_tick(void *arg)
-{
-        loop_stop(((struct http_scene *)arg)->loop);
-}
 
 int http_scene_set_up(void **state)
 {
         struct http_scene *s = mem_new(sizeof(*s));
 
         s->loop = loop_new();
-        s->tick = loop_timer_new(s->loop, on_tick, s);
         s->limits = (struct http_limits){
                 .target_max = 1024,
                 .head_max = 4096,
@@ -76,8 +71,8 @@ int http_scene_tear_down(void **state)
         struct http_scene *s = *state;
 
         http_server_free(s->server);
-        loop_timer_free(s->tick);
         loop_free(s->loop);
+        stepped_forget();
         for (size_t i = 0; i < HTTP_SCENE_CLIENTS; i++)
                 raw_close(&s->clients[i]);
         if (s->socket_path[0])
@@ -378,10 +373,15 @@ void http_scene_turn(struct http_scene *s)
 {
         for (size_t i = 0; i < HTTP_SCENE_CLIENTS; i++)
                 send_waiting(&s->clients[i]);
-        loop_timer_in(s->tick, USEC_PER_MSEC);
-        assert_int_equal(loop_run(s->loop), 0);
+        stepped_run(s->loop);
         for (size_t i = 0; i < HTTP_SCENE_CLIENTS; i++)
                 raw_receive(&s->clients[i]);
+}
+
+void http_scene_pass(struct http_scene *s, uint64_t usec)
+{
+        for (uint64_t i = 0; i < usec / USEC_PER_MSEC; i++)
+                http_scene_turn(s);
 }
 
 static int dial(enum http_transport transport, unsigned short port, const char *path)

@@ -29,7 +29,6 @@ struct http_client_raw {
 struct http_scene {
         enum http_transport transport;
         struct loop *loop;
-        struct loop_timer *tick;
         struct http_limits limits;
         struct http_server *server;
         struct http_client_raw clients[HTTP_SCENE_CLIENTS];
@@ -54,7 +53,8 @@ int http_scene_set_up_unix(void **state);
 int http_scene_set_up_tls(void **state);
 int http_scene_tear_down(void **state);
 void http_scene_start(struct http_scene *s, enum http_transport transport);
-void http_scene_turn(struct http_scene *s); /* the loop for a millisecond, then all clients read */
+void http_scene_turn(struct http_scene *s); /* a millisecond of the clock in support_clock.h, then all clients read */
+void http_scene_pass(struct http_scene *s, uint64_t usec); /* turns for so long */
 
 struct http_client_raw *http_scene_client(struct http_scene *s); /* connects one more */
 

@@ -11,7 +11,6 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
-#include "common/http/http_private.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/unixsock.h"
@@ -19,7 +18,7 @@
 
 #define GET(path) "GET " path " HTTP/1.1\r\nHost: a\r\n\r\n"
 #define HELLO     "\r\n\r\nhello\n"
-#define SHORT     (600 * USEC_PER_MSEC) /* a TLS handshake must fit, on a busy machine too */
+#define SHORT     (200 * USEC_PER_MSEC)
 
 /* --- deadlines --- */
 
@@ -45,7 +44,7 @@ static void slow_head_is_cut_by_an_absolute_deadline(void **state)
         s->limits.receive_usec = SHORT;
         http_scene_start(s, s->transport);
         c = http_scene_client(s);
-        assert_in_range(drip(s, c, "GET /"), SHORT, 10 * USEC_PER_SEC);
+        assert_in_range(drip(s, c, "GET /"), SHORT, 2 * SHORT);
         assert_true(raw_has(c, "HTTP/1.1 408 Request Timeout\r\n"));
         assert_int_equal(s->requests, 0);
 }
@@ -61,8 +60,7 @@ static void slow_body_is_cut_by_the_same_deadline(void **state)
         raw_send(c, GET("/x")); /* the deadline counts anew from the first byte of each request */
         wait_for(s, raw_has(c, HELLO));
         raw_forget(c);
-        assert_in_range(drip(s, c, "POST /echo HTTP/1.1\r\nHost: a\r\nContent-Length: 8000\r\n\r\n"), SHORT,
-                        10 * USEC_PER_SEC);
+        assert_in_range(drip(s, c, "POST /echo HTTP/1.1\r\nHost: a\r\nContent-Length: 8000\r\n\r\n"), SHORT, 2 * SHORT);
         assert_true(raw_has(c, "HTTP/1.1 408 "));
 }
 
@@ -76,7 +74,7 @@ static void silent_connection_is_cut(void **state)
         http_scene_start(s, s->transport);
         c = http_scene_client(s);
         wait_for(s, c->closed);
-        assert_in_range(clock_monotonic_usec() - start, SHORT, 10 * USEC_PER_SEC);
+        assert_in_range(clock_monotonic_usec() - start, SHORT, 2 * SHORT);
         assert_int_equal(c->received.len, 0);
         raw_close(c);
 }
@@ -95,15 +93,11 @@ static void idle_connection_is_closed(void **state)
                 raw_send(c, GET("/x"));
                 wait_for(s, raw_has(c, HELLO));
                 start = clock_monotonic_usec();
-                while (clock_monotonic_usec() - start < SHORT / 2)
-                        http_scene_turn(s);
-                if (c->closed) /* only where this machine slept through the rest of the time */
-                        assert_in_range(clock_monotonic_usec() - start, SHORT, UINT64_MAX);
-                if (c->closed)
-                        return;
+                http_scene_pass(s, SHORT / 2);
+                assert_false(c->closed);
         }
         wait_for(s, c->closed);
-        assert_in_range(clock_monotonic_usec() - start, SHORT / 2, 10 * USEC_PER_SEC);
+        assert_in_range(clock_monotonic_usec() - start, SHORT - USEC_PER_MSEC, 2 * SHORT);
 }
 
 static void request_without_answer_is_ended(void **state)
@@ -198,16 +192,6 @@ static void send_part(struct http_client_raw *c, size_t len)
         raw_send_bytes(c, body, len);
 }
 
-/* The requests that are being received began so long ago, however slow this machine is. Return: true, to stand in a condition. */
-static bool set_age(struct http_scene *s, uint64_t usec)
-{
-        struct http_conn *c;
-
-        TAILQ_FOREACH (c, &s->server->receiving, link)
-                c->request_usec = clock_boottime_usec() - usec;
-        return true;
-}
-
 /* The same for what is received: the slow one makes way once it has been slow, until then a new one is told to come again. */
 static void slow_senders_make_way_together(void **state)
 {
@@ -223,11 +207,11 @@ static void slow_senders_make_way_together(void **state)
                 http_scene_turn(s);
         early = http_scene_client(s);
         send_part(early, 160000);
-        wait_for(s, set_age(s, 0) && raw_has(early, "HTTP/1.1 503 Service Unavailable\r\n"));
+        wait_for(s, raw_has(early, "HTTP/1.1 503 Service Unavailable\r\n"));
         raw_send(http_scene_client(s), GET("/x")); /* a small one needs no room */
-        wait_for(s, set_age(s, 0) && s->requests == 1);
+        wait_for(s, s->requests == 1);
         assert_false(slow->closed);
-        set_age(s, USEC_PER_SEC);
+        http_scene_pass(s, USEC_PER_SEC);
         late = http_scene_client(s);
         send_part(late, 60000);
         wait_for(s, slow->closed);
@@ -238,16 +222,13 @@ static void stream_has_no_deadline(void **state)
 {
         struct http_scene *s = *state;
         struct http_client_raw *c;
-        uint64_t start;
 
         s->limits.request_usec = s->limits.receive_usec = s->limits.idle_usec = SHORT;
         http_scene_start(s, s->transport);
         c = http_scene_client(s);
         raw_send(c, GET("/stream"));
         wait_for(s, s->held);
-        start = clock_monotonic_usec();
-        while (clock_monotonic_usec() - start < 2 * SHORT)
-                http_scene_turn(s);
+        http_scene_pass(s, 2 * SHORT);
         http_stream_write(s->held, "still here", 10);
         wait_for(s, raw_has(c, "still here"));
         assert_false(c->closed);
@@ -312,26 +293,19 @@ static void longest_idle_connection_makes_way(void **state)
         assert_int_equal(http_server_conns(s->server), 3);
 }
 
-/* A flood would else evict each client before its request is read. Once in some tries this machine is quick enough to show it. */
+/* A flood would else evict each client before its request is read. */
 static void who_has_just_come_does_not_make_way(void **state)
 {
         struct http_scene *s = *state;
-        bool answered = false;
+        struct http_client_raw *first;
 
         s->limits.conns_max = 1;
         s->limits.evict_idle = true;
         http_scene_start(s, s->transport);
-        for (unsigned i = 0; i < 50 && !answered; i++) {
-                struct http_client_raw *first = http_scene_client(s), *second = http_scene_client(s);
-
-                raw_send(first, GET("/x"));
-                wait_for(s, raw_has(first, HELLO) || first->closed || first->reset);
-                answered = raw_has(first, HELLO);
-                raw_close(first);
-                raw_close(second);
-                wait_for(s, http_server_conns(s->server) == 0);
-        }
-        assert_true(answered);
+        first = http_scene_client(s);
+        (void)http_scene_client(s);
+        raw_send(first, GET("/x"));
+        wait_for(s, raw_has(first, HELLO));
 }
 
 static void busy_connections_do_not_make_way(void **state)
@@ -390,7 +364,6 @@ static void a_half_sent_request_makes_way_before_a_connection_in_use(void **stat
 {
         struct http_scene *s = *state;
         struct http_client_raw *kept, *stuck, *more;
-        uint64_t start;
 
         s->limits.conns_max = 2;
         s->limits.evict_idle = true;
@@ -400,9 +373,7 @@ static void a_half_sent_request_makes_way_before_a_connection_in_use(void **stat
         raw_send(stuck, "GET /");
         raw_send(kept, GET("/x"));
         wait_for(s, raw_has(kept, HELLO) && s->accepted == 2);
-        start = clock_monotonic_usec();
-        while (clock_monotonic_usec() - start < 100 * USEC_PER_MSEC)
-                http_scene_turn(s);
+        http_scene_pass(s, 100 * USEC_PER_MSEC);
         raw_forget(kept);
         raw_send(kept, GET("/x"));
         wait_for(s, raw_has(kept, HELLO));
@@ -470,7 +441,7 @@ static void lack_of_descriptors_is_waited_out(void **state)
         struct http_client_raw *c;
         struct rlimit normal, none;
         struct rusage before, after;
-        uint64_t start, cpu_usec;
+        uint64_t cpu_usec;
 
         http_scene_start(s, s->transport);
         http_scene_turn(s);
@@ -479,10 +450,8 @@ static void lack_of_descriptors_is_waited_out(void **state)
         assert_int_equal(getrlimit(RLIMIT_NOFILE, &normal), 0);
         none = (struct rlimit){0, normal.rlim_max};
         assert_int_equal(setrlimit(RLIMIT_NOFILE, &none), 0);
-        start = clock_monotonic_usec();
         getrusage(RUSAGE_THREAD, &before);
-        while (clock_monotonic_usec() - start < 500 * USEC_PER_MSEC)
-                http_scene_turn(s);
+        http_scene_pass(s, 500 * USEC_PER_MSEC);
         getrusage(RUSAGE_THREAD, &after);
         assert_int_equal(setrlimit(RLIMIT_NOFILE, &normal), 0);
         assert_int_equal(s->accepted, 0);

@@ -13,7 +13,6 @@
 #include <cmocka.h>
 #include <openssl/ssl.h>
 
-#include "common/clock.h"
 #include "common/http/http_hello.h"
 #include "common/mem.h"
 #include "common/parse.h"
@@ -47,10 +46,9 @@ static uint64_t cpu_usec(void)
 /* A server that has nothing to do sleeps: half a second in turns of a millisecond costs some, a spinning loop costs all of it. */
 static void assert_at_rest(struct http_scene *s)
 {
-        uint64_t cpu = cpu_usec(), start = clock_monotonic_usec();
+        uint64_t cpu = cpu_usec();
 
-        while (clock_monotonic_usec() - start < 500 * USEC_PER_MSEC)
-                http_scene_turn(s);
+        http_scene_pass(s, 500 * USEC_PER_MSEC);
         assert_in_range(cpu_usec() - cpu, 0, 250 * USEC_PER_MSEC);
 }
 
@@ -287,24 +285,19 @@ static void stray_empty_lines_are_no_request(void **state)
         static const char *const strays[] = {"\r\n", "\r", "\r\n\r\n", "\n", "\r\n\r\n\n\r\n\r"};
         struct http_scene *s = *state;
 
-        s->limits.receive_usec = 200 * USEC_PER_MSEC;
-        s->limits.idle_usec = USEC_PER_SEC;
+        s->limits.receive_usec = 100 * USEC_PER_MSEC;
+        s->limits.idle_usec = 300 * USEC_PER_MSEC;
         http_scene_start(s, s->transport);
         for (size_t i = 0; i < array_len(strays); i++) {
                 struct http_client_raw *c = http_scene_client(s);
-                uint64_t start;
 
                 raw_send(c, "POST /echo HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello");
                 raw_send(c, strays[i]);
                 wait_for(s, raw_has(c, "\r\n\r\nhello"));
-                start = clock_monotonic_usec();
-                while (clock_monotonic_usec() - start < 500 * USEC_PER_MSEC)
-                        http_scene_turn(s);
+                http_scene_pass(s, 150 * USEC_PER_MSEC);
                 assert_int_equal(count(c, "HTTP/1.1 "), 1);
-                if (!c->closed) { /* unless this machine slept through the idle time */
-                        raw_send(c, strays[i][strlen(strays[i]) - 1] == '\r' ? "\n" GET("/x") : GET("/x"));
-                        wait_for(s, count(c, HELLO) == 1 || c->closed);
-                }
+                raw_send(c, strays[i][strlen(strays[i]) - 1] == '\r' ? "\n" GET("/x") : GET("/x"));
+                wait_for(s, count(c, HELLO) == 1);
                 wait_for(s, c->closed); /* idle, without a word */
                 assert_false(raw_has(c, "408"));
                 raw_close(c);
@@ -465,7 +458,6 @@ static void clients_that_read_nothing_make_way(void **state)
 {
         struct http_scene *s = *state;
         struct http_client_raw *deaf[5], *slow, *c;
-        uint64_t start;
 
         s->limits.conns_max = 6;
         s->limits.conns_kept = 1;
@@ -485,8 +477,7 @@ static void clients_that_read_nothing_make_way(void **state)
         raw_send(c, GET("/healthz"));
         wait_for(s, raw_has(c, HELLO));
         raw_close(c);
-        start = clock_monotonic_usec();
-        for (unsigned i = 0; clock_monotonic_usec() - start < 2500 * USEC_PER_MSEC; i++) {
+        for (unsigned i = 0; i < 2500; i++) {
                 slow->paused = i % 100 != 0; /* it takes some now and then */
                 http_scene_turn(s);
         }

@@ -1,0 +1,99 @@
+/* tests/unit/support_clock.c: see support_clock.h. */
+#include "tests/unit/support_clock.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/syscall.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "common/clock.h"
+#include "common/loop.h"
+#include "common/parse.h"
+
+#define LAST_TURNS 3 /* after the real millisecond, which a busy machine may have spent elsewhere */
+
+struct step {
+        struct loop *loop;
+        struct loop_watch *watch;
+        unsigned turns_left;
+};
+
+static uint64_t now_usec = 1000 * USEC_PER_SEC;
+static uint64_t due_usec = USEC_NEVER; /* of the loop's timer descriptor */
+static int loop_fd = -1, real_fd = -1;
+
+uint64_t __wrap_clock_boottime_usec(void);
+uint64_t __wrap_clock_monotonic_usec(void);
+int __wrap_timerfd_settime(int fd, int flags, const struct itimerspec *when, struct itimerspec *old);
+
+uint64_t __wrap_clock_boottime_usec(void)
+{
+        return now_usec;
+}
+
+uint64_t __wrap_clock_monotonic_usec(void)
+{
+        return now_usec;
+}
+
+int __wrap_timerfd_settime(int fd, int flags, const struct itimerspec *when, struct itimerspec *old)
+{
+        assert_true(flags == TFD_TIMER_ABSTIME && !old);
+        loop_fd = fd;
+        due_usec = (uint64_t)when->it_value.tv_sec * USEC_PER_SEC + (uint64_t)when->it_value.tv_nsec / 1000;
+        return 0;
+}
+
+static void fire_in(int fd, long nsec)
+{
+        const struct itimerspec when = {.it_value.tv_nsec = nsec};
+
+        assert_int_equal(syscall(SYS_timerfd_settime, fd, 0, &when, NULL), 0);
+}
+
+static void on_last_turn(void *arg)
+{
+        struct step *s = arg;
+
+        if (s->turns_left-- > 0)
+                loop_defer(s->loop, on_last_turn, s);
+        else
+                loop_stop(s->loop);
+}
+
+static void on_millisecond(int fd, unsigned what, void *arg)
+{
+        struct step *s = arg;
+
+        (void)fd;
+        (void)what;
+        s->watch = loop_watch_free(s->watch);
+        on_last_turn(s);
+}
+
+void stepped_run(struct loop *loop)
+{
+        struct step s = {.loop = loop, .turns_left = LAST_TURNS};
+
+        assert_int_equal(clock_boottime_usec(), now_usec); /* or the program is not in STEPPED_BIN */
+        now_usec += USEC_PER_MSEC;
+        if (due_usec <= now_usec) {
+                due_usec = USEC_NEVER;
+                fire_in(loop_fd, 1);
+        }
+        if (real_fd < 0)
+                real_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+        fire_in(real_fd, 1000 * 1000);
+        s.watch = loop_watch_new(loop, real_fd, LOOP_READ, on_millisecond, &s);
+        assert_int_equal(loop_run(loop), 0);
+}
+
+void stepped_forget(void)
+{
+        due_usec = USEC_NEVER;
+}
