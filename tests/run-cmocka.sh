@@ -18,6 +18,8 @@ echo "$good $bad" >&9
 if [ "$bad" -gt 0 ]; then
         echo "  FAIL  $name (exit code $rc)"
         sed 's/^/        /' "$out"
+        # In one line, as pytest tells a failure: .ci/run repeats those at its end.
+        echo "FAILED $2 - $(grep -E 'ERROR|LINE|FAILED  \] [a-z]|SUMMARY' "$out" | head -n 6 | tr -s '\n ' ' ')"
 else
         echo "  ok    $name: $good"
 fi

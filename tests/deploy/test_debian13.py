@@ -20,5 +20,6 @@ def test_a_fresh_clone_passes_its_tests_on_debian_13():
     code, said = run_in_clone("trixie", f"{INSTALL} make >/dev/null 2>&1 && {test}", LOG_DIR, "build/test-logs",
                               f"leasekeeper-debian13-{os.getpid()}")
     counts = re.fullmatch(r"(\d+) passed, (\d+) failed(, \d+ skipped)?", said.rsplit("\n", 1)[-1])
-    assert counts and code == 0, f"{LOG_DIR}/log:\n{said[-8000:]}"
+    failures = "\n".join(re.findall(r"^(?:FAILED |ERROR |E   ).*", said, re.MULTILINE))
+    assert counts and code == 0, f"{LOG_DIR}/log:\n{failures or said[-8000:]}"
     assert int(counts[1]) > 0 and int(counts[2]) == 0
