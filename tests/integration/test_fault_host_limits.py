@@ -183,15 +183,17 @@ def test_a_crash_leaves_no_core(stand):
 @pytest.mark.fault(36)
 def test_errors_say_no_password(stand):
     """At the most talkative level, while the database and Vault refuse what they can; the oracle reads it all."""
-    stand.start({**CALM, "quota": False}, log_level="trace", grace="1s")
-    app, user, table = stand.app, user_of(stand), f"`{stand.names.database}`.notes"
+    stand.start({**CALM, "quota": False}, log_level="trace", grace="1s", mint_burst=10)
+    app, table = stand.app, f"`{stand.names.database}`.notes"
     asked = []
+    # A refused user is replaced and then dropped by Vault, at a time of its own: hence IF EXISTS.
     for wrong, right in ((f"RENAME TABLE {table} TO {table}_away", f"RENAME TABLE {table}_away TO {table}"),
-                         (f"ALTER USER '{user}'@'%' ACCOUNT LOCK; KILL USER '{user}'@'%'", f"ALTER USER '{user}'@'%' ACCOUNT UNLOCK"),
-                         (f"DROP USER '{user}'@'%'; KILL USER '{user}'@'%'", "SELECT 1")):
-        stand.mariadb.sql(wrong)
+                         ("ALTER USER IF EXISTS {0} ACCOUNT LOCK; KILL USER {0}", "ALTER USER IF EXISTS {0} ACCOUNT UNLOCK"),
+                         ("DROP USER IF EXISTS {0}; KILL USER {0}", "SELECT 1")):
+        user = f"'{user_of(stand)}'@'%'"
+        stand.mariadb.sql(wrong.format(user))
         asked += [app.ask("POST", "/api/v1/notes", {"text": "a note"}), app.ask("GET", "/api/v1/notes")]
-        stand.mariadb.sql(right)
+        stand.mariadb.sql(right.format(user))
     token = accessor(stand)
     stand.vault.write("auth/token/revoke-accessor", {"accessor": token})
     stand.agent.ask("POST", "/agent/v1/rotate")

@@ -46,7 +46,7 @@ class Attack:
         name, kind = f"{name}-{scheme}", name
         self.csv = os.path.join(folder, name + ".csv")
         port = app.tls_port if scheme == "https" else app.port
-        words = ["slowhttptest", *SLOW[kind], "-c", "250", "-r", "75", "-l", str(PATIENCE), "-p", "2", "-g",
+        words = ["slowhttptest", *SLOW[kind], "-c", "250", "-r", "75", "-l", str(PATIENCE), "-g",
                  "-o", os.path.join(folder, name), "-u", f"{scheme}://127.0.0.1:{port}/api/v1/notes"]
         self._tool = subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, cwd=folder)
 
@@ -61,13 +61,17 @@ class Attack:
 @pytest.mark.fault(53)
 @pytest.mark.parametrize("scheme", ["http", "https"])
 def test_slowhttptest_does_not_get_through(stand, tmp_path, scheme):
-    """While hundreds of stuck connections of each sort come, an honest client is served each time, and quickly."""
+    """While hundreds of stuck connections of each sort come, an honest client is served at the same port each time, and quickly.
+
+    The tool's own probe is no witness: it waits in one loop with the attack's handshakes, which take it seconds on a busy machine.
+    """
     app = stand.start(CALM)
     attacks = {name: Attack(app, name, scheme, tmp_path) for name in SLOW}
     slowest, served, most, began = 0.0, 0, 0, time.monotonic()
     while time.monotonic() < began + (SECONDS if most > 300 and served > 50 else PATIENCE):
         begin = time.monotonic()
-        answer = app.ask("GET", "/api/v1/notes") if served % 2 else app.ask("POST", "/api/v1/notes", {"text": "honest"})
+        method, body = ("GET", None) if served % 2 else ("POST", {"text": "honest"})
+        answer = app.ask(method, "/api/v1/notes", body, tls=scheme == "https")
         assert answer.status in (200, 201), answer.text
         slowest = max(slowest, time.monotonic() - begin)
         served += 1
@@ -76,7 +80,7 @@ def test_slowhttptest_does_not_get_through(stand, tmp_path, scheme):
         time.sleep(0.02)
     for name, attack in attacks.items():
         rows = attack.rows()
-        assert rows and all(int(row["Service Available"]) > 0 for row in rows), (name, rows)
+        assert any(int(row["Connected"]) + int(row["Closed"]) > 0 for row in rows), (name, rows)
     assert most > 300, f"only {most} connections were stuck at once"
     assert served > 50
     assert slowest < 2, f"an honest client waited {slowest:.1f} s"

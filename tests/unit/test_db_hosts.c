@@ -88,6 +88,19 @@ static uint64_t logins(struct mariadb *m)
                                  "'Connections'");
 }
 
+static uint64_t inserts(struct mariadb *m)
+{
+        return mariadb_number(m, "SELECT variable_value FROM information_schema.global_status WHERE variable_name = "
+                                 "'Com_insert'");
+}
+
+/* Tries are counted here: a run of short back-offs, drawn by chance, would look like hammering. */
+double __wrap_backoff_random(void);
+double __wrap_backoff_random(void)
+{
+        return 0.5;
+}
+
 /* A trigger makes the real server refuse each insert with an error of the test's choice; reading works. */
 static void refuse_inserts(struct mariadb *m, unsigned code)
 {
@@ -334,18 +347,21 @@ static void a_session_goes_to_whom_it_is_due_for(void **state)
         desk_begin(&d, server, &patient);
         desk_ready(&d);
         refuse_inserts(server, 1142);
+        before = inserts(server);
         notes_add(d.notes, "patience", 8, NULL, on_outcome, &o);
-        desk_turn(&d, 2 * USEC_PER_SEC);
-        before = logins(server);
+        while (inserts(server) - before < 5 && !o.done) /* from then on it waits about a second each time */
+                desk_turn(&d, 20 * USEC_PER_MSEC);
         begun_usec = clock_monotonic_usec();
+        before = inserts(server);
         for (unsigned i = 0; i < READS; i++) {
                 assert_int_equal(desk_list(&d, 1, 0).outcome, NOTE_OK);
                 mariadb_kill_user(server, "app");
                 assert_int_equal(desk_list(&d, 1, 0).outcome, NOTE_OK);
         }
-        most = READS + 2 + 2 * (clock_monotonic_usec() - begun_usec) / USEC_PER_SEC; /* what is due to the writer */
-        if (logins(server) - before > most)
-                fail_msg("%u reads cost %llu logins", READS, (unsigned long long)(logins(server) - before));
+        most = 2 + 2 * (clock_monotonic_usec() - begun_usec) / USEC_PER_SEC; /* what is due to the writer */
+        if (inserts(server) - before > most)
+                fail_msg("%u reads let the writer try %llu times", READS,
+                         (unsigned long long)(inserts(server) - before));
         assert_false(o.done);
         mariadb_sql(server, "DROP TRIGGER refuse");
         desk_until_done(&d, &o, 1);
