@@ -160,6 +160,7 @@ def test_a_killed_agent_adopts_its_token_and_leases(stack):
         stack.kill("agent")
         stack.wait_healthy("agent")
         settle(stack)
+        load.wait_enough()
     load.check(stack)
 
 
@@ -174,6 +175,7 @@ def test_a_restarted_and_a_recreated_agent_adopt_too(stack):
         stack.wait_healthy("agent")
         assert stack.ids()["agent"] != old
         settle(stack)
+        load.wait_enough()
     load.check(stack)
 
 
@@ -185,6 +187,7 @@ def test_hup_rotates_under_load(stack):
         wait_until("new versions", lambda: all(stack.versions()[n] != before[n] for n in ("db", "tls")))
         wait_until("the old user to be gone", lambda: not users & stack.users())
         settle(stack)
+        load.wait_enough()
     load.check(stack)
     assert len(load.serials) == 2
 
@@ -195,6 +198,7 @@ def test_vault_comes_back_unsealed(stack):
         stack.kill("vault")
         stack.wait_healthy("vault")
         settle(stack)
+        load.wait_enough()
     load.check(stack)
     # It can do its work again, not just answer.
     stack.rotate()
@@ -241,16 +245,19 @@ def test_up_again_changes_nothing(stack):
     assert {s: stack.ids()[s] for s in SERVICES} == {s: ids[s] for s in SERVICES}
 
 
-def test_the_query_log_is_on_while_watched_and_shows_no_password(stack):
+def test_the_query_log_is_on_while_watched_and_shows_no_password(stack, tmp_path):
     assert stack.sql("SELECT @@general_log") == [["0"]]
-    with subprocess.Popen([sys.executable, STACK, "db-query-logs"], env=stack.env, stdout=subprocess.PIPE, text=True) as watcher:
+    log = tmp_path / "shown"
+    with open(log, "wb") as out, subprocess.Popen([sys.executable, STACK, "db-query-logs"], env=stack.env, stdout=out) as watcher:
         try:
             wait_until("the log to be on", lambda: stack.sql("SELECT @@general_log") == [["1"]])
             stack.rotate()
             stack.app.add("seen in the log")
+            wait_until("both to be shown", lambda: all(s in log.read_bytes() for s in (b"INSERT INTO notes", b"IDENTIFIED BY")))
         finally:
             watcher.terminate()
-        shown = watcher.communicate(timeout=30)[0]
+        watcher.wait(30)
+    shown = log.read_text(encoding="utf-8")
     assert "INSERT INTO notes" in shown
     assert "IDENTIFIED BY '***'" in shown and shown.count("IDENTIFIED BY '") == shown.count("IDENTIFIED BY '***'")
     wait_until("the log to be off", lambda: stack.sql("SELECT @@general_log") == [["0"]])

@@ -55,6 +55,7 @@ def test_rotation_under_load_loses_and_doubles_nothing(mysql):
         mysql.rotate()
         wait_until("the old user to be gone", lambda: not users & mysql.users())
         time.sleep(1)
+        load.wait_enough()
     load.check(mysql)
     assert "v-approle-notes-" in mysql.make("db-users")
 
@@ -67,6 +68,7 @@ def test_killed_sessions_lose_and_double_nothing(mysql):
                 # It may be gone by itself meanwhile.
                 mysql.try_exec("db", *SQL, "-e", f"KILL {number}")
             time.sleep(0.4)
+        load.wait_enough()
     load.check(mysql)
 
 
@@ -77,6 +79,7 @@ def test_a_revoked_user_is_replaced_under_load(mysql):
         mysql.make("vault-revoke")
         wait_until("a new version", lambda: mysql.versions()["db"] != before, 60)
         time.sleep(1)
+        load.wait_enough()
     load.check(mysql)
 
 

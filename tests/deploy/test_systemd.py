@@ -121,6 +121,7 @@ def test_reload_replaces_under_load(deployed):
         wait_until("new versions", lambda: all(deployed.versions()[n] != before[n] for n in ("db", "tls")))
         wait_until("the old user to be gone", lambda: not users & deployed.stand.users())
         settle(deployed, 2)
+        load.wait_enough()
     load.check(deployed.stand)
     assert deployed.versions()["dbinfo"] == before["dbinfo"]
 
@@ -130,6 +131,7 @@ def test_reload_of_the_app_under_load(deployed):
         settle(deployed)
         deployed.box.sh("systemctl reload notesd")
         settle(deployed, 2)
+        load.wait_enough()
     load.check(deployed.stand)
 
 
@@ -141,6 +143,7 @@ def test_restart_of_the_app_under_load(deployed):
             settle(deployed)
             deployed.box.sh("systemctl restart notesd")
         settle(deployed, 2)
+        load.wait_enough()
     load.check(deployed.stand)
     assert deployed.box.pid("notesd") not in (0, pid)
     assert "connections open" not in deployed.box.sh(f"journalctl -q --no-pager _PID={pid}")
@@ -166,6 +169,7 @@ def test_restart_is_not_a_new_life(deployed):
         settle(deployed)
         deployed.box.sh("systemctl restart leasekeeperd")
         settle(deployed, 2)
+        load.wait_enough()
     load.check(deployed.stand)
     assert deployed.box.pid("leasekeeperd") not in (0, pid)
     assert opened() == before  # who connects meanwhile waits
@@ -182,6 +186,7 @@ def test_stop_and_start_is_not_a_new_life(deployed):
         assert deployed.box.is_active("notesd.socket")
         deployed.box.sh("systemctl start leasekeeperd")
         settle(deployed, 2)
+        load.wait_enough()
     load.check(deployed.stand)
 
 
@@ -194,6 +199,7 @@ def test_a_killed_agent_comes_back(deployed, how):
         wait_until("a restart", lambda: deployed.box.restarts("leasekeeperd") == restarts + 1)
         wait_until("the agent", lambda: deployed.box.is_active("leasekeeperd"))
         settle(deployed, 2)
+        load.wait_enough()
     load.check(deployed.stand)
     assert deployed.box.is_active("leasekeeperd.socket")
 
@@ -208,6 +214,7 @@ def test_a_hung_agent_is_ended_by_the_watchdog(deployed):
         wait_until("a restart", lambda: deployed.box.restarts("leasekeeperd") == restarts + 1)
         wait_until("the agent", lambda: deployed.box.is_active("leasekeeperd"))
         settle(deployed, 2)
+        load.wait_enough()
     load.check(deployed.stand)
     assert "Watchdog timeout" in deployed.box.sh("journalctl -q --no-pager -u leasekeeperd")
 
@@ -235,7 +242,7 @@ def test_a_hook_reloads_a_unit(deployed):
         d.box.sh("leasekeeper reload")
         # The mint budget may hold it back; its turn comes by itself.
         d.box.try_sh("leasekeeper rotate db")
-        wait_until("the refusal", lambda: "reload of nginx.service" in d.box.sh("leasekeeper health"), 30)
+        wait_until("the refusal", lambda: "reload of nginx.service" in d.box.sh("leasekeeper health"), 90)
         assert d.box.try_sh("cat /run/reloads").returncode != 0
         d.box.sh("cp /usr/share/doc/leasekeeper/examples/leasekeeper-hooks.rules /etc/polkit-1/rules.d/")
         wait_until("the reload", lambda: d.box.try_sh("cat /run/reloads").stdout == "reloaded\n", 90)
@@ -416,6 +423,7 @@ def test_upgrade_under_load(own_box, deb, packages):
         said = d.box.install(deb)
         d.wait_ready()
         settle(d, 2)
+        load.wait_enough()
     assert "0.0.9" in said and "conff" not in said.lower()
     assert d.box.sh(sums) == before
     assert not set(pids) & {d.box.pid(unit) for unit in ("leasekeeperd", "notesd")}

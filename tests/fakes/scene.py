@@ -120,6 +120,11 @@ class Scene:
         self.agent.start(ready, env)
         return self.agent
 
+    def stop(self):
+        """Ends the agent, and waits until its Vaults have dealt with all that it sent."""
+        self.agent.stop()
+        wait_until("its connections to end", lambda: not any(v.connections() for v in [self.vault, *self._others]), 10)
+
     def relaunch(self, env=None, seconds=20):
         self.agent.launch(env)
         self.agent.wait_ready(seconds)

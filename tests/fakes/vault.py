@@ -74,8 +74,8 @@ class Authority:
                       "-subj", "/CN=Fake Vault CA", "-addext", "keyUsage=critical,keyCertSign,cRLSign",
                       "-keyout", self.ca_key, "-out", self.ca_cert)
 
-    def _openssl(self, *args, stdin=None):
-        done = subprocess.run(["openssl", *args], input=stdin, capture_output=True, check=False)
+    def _openssl(self, *args):
+        done = subprocess.run(["openssl", *args], capture_output=True, check=False)
         if done.returncode:
             raise RuntimeError("openssl %s: %s" % (args[0], done.stderr.decode(errors="replace")))
         return done.stdout.decode()
@@ -122,13 +122,15 @@ class Authority:
                 return c.read().strip(), k.read().strip()
 
     def sign(self, csr_pem, seconds):
-        """Signs a CSR with its own SANs. Returns PEM."""
+        """Signs a CSR with its own SANs. Returns (PEM, serial number, end)."""
         del seconds  # the openssl command of Debian 12 counts in days; what the agent goes by stands in "expiration"
         with tempfile.NamedTemporaryFile("w", dir=self.folder, suffix=".csr") as f:
             f.write(csr_pem)
             f.flush()
-            return self._openssl("x509", "-req", "-in", f.name, "-CA", self.ca_cert, "-CAkey", self.ca_key,
-                                 *self._serial(), "-days", "1", "-copy_extensions", "copy")
+            text = self._openssl("x509", "-req", "-in", f.name, "-CA", self.ca_cert, "-CAkey", self.ca_key,
+                                 *self._serial(), "-days", "1", "-copy_extensions", "copy", "-serial", "-enddate")
+        at = text.index("-----BEGIN")
+        return text[at:], *self._serial_and_end(text[:at])
 
     def key_and_csr(self, common_name):
         """Returns (key, CSR), both PEM."""
@@ -139,8 +141,8 @@ class Authority:
             with open(key, encoding="ascii") as k, open(csr, encoding="ascii") as c:
                 return k.read(), c.read()
 
-    def serial_and_end(self, pem):
-        text = self._openssl("x509", "-noout", "-serial", "-enddate", stdin=pem.encode())
+    @staticmethod
+    def _serial_and_end(text):
         fields = dict(line.split("=", 1) for line in text.splitlines())
         serial = fields["serial"].lower()
         end = datetime.datetime.strptime(fields["notAfter"], "%b %d %H:%M:%S %Y GMT").replace(tzinfo=datetime.timezone.utc)
@@ -206,7 +208,7 @@ class Model:
 
     # --- requests
     def answer(self, request):
-        """Returns (status, object or None)."""
+        """Returns (status, object or None); for an object that takes long, a function that makes it."""
         try:
             return self._answer(request)
         except Refusal as refusal:
@@ -371,7 +373,7 @@ class Model:
             return 200, self._shape(data={"username": user, "password": password, "ttl": ttl, "rotation_period": ttl})
         if len(parts) >= 3 and parts[-2] in ("issue", "sign") and request.method in ("POST", "PUT"):
             self.counts["mint"] += 1
-            return 200, self._shape(data=self._certificate(body), mount_type="pki")
+            return 200, lambda: self._shape(data=self._certificate(body), mount_type="pki")
         if path in self.kv2:
             content = self.kv2[path]
             metadata = {"version": 1, "created_time": "2026-01-01T00:00:00Z", "destroyed": False, "custom_metadata": None,
@@ -387,8 +389,7 @@ class Model:
         csr = body.get("csr")
         if not csr:
             key, csr = self.authority.key_and_csr(body.get("common_name", "localhost"))
-        pem = self.authority.sign(csr, self.certificate_ttl)
-        serial, end = self.authority.serial_and_end(pem)
+        pem, serial, end = self.authority.sign(csr, self.certificate_ttl)
         with open(self.authority.ca_cert, encoding="ascii") as f:
             ca = f.read().strip()
         data = {"certificate": pem.strip(), "issuing_ca": ca, "ca_chain": [ca], "serial_number": serial, "expiration": end}
@@ -414,14 +415,16 @@ class Wire:
             if self.vault.on_connect == "close":
                 return
             if self.vault.on_connect == "silent":
-                self._sleep(3600)
+                while self.sock.recv(65536):  # until the other side gives up
+                    pass
                 return
             if self.vault.on_connect == "plain":
                 self.sock.sendall(b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n")
                 return
             if self.vault.tls:
                 self.sock.settimeout(30)
-                self.sock = self.vault.tls.wrap_socket(self.sock, server_side=True)
+                self.sock = self.vault.tls.wrap_socket(self.sock, server_side=True, do_handshake_on_connect=False)
+                self.sock.do_handshake()  # apart: abort() must find the socket meanwhile
             self.sock.settimeout(300)
             self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while self._serve_one():
@@ -705,7 +708,8 @@ class FakeVault:
 
     def usual(self, request):
         with self._lock:
-            return self.model.answer(request)
+            status, content = self.model.answer(request)
+        return status, content() if callable(content) else content  # signing must not hold up other connections
 
     # --- the log
     def note(self, request):

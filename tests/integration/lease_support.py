@@ -2,9 +2,11 @@
 
 import concurrent.futures
 import contextlib
+import datetime
 import functools
 import json
 import os
+import re
 import subprocess
 import threading
 
@@ -73,6 +75,11 @@ class Made:
         """Return: the entries of the agent's own requests."""
         return [e for e in self.entries() if e["type"] == "request"
                 and self._names.policy in e.get("auth", {}).get("policies", ())]
+
+
+def audit_time(entry):
+    whole, fraction = re.fullmatch(r"(.*?)(\.\d+)?Z", entry["time"]).groups()
+    return datetime.datetime.fromisoformat(whole + "+00:00").timestamp() + float(fraction or 0)
 
 
 # Daemons

@@ -12,7 +12,7 @@ import pytest
 
 import provision
 from daemons import ask, base_env, bin_dir
-from lease_support import run_leasekeeperd
+from lease_support import Made, run_leasekeeperd
 from servers import wait_until
 import http.client
 
@@ -81,12 +81,11 @@ def test_a_wrapped_secret_id_that_somebody_unwrapped_first_is_told(stand):
 
 def test_the_token_is_renewed(stand):
     """A token of 6 s that may live on is renewed, not replaced by a login."""
+    made = Made(stand)
     stand.provision(**CALM, token_ttl="6s", token_max_ttl="1h").start_agent()
     version = stand.secret("db")["version"]
-    renewals = [e for e in stand.bao.audit_entries() if e["request"].get("path") == "auth/token/renew-self"]
-    wait_until("two renewals", lambda: len(
-        [e for e in stand.bao.audit_entries() if e["request"].get("path") == "auth/token/renew-self"
-         and e["type"] == "response"]) >= len(renewals) + 2, 20)
+    wait_until("two renewals", lambda: sum(e["type"] == "response" and e["request"]["path"] == "auth/token/renew-self"
+                                           for e in made.entries()) >= 2, 20)
     assert stand.secret("db")["version"] == version
     assert stand.agent.health() == 200
 
@@ -97,19 +96,15 @@ def test_a_login_that_vault_refuses_is_told_and_does_not_hammer(stand):
     agent.write_config()
     agent.write_credentials()
     agent._own(os.path.join(agent.conf, "secret-id"), "00000000-0000-0000-0000-000000000000")
+    before = len(stand.bao.audit_entries())
     agent.launch()
     wait_until("the refusal in the log", lambda: "secret" in agent.process.log_text().lower(), 15)
     wait_until("the socket", lambda: agent.health() == 503, 15)
     time.sleep(3)
-    tries = [e for e in stand.bao.audit_entries() if e["request"].get("path") == "auth/approle/login"
-             and e["type"] == "request" and e["time"] > agent_started(agent)]
+    tries = [e for e in stand.bao.audit_entries()[before:] if e["request"].get("path") == "auth/approle/login"
+             and e["type"] == "request"]
     assert len(tries) <= 2
     assert agent.process.running()
-
-
-def agent_started(agent):
-    started = os.stat(agent.config_file).st_mtime
-    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(started))
 
 
 # The socket
@@ -184,9 +179,9 @@ def test_ack_and_reject_of_what_was_never_given(stand, agent):
 def test_a_reject_of_a_living_lease_looks_it_up_and_keeps_it(stand, agent):
     version = stand.secret("db")["version"]
     body = {"version": version, "consumer": "looker", "reason": "a try"}
+    made = Made(stand)
     assert stand.app_peer.ask(agent.socket, "POST", "/agent/v1/secrets/db/reject", body).status == 202
-    wait_until("the look-up", lambda: any(
-        e["request"].get("path") == "sys/leases/lookup" for e in stand.bao.audit_entries()), 10)
+    wait_until("the look-up", lambda: made.asked("sys/leases/lookup"), 10)
     assert stand.secret("db")["version"] == version
 
 

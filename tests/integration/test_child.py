@@ -152,13 +152,15 @@ def vault(scratch):
 
 @pytest.fixture
 def run(scratch, vault):
-    """run(kind, config): started; kind "bao" is the reference."""
+    """run(kind, config, files): started, with these files in out/; kind "bao" is the reference."""
     runs = []
 
-    def make(kind, config):
+    def make(kind, config, **files):
         folder = scratch.folder(f"exec{time.monotonic_ns()}", os.geteuid(), 0o755)
         runs.append(Run(folder, vault, config, [["POST", "kv1/exec", {"v": "one", "empty": "", "lines": "a\nb "}]]))
         runs[-1].kind = kind
+        for name, text in files.items():
+            cases.write(os.path.join(folder, "out", name), text)
         return runs[-1].start()
     yield make
     for one in runs:
@@ -199,8 +201,7 @@ def test_the_program_of_exec_runs_as_its_user(run, scratch):
 def test_an_agent_that_gives_up_ends_its_program_first(run):
     number = variable("N", '{{ file "@DIR@/out/n" | parseInt }}')
     program = exec_block("/bin/sh", "-c", SERVICE, more='restart_stop_signal = "SIGUSR1"\n kill_after = "1s"')
-    one = run("leasekeeperd", number + program + "template_config { exit_on_retry_failure = true }\n")
-    cases.write(os.path.join(one.folder, "out", "n"), "1")
+    one = run("leasekeeperd", number + program + "template_config { exit_on_retry_failure = true }\n", n="1")
     wait_until("the program", lambda: "started" in one.log())
     cases.write(os.path.join(one.folder, "out", "n"), "none")
     assert one.process.wait(30) == 1

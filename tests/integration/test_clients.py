@@ -6,6 +6,7 @@ import subprocess
 import threading
 
 import pytest
+from lease_support import status_of
 from servers import wait_until
 from stand import TOP
 
@@ -72,10 +73,11 @@ def test_the_minimal_program_lives_on_a_rotating_login(stand):
         wait_until("the first version", lambda: all(c.versions() == [first] for c in clients))
         for turn in range(1, 4):
             before = stand.users()
-            wait_until("a rotation", lambda: agent.ask("POST", "/agent/v1/rotate/db").status == 202)
+            assert agent.ask("POST", "/agent/v1/rotate/db").status in (202, 429)  # what has to wait comes by itself
             wait_until("the next version", lambda: all(c.versions()[-1] == first + turn for c in clients))
             wait_until("the old user gone", lambda: not before & stand.users(), seconds=10)
             if turn == 1:
+                wait_until("the agent to know it gone", lambda: status_of(agent, "db")["state"] == "valid")
                 agent.stop(signal.SIGKILL)
                 wait_until("the agent missed", lambda: all("the agent is away" in "".join(c.errors) for c in clients))
                 agent.launch()

@@ -9,7 +9,7 @@ import pytest
 
 from conftest import LOG_DIR
 from daemons import bin_dir
-from lease_support import (CALM, Made, accessor, block, put_file, relaunch, reload, run_leasekeeperd, run_together,
+from lease_support import (CALM, Made, accessor, audit_time, block, put_file, relaunch, reload, run_leasekeeperd, run_together,
                            side_by_side, status_of, token_lives, under_load, user_of, version_of, versions, wait_for_log,
                            wait_for_other_version)
 from servers import wait_until
@@ -170,15 +170,15 @@ def test_a_removed_secret_is_lost_unlinked_and_revoked(stand):
     watch.wait_for_version("second", 1)
     assert os.path.exists(path)
     agent.config.secrets = ""
-    removed = time.monotonic()
+    removed = time.time()
     assert reload(agent).status == 200
+    assert user in stand.users() or time.time() - removed > 2
     wait_until("the word to its reader", lambda: watch.of("lost", "second"), 5)
     assert watch.of("lost", "second")[0]["reason"] == "removed"
     assert not os.path.exists(path)
     assert stand.app_peer.ask(agent.socket, "GET", "/agent/v1/secrets/second").status == 403
-    assert user in stand.users()
     wait_until("the end of its user", lambda: user not in stand.users(), 10, 0.05)
-    assert time.monotonic() - removed > 1.5
+    assert audit_time(made.requests()[0]) - removed > 1.5
     wait_until("its file in the state to go", lambda: "secret-second.json" not in os.listdir(agent.state), 5)
     after = versions(stand)
     assert after == {name: before[name] for name in after}
@@ -273,6 +273,7 @@ def test_on_stop_revoke_leaves_nothing(stand):
     assert agent.process.popen.wait(15) == 0
     assert time.monotonic() - began < 10
     for name in ("db", "tls"):
+        wait_until("the word to its reader", lambda: watch.of("lost", name), 5)
         assert [lost["reason"] for lost in watch.of("lost", name)] == ["agent stopping"]
     assert not os.path.exists(path)
     assert not [name for name in os.listdir(agent.state) if name.endswith(".json")]

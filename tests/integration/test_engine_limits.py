@@ -1,7 +1,6 @@
 """Rules 3, 5 and the shared way to Vault: who is slow, greedy or forbidden costs the others nothing."""
 
 import contextlib
-import datetime
 import http.client
 import http.server
 import json
@@ -17,9 +16,11 @@ import pytest
 
 from conftest import LOG_DIR
 from daemons import ask
-from lease_support import (CALM, Made, block, run_together, second_app, side_by_side, status_of, under_load, user_of,
+from lease_support import (CALM, Made, audit_time, block, run_together, second_app, side_by_side, status_of, under_load, user_of,
                            version_of, versions, wait_for_other_version)
 from servers import wait_until
+
+IN_FLIGHT = 8  # QUEUE_IN_FLIGHT_MAX
 
 
 @pytest.fixture(scope="module")
@@ -133,17 +134,12 @@ def test_ten_thousand_rejects_cause_at_most_the_budget(stand):
     assert made.logins() == 1
     # The last one is there for who has nothing: a lease that is really gone.
     version = version_of(stand)
+    stand.secret("db", "?consumer=honest")  # first: the look-up for the last greedy reject may still find it gone
     stand.vault.write("sys/leases/revoke-prefix/" + stand.names.creds_path, {"sync": True})
-    stand.secret("db", "?consumer=honest")
     stand.app_peer.ask(stand.agent.socket, "POST", "/agent/v1/secrets/db/reject",
                        {"version": version, "consumer": "honest", "reason": "denied"})
     wait_for_other_version(stand, version, seconds=5)
     assert user_of(stand) in stand.users()
-
-
-def audit_time(entry):
-    whole, fraction = re.fullmatch(r"(.*?)(\.\d+)?Z", entry["time"]).groups()
-    return datetime.datetime.fromisoformat(whole + "+00:00").timestamp() + float(fraction or 0)
 
 
 @side_by_side
@@ -152,16 +148,18 @@ def test_rate_limit_holds_and_renewals_go_first(stand):
     stand.provision(default_ttl="4s", max_ttl="1h", quota=False)
     blocks = "".join(block(stand, f"kv{i}", stand.names.kv1_path, 'refresh = "1s"') for i in range(60))
     agent, made = stand.make_agent(secrets=blocks), Made(stand)
+    began = time.time()
     agent.start(env={"VAULT_RATE_LIMIT": "20:20"})
     version = version_of(stand)
     wait_until("three renewals", lambda: len(made.asked("sys/leases/renew")) >= 3, 20, 0.1)
     assert version_of(stand) == version
     assert made.leases() == 1
-    times = [audit_time(e) for e in made.requests()]
+    times = sorted(audit_time(e) for e in made.requests())
     assert len(times) > 60
     for i, first in enumerate(times):
         window = sum(1 for t in times[i:] if t < first + 2)
-        assert window <= 20 + 2 * 20 + 2, f"{window} requests in 2 s"
+        assert window <= 20 + 2 * 20 + IN_FLIGHT, f"{window} requests in 2 s"  # those were sent before, and noted late
+        assert i < 20 + 20 * (first - began), f"{i + 1} requests in the first {first - began:.2f} s"
 
 
 class SkewedHandler(http.server.BaseHTTPRequestHandler):

@@ -64,8 +64,9 @@ def test_sealed_for_longer_than_half_a_lease_and_beyond_the_end_of_another(stand
         wait_until("more than half of a lease", lambda: time.monotonic() > began + 10.5, 15)
         stand.bao.unseal()
         unsealed = time.monotonic()
-        wait_until("the short one to be served", lambda: asked(short).status == 200, 10)
+        wait_until("the short one to be served", short.agent.is_ready, 10)  # not by a peer: its start would count
         assert time.monotonic() - unsealed < 2
+        assert asked(short).status == 200
         wait_until("the long one to be renewed", lambda: made.asked("sys/leases/renew"), 15, 0.1)
         assert version_of(stand) == version
     assert (made.logins(), made.leases()) == (1, 1)
@@ -86,7 +87,7 @@ def test_openbao_restarted(stand):
         wait_until("the agent to notice", lambda: stand.agent.status()["vault"]["reachable"], 7, 0.1)
         renewals = len(made.asked("sys/leases/renew"))
         wait_until("a renewal", lambda: len(made.asked("sys/leases/renew")) > renewals, 15, 0.1)
-        assert not asked(stand).json()["stale"]
+        wait_until("its answer", lambda: not asked(stand).json()["stale"], 3, 0.1)
     assert versions(stand) == before
     assert (made.logins(), made.leases()) == (0, 0)
 

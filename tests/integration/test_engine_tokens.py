@@ -21,12 +21,13 @@ def together(request, scratch, pair):
     yield from run_together(request, scratch, pair, LOG_DIR)
 
 
-def wait_for_fresh(stand, user):
+def wait_for_fresh(stand, user, version):
     """The app works with another database user, and that is soon enough."""
     began = time.monotonic()
-    wait_until("another database user", lambda: user_of(stand) != user, 30, step=0.05)
+    wait_for_other_version(stand, version)  # not by a peer: its start would count
     wait_until("the app to write", lambda: stand.app.ask("POST", "/api/v1/notes", {"text": "fresh"}).status == 201, 30)
     assert time.monotonic() - began < FRESH
+    assert user_of(stand) != user
 
 
 @pytest.mark.fault(7)
@@ -37,7 +38,7 @@ def test_leases_revoked_by_prefix(stand):
     user, before, made = user_of(stand), versions(stand), Made(stand)
     with under_load(stand, "prefix"):
         stand.vault.write("sys/leases/revoke-prefix/" + stand.names.creds_path, {"sync": True})
-        wait_for_fresh(stand, user)
+        wait_for_fresh(stand, user, before["db"])
         wait_for_only_user(stand, user_of(stand))
     assert (made.logins(), made.leases()) == (0, 1)
     after = versions(stand)
@@ -48,10 +49,10 @@ def test_leases_revoked_by_prefix(stand):
 def test_a_database_user_dropped_by_hand(stand):
     """Vault does not notice, the lease lives on: the app's second word is enough."""
     stand.start(CALM)
-    user, made = user_of(stand), Made(stand)
+    user, before, made = user_of(stand), versions(stand), Made(stand)
     with under_load(stand, "dropped"):
         stand.mariadb.sql(f"DROP USER '{user}'@'%'; KILL USER '{user}'")
-        wait_for_fresh(stand, user)
+        wait_for_fresh(stand, user, before["db"])
     assert (made.logins(), made.leases()) == (0, 1)
 
 
@@ -75,7 +76,7 @@ def test_the_token_revoked(stand):
     user, before, old, made = user_of(stand), versions(stand), accessor(stand), Made(stand)
     with under_load(stand, "token-revoked"):
         stand.vault.write("auth/token/revoke-accessor", {"accessor": old})
-        wait_for_fresh(stand, user)
+        wait_for_fresh(stand, user, before["db"])
     after = versions(stand)
     assert (made.logins(), made.leases()) == (1, 1)
     assert (after["dbinfo"], after["tls"]) == (before["dbinfo"], before["tls"])
@@ -98,7 +99,7 @@ def test_a_renewed_token_moves_the_end_that_readers_are_told(stand):
 @side_by_side
 def test_the_token_at_its_max_ttl(stand):
     """It is replaced before it ends: one login, one lease a dynamic secret; the old one is revoked."""
-    stand.provision(**CALM, token_ttl="6s", token_max_ttl="14s")
+    stand.provision(**CALM, token_ttl="7s", token_max_ttl="14s")  # the second renewal leaves a last life of 4 s or more
     stand.start_agent(grace="1s")
     stand.start_app()
     before, old, made = versions(stand), accessor(stand), Made(stand)
@@ -117,14 +118,15 @@ def test_a_batch_token(stand):
     """It cannot be renewed and caps its leases: another login at 2/3 of its life, and nothing fails."""
     stand.provision(**CALM, token_ttl="12s", token_max_ttl="12s")
     set_role(stand, token_type="batch")
+    began = time.monotonic()
     stand.start_agent(grace="1s")
     stand.start_app()
-    before, made, began = versions(stand), Made(stand), time.monotonic()
+    before, made = versions(stand), Made(stand)
     with under_load(stand, "batch"):
         wait_for_other_version(stand, before["db"])
-        assert time.monotonic() - began > 5
-        wait_until("the old user's end", lambda: stand.users() == {user_of(stand)}, 15, step=0.1)
-    assert (made.logins(), made.leases()) == (1, 1)
+        assert time.monotonic() - began > 6
+        wait_for_only_user(stand, user_of(stand), 15)
+        assert (made.logins(), made.leases()) == (1, 1)  # here: the next login comes in 7 s
     assert versions(stand)["tls"] == before["tls"]
     assert not made.asked("auth/token/renew-self")
 

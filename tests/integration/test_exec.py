@@ -10,6 +10,7 @@ import time
 
 import pytest
 from daemons import base_env, bin_dir
+from lease_support import status_of
 from servers import Process, wait_until, write_private
 from stand import TOP
 from test_boundary import memory, what_is_left
@@ -111,10 +112,11 @@ def test_a_sqlalchemy_program_lives_through_rotations_under_exec(shell):
     process, old, new = follow(shell, "A program under leasekeeper exec")
     # The new program was acknowledged: the old user goes long before its grace of 30 s is over.
     wait_until("the old user gone", lambda: shell.stand.users() == new, seconds=10)
+    wait_until("the agent to know it gone", lambda: status_of(shell.stand.agent, "db")["state"] == "valid")
     shell.stand.agent.stop(signal.SIGKILL)
     shell.stand.agent.launch()
     shell.stand.agent.wait_ready()
-    wait_until("another rotation", lambda: shell.stand.agent.ask("POST", "/agent/v1/rotate/db").status == 202)
+    assert shell.stand.agent.ask("POST", "/agent/v1/rotate/db").status in (202, 429)  # what has to wait comes by itself
     wait_for_line(process, "restarting python3", 2)
     wait_until("the next user alone", lambda: len(shell.stand.users()) == 1 and not shell.stand.users() & (old | new))
     assert process.stop() == 128 + signal.SIGTERM

@@ -195,6 +195,7 @@ def test_a_lease_that_cannot_be_renewed_is_replaced_before_it_ends(scene):
         began = time.monotonic()
         while scene.versions()["db"] == version:
             assert scene.read("db").status == 200 and time.monotonic() < began + 6
+            time.sleep(0.005)  # the fakes of all scenes share this interpreter
         version = scene.versions()["db"]
     assert scene.count("sys/leases/renew") == 0
 
@@ -226,16 +227,17 @@ def test_a_redirect_is_not_followed(scene):
 @scene_of
 def test_retry_after_is_honoured(scene):
     """429 on a mint and on a renewal, as a number and as a date: nothing is asked before the time that Vault names."""
-    scene.model.lease_ttl = 12
+    scene.model.lease_ttl = 16  # 70 % of it and the wait end well before its last tenth
     wait = {"status": 429, "headers": {"Retry-After": "3"}, "body": {"errors": ["rate limit quota exceeded"]}}
-    late = time.strftime("%a, %d %b %Y %H:%M:%S GMT", time.gmtime(time.time() + 4))
+    now = time.time()  # a date counts from the answer's own Date, however long the start takes
+    date, late = (time.strftime("%a, %d %b %Y %H:%M:%S GMT", time.gmtime(now + ahead)) for ahead in (0, 3))
     scene.vault.script("database/creds/db", [wait])
-    scene.vault.script("database/creds/dated", [{**wait, "headers": {"Retry-After": late}}])
+    scene.vault.script("database/creds/dated", [{**wait, "headers": {"Date": date, "Retry-After": late}}])
     scene.vault.script("sys/leases/renew", [{**wait, "headers": {"Retry-After": "2"}}], body="*creds/renewed/*")
     before, _ = start_with(scene, ["db", "dated", "renewed"])
-    for name, least in (("db", 3), ("dated", 1.5)):
+    for name in ("db", "dated"):
         times = [r.time for r in scene.vault.requests(f"database/creds/{name}")]
-        assert len(times) == 2 and least <= times[1] - times[0] < 8, name
+        assert len(times) == 2 and 3 <= times[1] - times[0] < 8, name
     renewals = wait_until("the second renewal", lambda: r if len(r := [
         r.time for r in scene.vault.requests("sys/leases/renew") if "creds/renewed/" in r.body]) >= 2 else None, 20, 0.1)
     assert 2 <= renewals[1] - renewals[0] < 4
@@ -300,7 +302,10 @@ def test_what_the_policy_forbids_to_all_is_said_once_a_token(scene):
     def said(path):
         return scene.agent.process.log_text().count(f"the policy forbids {path}: ")
     assert (said("sys/leases/lookup"), said("sys/leases/revoke")) == (1, 1)
+    before = scene.versions()
     wait_until("another token", lambda: scene.count("auth/approle/login") >= 2, 20, 0.1)
+    wait_until("leases of that token", lambda: all(v > before[name] for name, v in scene.versions().items()), 20, 0.1)
+    scene.ask("POST", "/agent/v1/rotate")  # those of the old one may end with it before their grace does
     wait_until("both to be said again", lambda: (said("sys/leases/lookup"), said("sys/leases/revoke")) == (2, 2), 20, 0.1)
 
 
@@ -350,8 +355,7 @@ def test_a_revoked_token_and_a_refused_login_do_not_hammer(scene):
     seen = scene.count()
     assert scene.ask("POST", "/agent/v1/rotate").status == 202
     wait_until("the loss to be noticed", lambda: scene.agent.health() == 503, 15, 0.1)
-    time.sleep(0.5)
-    logins = scene.count("auth/approle/login")
+    logins = len(scene.vault.wait_for("auth/approle/login", 2))
     with scene.calm(), scene.at_most(0, "auth/approle/login"):
         end = time.monotonic() + 4
         wait_until("four seconds", lambda: time.monotonic() > end, 6)

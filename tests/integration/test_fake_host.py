@@ -204,11 +204,15 @@ def successor_unsaved(scene):
     """Another version is minted, and the state is gone when its answer comes; it is back after the block. Gives the old version."""
     old = scene.data("db")
     mints = scene.model.counts["mint"]
-    scene.vault.script("database/creds/db", [{"usual": True, "delay": 1}])
+
+    def take_state(content):
+        os.rename(scene.agent.state, scene.agent.state + ".away")
+        return content
+
+    scene.vault.script("database/creds/db", [{"usual": True, "edit": take_state}])
     asked = scene.count("database/creds/db")
     scene.rotate("db")
     scene.vault.wait_for("database/creds/db", asked + 1, 5)
-    os.rename(scene.agent.state, scene.agent.state + ".away")
     try:
         wait_until("another lease", lambda: scene.model.counts["mint"] > mints, 5, 0.02)
         scene.wait_log("the state cannot be written")
@@ -348,8 +352,8 @@ def replace_directories(scene, count, after_each=lambda: None):
         assert reader.reads > 50 and len(reader.seen) == len(pairs)
     assert scene.model.counts["ready"] >= count * ROUNDS
     for name in names:
-        # The current one, and the one before for a reader that opened it.
-        assert len([f for f in os.listdir(out) if f.startswith(f".{name}.")]) == 2
+        # The current one, and the one before for a reader that opened it. The last may just be written.
+        wait_until(f"two directories of {name}", lambda: len([f for f in os.listdir(out) if f.startswith(f".{name}.")]) == 2, 5)
 
 
 @pytest.mark.fault(34)

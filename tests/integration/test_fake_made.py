@@ -87,15 +87,16 @@ def test_what_an_unusable_mint_made_is_revoked(scene):
 @scene_of
 def test_what_an_unusable_login_made_is_revoked(scene):
     for name, reply in LOGINS.items():
-        scene.vault.script("auth/approle/login", forever(reply))
+        # Further tries make nothing: the stop may fall between an answer and its revocation.
+        scene.vault.script("auth/approle/login", [reply, *forever({"status": 500})])
         asked = scene.count("auth/approle/login")
         scene.start(secret("db"), ready=False)
         scene.vault.wait_for("auth/approle/login", asked + 1, 20)
         wait_until(f"{name}: no token to be left", lambda: not scene.model.tokens, 10, 0.05)
         assert not scene.versions().get("db")
-        scene.vault.script("auth/approle/login", [])
-        scene.agent.stop()
+        scene.stop()
         os.unlink(os.path.join(scene.agent.state, "tokens.json"))  # and with it how long a refused login has to wait
+    scene.vault.script("auth/approle/login", [])
     scene.start(secret("db"))
     assert len(scene.model.tokens) == 1
 

@@ -114,7 +114,8 @@ def test_a_wall_around_sys_health_strands_nobody(scene):
         scene.ask("POST", "/agent/v1/rotate/db")  # at once, or when the one before is revoked
         scene.wait_other("db", before, BACK_SECONDS)
         scene.wait_good(BACK_SECONDS)
-    scene.vault.seal()  # noticed by what revokes the replaced lease
+    scene.vault.seal()
+    scene.rotate("db")  # noticed by this, where the replaced lease is revoked already
     scene.wait_log("Vault is sealed")
     scene.vault.unseal()
     scene.wait_good(BACK_SECONDS)

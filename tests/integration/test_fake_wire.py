@@ -137,10 +137,10 @@ def test_a_new_client_certificate_is_shown(scene):
     scene.start(secret("info", "kv/notes/dbinfo", 'refresh = "1s"'), vault=lines)
     first = {r.client_cert for r in vault.requests()}
     install("client-b-" + scene.agent.name)
-    scene.agent.stop()
+    scene.stop()
     seen = len(vault.requests())
     scene.relaunch()
-    wait_until("readings", lambda: len(vault.requests("kv/*")) >= 3, 10, 0.1)
+    wait_until("readings", lambda: len(vault.requests("kv/*", seen)) >= 2, 10, 0.1)
     second = {r.client_cert for r in vault.requests()[seen:]}
     assert len(first) == 1 and len(second) == 1 and first != second and None not in first | second
 
@@ -180,11 +180,11 @@ def test_a_mint_is_not_sent_twice_for_a_connection_that_dies(scene):
 @scene_of
 def test_a_renewal_that_hangs_costs_no_lease(scene):
     """Half-open connections: the call ends in time, another one goes through; one in flight for each lease."""
-    scene.model.lease_ttl = 12
+    scene.model.lease_ttl = 16  # 70 % of it, 2 s of hanging and a back-off end well before its last tenth
     scene.start(secret("db"))
     before = scene.versions()
     scene.vault.script("sys/leases/renew", [{"half_open": True}])
-    scene.vault.wait_for("sys/leases/renew", 1, 12)
+    scene.vault.wait_for("sys/leases/renew", 1, 16)
     scene.vault.wait_for("sys/leases/renew", 2, 8)
     scene.wait_status("db", "valid", lambda s: s["state"] == "valid", 5)
     assert scene.versions() == before and scene.model.counts["mint"] == 1
@@ -196,10 +196,10 @@ def test_a_body_of_one_byte_a_second_is_ended(scene):
     """So is one that never comes after its head."""
     scene.model.kv["kv/notes/stalls"] = {"a": "b"}
     paths = {"kv/notes/dbinfo": 1.0, "kv/notes/stalls": 3600}
+    for path, pause in paths.items():
+        scene.vault.script(path, [{"usual": True}, {"usual": True, "drip": pause}])
     scene.start(*(secret(path.rpartition("/")[2], path, 'refresh = "1s"') for path in paths), env={"VAULT_CLIENT_TIMEOUT": "40s"})
     before = scene.versions()
-    for path, pause in paths.items():
-        scene.vault.script(path, [{"usual": True, "drip": pause}])
     for path in paths:
         began = scene.vault.wait_for(path, 2, 10)[1].time
         again = scene.vault.wait_for(path, 3, 30)[2].time
@@ -242,12 +242,14 @@ def test_a_vault_that_accepts_and_says_nothing(scene):
     scene.model.lease_ttl = 30
     scene.start(secret("db"), secret("info", "kv/notes/dbinfo", 'refresh = "1s"'), env={"VAULT_CLIENT_TIMEOUT": "2s"})
     before = scene.versions()
+    began, connects = time.monotonic(), scene.vault.connects
     scene.vault.on_connect = "silent"
     scene.vault.drop_connections()
     wait_until("the agent to notice", lambda: not scene.agent.status()["vault"]["reachable"], 15, 0.1)
     with scene.calm():
         passed(2)
-    assert scene.vault.connections() <= 3 and scene.read("db").status == 200
+    assert scene.vault.connects - connects <= 1 + (time.monotonic() - began) / 2  # one after the other, 2 s or more each
+    assert scene.vault.connections() <= 2 and scene.read("db").status == 200
     scene.vault.on_connect = None
     scene.vault.drop_connections()
     scene.wait_good(15)

@@ -17,6 +17,7 @@ import pytest
 import oracle
 import provision
 from conftest import LOG_DIR, finish
+from daemons import ask
 from load import Load
 from servers import wait_until
 from stand import Pair, Stand
@@ -83,8 +84,8 @@ def metric(app, name):
     return float(re.search(rf"^{re.escape(name)} (\S+)$", app.metrics(), re.M)[1])
 
 
-def post(app, text, key=None, tls=False):
-    return app.ask("POST", "/api/v1/notes", {"text": text}, {"Idempotency-Key": key} if key else None, tls=tls)
+def post(app, text, key=None, tls=False, timeout=5):
+    return ask(app.connection(tls, timeout), "POST", "/api/v1/notes", {"text": text}, {"Idempotency-Key": key} if key else None)
 
 
 def each_once(stand, texts):
@@ -211,7 +212,7 @@ def test_the_answer_to_a_commit_is_lost(own_stand, word):
         texts = [f"{word} {i}" for i in range(2 if word == "hang" else 60)]
         cutter.armed = True
         for i, text in enumerate(texts):
-            answer = Later(post, app, text, text if i % 2 else None, i % 4 > 1).result()
+            answer = Later(post, app, text, text if i % 2 else None, i % 4 > 1, timeout=20).result()  # a hang alone takes 4 s
             assert answer.status == 201, answer.text
         cutter.armed = False
         assert cutter.cuts >= len(texts) / 4, f"{cutter.cuts} answers were lost"
@@ -289,6 +290,7 @@ def test_no_session_is_left_for_the_app(refusing):
                     admin.do(f"KILL {number}")
                 return not sessions
             wait_until("the app to be crowded out", is_out, 20)
+            crowd.fill()  # a killed session may have left its place only now
 
         def leave():
             admin.do("SET GLOBAL max_connections = 300")
@@ -321,6 +323,10 @@ def test_a_lock_a_deadlock_and_a_read_only_server(refusing):
     refused_then_written(stand, read_only, is_told, "1290")
     assert stand.app.ask("GET", "/readyz").json()["status"] == "ready"
 
+    # Anew: this note must outwait the test's own steps, and a process logs only three such errors a minute.
+    oracle.check(stand, fault=True, recovers=True)
+    assert stand.app.stop() == 0
+    stand.app.start()
     # Two wait for the same key; where who has it rolls back, both may have it, and neither. The one with less to lose is told 1213.
     with Session(stand) as first, Session(stand) as heavy:
         insert = "INSERT INTO notes (text, idempotency_key) VALUES "
@@ -329,11 +335,11 @@ def test_a_lock_a_deadlock_and_a_read_only_server(refusing):
         heavy.do("BEGIN")
         heavy.do(insert + ", ".join(f"('heavy', 'heavy {i}')" for i in range(100)))
         heavy.tell(insert + "('heavier', 'deadlock')")
-        # MariaDB makes this table anew only for who has not asked for a tenth of a second.
-        waiting = "SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'"
-        wait_until("the heavy one to wait", lambda: sql(waiting) == [["1"]], 5, 0.2)
+        # Asked in a session that is open: the app waits only 2 s for a lock.
+        waiting = "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'INNODB_ROW_LOCK_CURRENT_WAITS'"
+        wait_until("the heavy one to wait", lambda: first.do(waiting) == ["1"], 5)
         note = Later(post, stand.app, "the light one", "deadlock")
-        wait_until("the app to wait", lambda: sql(waiting) == [["2"]], 5, 0.2)
+        wait_until("the app to wait", lambda: first.do(waiting) == ["2"], 5)
         first.do("ROLLBACK")
         wait_until("the deadlock", lambda: "1213" in stand.app.process.log_text(), 5)
         heavy.do("ROLLBACK")
@@ -342,9 +348,10 @@ def test_a_lock_a_deadlock_and_a_read_only_server(refusing):
 
 
 @pytest.mark.fault(50)
-def test_a_text_that_is_more_than_a_packet(refusing):
+def test_a_text_that_is_more_than_a_packet(own_stand):
     """1153: that note alone is refused, and told so; others go on."""
-    stand = refusing
+    stand = own_stand
+    stand.start(CALM)
     user = stand.secret("db")["data"]["username"]
     stand.mariadb.sql(f"SET GLOBAL max_allowed_packet = 4096; KILL USER '{user}'")
     answers = [Later(post, stand.app, LONGEST), Later(post, stand.app, "short")]

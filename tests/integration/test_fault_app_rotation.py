@@ -105,15 +105,19 @@ def test_certificates_change_under_a_hundred_connections_and_new_ones(stand):
     """No handshake and no request fails; who comes a tenth of a second after a swap is shown the new certificate."""
     app, ended = stand.start(CALM, grace="1s", tls_extra="mint_burst = 20"), threading.Event()
     kept, threads = [Kept(app) for _ in range(100)], [Handshakes(app, ended) for _ in range(6)]
+    order = []
+
+    def wait_for_another():
+        order.extend(wait_until("another certificate to be shown", lambda: {s[1] for t in threads for s in t.seen} - set(order), 20))
     for k in kept:
         k.ask()
     for t in threads:
         t.start()
     try:
+        wait_for_another()
         for _ in range(5):
-            version = stand.agent.versions()["tls"]
             assert stand.agent.ask("POST", "/agent/v1/rotate/tls").status == 202
-            wait_until("another certificate", lambda old=version: stand.agent.versions()["tls"] != old, 20)
+            wait_for_another()
             for k in kept:
                 k.ask()
     finally:
@@ -123,7 +127,6 @@ def test_certificates_change_under_a_hundred_connections_and_new_ones(stand):
             t.join(20)
     seen = sorted(s for t in threads for s in t.seen)
     assert not [f for t in threads for f in t.failures]
-    order = list(dict.fromkeys(serial for _, serial in seen))
     times = swaps(app)
     assert len(order) == len(times) == 6
     late = [s for s in seen if order.index(s[1]) < sum(s[0] > t + 0.1 for t in times) - 1]

@@ -183,7 +183,8 @@ def test_a_crash_leaves_no_core(stand):
 @pytest.mark.fault(36)
 def test_errors_say_no_password(stand):
     """At the most talkative level, while the database and Vault refuse what they can; the oracle reads it all."""
-    stand.start({**CALM, "quota": False}, log_level="trace", grace="1s", mint_burst=10)
+    stand.provision(**CALM).start_agent(log_level="trace", grace="1s", mint_burst=10)
+    stand.start_app("--db-wait", "2s")  # its 503 must come before our client gives up, after 5 s
     app, table = stand.app, f"`{stand.names.database}`.notes"
     asked = []
     # A refused user is replaced and then dropped by Vault, at a time of its own: hence IF EXISTS.

@@ -111,12 +111,12 @@ def test_a_secret_id_that_ended_costs_nothing_until_the_token_does(stand):
     assert (made.logins(), made.leases()) == (1, 1)
 
 
-def start_behind(stand, proxy, **config):
-    """An agent that reaches OpenBao by a proxy alone, and gives a call up after 2 s."""
+def start_behind(stand, proxy, env=None, **config):
+    """An agent that reaches OpenBao by a proxy alone."""
     agent = stand.make_agent(**config)
     text = agent.config_text().replace(stand.bao.address, f"https://127.0.0.1:{proxy.port}")
     agent.config_text = lambda: text
-    agent.start(env={"VAULT_CLIENT_TIMEOUT": "2s"})
+    agent.start(env=env)
     return stand.start_app()
 
 
@@ -131,7 +131,7 @@ def test_the_way_to_vault_breaks_at_any_byte(stand):
     """Amid TLS, amid a request, amid an answer: nothing is lost, and a new connection is tried until one holds."""
     stand.provision(default_ttl="45s", max_ttl="1h", quota=False)
     with Proxy(("127.0.0.1", stand.bao.port), seed=17) as proxy:
-        start_behind(stand, proxy, refresh="1s")
+        start_behind(stand, proxy, {"VAULT_CLIENT_TIMEOUT": "2s"}, refresh="1s")
         before, made = versions(stand), Made(stand)
         with under_load(stand, "breaks"):
             for way in BREAKS:
@@ -154,12 +154,15 @@ def test_a_lease_whose_answer_was_lost_ends_by_itself(stand):
     with Proxy(("127.0.0.1", stand.bao.port), seed=17) as proxy:
         start_behind(stand, proxy, grace="1s")
         version, made = version_of(stand), Made(stand)
-        with under_load(stand, "lost"):
-            proxy.way = Way(delay=0.6)
-            assert stand.agent.ask("POST", "/agent/v1/rotate/db").status == 202
-            wait_until("the lease", made.leases, 10, 0.01)
-            proxy.reset()
+
+        def lose_answer(direction, _):
+            if direction == UP or not made.leases():  # Vault writes its audit log before it answers
+                return None
             proxy.way = Way()
+            return "reset"
+        with under_load(stand, "lost"):
+            proxy.way = Way(watch=lose_answer)
+            assert stand.agent.ask("POST", "/agent/v1/rotate/db").status == 202
             wait_for_other_version(stand, version)
             assert made.leases() == 2 and made.logins() == 0
             wait_until("the lost user's end", lambda: stand.users() == {user_of(stand)}, 20, 0.1)

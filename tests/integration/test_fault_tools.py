@@ -80,11 +80,11 @@ def echo():
     listener.close()
 
 
-def talk(proxy, data=b"0123456789" * 10):
+def talk(proxy, data=b"0123456789" * 10, seconds=5):
     """Return: (what came back, how it ended)."""
     got = b""
     with socket.create_connection(("127.0.0.1", proxy.port), 5) as s:
-        s.settimeout(0.5)
+        s.settimeout(seconds)
         s.sendall(data)
         try:
             while len(got) < len(data):
@@ -105,7 +105,7 @@ def test_the_proxy_breaks_where_it_is_told_to(echo):
         assert talk(proxy) == (whole, "whole")
         proxy.plan(Way(then="close", after=37), Way(then="hang", after=0, direction=UP), Way(then="reset", after=0))
         assert talk(proxy) == (whole[:37], "closed")
-        assert talk(proxy) == (b"", "silent")
+        assert talk(proxy, seconds=0.5) == (b"", "silent")
         assert talk(proxy) == (b"", "reset")
         proxy.way = Way(pieces=7, watch=lambda direction, data: "close" if direction == DOWN and b"9" in data else None)
         got, end = talk(proxy)

@@ -61,7 +61,7 @@ def test_vault_is_not_there_when_the_agent_starts(stand):
     wait_until("the socket", lambda: agent.health() == 503, 10)
     answer = read(stand)
     assert answer.status == 503 and int(answer.headers["retry-after"]) > 0, answer
-    assert agent.status()["vault"]["reachable"] is False
+    wait_until("Vault to be missed", lambda: agent.status()["vault"]["reachable"] is False, 5)
     stand.bao.start()
     agent.wait_ready(10)
     stand.start_app().add("a note")

@@ -84,8 +84,9 @@ def test_axe_finds_nothing(stand, browser, axe, size, dark):
 def test_without_credentials_the_page_is_clear_too(stand, browser, axe):
     stand.agent.stop()
     stand.app.stop()
+    before = os.path.getsize(stand.app.log)  # the log goes on
     app = stand.app.start(ready=False)
-    app.process.wait_for("notesd to listen", lambda: "listening on" in app.process.log_text())
+    app.process.wait_for("notesd to listen", lambda: "listening on" in app.process.log_text()[before:])
     open_page(browser, stand)
     assert "no credentials" in browser.text("main")[0]
     assert "not connected" in browser.text("#panel")[0]
@@ -180,6 +181,7 @@ def test_with_scripts_off_all_of_it_works(stand, browser):
 def test_nothing_of_it_breaks_its_own_policy(stand, browser):
     """No violation of the Content-Security-Policy and no error on the browser's console."""
     stand.app.add("a note")
+    browser.open("about:blank")  # the page of the test before still asks a service that is gone
     browser.severe_log()  # what the tests before provoked
     open_page(browser, stand)
     browser.script("document.addEventListener('securitypolicyviolation', e => (window.bad = window.bad || []).push(e.blockedURI))")

@@ -457,6 +457,7 @@ def test_probes_are_answered_while_clients_have_all_places(own_stand):
     app = stand.start_app("--max-connections", "20", "--db-wait", "20s")
     stand.mariadb.process.send(signal.SIGSTOP)
     try:
+        os.waitid(os.P_PID, stand.mariadb.process.pid, os.WSTOPPED | os.WNOWAIT)  # until then a thread of it may still answer
         crowd = [connect(app) for _ in range(20)]
         for s in crowd:
             s.sendall(b"GET /api/v1/notes HTTP/1.1\r\nHost: localhost\r\n\r\n")

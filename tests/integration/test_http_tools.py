@@ -48,7 +48,9 @@ class Attack:
         port = app.tls_port if scheme == "https" else app.port
         words = ["slowhttptest", *SLOW[kind], "-c", "250", "-r", "75", "-l", str(PATIENCE), "-g",
                  "-o", os.path.join(folder, name), "-u", f"{scheme}://127.0.0.1:{port}/api/v1/notes"]
-        self._tool = subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, cwd=folder)
+        # The kernel shares the CPU by sessions: in ours, all attackers and all of pytest would have one share together.
+        self._tool = subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, cwd=folder,
+                                      start_new_session=True)
 
     def rows(self):
         self._tool.send_signal(signal.SIGINT)
@@ -58,8 +60,10 @@ class Attack:
             return list(csv.DictReader(f))
 
 
+# Over TLS the tool sets up a context for each connection and takes two cores by that. In `make test` TLS is attacked by
+# test_honest_clients_keep_their_pace_beside_half_requests.
 @pytest.mark.fault(53)
-@pytest.mark.parametrize("scheme", ["http", "https"])
+@pytest.mark.parametrize("scheme", ["http", pytest.param("https", marks=pytest.mark.slow)])
 def test_slowhttptest_does_not_get_through(stand, tmp_path, scheme):
     """While hundreds of stuck connections of each sort come, an honest client is served at the same port each time, and quickly.
 

@@ -34,6 +34,15 @@ def make(stand, kind, more=""):
     return method, agent, Made(stand)
 
 
+def lasting(kind):
+    """Return: the same method, with tokens that outlast the test."""
+    class Lasting(kind):
+        def set_up(self, vault):
+            self.token.update(token_ttl="1h", token_max_ttl="24h")
+            super().set_up(vault)
+    return Lasting
+
+
 def lives_on(stand, kind):
     """A wrong credential is named, the right one used at once; the token is renewed, and replaced before its max_ttl."""
     method, agent, made = make(stand, kind, kind.keep)
@@ -59,7 +68,7 @@ def lives_on(stand, kind):
 
 def leaves_nothing(stand, kind):
     """Once there is a token, its credential stands in the file alone: not in the agent's memory, state or log."""
-    method, agent, _ = make(stand, kind, kind.keep)
+    method, agent, _ = make(stand, lasting(kind), kind.keep)
     credential = method.good()
     method.put(agent, credential)
     agent.launch()
@@ -76,7 +85,7 @@ def leaves_nothing(stand, kind):
 
 def outlives_its_file(stand, kind):
     """By default the file is removed, and the next login, after a restart, has what stood in it."""
-    method, agent, made = make(stand, kind)
+    method, agent, made = make(stand, lasting(kind))
     credential = method.good()
     method.put(agent, credential)
     agent.launch()
@@ -228,12 +237,13 @@ def test_cert_of_the_vault_block_after_a_restart(stand):
     agent.write_config()
     path = os.path.join(agent.conf, "credential")
     env = {"VAULT_CLIENT_CERT": path, "VAULT_CLIENT_KEY": f"{path}-key"}
+    other = method.good()  # not while the token's 4 s run
     method.put(agent, method.good())
     agent.launch(env)
     agent.wait_ready(10)
     first = accessor(stand)
     agent.stop()
-    method.put(agent, method.good())
+    method.put(agent, other)
     agent.launch(env)
     agent.wait_ready(10)
     renewals = len(made.asked("auth/token/renew-self"))

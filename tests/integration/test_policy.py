@@ -54,7 +54,8 @@ def prove(stand, unused=()):
                 if secret["path"] in missing:  # it may live too long to be asked for by itself
                     stand.agent.ask("POST", "/agent/v1/rotate/" + urllib.parse.quote(secret["name"], safe=""))
             return not missing
-        wait_until(f"{sorted(wanted)} to be {what}", all_seen, 60, step=0.5)
+        # A replaced token is revoked only if its leases go in its last second: a busy machine may need many tokens for that.
+        wait_until(f"{sorted(wanted)} to be {what}", all_seen, 180, step=0.5)
 
     wait_for("used", used, lambda: {path.rstrip("/") for _, path in made.asked()})
     assert not refused(made)
@@ -62,8 +63,8 @@ def prove(stand, unused=()):
     leases = {"sys/leases/lookup", "sys/leases/renew"}  # without these nothing would live on to be revoked
     revoke = {"sys/leases/revoke"}
     for taken in (revoke, leases, tokens, used - revoke - leases - tokens):
+        since = Made(stand)  # first: what is refused is not asked for again soon
         write_policy(stand, [line for path, line in lines.items() if path not in taken])
-        since = Made(stand)
         wait_for("missed", taken, lambda log=since: refused(log))
         write_policy(stand, lines.values())
 

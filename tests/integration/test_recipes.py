@@ -86,8 +86,7 @@ def test_stunnel_serves_each_certificate(stand):
     program = stand.scratch.program(f"{TOP}/build/stunnel4/usr/bin/stunnel4", agent.uid)
     stunnel = Process("stunnel", [*stand.ids.prefix(agent.uid), program, f"{folder}/stunnel.conf"], log)
     try:
-        stunnel.wait_for("stunnel", lambda: served_certificate(stand, port))
-        first = served_certificate(stand, port)
+        first = stunnel.wait_for("stunnel", lambda: served_certificate(stand, port))  # the first hook may reload it any time
         assert first == stand.secret("tls")["data"]["certificate"].strip()
         agent.ask("POST", "/agent/v1/rotate/tls")
         second = wait_until("stunnel with another one", lambda: (served_certificate(stand, port) or first) != first and

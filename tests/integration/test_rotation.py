@@ -8,6 +8,7 @@ import time
 
 import pytest
 
+from lease_support import status_of
 from load import Load
 from servers import wait_until
 
@@ -51,11 +52,12 @@ def test_rotate_under_load(stand):
     watch.wait_for_version("db", 1)
     with UserLog(stand) as users, Load(stand.app, name="rotate") as load:
         time.sleep(60)
+        replaced = watch.secrets("db")[:-1]
+        gone = {version["data"]["username"] for version in replaced}
+        wait_until("the replaced users to be gone", lambda: not gone & stand.users(), 10)  # the last may be in its grace
         end = time.time()
     load.check(stand)
 
-    versions = watch.secrets("db")
-    replaced = [v for v in versions[:-1]]
     assert len(replaced) >= 5, f"{len(replaced)} database users were replaced"
     assert len(watch.secrets("tls")) >= 3, "less than 2 certificates were replaced"
     assert len(load.serials) >= 3, f"clients saw {len(load.serials)} certificates"
@@ -96,6 +98,7 @@ def test_sighup_to_the_agent_under_load(stand):
         wait_for_new(stand, before, ["db", "tls"])
         wait_gone(stand, user)
         time.sleep(2)
+        load.wait_enough()
     load.check(stand)
     after = versions(stand)
     assert after["dbinfo"] == before["dbinfo"]
@@ -124,6 +127,7 @@ def test_sighup_to_the_app_under_load(stand):
         stand.app.process.send(signal.SIGHUP)
         wait_until("other database sessions", lambda: not common(old, stand.mariadb.sql(sessions)))
         time.sleep(1)
+        load.wait_enough()
     load.check(stand)
     assert versions(stand) == before
 
@@ -142,6 +146,7 @@ def test_an_operators_rotate_under_load(stand):
         wait_for_new(stand, before, ["db", "tls"])
         wait_gone(stand, user)
         time.sleep(1)
+        load.wait_enough()
     load.check(stand)
 
 
@@ -198,12 +203,12 @@ def test_a_read_without_a_name_holds_the_old_user_for_the_grace(stand):
     watch.wait_for_version("db", 1)
     answer = stand.app_peer.ask(stand.agent.socket, "GET", "/agent/v1/secrets/db")
     user = answer.json()["data"]["username"]
+    began = time.monotonic()  # before the grace begins
     stand.agent.ask("POST", "/agent/v1/rotate/db")
     watch.wait_for_version("db", 2)
     assert len(stand.users()) == 2
-    began = time.monotonic()
     wait_gone(stand, user, 15)
-    assert time.monotonic() - began > 2.5
+    assert time.monotonic() - began > 3.9
 
 
 def test_the_app_goes_on_while_the_agent_restarts(stand):
@@ -215,6 +220,7 @@ def test_the_app_goes_on_while_the_agent_restarts(stand):
         stand.agent.launch()
         stand.agent.wait_ready()
         time.sleep(2)
+        load.wait_enough()
     load.check(stand)
     page = stand.app.ask("GET", "/").text
     assert re.search(r"<form", page)
@@ -229,6 +235,7 @@ def test_the_app_survives_the_agents_death(stand):
         stand.agent.launch()
         stand.agent.wait_ready()
         time.sleep(2)
+        load.wait_enough()
     load.check(stand)
 
 
@@ -240,9 +247,12 @@ def test_outage_is_not_expiry(own_stand):
     version = stand.secret("db")["version"]
     with Load(stand.app, each=1, name="sealed") as load:
         stand.bao.seal()
-        wait_until("the secret to be stale", lambda: stand.secret("db")["stale"], 12)
+        # Some 4 s of the lease are left then: too few to start one reader after the other.
+        wait_until("the secret to be stale", lambda: status_of(stand.agent, "db")["state"] == "stale", 12)
+        assert stand.secret("db")["stale"]
         stand.bao.unseal()
         wait_until("the secret to be fresh", lambda: not stand.secret("db")["stale"], 12)
         time.sleep(1)
+        load.wait_enough()
     load.check(stand)
     assert stand.secret("db")["version"] == version

@@ -222,8 +222,7 @@ def test_a_reload_takes_templates_in_and_leaves_others_alone(run, servers):
 
 
 def test_a_file_that_is_read_is_followed(run):
-    agent = run(template("copy", '[{{ file "@DIR@/source" }}]'))
-    cases.write(os.path.join(agent.folder, "source"), "one")
+    agent = run(template("copy", '[{{ file "@DIR@/source" }}]'), before="printf one >../source")
     assert agent.wait_for("copy") == "[one]"
     cases.write(os.path.join(agent.folder, "source"), "two")
     wait_until("the change", lambda: agent.read("copy") == "[two]")
