@@ -75,6 +75,11 @@ static void folder_gone(struct file_watch *w, int wd)
         }
 }
 
+static int watch_folder(const struct file_watch *w, const char *folder)
+{
+        return inotify_add_watch(w->source->fd, folder, CHANGES | IN_MOVE_SELF | IN_ONLYDIR);
+}
+
 /* Return: is every folder watched? */
 static bool watch_folders(struct file_watch *w, bool tell)
 {
@@ -85,7 +90,7 @@ static bool watch_folders(struct file_watch *w, bool tell)
 
                 if (f->wd >= 0)
                         continue;
-                f->wd = inotify_add_watch(w->source->fd, f->folder, CHANGES | IN_MOVE_SELF | IN_ONLYDIR);
+                f->wd = watch_folder(w, f->folder);
                 all = all && f->wd >= 0;
                 if (f->wd >= 0 && tell)
                         tell_soon(w);
@@ -180,13 +185,17 @@ static void join_source(struct file_watch *w, struct source *s)
         s->first = w;
 }
 
-static void add(struct file_watch *w, const char *path)
+void file_watch_add(struct file_watch *w, const char *path)
 {
         cleanup_free char *for_dir = mem_strdup(path), *for_name = mem_strdup(path);
+        const char *folder = dirname(for_dir), *name = basename(for_name);
 
+        for (size_t i = 0; i < w->files_len; i++)
+                if (strcmp(w->files[i].name, name) == 0 && strcmp(w->files[i].folder, folder) == 0)
+                        return;
         w->files = mem_resize(w->files, w->files_len + 1, sizeof(*w->files));
-        w->files[w->files_len++] = (struct watched){
-                .folder = mem_strdup(dirname(for_dir)), .name = mem_strdup(basename(for_name)), .wd = -1};
+        w->files[w->files_len++] =
+                (struct watched){.folder = mem_strdup(folder), .name = mem_strdup(name), .wd = watch_folder(w, folder)};
 }
 
 struct file_watch *file_watch_new(struct loop *loop, const char *const *paths, loop_fn fn, void *arg)
@@ -202,7 +211,7 @@ struct file_watch *file_watch_new(struct loop *loop, const char *const *paths, l
         *w = (struct file_watch){.fn = fn, .arg = arg};
         join_source(w, source);
         for (; *paths; paths++)
-                add(w, *paths);
+                file_watch_add(w, *paths);
         w->timer = loop_timer_new(loop, on_settled, w);
         w->look_timer = loop_timer_new(loop, on_look, w);
         if (!watch_folders(w, false))

@@ -121,16 +121,26 @@ static bool same_files(char *const *a, char *const *b)
         return (!a || !*a) && (!b || !*b);
 }
 
+static void before_read(struct render *r, const char *path)
+{
+        if (!r->watch)
+                r->watch = file_watch_new(r->all->ctx.loop, (const char *const[]){NULL}, on_file, r);
+        if (r->watch)
+                file_watch_add(r->watch, path);
+}
+
+/* From now on only what this pass has read. */
 static void watch_files(struct render *r, struct render_pass *p)
 {
+        struct file_watch *wider = r->watch;
         char **old = r->files;
 
         if (same_files(r->files, p->files))
                 return;
         r->files = p->files;
         p->files = old;
-        file_watch_free(r->watch);
         r->watch = r->files ? file_watch_new(r->all->ctx.loop, (const char *const *)r->files, on_file, r) : NULL;
+        file_watch_free(wider); /* last: the kernel's queue of changes goes with the last watch */
 }
 
 void render_now(struct render *r)
@@ -142,6 +152,7 @@ void render_now(struct render *r)
                                 .cfg = r->cfg,
                                 .state_dir = all->ctx.config->state_dir,
                                 .edges = &r->edges,
+                                .before_read = before_read,
                                 .number = ++all->passes};
         struct secret *output = NULL;
         char *error = NULL;

@@ -118,9 +118,13 @@ static void note_file(struct render_pass *p, const char *path)
 static int file(void *context, const char *path, struct secret **ret_content, char **ret_error)
 {
         struct render_pass *p = context;
-        int fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC), r = fd < 0 ? -errno : 0;
-        char *real = fd < 0 ? real_place(path) : place_of(fd);
+        char *real;
+        int fd, r;
 
+        p->before_read(p->render, path);
+        fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+        r = fd < 0 ? -errno : 0;
+        real = fd < 0 ? real_place(path) : place_of(fd);
         *ret_error = what_forbids(p, path, real);
         free(real);
         if (!*ret_error) {

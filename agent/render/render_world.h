@@ -14,6 +14,7 @@ struct render_pass { /* one execution */
         const char *state_dir;
         struct render_edge **edges;
         unsigned number;
+        void (*before_read)(struct render *r, const char *path); /* of each file */
         char **files; /* that were read: NULL-terminated, new; NULL: none */
         size_t files_len;
 };

@@ -228,6 +228,14 @@ def test_a_file_that_is_read_is_followed(run):
     wait_until("the change", lambda: agent.read("copy") == "[two]")
 
 
+def test_a_file_that_changes_during_its_first_reading_is_followed(run):
+    """The template itself is the writer: nobody else could hit that moment."""
+    text = ('{{ $x := file "@DIR@/source" }}'
+            '{{ if eq $x "one" }}{{ "two" | writeToFile "@DIR@/source" "" "" "0600" }}{{ end }}[{{ $x }}]')
+    agent = run(template("copy", text), before="printf one >../source")
+    wait_until("the change", lambda: agent.wait_for("copy") == "[two]", 10)
+
+
 def test_backup_keeps_what_was_there(run, servers):
     agent = run(template("a", '{{ with secret "kv1/backup" }}{{ .Data.v }}{{ end }}', 'backup = true\n perms = "0600"')
                 + 'template_config {\n static_secret_render_interval = "1s"\n}\n', [["POST", "kv1/backup", {"v": "1"}]])
