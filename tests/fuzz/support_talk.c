@@ -117,6 +117,8 @@ bool talk(struct talk *t, struct loop *loop, const struct http_server *server, c
         if (memmem(t->bytes, t->len, "HEAD", 4)) /* its answers have a length and no body */
                 return is_forgotten;
         for (size_t at = 0, used; at < t->heard.len; at += used, t->answers++) {
+                if (strcmp(buf_text(&t->heard) + at, "HTTP/1.1 100 Continue\r\n\r\n") == 0)
+                        break; /* the body that it asks for never came whole */
                 used = skip_answer(t->heard.data + at, t->heard.len - at);
                 if (used == 0) { /* whoever says no more is gone to a stream without end */
                         must(!t->is_ended || memmem(t->heard.data + at, t->heard.len - at, "/event-stream", 13));
