@@ -125,7 +125,7 @@ mutants:
 	$(Q)tests/run-mutants.sh
 model:
 	$(Q)tests/model/run.sh
-.PHONY: proof analyze sanitize-threads
+.PHONY: proof analyze sanitize-all sanitize-threads
 proof:
 	$(Q)tests/proof/run.sh
 analyze: deps
@@ -146,6 +146,8 @@ fuzz: deps
 	$(Q)tests/run-fuzz.sh
 sanitize: deps
 	$(Q)tests/run-sanitize.sh
+sanitize-all: deps all
+	$(Q)SANITIZE_ALL=1 tests/run-sanitize.sh
 sanitize-threads: deps
 	$(Q)tests/run-threads.sh
 compat: deps all

@@ -1,6 +1,7 @@
 #!/bin/sh
 # make sanitize: unit tests, and the integration tests marked `smoke` or with a fault that is not slow, under the address and
-# undefined-behaviour sanitizers. Ends in "N passed, N failed".
+# undefined-behaviour sanitizers. make sanitize-all (SANITIZE_ALL=1): each integration test of make test, and make compat.
+# Ends in "N passed, N failed".
 set -u
 cd "$(dirname "$0")/.." || exit 1
 
@@ -30,8 +31,15 @@ fi
 # The daemons cannot be traced, on purpose, so the leak check at their end cannot look at them: the unit tests do that.
 # What is freed is kept to find late uses of it: not so much that it looks like growth.
 export ASAN_OPTIONS=detect_leaks=0:abort_on_error=0:exitcode=99:quarantine_size_mb=64
-{ BIN_DIR=$PWD/build/san tests/run-integration.sh -m "smoke or (fault and not slow)" 2>&1; echo $? >$LOG/integration.rc; } | tee $LOG/integration.log
+export BIN_DIR="$PWD/build/san"
+marks='smoke or (fault and not slow)'
+[ -z "${SANITIZE_ALL:-}" ] || marks='not slow'
+{ tests/run-integration.sh -m "$marks" 2>&1; echo $? >$LOG/integration.rc; } | tee $LOG/integration.log
 add $LOG/integration.log
+if [ -n "${SANITIZE_ALL:-}" ]; then
+        make --no-print-directory SAN= compat 2>&1 | tee $LOG/compat.log
+        add $LOG/compat.log
+fi
 
 echo "$passed passed, $failed failed, $skipped skipped"
 [ "$failed" -eq 0 ]

@@ -9,6 +9,7 @@ import pytest
 
 import provision
 from lease_support import accessor, block
+from oracle import SANITIZED
 from servers import wait_until
 from stand import Peer
 
@@ -29,7 +30,7 @@ def memory(pid):
             if "r" not in rights or line.rstrip().endswith(("[vvar]", "[vsyscall]", "[vvar_vclock]")):
                 continue
             start, end = (int(x, 16) for x in span.split("-"))
-            if end - start > 1 << 30:  # a sanitizer's shadow, terabytes of it
+            if end - start > 1 << 30 or SANITIZED and end - start >= 1 << 28:  # a sanitizer's shadows
                 continue
             try:
                 mem.seek(start)
@@ -247,6 +248,7 @@ def test_no_secret_in_log(stand):
 
 
 @pytest.mark.root
+@pytest.mark.skipif(SANITIZED, reason="its leak checker must trace the process")
 def test_the_agent_leaves_no_core_and_is_not_dumpable(stand):
     """Nor does the app."""
     stand.start(CALM)

@@ -11,6 +11,7 @@ import time
 import pytest
 from daemons import base_env, bin_dir
 from lease_support import status_of
+from oracle import SANITIZED
 from servers import Process, wait_until, write_private
 from stand import TOP
 from test_boundary import memory, what_is_left
@@ -149,7 +150,7 @@ def test_exec_shows_its_secrets_to_the_program_alone(shell):
     assert password not in read_proc(process.pid, "environ")
     assert password not in read_proc(process.pid, "cmdline") + read_proc(child, "cmdline")
     environ = f"/proc/{process.pid}/environ"
-    if shell.stand.ids.enforced:
+    if shell.stand.ids.enforced and not SANITIZED:  # its leak checker must trace the process
         assert shell.stand.app_peer.touch(environ)[environ], "the app's user reads leasekeeper's memory"
     # 0, 1 and 2; what leads to the agent is ours.
     links = [os.readlink(f"/proc/{child}/fd/{fd}") for fd in os.listdir(f"/proc/{child}/fd")]
