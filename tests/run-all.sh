@@ -34,8 +34,11 @@ stage() {
 jobs=$(nproc)
 stage lint make --no-print-directory lint
 stage build make --no-print-directory -j"$jobs" all
-stage build-clang make --no-print-directory -j"$jobs" CC=clang BUILD=build/clang binaries
+# The unit tests wait for half of their time: clang gets what they leave. Its stage then builds what is missing, and says why.
+nice -n 19 make -j"$jobs" CC=clang BUILD=build/clang binaries >/dev/null 2>&1 &
 stage unit make --no-print-directory -j"$jobs" unit
+wait
+stage build-clang make --no-print-directory -j"$jobs" CC=clang BUILD=build/clang binaries
 stage integration make --no-print-directory integration
 
 [ -z "$failed_stages" ] || echo "failed in:$failed_stages; each stage's output lies in $LOG_DIR"
