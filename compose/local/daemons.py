@@ -305,7 +305,8 @@ class App:
         return http.client.HTTPConnection("127.0.0.1", self.port, timeout=timeout)
 
     def ask(self, method, path, body=None, headers=None, tls=False):
-        return ask(self.connection(tls), method, path, body, headers)
+        """Waits longer than notesd's own deadline of a request: its 503 after --db-wait is an answer too."""
+        return ask(self.connection(tls, timeout=35), method, path, body, headers)
 
     def is_ready(self):
         try:

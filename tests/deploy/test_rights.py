@@ -119,7 +119,7 @@ ExecStart=/bin/sh -c 'cd $CREDENTIALS_DIRECTORY && for f in *; do echo "%n $f=<$
 
 
 def said_by(d, unit):
-    return d.box.sh(f"journalctl -q --no-pager -o cat -u {unit}")
+    return d.box.sh(f"journalctl --sync && journalctl -q --no-pager -o cat -u {unit}")
 
 
 def test_units_load_their_credentials_from_the_agent(rights):

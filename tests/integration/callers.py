@@ -96,6 +96,10 @@ def oneself(path, name, unit):
 
 def crowd(path, number):
     """So many connections that say nothing, one that reads nothing, one that sends a byte each second. Until our input ends."""
+    deaf, slow = socket.socket(socket.AF_UNIX), socket.socket(socket.AF_UNIX)  # first: later their user has no place left
+    deaf.connect(path)
+    deaf.sendall(b"GET /agent/v1/metrics HTTP/1.1\r\nHost: x\r\n\r\n" * 20)
+    slow.connect(path)
     held = []
     for _ in range(int(number)):
         s = socket.socket(socket.AF_UNIX)
@@ -105,10 +109,6 @@ def crowd(path, number):
         except BlockingIOError:  # the backlog is full: the agent is taking them
             time.sleep(0.001)
         held.append(s)
-    deaf, slow = socket.socket(socket.AF_UNIX), socket.socket(socket.AF_UNIX)
-    deaf.connect(path)
-    deaf.sendall(b"GET /agent/v1/metrics HTTP/1.1\r\nHost: x\r\n\r\n" * 20)
-    slow.connect(path)
     print(len(held), flush=True)
     for byte in b"GET /agent/v1/health HTTP/1.1\r\n" * 100:
         try:

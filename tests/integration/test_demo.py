@@ -40,6 +40,8 @@ def follow(words):
     follower = deaf(*words, "db-query-logs")
     try:
         lines = [follower.stdout.readline() for _ in range(15)]
+        while lines[-1] and "notes" not in "".join(lines):  # at the latest with the next database user
+            lines.append(follower.stdout.readline())
         follower.send_signal(signal.SIGINT)
         rest, _ = follower.communicate(timeout=10)
     finally:

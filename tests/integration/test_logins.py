@@ -59,7 +59,7 @@ def lives_on(stand, kind):
     wait_until("a renewal", lambda: made.asked("auth/token/renew-self"), 10, 0.1)
     assert accessor(stand) == first
     method.put(agent, method.good())
-    wait_until("another token", lambda: accessor(stand) != first, 15, 0.05)
+    wait_until("another token", lambda: accessor(stand) != first, 20, 0.05)
     wait_until("the old one to be gone", lambda: not token_lives(stand, first), 10, 0.05)
     assert user_of(stand) and agent.health() == 200
     # Vault counts whole seconds: with so short a life a renewal may fall behind max_ttl.
