@@ -100,6 +100,8 @@ $(WORLD_BIN): LDFLAGS += -Wl,--wrap=store_new -Wl,--wrap=keypair_csr
 # Their clock moves when they move it: tests/unit/support_clock.h.
 STEPPED_BIN := $(patsubst %,$(BUILD)/tests/unit/test_http_%,limits server transport)
 $(STEPPED_BIN): LDFLAGS += $(patsubst %,-Wl$(,)--wrap=%,clock_boottime_usec clock_monotonic_usec timerfd_settime)
+# These hold the clock, and the jitter, still.
+$(BUILD)/tests/unit/test_auth: LDFLAGS += -Wl,--wrap=clock_boottime_usec
 $(BUILD)/tests/unit/test_db_hosts: LDFLAGS += -Wl,--wrap=backoff_random
 # Its system calls fail one by one.
 $(BUILD)/tests/unit/test_fs_faults: LDFLAGS += $(patsubst %,-Wl$(,)--wrap=%,close fchmod fsync getrandom mkdirat openat renameat symlinkat write)

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -23,10 +24,13 @@
 #include "tests/unit/support_clock.h"
 #include "tests/unit/support_http.h"
 
+static struct rlimit descriptors; /* a test that fails with a lower limit must not take the next ones with it */
+
 int http_scene_set_up(void **state)
 {
         struct http_scene *s = mem_new(sizeof(*s));
 
+        assert_int_equal(getrlimit(RLIMIT_NOFILE, &descriptors), 0);
         s->loop = loop_new();
         s->limits = (struct http_limits){
                 .target_max = 1024,
@@ -70,6 +74,7 @@ int http_scene_tear_down(void **state)
 {
         struct http_scene *s = *state;
 
+        assert_int_equal(setrlimit(RLIMIT_NOFILE, &descriptors), 0);
         http_server_free(s->server);
         loop_free(s->loop);
         stepped_forget();

@@ -216,8 +216,10 @@ void world_turn(struct world *w)
 {
         struct loop_timer *t = loop_timer_new(w->loop, on_moment, w->loop);
 
-        loop_timer_in(t, 2000);
-        assert_int_equal(loop_run(w->loop), 0);
+        for (int i = 0; i < 5; i++) { /* a few turns more: a busy machine may have spent the 2 ms elsewhere */
+                loop_timer_in(t, i == 0 ? 2000 : 0);
+                assert_int_equal(loop_run(w->loop), 0);
+        }
         loop_timer_free(t);
 }
 

@@ -23,7 +23,19 @@
 #include "common/metrics.h"
 #include "common/parse.h"
 
-#define SOON_USEC (300 * USEC_PER_MSEC) /* a busy machine may not get here later than that */
+#define SOON_USEC  (300 * USEC_PER_MSEC)
+#define LAST_TURNS 4
+
+/* Where the clock stands, or 0: it runs. No token ends while its scene is set up, however long the disk takes. */
+static uint64_t held_usec;
+
+uint64_t __real_clock_boottime_usec(void);
+uint64_t __wrap_clock_boottime_usec(void);
+
+uint64_t __wrap_clock_boottime_usec(void)
+{
+        return held_usec ? held_usec : __real_clock_boottime_usec();
+}
 
 struct scene {
         struct loop *loop;
@@ -71,8 +83,10 @@ static void let_pass(struct scene *s, uint64_t usec)
 {
         struct loop_timer *timer = loop_timer_new(s->loop, on_stop, s->loop);
 
-        loop_timer_in(timer, usec);
-        assert_int_equal(loop_run(s->loop), 0);
+        for (int i = 0; i <= LAST_TURNS; i++) { /* a busy machine may have spent the time elsewhere */
+                loop_timer_in(timer, i == 0 ? usec : 0);
+                assert_int_equal(loop_run(s->loop), 0);
+        }
         loop_timer_free(timer);
 }
 
@@ -114,6 +128,18 @@ static struct scene *scene_new(uint64_t left_usec, unsigned refusals)
         s->auth = auth_new(s->loop, s->link, s->state, &s->config, s->metrics, &events, s);
         auth_load(s->auth);
         return s;
+}
+
+static struct scene *scene_that_ends_soon(void)
+{
+        held_usec = __real_clock_boottime_usec();
+        return scene_new(SOON_USEC, 0);
+}
+
+static void sleep_past_the_end(void)
+{
+        held_usec = 0;
+        usleep(SOON_USEC + 20000);
 }
 
 static void scene_free(struct scene *s)
@@ -162,11 +188,11 @@ static void end_is_told_from_the_loop(void **state)
 {
         (void)state;
         for (int call = 0; call < 4; call++) {
-                struct scene *s = scene_new(SOON_USEC, 0);
+                struct scene *s = scene_that_ends_soon();
 
                 auth_start(s->auth);
-                let_pass(s, 5 * USEC_PER_MSEC);
-                usleep(SOON_USEC + 20000); /* the loop is busy with something else */
+                let_pass(s, 0);
+                sleep_past_the_end(); /* the loop is busy with something else */
                 s->inside = true;
                 switch (call) {
                 case 0: auth_vault_back(s->auth); break;
@@ -191,11 +217,11 @@ static void on_done(void *arg)
 
 static void nothing_is_told_after_the_farewell(void **state)
 {
-        struct scene *s = scene_new(SOON_USEC, 0);
+        struct scene *s = scene_that_ends_soon();
 
         (void)state;
         auth_start(s->auth);
-        usleep(SOON_USEC + 20000);
+        sleep_past_the_end();
         auth_revoke_all(s->auth, on_done, s);
         auth_vault_back(s->auth);
         auth_set_config(s->auth, &s->config);

@@ -309,7 +309,9 @@ static void agent_and_secret_are_waited_for(void **state)
         world_add(w, "db", "database/creds/notes", getuid());
         world_stop(w);
         BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", "echo $U");
-        turn_for(w, USEC_PER_SEC / 2);
+        for (uint64_t end = clock_monotonic_usec() + DEADLINE_USEC;
+             !strstr(buf_text(&r.text[1]), "waiting for the agent\n") && clock_monotonic_usec() < end; read_some(&r))
+                world_turn(w);
         world_start(w);
         turn_for(w, USEC_PER_SEC / 2);
         world_publish(w, "db", "{\"username\":\"u1\"}", 60);

@@ -42,11 +42,38 @@ static bool app_has_one_session(void *arg)
         return sessions_of("app") == 1;
 }
 
+static bool app_has_two_sessions(void *arg)
+{
+        (void)arg;
+        return sessions_of("app") == 2;
+}
+
 static bool is_second_offered(void *arg)
 {
         const struct desk *d = arg;
 
         return d->status.offered_login == 2;
+}
+
+static bool is_second_in_use(void *arg)
+{
+        const struct desk *d = arg;
+
+        return d->status.login_version == 2;
+}
+
+static bool has_login_and_error(void *arg)
+{
+        const struct desk *d = arg;
+
+        return d->error[0] != '\0' && d->status.offered_login;
+}
+
+static bool waits_for_a_row(void *arg)
+{
+        (void)arg;
+        return mariadb_number(server, "SELECT variable_value FROM information_schema.global_status "
+                                      "WHERE variable_name = 'Innodb_row_lock_current_waits'") > 0;
 }
 
 static bool has_error(void *arg)
@@ -63,6 +90,7 @@ static void the_pair_is_proved_when_both_are_known(void **state)
         need_server();
         desk_begin(&d, server, &desk_patient);
         desk_login(&d, 7, "app", "p", false);
+        desk_until(&d, has_login_and_error, &d);
         desk_turn(&d, 30000);
         assert_int_equal(d.status.login_version, 0);
         assert_false(d.status.old_closed);
@@ -356,9 +384,10 @@ static void the_statement_under_way_is_let_finish(void **state)
         desk_ready(&d);
         mariadb_sql(server, "BEGIN; INSERT INTO notes (text, idempotency_key) VALUES ('slow', 'k')");
         notes_add(d.notes, "slow", 4, "k", on_outcome, &o); /* waits for the one above */
-        desk_turn(&d, 50000);
+        desk_until(&d, waits_for_a_row, NULL);
         desk_login(&d, 2, "u2", "q", false);
         desk_until(&d, app_has_one_session, NULL);
+        desk_until(&d, is_second_in_use, &d);
         desk_turn(&d, 100000);
         assert_int_equal(d.status.login_version, 2);
         assert_false(d.status.old_closed);
@@ -470,7 +499,7 @@ static void the_next_host_is_used_where_one_fails(void **state)
         desk_turn(&d, 500000);
         stream_end(&s);
         desk_until_version(&d, 1, 1);
-        assert_int_equal(sessions_of("app"), 2);
+        desk_until(&d, app_has_two_sessions, NULL);
         desk_end(&d);
 }
 
@@ -496,7 +525,7 @@ static void a_demoted_primary_is_left(void **state)
         assert_int_equal(mariadb_number(second, "SELECT COUNT(*) FROM notes"), 1);
         assert_int_equal(mariadb_number(server, "SELECT COUNT(*) FROM notes"), 1);
         desk_until_version(&d, 1, 1);
-        assert_int_equal(sessions_of("app"), 2);
+        desk_until(&d, app_has_two_sessions, NULL);
 
         mariadb_sql(server, "SET GLOBAL read_only = 1");
         notes_add(d.notes, "nowhere yet", 11, NULL, on_outcome, &o);

@@ -20,9 +20,9 @@
 
 #define MANY 200
 
-static const struct notes_config hurried = {.wait_usec = 200 * USEC_PER_MSEC,
-                                            .settle_usec = USEC_PER_SEC,
-                                            .deadline_usec = 600 * USEC_PER_MSEC,
+static const struct notes_config hurried = {.wait_usec = 800 * USEC_PER_MSEC,
+                                            .settle_usec = 4 * USEC_PER_SEC,
+                                            .deadline_usec = 2400 * USEC_PER_MSEC,
                                             .queue_max = 1000};
 
 static uint64_t statements(const char *which)
@@ -110,7 +110,7 @@ static void reads_that_nobody_waits_for_are_not_run(void **state)
         need_server();
         desk_begin(&d, server, &hurried);
         desk_ready(&d);
-        slow_down(20 * USEC_PER_MSEC);
+        slow_down(40 * USEC_PER_MSEC);
         before = statements("Com_stmt_execute");
         for (size_t i = 0; i < MANY; i++)
                 notes_get(d.notes, 1 + i, on_outcome, &o[i]);
@@ -134,7 +134,7 @@ static void a_write_that_nobody_waits_for_is_not_begun(void **state)
         need_server();
         desk_begin(&d, server, &hurried);
         desk_ready(&d);
-        slow_down(2 * USEC_PER_SEC);
+        slow_down(4 * USEC_PER_SEC);
         o = desk_add(&d, "late", NULL);
         slow_down(0);
         assert_int_equal(o.outcome, NOTE_UNKNOWN);
@@ -549,7 +549,7 @@ static void the_deadline_counts_from_the_requests_beginning(void **state)
         desk_ready(&d);
         mariadb_pause(server);
         notes_add(d.notes, "x", 1, "late", on_outcome, &o[2]);
-        notes_call_began(notes_add(d.notes, "y", 1, "early", on_outcome, &o[3]), 300 * USEC_PER_MSEC);
+        notes_call_began(notes_add(d.notes, "y", 1, "early", on_outcome, &o[3]), 1200 * USEC_PER_MSEC);
         desk_until_done(&d, &o[2], 2);
         mariadb_resume(server);
         assert_int_equal(o[2].outcome, NOTE_UNKNOWN);

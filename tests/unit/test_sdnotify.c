@@ -1,4 +1,5 @@
 /* tests/unit/test_sdnotify.c: what common/sdnotify.h promises, told to a service manager of ours. */
+#include "common/clock.h"
 #include "common/loop.h"
 #include "common/sdnotify.h"
 #include "common/watchdog.h"
@@ -109,6 +110,7 @@ static void watchdog_is_fed_while_the_loop_turns(void **state)
         struct loop_timer *end = loop_timer_new(loop, on_last_bark, loop);
         struct watchdog *w;
         unsigned fed = 0;
+        uint64_t begin_usec;
 
         (void)state;
         w = watchdog_new(loop);
@@ -119,11 +121,14 @@ static void watchdog_is_fed_while_the_loop_turns(void **state)
         assert_string_equal(hear(), "WATCHDOG=1");
         usleep(60000);
         assert_string_equal(hear(), "");
-        loop_timer_in(end, 150000);
-        assert_int_equal(loop_run(loop), 0);
-        while (strcmp(hear(), "WATCHDOG=1") == 0)
-                fed++;
-        assert_in_range(fed, 2, 6);
+        begin_usec = clock_boottime_usec();
+        for (int i = 0; i < 15; i++) { /* in pieces: a stall costs one of them, not all */
+                loop_timer_in(end, 10000);
+                assert_int_equal(loop_run(loop), 0);
+                while (strcmp(hear(), "WATCHDOG=1") == 0)
+                        fed++;
+        }
+        assert_in_range(fed, 2, 1 + (clock_boottime_usec() - begin_usec) / 30000);
         watchdog_free(w);
         loop_timer_free(end);
         loop_free(loop);

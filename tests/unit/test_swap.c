@@ -41,8 +41,8 @@ static int enter(void **state)
         snprintf(place, sizeof(place), "%s/place", folder);
         assert_int_equal(mkdir(place, 0700), 0);
         say(HEADING);
-        has_mounts = unshare(CLONE_NEWNS) == 0 && mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0 &&
-                     mount(swaps, "/proc/swaps", NULL, MS_BIND, NULL) == 0;
+        has_mounts = unshare(CLONE_NEWNS) == 0 && mount(NULL, "/", "none", MS_REC | MS_PRIVATE, NULL) == 0 &&
+                     mount(swaps, "/proc/swaps", "none", MS_BIND, NULL) == 0;
         return 0;
 }
 
