@@ -614,6 +614,9 @@ int main(int argc, char **argv)
                 /* We measure the server; whether its certificate is the right one is tested elsewhere. */
                 SSL_CTX_set_verify(ssl_ctx, SSL_VERIFY_NONE, NULL);
                 SSL_CTX_set_session_cache_mode(ssl_ctx, SSL_SESS_CACHE_OFF);
+                /* Else the machine's openssl.cnf chooses, and P-384 costs several times as much. */
+                if (SSL_CTX_set1_groups_list(ssl_ctx, "X25519") != 1)
+                        die("X25519");
         }
         for (unsigned i = 0; i < opt.connections; i++) {
                 conns[i].fd = -1;

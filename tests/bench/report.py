@@ -148,7 +148,7 @@ class AppReport:
         return table(head, rows)
 
     def tls(self):
-        head = ["TLS 1.3, P-256", "list 32 req/s", "of plain", "full handshakes/s", "CPU us each"]
+        head = ["TLS 1.3, ECDSA P-256, X25519", "list 32 req/s", "of plain", "full handshakes/s", "CPU us each"]
         rows = []
         for w in [*self.everyone, self.bench.nginx]:
             if not w or self.value("handshakes", w.name) is None:
