@@ -119,9 +119,10 @@ def test_vault_hangs_for_a_minute_and_is_killed(stand):
             began, most = time.monotonic(), 0
             while time.monotonic() < began + 60:
                 most = max(most, connections_to(stand.bao.port))
-                answer = read(short)
-                now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - 1))
-                assert answer.status == (200 if now < ends else 503) or now == ends, (answer, now, ends)
+                sent, answer, came = time.gmtime(), read(short), time.gmtime()
+                sent, came = (time.strftime("%Y-%m-%dT%H:%M:%SZ", t) for t in (sent, came))
+                # It ends within the second that `ends` names.
+                assert (answer.status == 200 and sent <= ends) or (answer.status == 503 and came >= ends), (answer, sent, came, ends)
                 time.sleep(0.5)
             assert most <= 10, f"{most} connections of two agents"
             stand.bao.process.send(signal.SIGCONT)
