@@ -55,3 +55,18 @@ def test_signals_are_for_the_loop_alone(stand):
         assert {n for n in range(1, 65) if not blocked >> (n - 1) & 1} <= never, hex(blocked)
     read = (signal.SIGHUP, signal.SIGINT, signal.SIGTERM)  # by descriptors
     assert blocked_signals(pid, pid) == sum(1 << (n - 1) for n in read)
+
+
+def test_the_end_waits_ten_seconds_for_a_request_and_no_longer(stand):
+    stand.provision(default_ttl="1h", max_ttl="24h").start_agent()
+    app = stand.start_app("--db-wait", "25s")
+    process, connection = app.process, app.connection()
+    stand.mariadb.sql(f"DROP TABLE `{stand.names.database}`.notes")
+    connection.request("GET", "/api/v1/notes")
+    process.wait_for("the request to wait for its table", lambda: "1146:" in process.log_text(), 10)
+    began = time.monotonic()
+    process.popen.terminate()
+    assert process.popen.wait(20) == 0
+    assert time.monotonic() - began >= 10
+    assert "connections open: 10 s are over" in process.log_text()
+    connection.close()
