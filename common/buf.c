@@ -42,7 +42,10 @@ void buf_str(struct buf *b, const char *text)
 
 void buf_char(struct buf *b, char c)
 {
-        buf_add(b, &c, 1);
+        if (b->cap - b->len < 2)
+                reserve(b, 1);
+        b->data[b->len++] = c;
+        b->data[b->len] = '\0';
 }
 
 void buf_printf(struct buf *b, const char *fmt, ...)

@@ -58,9 +58,13 @@ int fs_is_memory(const char *path, bool *ret_memory)
         if (*path == '\0')
                 return -ENOENT;
         at = without_end_slashes(path);
-        for (; stat(at, &st) < 0 || !S_ISDIR(st.st_mode); to_parent(at)) {
-                if (lstat(at, &st) < 0 && errno != ENOENT && errno != ENOTDIR)
-                        return -errno;
+        for (;; to_parent(at)) {
+                int err = lstat(at, &st) < 0 ? -errno : 0;
+
+                if (err < 0 && err != -ENOENT && err != -ENOTDIR)
+                        return err;
+                if (err == 0 && (!S_ISLNK(st.st_mode) || stat(at, &st) == 0) && S_ISDIR(st.st_mode))
+                        break;
                 if (strcmp(at, ".") == 0 || strcmp(at, "/") == 0)
                         return -ENOENT;
         }
@@ -76,6 +80,8 @@ bool fs_is_device(const char *path)
         char target[sizeof(descriptors)] = "";
         struct stat st;
 
+        if (lstat(path, &st) < 0 || S_ISREG(st.st_mode))
+                return false;
         if (readlink(path, target, sizeof(target) - 1) > 0 && strcmp(target, descriptors) == 0)
                 return true;
         return stat(path, &st) == 0 && (S_ISCHR(st.st_mode) || S_ISBLK(st.st_mode));

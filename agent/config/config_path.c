@@ -19,7 +19,7 @@ bool config_check_path(struct config_reader *r, const char *where, const char *w
         else if (strstr(path, "//") || path[strlen(path) - 1] == '/')
                 wrong = "written with an empty part; leave out the extra /";
         for (const char *p = path; *p && !wrong; p++) {
-                size_t part = strcspn(p + 1, "/");
+                size_t part = *p == '/' ? strcspn(p + 1, "/") : 0;
 
                 if ((unsigned char)*p < 0x20 || *p == 0x7f)
                         wrong = "written with a control character; remove it";
@@ -109,7 +109,8 @@ void config_claim(struct config_reader *r, enum config_claim_kind kind, const ch
 {
         if (!path || path[0] != '/')
                 return;
-        r->claims = mem_resize(r->claims, r->claims_len + 1, sizeof(*r->claims));
+        if ((r->claims_len & (r->claims_len - 1)) == 0) /* a power of two, or none: full */
+                r->claims = mem_resize(r->claims, r->claims_len ? r->claims_len * 2 : 1, sizeof(*r->claims));
         r->claims[r->claims_len] = (struct config_claim){kind, path, what, where, r->claims_len};
         r->claims_len++;
 }

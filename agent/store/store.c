@@ -167,12 +167,14 @@ struct store_secret *store_add(struct store *st, const struct config_secret *cfg
  */
 void store_set_config(struct store *st, struct store_secret *s, const struct config_secret *cfg)
 {
-        index_remove(&st->by_path, s);
-        index_remove(&st->by_name, s);
+        bool moves = strcmp(s->cfg->spec.path, cfg->spec.path) != 0; /* a move shifts the whole index */
+
+        if (moves)
+                index_remove(&st->by_path, s);
         store_version_judge(&s->current, s->cfg, cfg);
         s->cfg = cfg;
-        index_insert(&st->by_name, s);
-        index_insert(&st->by_path, s);
+        if (moves)
+                index_insert(&st->by_path, s);
         tell(st, s, STORE_RIGHTS);
 }
 

@@ -195,8 +195,12 @@ struct spec *spec_parse(const char *identity)
 
 bool spec_same(const struct spec *a, const struct spec *b)
 {
-        cleanup_free char *x = spec_identity(a), *y = spec_identity(b);
+        cleanup_free char *x = NULL, *y = NULL;
 
+        if (spec_is_read(a) && spec_is_read(b) && strcmp(a->path, b->path) == 0)
+                return true;
+        x = spec_identity(a);
+        y = spec_identity(b);
         return strcmp(x, y) == 0;
 }
 
