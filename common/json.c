@@ -60,10 +60,9 @@ bool json_flag(const json_t *obj, const char *key)
         return json_is_true(json_object_get(obj, key));
 }
 
-int json_write_secret(const json_t *value, struct secret *out)
+static int write_secret(const json_t *value, size_t flags, struct secret *out)
 {
-        const size_t flags = JSON_COMPACT | JSON_SORT_KEYS | JSON_ENCODE_ANY;
-        char *text = mem_new(TEXT_FIRST);
+        char *text = wipe_malloc(TEXT_FIRST);
         size_t size = json_dumpb(value, text, TEXT_FIRST, flags);
         int r;
 
@@ -75,6 +74,16 @@ int json_write_secret(const json_t *value, struct secret *out)
         r = size == 0 ? -EINVAL : secret_append(out, text, size);
         wipe_free(text);
         return r;
+}
+
+int json_write_secret(const json_t *value, struct secret *out)
+{
+        return write_secret(value, JSON_COMPACT | JSON_SORT_KEYS | JSON_ENCODE_ANY, out);
+}
+
+int json_write_secret_unsorted(const json_t *value, struct secret *out)
+{
+        return write_secret(value, JSON_COMPACT | JSON_ENCODE_ANY, out);
 }
 
 char *json_write(const json_t *value, bool pretty)

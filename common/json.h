@@ -19,6 +19,7 @@ bool json_u64(const json_t *obj, const char *key, uint64_t *ret_value); /* false
 bool json_flag(const json_t *obj, const char *key);                     /* true only for JSON true */
 /* Appended, compact, keys sorted: equal content gives equal bytes. -EMSGSIZE; -EINVAL for NULL */
 int json_write_secret(const json_t *value, struct secret *out);
+int json_write_secret_unsorted(const json_t *value, struct secret *out); /* the same, cheaper: keys in the order in which they were set */
 char *json_write(const json_t *value, bool pretty);                     /* new; mem_free it. Not for secrets */
 
 #define cleanup_json __attribute__((cleanup(json_decrefp))) /* jansson's own function */

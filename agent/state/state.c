@@ -77,7 +77,7 @@ static int save(struct state *st, const char *file, json_t *content)
 
         if (!top)
                 return -EINVAL;
-        r = json_write_secret(top, text);
+        r = json_write_secret_unsorted(top, text);
         if (r < 0)
                 return r;
         return fs_write_whole(path, secret_bytes(text), secret_len(text), &owner);
