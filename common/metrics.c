@@ -18,9 +18,9 @@ struct metric_series {
         struct metric_series *next;      /* in its slot */
         struct metric *family;
         uint64_t hash;
-        char *key;        /* the label values, each with its NUL */
         double value;     /* histogram: sum */
         uint64_t *counts; /* histogram: a bucket's own observations, the last is +Inf */
+        char key[];       /* the label values, each with its NUL */
 };
 
 TAILQ_HEAD(series_list, metric_series);
@@ -76,7 +76,6 @@ struct metrics *metrics_new(void)
 static void series_free(struct metric_series *s)
 {
         mem_free(s->counts);
-        mem_free(s->key);
         mem_free(s);
 }
 
@@ -304,17 +303,18 @@ static void grow_slots(struct metric *f)
 
 static struct metric_series *make(struct metric *f, uint64_t hash, va_list values)
 {
-        struct metric_series *s = mem_new(sizeof(*s));
         struct buf key = BUF_INIT;
+        struct metric_series *s;
 
         for (unsigned i = 0; i < f->labels_len; i++) {
                 const char *value = va_arg(values, const char *);
 
                 buf_add(&key, value, strlen(value) + 1);
         }
+        s = mem_new(sizeof(*s) + key.len);
         s->family = f;
         s->hash = hash;
-        s->key = mem_strndup(buf_text(&key), key.len);
+        memcpy(s->key, buf_text(&key), key.len);
         buf_done(&key);
         if (f->type == METRIC_HISTOGRAM)
                 s->counts = mem_array(f->buckets_len + 1, sizeof(*s->counts));

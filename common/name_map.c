@@ -13,7 +13,7 @@ struct entry {
 };
 
 struct name_map {
-        struct entry *entries; /* a power of two of them, at most half in use: a search ends soon at a free one */
+        struct entry *entries; /* a power of two of them, at most two thirds in use: a search ends soon at a free one */
         size_t cap, len;
         uint64_t seed; /* nobody picks names that meet in one place */
 };
@@ -42,7 +42,7 @@ struct name_map *name_map_new(size_t expected)
 {
         struct name_map *m = mem_new(sizeof(*m));
 
-        for (m->cap = 16; m->cap < 2 * expected;)
+        for (m->cap = 16; 2 * m->cap < 3 * expected;)
                 m->cap *= 2;
         m->entries = mem_array(m->cap, sizeof(*m->entries));
         (void)!getrandom(&m->seed, sizeof(m->seed), GRND_NONBLOCK); /* before there is any, 0 will do */
@@ -79,7 +79,7 @@ void name_map_put(struct name_map *m, const char *name, void *thing)
 {
         struct entry *e;
 
-        if (2 * (m->len + 1) > m->cap)
+        if (3 * (m->len + 1) > 2 * m->cap)
                 grow(m);
         e = place_of(m, name);
         m->len += e->name == NULL;

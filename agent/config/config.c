@@ -261,6 +261,7 @@ static void read_files(struct config_reader *r, const struct files *files)
         config_complete_auth(r);
         config_check_vault(r);
         config_check(r);
+        config_parts_checked(r->config);
         for (size_t i = 0; i < r->config->secrets_len; i++)
                 r->config->secrets[i].where = mem_free(r->config->secrets[i].where);
         if (r->config->secrets_len > 0) /* it grew by doubling */

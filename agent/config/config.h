@@ -61,13 +61,12 @@ struct config_allow { /* all that is set must hold */
 
 struct config_output {
         char *path;
-        bool is_directory;
         const struct format *format;
         char *field, *password_file; /* of the formats that take them; NULL: not given */
         uid_t uid; /* (uid_t)-1: leave */
         gid_t gid; /* (gid_t)-1: leave */
         mode_t mode;
-        bool allow_disk;
+        bool is_directory, allow_disk;
         char *where;
 };
 
@@ -97,12 +96,12 @@ struct config_secret {
         unsigned mint_burst;   /* default 3, MINT_BURST_MAX at most */
         bool required;         /* default true */
         bool remove_deleted;   /* on_delete = "remove": what was deleted at Vault is served no more */
+        bool is_credential;    /* a credential block names it */
         struct config_allow *allow;
         size_t allow_len;
         struct config_output *outputs;
         size_t outputs_len;
         struct config_hooks hooks;
-        bool is_credential; /* a credential block names it */
         char *where; /* while the configuration is checked; NULL then */
 };
 

@@ -29,6 +29,13 @@ void config_parts_check(struct config_reader *r)
                         config_part_at(i)->check(r, r->config->parts[i]);
 }
 
+void config_parts_checked(struct config *c)
+{
+        for (size_t i = 0; i < config_parts_len; i++)
+                if (config_part_at(i) && config_part_at(i)->checked)
+                        config_part_at(i)->checked(c->parts[i]);
+}
+
 void *config_part(const struct config *c, const struct config_part *part)
 {
         size_t i = 0;

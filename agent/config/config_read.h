@@ -152,6 +152,7 @@ void config_hooks_done(struct config_hooks *hooks);
 
 /* --- config_part.c: the outputs' parts --- */
 void config_parts_new(struct config *c);
+void config_parts_checked(struct config *c);
 void config_parts_free(struct config *c);
 void config_parts_check(struct config_reader *r);
 

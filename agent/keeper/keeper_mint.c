@@ -121,10 +121,8 @@ static void take_content(struct keeper *k, const struct vault_reply *reply, cons
         k->unpublished = mem_new(sizeof(*k->unpublished));
         *k->unpublished = (struct store_version){.data = c->data,
                                                  .envelope = c->envelope,
-                                                 .made_for = k->asked_for,
                                                  .request_id = mem_strdup(reply->request_id),
                                                  .lease_usec = c->grant.duration_usec};
-        k->asked_for = NULL;
         metric_inc(k->all->rotations, 1, k->name, life_why_text(k->why));
         log_info("%s: version %llu (%s, %s)%s", k->name, (unsigned long long)k->life.current.number,
                  secret_kind_text(c->kind), life_why_text(k->why),

@@ -91,7 +91,7 @@ static void set_text(json_t *obj, const char *key, const struct secret *text)
 static void pack_version(const struct keeper *k, const struct store_version *v, json_t *top)
 {
         struct rights *rights = v->before ? NULL : rights_of(k->cfg);
-        cleanup_free char *identity = v->made_for ? spec_identity(v->made_for) : NULL;
+        cleanup_free char *identity = spec_identity(v->made_for ? v->made_for : &k->cfg->spec);
 
         json_object_set_new(top, "current", pack_lease(&k->life.current));
         set_text(top, "data", v->data);
@@ -100,8 +100,7 @@ static void pack_version(const struct keeper *k, const struct store_version *v, 
         if (v->request_id)
                 json_object_set_new(top, "request_id", json_string(v->request_id));
         json_object_set_new(top, "rights", rights_save(v->before ? v->before : rights));
-        if (identity)
-                json_object_set_new(top, "identity", json_string(identity));
+        json_object_set_new(top, "identity", json_string(identity));
         rights_free(rights);
 }
 
@@ -196,7 +195,9 @@ static void publish_saved(struct keeper *k, const json_t *top, struct secret *da
                                   .request_id = mem_strdup(json_str(top, "request_id"))};
 
         json_u64(top, "lease_usec", &v.lease_usec);
-        if (!spec_same(&k->cfg->spec, v.made_for))
+        if (spec_same(&k->cfg->spec, v.made_for))
+                v.made_for = spec_free(v.made_for);
+        else
                 v.before = rights_load(json_object_get(top, "rights"));
         keeper_publish(k, &v);
 }

@@ -50,7 +50,9 @@ static void call_free(struct link_call *c)
 {
         vault_queue_remove(&c->link->queue, c);
         loop_timer_free(c->again);
-        vault_reply_done(&c->reply);
+        if (c->refusal)
+                vault_reply_done(c->refusal);
+        mem_free(c->refusal);
         vault_request_done(&c->request);
         token_unref(c->token);
         mem_free(c);
@@ -316,10 +318,10 @@ static void on_role(const struct http_client_reply *http, void *arg)
 {
         struct link_call *c = arg;
         struct vault_link *link = c->link;
-        struct vault_reply health, refusal = c->reply;
+        struct vault_reply health, refusal = *c->refusal;
 
         c->http = NULL;
-        c->reply = (struct vault_reply){0};
+        c->refusal = mem_free(c->refusal);
         count(link, VAULT_HEALTH, http->status, http->took_usec);
         vault_reply_read(VAULT_HEALTH, http, &health);
         vault_nodes_set_cluster(link->nodes, health.cluster_id);
@@ -341,7 +343,8 @@ static void ask_for_role(struct link_call *c, struct vault_reply *reply)
         struct http_client_request request;
 
         c->doubted = true;
-        c->reply = *reply;
+        c->refusal = mem_new(sizeof(*reply));
+        *c->refusal = *reply;
         vault_request_simple(&health, VAULT_HEALTH);
         request = (struct http_client_request){
                 .method = health.method, .path = health.path, .timeout_usec = PROBE_SHORT_USEC};

@@ -29,7 +29,7 @@ struct link_call {
         bool by_leader;           /* no standby answers it by what it knows itself */
         bool redirected;          /* once is enough */
         bool doubted;             /* its refusal was a standby's, or it is being asked whether it was */
-        struct vault_reply reply; /* the refusal meanwhile */
+        struct vault_reply *refusal; /* meanwhile; NULL */
         struct loop_timer *again; /* it is sent once more then; NULL */
         link_fn fn;
         void *arg;

@@ -11,15 +11,28 @@
 #define RETRY_BASE_USEC (1 * USEC_PER_SEC)
 #define RETRY_CAP_USEC  (60 * USEC_PER_SEC)
 
+struct failure {
+        char *trouble;
+        struct loop_timer *retry;
+        struct backoff backoff;
+};
+
 struct target {
         struct loop *loop;
         void (*again)(void *arg);
         void *arg;
         uint64_t version;
-        char *trouble;
-        struct loop_timer *retry; /* NULL until the first failure */
-        struct backoff backoff;
+        struct failure *failure; /* NULL: the last try succeeded, or there was none */
 };
+
+static void forget_failure(struct target *t)
+{
+        if (!t->failure)
+                return;
+        loop_timer_free(t->failure->retry);
+        mem_free(t->failure->trouble);
+        t->failure = mem_free(t->failure);
+}
 
 struct target *target_new(struct loop *loop, void (*again)(void *arg), void *arg)
 {
@@ -28,7 +41,6 @@ struct target *target_new(struct loop *loop, void (*again)(void *arg), void *arg
         t->loop = loop;
         t->again = again;
         t->arg = arg;
-        t->backoff = (struct backoff){.base_usec = RETRY_BASE_USEC, .cap_usec = RETRY_CAP_USEC};
         return t;
 }
 
@@ -36,8 +48,7 @@ struct target *target_free(struct target *t)
 {
         if (!t)
                 return NULL;
-        loop_timer_free(t->retry);
-        mem_free(t->trouble);
+        forget_failure(t);
         return mem_free(t);
 }
 
@@ -48,35 +59,31 @@ uint64_t target_version(const struct target *t)
 
 const char *target_trouble(const struct target *t)
 {
-        return t->trouble;
-}
-
-static void forget_trouble(struct target *t)
-{
-        backoff_reset(&t->backoff);
-        if (t->retry)
-                loop_timer_cancel(t->retry);
-        t->trouble = mem_free(t->trouble);
+        return t->failure ? t->failure->trouble : NULL;
 }
 
 bool target_succeed(struct target *t, uint64_t version)
 {
-        bool had_failed = t->backoff.failures > 0;
+        bool had_failed = t->failure != NULL;
 
-        forget_trouble(t);
+        forget_failure(t);
         t->version = version;
         return had_failed;
 }
 
 bool target_fail(struct target *t, char *trouble)
 {
-        bool is_first = t->backoff.failures == 0;
+        struct failure *f = t->failure;
+        bool is_first = !f;
 
-        if (!t->retry)
-                t->retry = loop_timer_new(t->loop, t->again, t->arg);
-        loop_timer_in(t->retry, backoff_next(&t->backoff, backoff_random()));
-        mem_free(t->trouble);
-        t->trouble = trouble;
+        if (is_first) {
+                t->failure = f = mem_new(sizeof(*f));
+                f->retry = loop_timer_new(t->loop, t->again, t->arg);
+                f->backoff = (struct backoff){.base_usec = RETRY_BASE_USEC, .cap_usec = RETRY_CAP_USEC};
+        }
+        loop_timer_in(f->retry, backoff_next(&f->backoff, backoff_random()));
+        mem_free(f->trouble);
+        f->trouble = trouble;
         return is_first;
 }
 
@@ -87,6 +94,6 @@ void target_outdate(struct target *t)
 
 void target_stop(struct target *t)
 {
-        forget_trouble(t);
+        forget_failure(t);
         t->version = 0;
 }

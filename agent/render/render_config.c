@@ -229,6 +229,14 @@ static void check_all(struct config_reader *r, void *renders)
         render_config_check(r, renders);
 }
 
+static void forget_places(void *renders)
+{
+        struct renders_config *all = renders;
+
+        for (size_t i = 0; i < all->len; i++)
+                all->items[i].where = mem_free(all->items[i].where);
+}
+
 static void free_one(struct render_config *c)
 {
         mem_free(c->text);
@@ -266,5 +274,6 @@ const struct config_part render_part = {
         .keys = {top_keys, array_len(top_keys)},
         .size = sizeof(struct renders_config),
         .check = check_all,
+        .checked = forget_places,
         .done = free_all,
 };

@@ -10,13 +10,13 @@ struct template_findings;
 struct render_config { /* one template block */
         const char *name;          /* of its text, in messages: the source's path, or the destination's: borrowed from them */
         char *source, *contents;   /* one of them; contents becomes text */
-        bool is_variable;          /* of an env_template: its text is given to the program of exec */
         char *destination;         /* absolute; the variable's name */
         char *text;                /* it parses; parsed for each pass: ten thousand trees are large, and mostly idle */
         size_t text_len;
         char *left, *right;        /* delimiters; NULL: the usual ones */
         char **denied;             /* function_denylist; NULL: none */
         char *sandbox;             /* sandbox_path; NULL: none */
+        bool is_variable;          /* of an env_template: its text is given to the program of exec */
         bool create_folders;       /* create_dest_dirs */
         bool backup;
         bool missing_key_is_error; /* error_on_missing_key */
@@ -33,7 +33,7 @@ struct render_config { /* one template block */
         char **command;                  /* one text with blanks: for sh -c; else a program and its arguments; NULL: none */
         uint64_t command_usec;           /* its timeout */
         struct config_hooks hooks;
-        char *where;                     /* "FILE:LINE" */
+        char *where;                     /* "FILE:LINE", while the configuration is checked; NULL then */
 };
 
 struct child_config { /* exec */

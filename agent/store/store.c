@@ -81,9 +81,14 @@ void store_version_done(struct store_version *v)
  */
 void store_version_judge(struct store_version *v, const struct config_secret *old, const struct config_secret *cfg)
 {
-        if (!v->made_for || spec_same(&cfg->spec, v->made_for))
+        if (!v->data || spec_same(&cfg->spec, v->made_for ? v->made_for : &old->spec)) {
+                v->made_for = spec_free(v->made_for);
                 v->before = rights_free(v->before);
-        else if (!v->before)
+                return;
+        }
+        if (!v->made_for)
+                v->made_for = spec_copy(&old->spec);
+        if (!v->before)
                 v->before = rights_of(old);
 }
 
@@ -92,8 +97,6 @@ static void secret_done(struct store_secret *s)
         store_version_done(&s->current);
         readers_done(&s->readers, s->store->consumers);
         mem_free(s->reason);
-        mem_free(s->mount.path);
-        mem_free(s->mount.type);
         mem_free(s);
 }
 
@@ -127,6 +130,12 @@ struct store *store_free(struct store *st)
                 return NULL;
         for (size_t i = 0; i < st->by_name.len; i++)
                 secret_done(st->by_name.items[i]);
+        for (size_t i = 0; i < st->mounts_len; i++) {
+                mem_free(st->mounts[i]->path);
+                mem_free(st->mounts[i]->type);
+                mem_free(st->mounts[i]);
+        }
+        mem_free(st->mounts);
         mem_free(st->by_name.items);
         mem_free(st->by_path.items);
         consumers_free(st->consumers);
@@ -185,18 +194,27 @@ void store_set_kind(struct store_secret *s, enum secret_kind kind)
 
 void store_set_mount(struct store_secret *s, const char *path, const char *type, unsigned kv_version)
 {
-        if (s->mount.path && strcmp(s->mount.path, path) == 0 && s->mount.kv_version == kv_version)
-                return;
-        mem_free(s->mount.path);
-        mem_free(s->mount.type);
-        s->mount = (struct store_mount){mem_strdup(path), mem_strdup(type), kv_version};
+        struct store *st = s->store;
+        struct store_mount *m;
+
+        for (size_t i = 0; i < st->mounts_len; i++) {
+                m = st->mounts[i];
+                if (strcmp(m->path, path) == 0 && strcmp(m->type, type) == 0 && m->kv_version == kv_version) {
+                        s->mount = m;
+                        return;
+                }
+        }
+        s->mount = m = mem_new(sizeof(*m));
+        *m = (struct store_mount){mem_strdup(path), mem_strdup(type), kv_version};
+        st->mounts = mem_resize(st->mounts, st->mounts_len + 1, sizeof(struct store_mount *));
+        st->mounts[st->mounts_len++] = m;
 }
 
 const struct store_mount *store_mount(const struct store_secret *s)
 {
-        const struct store_mount *m = &s->mount;
+        const struct store_mount *m = s->mount;
 
-        return m->path && strncmp(s->cfg->spec.path, m->path, strlen(m->path)) == 0 ? m : NULL;
+        return m && strncmp(s->cfg->spec.path, m->path, strlen(m->path)) == 0 ? m : NULL;
 }
 
 bool store_is_deleted(const struct store_secret *s)

@@ -34,13 +34,13 @@ struct store_version {
         uint64_t issued_usec;    /* wall clock */
         uint64_t end_boot_usec;  /* leases: CLOCK_BOOTTIME; USEC_NEVER: none */
         uint64_t end_wall_usec;  /* certificates: notAfter; USEC_NEVER: none */
-        bool stale;              /* a renewal has failed since the last good one (rule 9) */
         struct secret *data;     /* a JSON object, compact */
         char *lease_id;          /* NULL without */
         char *request_id;        /* of the answer that it came with; NULL: that had none, as after a write to KV version 1 */
         struct secret *envelope; /* KV v2 through /v1: data with metadata; NULL otherwise */
-        struct spec *made_for;   /* what it was asked for; NULL: whatever is configured */
+        struct spec *made_for;   /* what it was asked for; NULL: what is configured now */
         uint64_t lease_usec;     /* what Vault called its duration at first: of a lease its life, else nothing to live by */
+        bool stale;              /* a renewal has failed since the last good one (rule 9) */
         bool renewable;          /* the lease */
         struct rights *before;   /* the configuration asks for other content now, and gave this to those alone; NULL */
 };

@@ -14,8 +14,8 @@ struct store_secret {
         char *reason; /* NULL: not fetched yet */
         void *tag;
         struct readers readers;
+        const struct store_mount *mount; /* one of the store's; NULL: not known */
         enum secret_kind kind;
-        struct store_mount mount; /* path NULL: not known */
         bool removed;
 };
 
@@ -34,6 +34,8 @@ struct subscriber {
 
 struct store {
         struct store_index by_name, by_path;
+        struct store_mount **mounts; /* each that was ever told, once */
+        size_t mounts_len;
         struct consumers *consumers;
         struct subscriber *subscribers;
         size_t subscribers_len;
