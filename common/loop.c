@@ -24,8 +24,7 @@
 #include "common/parse.h"
 
 #define NOT_IN_HEAP   SIZE_MAX
-#define CALLBACKS_MAX 256                 /* before descriptors and timers are looked at again */
-#define TIMERS_USEC   (5 * USEC_PER_MSEC) /* so long one turn calls timers; the rest goes on in the next */
+#define CALLBACKS_MAX 256 /* before descriptors and timers are looked at again */
 
 struct loop_timer {
         struct loop *loop;
@@ -200,7 +199,7 @@ static void run_due(struct loop *l)
 
                 heap_remove(l, t);
                 t->fn(t->arg);
-                if (clock_boottime_usec() >= now + TIMERS_USEC)
+                if (clock_boottime_usec() >= now + LOOP_SLICE_USEC)
                         break;
         }
         arm(l);

@@ -5,6 +5,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Work that can be cut goes on in the next turn after this long. Timers are such work, and the last may begin more: twice it is below 10 ms. */
+#define LOOP_SLICE_USEC UINT64_C(4000)
+
 struct loop;
 struct loop_timer;
 struct loop_watch;

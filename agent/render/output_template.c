@@ -18,7 +18,6 @@
 #include "common/parse.h"
 #include "common/secret.h"
 
-#define TURN_USEC     (10 * USEC_PER_MSEC) /* so long one turn of the loop renders; the rest goes on in the next */
 #define PATIENCE_USEC (5 * USEC_PER_SEC)
 #define NAMED_MAX     20
 
@@ -83,7 +82,7 @@ static int in_order(const void *a, const void *b)
 /* Return: is all of it done? */
 static bool render_some(struct renders *all)
 {
-        uint64_t end = clock_boottime_usec() + TURN_USEC;
+        uint64_t end = clock_boottime_usec() + LOOP_SLICE_USEC;
         size_t done = 0;
 
         if (all->due_len == 0)

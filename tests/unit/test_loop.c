@@ -258,7 +258,7 @@ static void greedy_timer_lets_descriptors_through(void **state)
 static void on_slow(void *arg)
 {
         struct scene *s = arg;
-        uint64_t end = clock_boottime_usec() + TIMERS_USEC;
+        uint64_t end = clock_boottime_usec() + LOOP_SLICE_USEC;
 
         if (s->order_len == 0)
                 assert_int_equal(write(s->fds[1], "x", 1), 1);
