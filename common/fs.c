@@ -250,6 +250,33 @@ int fs_write_whole(const char *path, const void *bytes, size_t len, const struct
         return r;
 }
 
+static off_t append(int fd, const void *bytes, size_t len)
+{
+        off_t before = lseek(fd, 0, SEEK_END);
+        int r;
+
+        if (before < 0)
+                return -errno;
+        r = write_all(fd, bytes, len);
+        if (r == 0 && fsync(fd) < 0)
+                r = -errno;
+        if (r < 0)
+                (void)!ftruncate(fd, before);
+        return r < 0 ? r : before;
+}
+
+off_t fs_append(const char *path, const void *bytes, size_t len)
+{
+        int fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, 0600);
+        off_t r;
+
+        if (fd < 0)
+                return -errno;
+        r = append(fd, bytes, len);
+        close(fd);
+        return r;
+}
+
 int fs_sweep(const char *folder)
 {
         DIR *dir = opendir(folder);

@@ -24,6 +24,8 @@ int fs_mkdir_parents(const char *path, mode_t mode);
  * fchmod, fsync, rename. On failure what was there stands, and no temporary is left. -ELOOP: its folder lies behind a symlink of another
  * user. */
 int fs_write_whole(const char *path, const void *bytes, size_t len, const struct fs_owner *owner);
+/* Adds all of it or nothing to a file with one writer, in a private folder; a new one is 0600. Return: its length before; -errno. */
+off_t fs_append(const char *path, const void *bytes, size_t len);
 /* New: where a path leads that is a symlink of root or of this user; else the path itself. */
 char *fs_follow_links(const char *path);
 /* Removes the temporaries that a killed process left in a folder, which need not be there. Before the first writing: it would take

@@ -23,7 +23,7 @@
 #include "common/parse.h"
 #include "common/secret.h"
 
-#define TURN_USEC (10 * USEC_PER_MSEC) /* so long one turn of the loop writes to disks */
+#define SAVE_RETRY_USEC USEC_PER_SEC
 
 struct block { /* one file or directory block */
         struct output_file *out;
@@ -42,6 +42,7 @@ struct output_file {
         size_t len;
         size_t due_len, due_from; /* none before due_from is due */
         struct loop_timer *turn;
+        struct loop_timer *save; /* armed while the state remembers more than the noted blocks */
 };
 
 /* --- writing --- */
@@ -80,43 +81,62 @@ static void succeed(struct block *b, const struct store_version *v)
                 log_info("%s: %s is written again", b->secret, b->path);
 }
 
-static size_t first_of(const struct output_file *out, const char *secret);
-
-/* What the state remembers of one secret: its noted blocks. */
-static int save_noted(const struct output_file *out, const char *secret)
+static struct written_file file_of(const struct block *b)
 {
-        size_t first = first_of(out, secret), end = first, len = 0;
-        cleanup_free struct written_file *files = NULL;
-
-        while (end < out->len && strcmp(out->blocks[end]->secret, secret) == 0)
-                end++;
-        files = mem_array(end - first + 1, sizeof(*files));
-        for (size_t i = first; i < end; i++)
-                if (out->blocks[i]->noted)
-                        files[len++] = (struct written_file){out->blocks[i]->path, out->blocks[i]->is_directory};
-        return out->ctx.config->state_dir ? written_save(out->ctx.config->state_dir, secret, files, len) : 0;
+        return (struct written_file){b->secret, b->path, b->is_directory};
 }
 
-/* Before it is written: the next start must find it, also after a kill in between. */
-static void note(struct block *b)
+/* Once for all that were forgotten: a reload may drop thousands. */
+static void save_noted(void *arg)
 {
-        if (b->noted)
-                return;
-        b->noted = true;
-        if (save_noted(b->out, b->secret) < 0) {
-                b->noted = false;
+        struct output_file *out = arg;
+        cleanup_free struct written_file *files = mem_array(out->len, sizeof(*files));
+        size_t len = 0;
+
+        loop_timer_cancel(out->save);
+        for (size_t i = 0; i < out->len; i++)
+                if (out->blocks[i]->noted)
+                        files[len++] = file_of(out->blocks[i]);
+        if (written_replace(out->ctx.config->state_dir, files, len) < 0)
+                loop_timer_in(out->save, SAVE_RETRY_USEC);
+}
+
+static void save_if_due(struct output_file *out)
+{
+        if (loop_timer_due(out->save) != USEC_NEVER)
+                save_noted(out);
+}
+
+/* Before it is written: the next start must find it, also after a kill in between. Return: for unnote(); negative: nothing was added. */
+static off_t note(struct block *b)
+{
+        const struct written_file file = file_of(b);
+        off_t mark;
+
+        if (b->noted || !b->out->ctx.config->state_dir)
+                return -1;
+        mark = written_add(b->out->ctx.config->state_dir, &file);
+        b->noted = mark >= 0;
+        if (!b->noted)
                 log_warn("%s: the state cannot remember that %s is written: if it leaves the configuration while the "
                          "agent is down, remove it by hand",
                          b->secret, b->path);
-        }
+        return mark;
 }
 
 static void forget(struct block *b)
 {
-        if (!b->noted)
-                return;
+        if (b->noted)
+                loop_timer_in(b->out->save, 0);
         b->noted = false;
-        (void)save_noted(b->out, b->secret);
+}
+
+static void unnote(struct block *b, off_t mark)
+{
+        if (written_undo(b->out->ctx.config->state_dir, mark) == 0)
+                b->noted = false;
+        else
+                forget(b);
 }
 
 /* A version made for other parameters goes to no new file, and to none that more users can read than before. */
@@ -131,21 +151,21 @@ static void write_current(struct block *b, struct store_secret *s)
 {
         const struct store_version *v = version_for(b, s);
         cleanup_free char *error = NULL;
-        bool was_noted = b->noted;
+        off_t mark;
         int err;
 
         if (!v || target_version(b->target) == v->number)
                 return;
         /* A reader may open the file the moment it is there, so it counts as given before. */
         (void)store_give(b->out->ctx.store, s, geteuid(), NULL);
-        note(b);
+        mark = note(b);
         err = write_block(b, v, &error);
         if (err >= 0) {
                 succeed(b, v);
                 return;
         }
-        if (!was_noted) /* what lies there is not ours, as it was before */
-                forget(b);
+        if (mark >= 0) /* what lies there is not ours, as it was before */
+                unnote(b, mark);
         fail(b, v, err, error);
 }
 
@@ -178,7 +198,7 @@ static void update(struct block *b, struct store_secret *s)
 static void on_turn(void *arg)
 {
         struct output_file *out = arg;
-        uint64_t end = clock_monotonic_usec() + TURN_USEC;
+        uint64_t end = clock_monotonic_usec() + LOOP_SLICE_USEC;
 
         for (size_t i = out->due_from; i < out->len && out->due_len > 0 && clock_monotonic_usec() < end; i++) {
                 struct block *b = out->blocks[i];
@@ -405,25 +425,19 @@ static void sweep_folders(const struct output_file *out)
  * A secret or a block that left the configuration while the agent was down leaves its file behind. Removed first and forgotten then:
  * a kill in between removes nothing that is written again.
  */
-static void on_written_before(const char *secret, const struct written_file *files, size_t len, void *arg)
+static void on_written_before(const struct written_file *file, void *arg)
 {
         struct output_file *out = arg;
-        bool has_left = false;
+        struct block *b = find_block(out, file->secret, file->path, file->is_directory);
+        cleanup_free char *copy = mem_strdup(file->path);
 
-        for (size_t i = 0; i < len; i++) {
-                struct block *b = find_block(out, secret, files[i].path, files[i].is_directory);
-                cleanup_free char *copy = mem_strdup(files[i].path);
-
-                if (b) {
-                        b->noted = true;
-                        continue;
-                }
-                sweep(dirname(copy));
-                remove_file(secret, files[i].path, files[i].is_directory);
-                has_left = true;
+        if (b) {
+                b->noted = true;
+                return;
         }
-        if (has_left)
-                (void)save_noted(out, secret);
+        sweep(dirname(copy));
+        remove_file(file->secret, file->path, file->is_directory);
+        loop_timer_in(out->save, 0);
 }
 
 static int file_start(const struct output_context *ctx, void **ret_self)
@@ -432,11 +446,13 @@ static int file_start(const struct output_context *ctx, void **ret_self)
 
         out->ctx = *ctx;
         out->turn = loop_timer_new(ctx->loop, on_turn, out);
+        out->save = loop_timer_new(ctx->loop, save_noted, out);
         match_blocks(out, ctx->config);
         sort_blocks(out);
         sweep_folders(out);
-        if (ctx->config->state_dir)
-                written_load(ctx->config->state_dir, on_written_before, out);
+        if (ctx->config->state_dir && !written_load(ctx->config->state_dir, on_written_before, out))
+                save_noted(out);
+        save_if_due(out);
         store_subscribe(ctx->store, on_change, out);
         update_all(out);
         *ret_self = out;
@@ -465,6 +481,7 @@ static void file_reconfigure(void *self, const struct config *config)
         }
         sort_blocks(out);
         drop_blocks(out);
+        save_if_due(out);
         update_all(out);
 }
 
@@ -517,10 +534,12 @@ static void file_stop(void *self)
         struct output_file *out = self;
 
         store_unsubscribe(out->ctx.store, on_change, out);
+        save_if_due(out);
         for (size_t i = 0; i < out->len; i++)
                 block_free(out->blocks[i]);
         mem_free(out->blocks);
         loop_timer_free(out->turn);
+        loop_timer_free(out->save);
         mem_free(out);
 }
 

@@ -1,4 +1,7 @@
-/* agent/output/written.c: the files that hold secrets: files-NAME.json in state_dir, one a secret, {"files":[{"path","directory"}]}. */
+/*
+ * agent/output/written.c: the files that hold secrets: files.jsonl in state_dir, a line {"secret","path","directory"} for each.
+ * One list for all: on tmpfs each file takes a page.
+ */
 #include "agent/output/written.h"
 
 #include <errno.h>
@@ -11,62 +14,124 @@
 #include "common/log.h"
 #include "common/mem.h"
 
-#define PREFIX   "files-"
-#define SUFFIX   ".json"
-#define FILE_MAX ((size_t)1 << 20)
+#define LIST       "files.jsonl"
+#define LIST_MAX   ((size_t)256 << 20)
+#define OLD_PREFIX "files-" /* earlier versions: one file a secret, {"files":[{"path","directory"}]} */
+#define OLD_SUFFIX ".json"
 
-int written_save(const char *state_dir, const char *secret, const struct written_file *files, size_t len)
+/* The line break comes first: what a kill has cut short does not spoil the next line. */
+static void add_line(struct buf *text, const struct written_file *file)
+{
+        buf_str(text, "\n{\"secret\":");
+        buf_json_str(text, file->secret, strlen(file->secret));
+        buf_str(text, ",\"path\":");
+        buf_json_str(text, file->path, strlen(file->path));
+        buf_str(text, file->is_directory ? ",\"directory\":true}" : ",\"directory\":false}");
+}
+
+off_t written_add(const char *state_dir, const struct written_file *file)
+{
+        cleanup_free char *path = mem_printf("%s/" LIST, state_dir);
+        cleanup_buf struct buf text = BUF_INIT;
+
+        add_line(&text, file);
+        return fs_append(path, text.data, text.len);
+}
+
+int written_undo(const char *state_dir, off_t mark)
+{
+        cleanup_free char *path = mem_printf("%s/" LIST, state_dir);
+
+        return truncate(path, mark) < 0 ? -errno : 0;
+}
+
+int written_replace(const char *state_dir, const struct written_file *files, size_t len)
 {
         const struct fs_owner owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = 0600};
-        cleanup_free char *path = mem_printf("%s/" PREFIX "%s" SUFFIX, state_dir, secret);
+        cleanup_free char *path = mem_printf("%s/" LIST, state_dir);
         cleanup_buf struct buf text = BUF_INIT;
 
         if (len == 0)
                 return unlink(path) < 0 && errno != ENOENT ? -errno : 0;
-        buf_str(&text, "{\"files\":[");
-        for (size_t i = 0; i < len; i++) {
-                buf_str(&text, i > 0 ? ",{\"path\":" : "{\"path\":");
-                buf_json_str(&text, files[i].path, strlen(files[i].path));
-                buf_str(&text, files[i].is_directory ? ",\"directory\":true}" : ",\"directory\":false}");
-        }
-        buf_str(&text, "]}");
-        return fs_write_whole(path, buf_text(&text), text.len, &owner);
+        for (size_t i = 0; i < len; i++)
+                add_line(&text, &files[i]);
+        return fs_write_whole(path, text.data, text.len, &owner);
 }
 
-static void load_file(const char *path, const char *secret, written_fn fn, void *arg)
+/* --- at the start --- */
+
+static bool read_item(const json_t *item, const char *secret, struct written_file *ret)
 {
-        cleanup_free struct written_file *files = NULL;
-        cleanup_free char *text = NULL;
+        *ret = (struct written_file){secret, json_str(item, "path"), json_flag(item, "directory")};
+        return secret && ret->path && ret->path[0] == '/';
+}
+
+static void warn_damaged(const char *path)
+{
+        log_warn("%s: damaged: files that left the configuration may not be found by it; remove them by hand", path);
+}
+
+static bool load_line(const char *line, size_t len, written_fn fn, void *arg)
+{
+        cleanup_json json_t *item = json_read(line, len, NULL, 0);
+        struct written_file file;
+
+        if (!read_item(item, json_str(item, "secret"), &file))
+                return false;
+        fn(&file, arg);
+        return true;
+}
+
+static bool load_list(const char *state_dir, written_fn fn, void *arg)
+{
+        cleanup_free char *path = mem_printf("%s/" LIST, state_dir), *text = NULL;
+        size_t len = 0;
+        int err = fs_read_whole(path, LIST_MAX, &text, &len);
+        bool is_whole = err == 0 || err == -ENOENT;
+
+        for (size_t at = 0, line_len; at < len; at += line_len + 1) {
+                line_len = strcspn(text + at, "\n");
+                if (line_len > 0 && !load_line(text + at, line_len, fn, arg))
+                        is_whole = false;
+        }
+        if (!is_whole)
+                warn_damaged(path);
+        return is_whole;
+}
+
+/* It is removed once the list has all of it. */
+static void load_old(const char *state_dir, const char *secret, written_fn fn, void *arg)
+{
+        cleanup_free char *path = mem_printf("%s/" OLD_PREFIX "%s" OLD_SUFFIX, state_dir, secret), *text = NULL;
         cleanup_json json_t *top = NULL;
-        size_t len, files_len = 0, i;
-        char error[80];
+        struct written_file file;
+        bool is_moved = true;
+        size_t len, i;
         json_t *item;
 
-        if (fs_read_whole(path, FILE_MAX, &text, &len) < 0 || !(top = json_read(text, len, error, sizeof(error)))) {
-                log_warn(
-                        "%s: damaged: files of %s that left the configuration are not found by it; remove them by hand",
-                        path, secret);
+        if (fs_read_whole(path, LIST_MAX, &text, &len) < 0 || !(top = json_read(text, len, NULL, 0))) {
+                warn_damaged(path);
                 return;
         }
-        files = mem_array(json_array_size(json_object_get(top, "files")) + 1, sizeof(*files));
         json_array_foreach (json_object_get(top, "files"), i, item) {
-                const struct written_file file = {json_str(item, "path"), json_flag(item, "directory")};
-
-                if (file.path && file.path[0] == '/')
-                        files[files_len++] = file;
+                if (!read_item(item, secret, &file))
+                        continue;
+                is_moved = written_add(state_dir, &file) >= 0 && is_moved;
+                fn(&file, arg);
         }
-        fn(secret, files, files_len, arg);
+        if (is_moved)
+                (void)unlink(path);
 }
 
-void written_load(const char *state_dir, written_fn fn, void *arg)
+bool written_load(const char *state_dir, written_fn fn, void *arg)
 {
-        char **secrets = fs_list_names(state_dir, PREFIX, SUFFIX);
+        bool is_whole = load_list(state_dir, fn, arg);
+        char **secrets = fs_list_names(state_dir, OLD_PREFIX, OLD_SUFFIX);
 
         for (size_t i = 0; secrets[i]; i++) {
-                cleanup_free char *path = mem_printf("%s/" PREFIX "%s" SUFFIX, state_dir, secrets[i]);
-
-                load_file(path, secrets[i], fn, arg);
+                load_old(state_dir, secrets[i], fn, arg);
                 mem_free(secrets[i]);
         }
         mem_free(secrets);
+        return is_whole;
 }

@@ -4,17 +4,23 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <sys/types.h>
 
 struct written_file {
-        const char *path; /* borrowed */
+        const char *secret, *path; /* borrowed */
         bool is_directory;
 };
 
-/* Replaces what is remembered of one secret; len 0: nothing. -errno. */
-int written_save(const char *state_dir, const char *secret, const struct written_file *files, size_t len);
+/* Remembers one more. Return: a mark for written_undo(), 0 or more; -errno: nothing has changed. */
+off_t written_add(const char *state_dir, const struct written_file *file);
+int written_undo(const char *state_dir, off_t mark); /* forgets the one that was added last; works where there is no room. -errno */
+int written_replace(const char *state_dir, const struct written_file *files, size_t len); /* remembers these alone. -errno */
 
-typedef void (*written_fn)(const char *secret, const struct written_file *files, size_t len, void *arg); /* files: borrowed */
-/* Tells of each secret and the files that an earlier life of the agent wrote, whatever the configuration says. What is damaged is left out. */
-void written_load(const char *state_dir, written_fn fn, void *arg);
+typedef void (*written_fn)(const struct written_file *file, void *arg); /* file: borrowed */
+/*
+ * Tells of each file that an earlier life of the agent wrote, whatever the configuration says; of some more than once. What is damaged is
+ * left out, with a warning. Return: false: the list is there but could not be read, or not all of it.
+ */
+bool written_load(const char *state_dir, written_fn fn, void *arg);
 
 #endif

@@ -15,6 +15,7 @@
 #include "agent/config/config.h"
 #include "agent/format/format.h"
 #include "agent/output/output.h"
+#include "agent/output/written.h"
 #include "agent/store/health.h"
 #include "agent/store/store.h"
 #include "common/buf.h"
@@ -504,6 +505,104 @@ static void pem_of_something_else_is_an_error(void **state)
         assert_false(output_file.is_current(w->self));
 }
 
+/* --- what the state remembers --- */
+
+static void put(const struct world *w, const char *file, const char *text)
+{
+        cleanup_free char *path = mem_printf("%s/%s", w->folder, file);
+
+        assert_true(fs_append(path, text, strlen(text)) >= 0);
+}
+
+static void start_with_state(struct world *w)
+{
+        w->config.state_dir = w->folder;
+        start(w);
+}
+
+static void restart_without_blocks(struct world *w)
+{
+        output_file.stop(w->self);
+        w->secret.outputs_len = 0;
+        start(w);
+}
+
+static void count_file(const struct written_file *file, void *count)
+{
+        (void)file;
+        ++*(unsigned *)count;
+}
+
+/* As the next start would find it after a kill. */
+static unsigned remembered(const struct world *w)
+{
+        unsigned count = 0;
+
+        assert_true(written_load(w->folder, count_file, &count));
+        return count;
+}
+
+static void a_failed_first_write_is_not_remembered(void **state)
+{
+        struct world *w = *state;
+
+        set_output(w, 1, "theirs.pem", &format_pem);
+        set_output(w, 2, "last.json", &format_json);
+        put(w, "theirs.pem", "theirs");
+        start_with_state(w);
+        publish(w, "{\"password\":\"p-1\"}");
+        publish(w, "{\"password\":\"p-2\"}");
+        assert_int_equal(remembered(w), 2);
+        restart_without_blocks(w);
+        assert_content(w, "theirs.pem", "theirs");
+        assert_false(exists(w, "db.json") || exists(w, "last.json") || exists(w, "files.jsonl"));
+}
+
+static void a_removed_file_is_forgotten(void **state)
+{
+        struct world *w = *state;
+
+        start_with_state(w);
+        publish(w, "{}");
+        store_lose(w->store, w->s, STORE_DELETED);
+        put(w, "db.json", "theirs");
+        restart_without_blocks(w);
+        assert_content(w, "db.json", "theirs");
+}
+
+static void a_line_cut_short_spoils_no_other(void **state)
+{
+        struct world *w = *state;
+
+        start_with_state(w);
+        put(w, "files.jsonl", "\n{\"secret\":\"db\",\"pa");
+        publish(w, "{}");
+        output_file.stop(w->self);
+        store_lose(w->store, w->s, "it has ended");
+        start(w);
+        assert_int_equal(remembered(w), 1);
+        restart_without_blocks(w);
+        assert_false(exists(w, "db.json"));
+}
+
+static void lists_of_earlier_versions_are_taken_over(void **state)
+{
+        struct world *w = *state;
+        cleanup_free char *old = mem_printf("{\"files\":[{\"path\":\"%s/db.json\",\"directory\":false},"
+                                            "{\"path\":\"%s/left\",\"directory\":false}]}",
+                                            w->folder, w->folder);
+
+        put(w, "files-db.json", old);
+        put(w, "db.json", "secret");
+        put(w, "left", "secret");
+        start_with_state(w);
+        assert_true(exists(w, "db.json"));
+        assert_false(exists(w, "left") || exists(w, "files-db.json"));
+        assert_int_equal(remembered(w), 1);
+        restart_without_blocks(w);
+        assert_false(exists(w, "db.json"));
+}
+
 #define T(test) cmocka_unit_test_setup_teardown(test, world_new, world_free)
 
 int main(void)
@@ -525,6 +624,10 @@ int main(void)
                 T(pem_bundles_hold_key_certificate_chain),
                 T(directories_are_swapped_as_a_whole),
                 T(pem_of_something_else_is_an_error),
+                T(a_failed_first_write_is_not_remembered),
+                T(a_removed_file_is_forgotten),
+                T(a_line_cut_short_spoils_no_other),
+                T(lists_of_earlier_versions_are_taken_over),
         };
 
         return cmocka_run_group_tests_name("output_file", tests, NULL, NULL);
