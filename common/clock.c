@@ -37,16 +37,31 @@ uint64_t clock_monotonic_usec(void)
         return now_usec(CLOCK_MONOTONIC);
 }
 
-/* What lies past the year 9999 is written as its last second. */
+static char *put_number(char *at, int value, int digits, char behind)
+{
+        for (int i = digits; i-- > 0; value /= 10)
+                at[i] = (char)('0' + value % 10);
+        at[digits] = behind;
+        return at + digits + 1;
+}
+
+/* What lies past the year 9999 is written as its last second. Not by strftime(): each read of a secret writes two times. */
 const char *clock_rfc3339(uint64_t realtime_usec, char buf[CLOCK_TEXT_LEN])
 {
         const uint64_t year_9999_end = UINT64_C(253402300799);
         uint64_t sec = realtime_usec / USEC_PER_SEC;
         time_t t = (time_t)(sec < year_9999_end ? sec : year_9999_end);
         struct tm tm;
+        char *at;
 
         gmtime_r(&t, &tm);
-        strftime(buf, CLOCK_TEXT_LEN, "%Y-%m-%dT%H:%M:%SZ", &tm);
+        at = put_number(buf, tm.tm_year + 1900, 4, '-');
+        at = put_number(at, tm.tm_mon + 1, 2, '-');
+        at = put_number(at, tm.tm_mday, 2, 'T');
+        at = put_number(at, tm.tm_hour, 2, ':');
+        at = put_number(at, tm.tm_min, 2, ':');
+        at = put_number(at, tm.tm_sec, 2, 'Z');
+        *at = '\0';
         return buf;
 }
 

@@ -1,6 +1,7 @@
 /* common/json.c: jansson, read strictly, wiped when freed. */
 #include "common/json.h"
 
+#include "common/buf.h"
 #include "common/harden.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -86,12 +87,17 @@ int json_write_secret_unsorted(const json_t *value, struct secret *out)
         return write_secret(value, JSON_COMPACT | JSON_ENCODE_ANY, out);
 }
 
+static int on_piece(const char *bytes, size_t len, void *text)
+{
+        buf_add(text, bytes, len);
+        return 0;
+}
+
 char *json_write(const json_t *value, bool pretty)
 {
-        const size_t flags = JSON_ENCODE_ANY | (pretty ? JSON_INDENT(2) : JSON_COMPACT);
-        size_t size = json_dumpb(value, NULL, 0, flags);
-        char *text = mem_new(size + 1);
+        struct buf text = BUF_INIT;
 
-        json_dumpb(value, text, size, flags);
-        return text;
+        if (json_dump_callback(value, on_piece, &text, JSON_ENCODE_ANY | (pretty ? JSON_INDENT(2) : JSON_COMPACT)) < 0)
+                buf_reset(&text);
+        return buf_take(&text);
 }
