@@ -4,7 +4,9 @@ import http.client
 import json
 import os
 import re
+import shutil
 import signal
+import subprocess
 import threading
 import time
 
@@ -20,7 +22,7 @@ IDLE_SECONDS = 10
 PATIENCE_SECONDS = 300
 FILE_BLOCKS = 2000  # secrets in one configuration file: leasekeeperd takes no file over 1 MiB
 POLICY = 'path "kvs/*" { capabilities = ["read"] } path "database/creds/*" { capabilities = ["read"] }'
-OURS, THEIRS = "leasekeeperd", "bao agent"
+OURS, THEIRS, FLOOR = "leasekeeperd", "bao agent", "floor.c"
 
 
 def say(text):
@@ -224,13 +226,24 @@ state_dir = "{self.folder}/state"
 
     def run(self):
         done = super().run()
-        return {**done, "turn_ms": self.longest_turn_ms(), "reload_cpu_s": self.reload()} if done["start_s"] else done
+        return {**done, **self.turns(), **self.reports(), "reload_cpu_s": self.reload()} if done["start_s"] else done
 
-    def longest_turn_ms(self):
-        """Return: the bound of the histogram's bucket that it fell into."""
+    def reports(self):
+        """Return: how long the calls take that tell of all secrets, each in one turn."""
+        took = {}
+        for name in ("metrics", "status"):
+            began = time.monotonic()
+            if ask(UnixConnection(self.socket, 30), "GET", f"/agent/v1/{name}").status != 200:
+                raise Failed(f"{name} was refused")
+            took[f"{name}_ms"] = (time.monotonic() - began) * 1e3
+        return took
+
+    def turns(self):
+        """Return: how many the loop made, how many of over 10 ms, and the bound of the bucket that the longest fell into."""
         text = ask(UnixConnection(self.socket, 30), "GET", "/agent/v1/metrics").text
         buckets = re.findall(r'^leasekeeper_loop_stall_seconds_bucket{le="([^"]+)"} (\d+)$', text, re.MULTILINE)
-        return next(float(bound) * 1e3 for bound, count in buckets if count == buckets[-1][1])
+        return {"turns": int(buckets[-1][1]), "long_turns": int(buckets[-1][1]) - int(dict(buckets)["0.01"]),
+                "turn_ms": next(float(bound) * 1e3 for bound, count in buckets if count == buckets[-1][1])}
 
     def reload(self):
         """Return: the CPU that it takes to read the configuration again."""
@@ -280,6 +293,7 @@ class Bench:
     """One run of all."""
 
     kinds = ((OURS, Ours), (f"{OURS}, socket alone", OursOnSocket), (THEIRS, Theirs))
+    floors = ((FLOOR, None),)
     kv_version = 1
 
     def __init__(self, plan, folder):
@@ -301,6 +315,8 @@ class Bench:
                     say(f"{job.label}, round {number + 1} ...")
                     for who, kind in self.kinds:
                         self.one(job, who, kind)
+                    if self.floors and not job.leases:
+                        self.fetch_floor(job)
         finally:
             self.ground.stop()
 
@@ -314,6 +330,26 @@ class Bench:
         finally:
             candidate.stop()
 
+    def fetch_floor(self, job):
+        bao, folder, began = self.ground.bao, self.ground.scratch.folder("floor", os.geteuid(), 0o700), time.monotonic()
+        cpu = subprocess.check_output([self.tools.floor, "fetch", f"{bao.address}/v1/kvs/s", str(job.kv)], cwd=folder,
+                                      env={"CA_FILE": bao.ca_file, "TOKEN_HEADER": f"X-Vault-Token: {bao.vault().token}"})
+        self.results.add(job.label, FLOOR, start_s=time.monotonic() - began, start_cpu_s=float(cpu))
+        shutil.rmtree(folder)
+
+    def read_floor(self, cell, candidate, path, connections):
+        """A body as long as the candidate's."""
+        socket, body = f"{candidate.socket}.{connections}", ask(UnixConnection(candidate.socket, 5), "GET", path).text
+        process = Process(FLOOR, [self.tools.floor, "serve", socket, str(len(body))], socket + ".log", {})
+        try:
+            process.wait_for("its socket", lambda: os.path.exists(socket))
+            cost = Cost(app=[process.pid])
+            done = load(self.tools.load, "--unix", socket, "--path", path, "--connections", connections,
+                        "--seconds", self.plan.seconds)
+            self.results.add(cell, FLOOR, **done, **cost.per(done["requests"]))
+        finally:
+            process.stop()
+
     def read_cached(self, candidate, who):
         # What both have cached: the lease. A KV secret is asked of the server each time by the other.
         paths = [("cached lease, /v1", "/v1/database/creds/r0")]
@@ -323,6 +359,8 @@ class Bench:
             for connections in (8, 64):
                 self.results.add(f"{cell}, {connections}", who,
                                  **candidate.reads(self.tools, path, connections, self.plan.seconds))
+                if path.startswith("/agent/"):
+                    self.read_floor(f"{cell}, {connections}", candidate, path, connections)
 
     # --- the tables ---
 
@@ -333,7 +371,7 @@ class Bench:
         """Return: one for each job and agent; whats: (title, what, digits) of its columns."""
         rows = []
         for job in self.jobs:
-            for who, _ in self.kinds:
+            for who, _ in self.kinds + (() if job.leases else self.floors):
                 row = [f"{job.label}: {who}"] + [self._cell(job.label, who, what, digits) for _, what, digits in whats]
                 if row[1] == "-":
                     runs = self.results.runs[(job.label, who)]
@@ -346,9 +384,13 @@ class Bench:
                  ("private MiB", "private_mib", 1), ("idle CPU ms/s", "idle_cpu_ms_s", 2), ("wake-ups/s", "idle_wakes_s", 2))
         parts = [report.goals_table(self.targets()),
                  report.table(["until all is published, then at rest"] + [w[0] for w in whats], self.rows(whats))]
+        parts.append(report.table(["leasekeeperd's loop", "turns of the start", "over 10 ms", "metrics ms", "status ms"],
+                                  [[job.label] + [self._cell(job.label, OURS, what, 0)
+                                                  for what in ("turns", "long_turns", "metrics_ms", "status_ms")]
+                                   for job in self.jobs]))
         reads = []
         for cell in sorted({c for c, _ in self.results.runs if c.startswith("cached")}):
-            for who, _ in self.kinds:
+            for who, _ in self.kinds + self.floors:
                 if (cell, who) in self.results.runs:
                     failed = sum(r["bad_status"] + r["errors"] for r in self.results.runs[(cell, who)])
                     reads.append([f"{cell} connections: {who}", self._cell(cell, who, "per_second", 0),

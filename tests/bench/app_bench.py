@@ -218,6 +218,9 @@ class Bench:
             for what in ("list", "insert"):
                 done = ceilings.raw(self.tools, self.database, what, threads, self.plan.seconds)
                 self.results.add(f"raw {what}", f"{threads} threads", **done)
+        for rows in (16, 64):  # of 32 and 128 connections, half wait for a commit while the others send their next
+            done = ceilings.raw(self.tools, self.database, "insert", 1, self.plan.seconds, rows)
+            self.results.add("raw batch", f"{rows} rows", per_second=done["per_second"] * rows)
 
     def round_of_tls(self, number):
         whom = [w for w in (self.notesd, *self.running, self.nginx) if w and w.name != "flask-sample"]

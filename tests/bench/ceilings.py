@@ -16,10 +16,11 @@ class Tools:
     def __init__(self, folder):
         self.folder = folder
         self.load, self.static, self.rawdb = (os.path.join(folder, name) for name in ("load", "static", "rawdb"))
+        self.floor = os.path.join(folder, "floor")
 
     def build(self):
         os.makedirs(self.folder, exist_ok=True)
-        for name, package in (("load", "openssl"), ("static", "libevent"), ("rawdb", "mysqlclient")):
+        for name, package in (("load", "openssl"), ("static", "libevent"), ("rawdb", "mysqlclient"), ("floor", "libcurl")):
             flags = run("pkg-config", "--cflags", "--libs", package).split()
             run(os.environ.get("CC", "cc"), "-std=gnu17", "-D_GNU_SOURCE", "-O2", "-Wall", "-o",
                 os.path.join(self.folder, name), os.path.join(HERE, name + ".c"), *flags, "-pthread")
@@ -106,9 +107,9 @@ class Static:
                        {"PATH": "/usr/bin:/bin"})
 
 
-def raw(tools, database, what, threads, seconds):
-    """Return: {"requests", "per_second"} of the database's own client in a loop."""
-    done = subprocess.run([tools.rawdb, what, str(threads), str(seconds), TEXT], capture_output=True, text=True,
+def raw(tools, database, what, threads, seconds, rows=1):
+    """Return: {"requests", "per_second"} of the database's own client in a loop. rows: of each insert."""
+    done = subprocess.run([tools.rawdb, what, str(threads), str(seconds), TEXT, str(rows)], capture_output=True, text=True,
                           env={**os.environ, **database}, check=False)
     if done.returncode:
         raise Missing(f"rawdb: {done.stderr.strip()}")

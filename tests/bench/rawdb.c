@@ -9,10 +9,11 @@
 #include <mysql.h>
 
 #define THREADS_MAX 64
+#define ROWS_MAX    128
 #define TEXT_MAX    (4 * 4096)
 
 static const char list_sql[] = "SELECT id, text, created_at FROM notes WHERE id < ? ORDER BY id DESC LIMIT 21";
-static const char insert_sql[] = "INSERT INTO notes (text) VALUES (?) RETURNING id, created_at";
+static char insert_sql[128 + 24 * ROWS_MAX] = "INSERT INTO notes (text) VALUES (?) RETURNING id, created_at";
 
 static const char *text;
 static bool inserts;
@@ -25,6 +26,16 @@ static void die(const char *what, const char *why)
         exit(1);
 }
 
+/* With a key for each row, as notesd writes them. */
+static void insert_many(int rows)
+{
+        char *end = stpcpy(insert_sql, "INSERT INTO notes (text, idempotency_key) VALUES (?, UUID_SHORT())");
+
+        while (--rows > 0)
+                end = stpcpy(end, ", (?, UUID_SHORT())");
+        strcpy(end, " RETURNING id, created_at");
+}
+
 static void *run(void *arg)
 {
         size_t me = (size_t)arg;
@@ -35,7 +46,7 @@ static void *run(void *arg)
         char found[TEXT_MAX];
         MYSQL_TIME created;
         const char *sql = inserts ? insert_sql : list_sql;
-        MYSQL_BIND param = {.buffer_type = MYSQL_TYPE_LONGLONG, .buffer = &last};
+        MYSQL_BIND param = {.buffer_type = MYSQL_TYPE_LONGLONG, .buffer = &last}, params[ROWS_MAX];
         MYSQL_BIND columns[3] = {
                 {.buffer_type = MYSQL_TYPE_LONGLONG, .buffer = &id, .is_unsigned = 1},
                 {.buffer_type = MYSQL_TYPE_STRING, .buffer = found, .buffer_length = sizeof(found)},
@@ -53,7 +64,9 @@ static void *run(void *arg)
                 memcpy(&param.buffer, &text, sizeof(text)); /* the library reads it; its type has no const */
                 columns[1] = columns[2];
         }
-        mysql_stmt_bind_param(stmt, &param);
+        for (size_t i = 0; i < ROWS_MAX; i++)
+                params[i] = param;
+        mysql_stmt_bind_param(stmt, params);
         while (!over) {
                 if (mysql_stmt_execute(stmt) != 0 || mysql_stmt_bind_result(stmt, columns) != 0)
                         die("execute", mysql_stmt_error(stmt));
@@ -70,16 +83,18 @@ static void *run(void *arg)
 int main(int argc, char **argv)
 {
         pthread_t threads[THREADS_MAX];
-        size_t n = argc == 5 ? (size_t)atoi(argv[2]) : 0;
+        size_t n = argc == 6 ? (size_t)atoi(argv[2]) : 0;
         struct timespec begin, end;
         unsigned long total = 0;
 
-        if (n < 1 || n > THREADS_MAX) {
-                fputs("usage: rawdb list|insert THREADS SECONDS TEXT\n", stderr);
+        if (n < 1 || n > THREADS_MAX || atoi(argv[5]) > ROWS_MAX) {
+                fputs("usage: rawdb list|insert THREADS SECONDS TEXT ROWS\n", stderr);
                 return 2;
         }
         inserts = strcmp(argv[1], "insert") == 0;
         text = argv[4];
+        if (atoi(argv[5]) > 1)
+                insert_many(atoi(argv[5]));
         mysql_library_init(0, NULL, NULL);
         clock_gettime(CLOCK_MONOTONIC, &begin);
         for (size_t i = 0; i < n; i++)

@@ -114,7 +114,9 @@ class AppReport:
     def raw(self):
         rows = [[f"{what}, {threads}", number(self.value(f"raw {what}", threads))]
                 for what in ("list", "insert") for threads in ("2 threads", "8 threads")]
-        return table(["database alone, prepared, C loop", "statements/s"], rows)
+        rows += [[f"insert, 1 thread, {batch} a statement", number(self.value("raw batch", batch))]
+                 for batch in ("16 rows", "64 rows")]
+        return table(["database alone, prepared, C loop", "lists or rows/s"], rows)
 
     def latencies(self):
         cells = [("list 32", "p50_us"), ("list 32", "p99_us"), ("list 128", "p50_us"), ("list 128", "p99_us"),

@@ -69,6 +69,7 @@ class Bench(agent_bench.Bench):
     """One run of all."""
 
     kinds = ((OURS, Ours), (THEIRS, Theirs))
+    floors = ()
     kv_version = 2  # of the other one bao agent reads nothing again for a month
 
     def __init__(self, plan, folder):
