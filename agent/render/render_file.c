@@ -49,17 +49,23 @@ static bool may_be_planted(const char *path)
         return stat(dirname(copy), &st) < 0 || (st.st_mode & S_IWOTH);
 }
 
-static struct fs_owner owner_of(const struct render_file *f, const struct stat *st)
+static bool is_trusted(const struct render_file *f, uid_t uid)
+{
+        return uid == 0 || uid == geteuid() || uid == f->owner.uid;
+}
+
+/* st, behind: as for replace(). A file that may be planted can narrow the mode, and no more. */
+static struct fs_owner owner_of(const struct render_file *f, const struct stat *st, const char *behind)
 {
         struct fs_owner owner = f->owner;
+        bool keeps = st && ((owner.mode == MODE_UNSET && is_trusted(f, st->st_uid)) ||
+                            !(may_be_planted(f->path) || (behind && may_be_planted(behind))));
 
         if (owner.mode == MODE_UNSET)
-                owner.mode = st ? st->st_mode & 0777 : DEFAULT_MODE;
-        else if (st && may_be_planted(f->path))
-                return owner;
-        if (st && owner.uid == (uid_t)-1)
+                owner.mode = st ? st->st_mode & (keeps ? 0777 : DEFAULT_MODE) : DEFAULT_MODE;
+        if (keeps && owner.uid == (uid_t)-1)
                 owner.uid = st->st_uid;
-        if (st && owner.gid == (gid_t)-1)
+        if (keeps && owner.gid == (gid_t)-1)
                 owner.gid = st->st_gid;
         return owner;
 }
@@ -124,11 +130,12 @@ static int append(const struct render_file *f, const void *bytes, size_t len, co
         return write_as(f->path, secret_bytes(whole), secret_len(whole), *owner, &f->owner);
 }
 
-/* st: of the old file, or of the one behind the link that is replaced; NULL: none. exists: the first */
-static int replace(const struct render_file *f, const struct stat *st, bool exists, const void *bytes, size_t len,
-                   char **ret_error)
+/* st: of the old file, or of the one behind the link that is replaced; NULL: none. behind: the path of the second, else NULL */
+static int replace(const struct render_file *f, const struct stat *st, const char *behind, const void *bytes,
+                   size_t len, char **ret_error)
 {
-        struct fs_owner owner = owner_of(f, st);
+        struct fs_owner owner = owner_of(f, st, behind);
+        bool exists = st && !behind;
         int r = 0;
 
         if (exists && !f->append && is_same(f, st, bytes, len))
@@ -154,12 +161,10 @@ static int write_at_link(const struct render_file *f, const void *bytes, size_t 
 
         behind.path = path;
         if (f->follows_link)
-                return replace(&behind, exists ? &st : NULL, exists, bytes, len, ret_error);
+                return replace(&behind, exists ? &st : NULL, NULL, bytes, len, ret_error);
         if (exists && is_same(&behind, &st, bytes, len))
                 return RENDER_FILE_SAME;
-        if (f->owner.mode != MODE_UNSET && may_be_planted(path))
-                exists = false;
-        return replace(f, exists ? &st : NULL, false, bytes, len, ret_error);
+        return replace(f, exists ? &st : NULL, path, bytes, len, ret_error);
 }
 
 int render_file_write(const struct render_file *f, const void *bytes, size_t len, char **ret_error)
@@ -167,9 +172,9 @@ int render_file_write(const struct render_file *f, const void *bytes, size_t len
         struct stat st;
 
         if (lstat(f->path, &st) < 0)
-                return replace(f, NULL, false, bytes, len, ret_error);
+                return replace(f, NULL, NULL, bytes, len, ret_error);
         if (S_ISREG(st.st_mode))
-                return replace(f, &st, true, bytes, len, ret_error);
+                return replace(f, &st, NULL, bytes, len, ret_error);
         if (fs_is_null(f->path))
                 return len > 0 ? 0 : RENDER_FILE_SAME;
         if (fs_is_device(f->path)) {

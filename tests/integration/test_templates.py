@@ -432,6 +432,16 @@ def test_a_file_planted_behind_a_link_gives_no_owner(run):
 
 
 @pytest.mark.root
+def test_a_planted_file_gives_no_owner_and_no_wider_mode_without_perms(run):
+    names = ("open/wide", "open/narrow", "link", "open/ours", "closed")
+    agent = run(ONCE + "".join(template(name, "x") for name in names) + template("open/named", "x", "uid = 5"),
+                before="mkdir -m 1777 open; ln -s open/behind link; cd open; touch wide narrow behind ours named ../closed;"
+                       "chown 5:6 * ../closed; chown 0 ours; chmod 660 * ../closed; chmod 777 wide; chmod 600 narrow").ended()
+    assert [agent.stat(name, "%u:%g %a") for name in (*names, "open/named")] == [
+        "0:0 644", "0:0 600", "0:0 640", "0:6 660", "5:6 660", "5:6 660"]
+
+
+@pytest.mark.root
 def test_nothing_is_written_through_a_link_of_somebody_else(run):
     agent = run(ONCE + template("a", write_to("theirs")) + template("b", write_to("folder/ours")),
                 before='printf old >real; ln -s real theirs; ln -s "$PWD/real" ours; ln -s . folder;'
