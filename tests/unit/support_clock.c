@@ -14,14 +14,7 @@
 #include "common/clock.h"
 #include "common/loop.h"
 #include "common/parse.h"
-
-#define LAST_TURNS 3 /* after the real millisecond, which a busy machine may have spent elsewhere */
-
-struct step {
-        struct loop *loop;
-        struct loop_watch *watch;
-        unsigned turns_left;
-};
+#include "tests/unit/support_loop.h"
 
 static uint64_t now_usec = 1000 * USEC_PER_SEC;
 static uint64_t due_usec = USEC_NEVER; /* of the loop's timer descriptor */
@@ -56,29 +49,16 @@ static void fire_in(int fd, long nsec)
         assert_int_equal(syscall(SYS_timerfd_settime, fd, 0, &when, NULL), 0);
 }
 
-static void on_last_turn(void *arg)
+static void on_millisecond(int fd, unsigned what, void *loop)
 {
-        struct step *s = arg;
-
-        if (s->turns_left-- > 0)
-                loop_defer(s->loop, on_last_turn, s);
-        else
-                loop_stop(s->loop);
-}
-
-static void on_millisecond(int fd, unsigned what, void *arg)
-{
-        struct step *s = arg;
-
         (void)fd;
         (void)what;
-        s->watch = loop_watch_free(s->watch);
-        on_last_turn(s);
+        loop_stop(loop);
 }
 
 void stepped_run(struct loop *loop)
 {
-        struct step s = {.loop = loop, .turns_left = LAST_TURNS};
+        struct loop_watch *watch;
 
         assert_int_equal(clock_boottime_usec(), now_usec); /* or the program is not in STEPPED_BIN */
         now_usec += USEC_PER_MSEC;
@@ -89,8 +69,10 @@ void stepped_run(struct loop *loop)
         if (real_fd < 0)
                 real_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
         fire_in(real_fd, 1000 * 1000);
-        s.watch = loop_watch_new(loop, real_fd, LOOP_READ, on_millisecond, &s);
+        watch = loop_watch_new(loop, real_fd, LOOP_READ, on_millisecond, loop);
         assert_int_equal(loop_run(loop), 0);
+        loop_watch_free(watch);
+        turn_a_few_times(loop);
 }
 
 void stepped_forget(void)

@@ -28,6 +28,7 @@
 #include "common/metrics.h"
 #include "common/parse.h"
 #include "common/secret.h"
+#include "tests/unit/support_loop.h"
 
 #define DEADLINE_USEC (5 * USEC_PER_SEC)
 
@@ -207,20 +208,9 @@ void world_publish(struct world *w, const char *name, const char *data, uint64_t
 
 /* --- the loop --- */
 
-static void on_moment(void *arg)
-{
-        loop_stop(arg);
-}
-
 void world_turn(struct world *w)
 {
-        struct loop_timer *t = loop_timer_new(w->loop, on_moment, w->loop);
-
-        for (int i = 0; i < 5; i++) { /* a few turns more: a busy machine may have spent the 2 ms elsewhere */
-                loop_timer_in(t, i == 0 ? 2000 : 0);
-                assert_int_equal(loop_run(w->loop), 0);
-        }
-        loop_timer_free(t);
+        turn_for(w->loop, 2000);
 }
 
 /* --- clients --- */

@@ -22,9 +22,9 @@
 #include "common/mem.h"
 #include "common/metrics.h"
 #include "common/parse.h"
+#include "tests/unit/support_loop.h"
 
-#define SOON_USEC  (300 * USEC_PER_MSEC)
-#define LAST_TURNS 4
+#define SOON_USEC (300 * USEC_PER_MSEC)
 
 /* Where the clock stands, or 0: it runs. No token ends while its scene is set up, however long the disk takes. */
 static uint64_t held_usec;
@@ -72,22 +72,6 @@ static void on_moved(struct token *t, void *arg)
 static void on_refused(const char *error, void *arg)
 {
         note(arg, *error ? 'r' : '?');
-}
-
-static void on_stop(void *arg)
-{
-        loop_stop(arg);
-}
-
-static void let_pass(struct scene *s, uint64_t usec)
-{
-        struct loop_timer *timer = loop_timer_new(s->loop, on_stop, s->loop);
-
-        for (int i = 0; i <= LAST_TURNS; i++) { /* a busy machine may have spent the time elsewhere */
-                loop_timer_in(timer, i == 0 ? usec : 0);
-                assert_int_equal(loop_run(s->loop), 0);
-        }
-        loop_timer_free(timer);
 }
 
 /* A token in the state that ends so soon, by a method whose credentials are not there: each login fails at once. */
@@ -178,7 +162,7 @@ static void start_tells_from_the_loop(void **state)
         auth_start(s->auth);
         s->inside = false;
         assert_string_equal(s->said, "");
-        let_pass(s, 10 * USEC_PER_MSEC);
+        turn_for(s->loop, 10 * USEC_PER_MSEC);
         assert_string_equal(s->said, "t");
         scene_free(s);
 }
@@ -191,7 +175,7 @@ static void end_is_told_from_the_loop(void **state)
                 struct scene *s = scene_that_ends_soon();
 
                 auth_start(s->auth);
-                let_pass(s, 0);
+                turn_for(s->loop, 0);
                 sleep_past_the_end(); /* the loop is busy with something else */
                 s->inside = true;
                 switch (call) {
@@ -202,7 +186,7 @@ static void end_is_told_from_the_loop(void **state)
                 }
                 s->inside = false;
                 assert_string_equal(s->said, "t");
-                let_pass(s, 20 * USEC_PER_MSEC);
+                turn_for(s->loop, 20 * USEC_PER_MSEC);
                 assert_string_equal(s->said, "td");
                 scene_free(s);
         }
@@ -226,7 +210,7 @@ static void nothing_is_told_after_the_farewell(void **state)
         auth_vault_back(s->auth);
         auth_set_config(s->auth, &s->config);
         assert_false(auth_want_new(s->auth, 3600 * USEC_PER_SEC));
-        let_pass(s, 20 * USEC_PER_MSEC);
+        turn_for(s->loop, 20 * USEC_PER_MSEC);
         assert_string_equal(s->said, ".");
         scene_free(s);
 }
