@@ -42,12 +42,15 @@ struct auth {
         bool is_doubted;          /* there was another 403 since */
         bool renewal_forbidden;   /* the last renewal was answered 403 */
         bool is_warned;           /* that the certificate of the token ends */
+        bool is_look_due;         /* at the credential files, once the login is over */
+        bool is_other_login;      /* is configured since the last such look */
         bool is_ending;           /* on_stop = "revoke" */
         char *error;
         struct metric *logins, *expiry;
 };
 
 static void step(struct auth *a);
+static void look_at_credentials(struct auth *a);
 
 __attribute__((format(printf, 2, 3))) static void set_error(struct auth *a, const char *fmt, ...)
 {
@@ -185,11 +188,6 @@ static void try_again(struct auth *a, const char *outcome, uint64_t wait_usec)
         step(a);
 }
 
-static bool is_read_anew(const struct auth_record *r)
-{
-        return r->method->reads_anew && r->method->reads_anew(r->config);
-}
-
 static void logged_in(struct auth *a)
 {
         struct auth_record *r = &a->record;
@@ -201,7 +199,7 @@ static void logged_in(struct auth *a)
         backoff_reset(&a->backoff);
         metric_inc(a->logins, 1, r->method->config.name, "ok");
         log_info("logged in to Vault (%s), accessor %s", r->method->config.name, t->accessor);
-        if (is_read_anew(r))
+        if (auth_record_reads_anew(r))
                 auth_file_forget(&r->credentials);
         else if (r->method->logged_in)
                 r->method->logged_in(r->config, &r->credentials);
@@ -226,14 +224,16 @@ static void on_login(const struct login_result *result, void *arg)
         if (result->error)
                 set_error(a, "%s", result->error);
         switch (result->end) {
-        case LOGIN_OK: logged_in(a); return;
+        case LOGIN_OK: logged_in(a); break;
         case LOGIN_REFUSED: /* rule 8: once more after 60 s, then once in 15 min: Vault locks a role out after 5 */
                 try_again(a, "refused", a->record.refusals++ == 0 ? REFUSED_FIRST_USEC : REFUSED_NEXT_USEC);
-                return;
-        case LOGIN_NO_CREDENTIALS: try_again(a, "no_credentials", MISSING_USEC); return;
-        case LOGIN_NO_ANSWER: try_again(a, "no_answer", wait_for_answer(a, result)); return;
-        case LOGIN_NOT_WANTED: step(a); return;
+                break;
+        case LOGIN_NO_CREDENTIALS: try_again(a, "no_credentials", MISSING_USEC); break;
+        case LOGIN_NO_ANSWER: try_again(a, "no_answer", wait_for_answer(a, result)); break;
+        case LOGIN_NOT_WANTED: step(a); break;
         }
+        if (a->is_look_due)
+                look_at_credentials(a);
 }
 
 static void log_in(struct auth *a)
@@ -463,22 +463,19 @@ static void step(struct auth *a)
         loop_timer_at(a->timer, at);
 }
 
-/* Rule 8: kept now (a wrapped one is unwrapped at once), used when a login is due; after a refusal that is at once. */
 static void look_at_credentials(struct auth *a)
 {
         struct auth_record *r = &a->record;
-        bool is_due = r->refusals > 0 || !auth_token(a);
-        char *error = NULL;
 
-        if ((is_due || !is_read_anew(r)) && r->method->read(r->config, &r->credentials, &error) == 1) {
-                log_info("new login credentials were read; they are used when a login is due");
-                auth_record_save(r);
-                if (is_due || r->credentials.wrapping) {
-                        r->refusals = 0;
-                        r->login_usec = 0;
-                }
+        a->is_look_due = a->login != NULL; /* each answer to it is about the credentials that it began with */
+        if (a->is_look_due)
+                return;
+        if (a->is_other_login) { /* another role, say: it was not refused yet */
+                a->is_other_login = false;
+                r->refusals = 0;
+                r->login_usec = 0;
         }
-        mem_free(error); /* said when a login is due */
+        auth_record_read_again(r);
         step(a);
 }
 
@@ -512,10 +509,8 @@ void auth_load(struct auth *a)
 
 void auth_set_config(struct auth *a, const struct config_auth *config)
 {
-        if (!config_auth_is_same(a->record.config, config)) { /* another role, say: it was not refused yet */
-                a->record.refusals = 0;
-                a->record.login_usec = 0;
-        }
+        if (!config_auth_is_same(a->record.config, config))
+                a->is_other_login = true;
         a->record.config = config;
         watch_files(a);
         look_at_credentials(a);

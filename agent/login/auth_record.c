@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/json.h"
 #include "common/log.h"
+#include "common/mem.h"
 #include "common/secret.h"
 
 static void set_secret(json_t *obj, const char *key, const struct secret *s)
@@ -199,4 +200,25 @@ json_t *auth_record_status(const struct auth_record *r, const char *error)
         }
         json_object_set_new(j, "error", json_string(error));
         return j;
+}
+
+bool auth_record_reads_anew(const struct auth_record *r)
+{
+        return r->method->reads_anew && r->method->reads_anew(r->config);
+}
+
+void auth_record_read_again(struct auth_record *r)
+{
+        bool is_due = r->refusals > 0 || !auth_record_token(r);
+        char *error = NULL;
+
+        if ((is_due || !auth_record_reads_anew(r)) && r->method->read(r->config, &r->credentials, &error) == 1) {
+                log_info("new login credentials were read; they are used when a login is due");
+                auth_record_save(r);
+                if (is_due || r->credentials.wrapping) {
+                        r->refusals = 0;
+                        r->login_usec = 0;
+                }
+        }
+        mem_free(error); /* said when a login is due */
 }

@@ -35,6 +35,9 @@ struct token *auth_record_token(const struct auth_record *r);        /* borrowed
 void auth_record_retire(struct auth_record *r, struct token *t);     /* steals t: auth_old.c revokes it */
 /* Is it ours to revoke, and its leases with it? What somebody put into a file is his, and a batch token cannot be revoked (rule 6). */
 bool auth_record_can_revoke(const struct auth_record *r, const struct token *t);
+bool auth_record_reads_anew(const struct auth_record *r); /* its credentials, for each login: they are not kept */
+/* Rule 8: new credentials are kept now (a wrapped one is unwrapped at once), used when a login is due; after a refusal that is at once. */
+void auth_record_read_again(struct auth_record *r);
 json_t *auth_record_status(const struct auth_record *r, const char *error); /* new: for status; no secret in it */
 void auth_record_release(struct token *t); /* steals one that has left the record, and wipes its client key; takes NULL */
 

@@ -8,24 +8,30 @@
 
 #include <cmocka.h>
 
+#include "agent/login/auth_credentials.h"
 #include "common/mem.h"
 #include "tests/sim/world.h"
 
 #define LOGIN "auth/approle/login"
 
 /* approle with these lines in its method block, and one secret. */
-static void start_with(const char *lines)
+static void configure(const char *role_file, const char *lines)
 {
         cleanup_free char *text = mem_printf("vault { address = \"http://127.0.0.1:1\" }\n"
                                              "auto_auth { method \"approle\" {\n%s\n  config {\n"
-                                             "    role_id_file_path = \"%s/role-id\"\n"
+                                             "    role_id_file_path = \"%s/%s\"\n"
                                              "    secret_id_file_path = \"%s/secret-id\"\n"
                                              "    remove_secret_id_file_after_reading = false\n  } } }\n"
                                              "state_dir = \"%s/state\"\n"
                                              "secret \"db\" { path = \"database/creds/notes\" file \"%s/db\" { } }\n",
-                                             lines, world.dir, world.dir, world.dir, world.dir);
+                                             lines, world.dir, role_file, world.dir, world.dir, world.dir);
 
         world_file("agent.hcl", text);
+}
+
+static void start_with(const char *lines)
+{
+        configure("role-id", lines);
         world_start();
 }
 
@@ -136,6 +142,71 @@ static void exit_on_err_leaves_an_agent_with_a_token(void **state)
         (void)state;
 }
 
+static const char *next_secret_id; /* is written as soon as the file was read; NULL: nothing */
+
+__typeof__(auth_file_read) __real_auth_file_read, __wrap_auth_file_read;
+
+int __wrap_auth_file_read(const char *path, const char *fresh, struct auth_credentials *c, struct secret **slot,
+                          char **ret_error)
+{
+        int r = __real_auth_file_read(path, fresh, c, slot, ret_error);
+
+        if (next_secret_id)
+                world_file("secret-id", next_secret_id);
+        next_secret_id = NULL;
+        return r;
+}
+
+static void expect_login_after_reading(const char *first)
+{
+        world_file("secret-id", first);
+        next_secret_id = "right";
+        start_with("min_backoff = \"1h\"  max_backoff = \"2h\"");
+        world_run_for(10);
+        assert_int_equal(world.refused_logins, *first ? 1 : 0);
+        assert_int_equal(world.logins, 1);
+}
+
+static void a_file_that_is_filled_during_its_first_reading_is_read_again(void **state)
+{
+        expect_login_after_reading("");
+        (void)state;
+}
+
+static void a_file_that_changes_during_its_first_reading_outlasts_the_refusal(void **state)
+{
+        world_at(LOGIN)->back_s = 3; /* the change is told before the refusal */
+        expect_login_after_reading("wrong");
+        (void)state;
+}
+
+static void a_file_that_changes_during_its_reading_at_a_reload_is_read_again(void **state)
+{
+        world_file("secret-id", "");
+        start_with("min_backoff = \"1h\"");
+        world_run_for(10);
+        next_secret_id = "right";
+        world_signal(SIGHUP);
+        world_run_for(2);
+        assert_int_equal(world.logins, 1);
+        (void)state;
+}
+
+static void a_refusal_does_not_count_against_what_a_reload_brought_meanwhile(void **state)
+{
+        world_at(LOGIN)->status = 400;
+        world_at(LOGIN)->back_s = 3;
+        start_with("");
+        world_run_for(1);
+        world_at(LOGIN)->status = 0;
+        world_file("other-role-id", "role");
+        configure("other-role-id", "");
+        world_signal(SIGHUP);
+        world_run_for(10);
+        assert_int_equal(world.logins, 1);
+        (void)state;
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup, world_teardown)
@@ -148,6 +219,10 @@ int main(void)
                 TEST(rule_7_403_soon_after_another_is_settled_ten_seconds_after_it),
                 TEST(exit_on_err_ends_an_agent_without_a_token),
                 TEST(exit_on_err_leaves_an_agent_with_a_token),
+                TEST(a_file_that_is_filled_during_its_first_reading_is_read_again),
+                TEST(a_file_that_changes_during_its_first_reading_outlasts_the_refusal),
+                TEST(a_file_that_changes_during_its_reading_at_a_reload_is_read_again),
+                TEST(a_refusal_does_not_count_against_what_a_reload_brought_meanwhile),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
