@@ -247,6 +247,7 @@ void keepers_on_clock_step(struct keepers *all)
 
 void keepers_stop(struct keepers *all, const char *reason)
 {
+        all->strays.on_answer = NULL; /* the wait of keepers_finish() is over */
         for (struct keeper *k = all->first; k; k = k->next) {
                 loop_timer_cancel(k->timer);
                 keeper_give_up(k);

@@ -54,7 +54,8 @@ void keepers_on_clock_step(struct keepers *all); /* the wall clock was set by mo
 
 /*
  * Nothing new is asked of Vault. A lease that is being made while nobody waits for the answer would live on unknown to anybody, and a database
- * user with it, at some engines for ever. Return: 0: none is; 1: done is called once the last one is there and saved.
+ * user with it, at some engines for ever. Stray tokens get a last try.
+ * Return: 0: nothing is under way; 1: done is called once the last answer is there and saved.
  */
 int keepers_finish(struct keepers *all, void (*done)(void *arg), void *arg);
 

@@ -10,12 +10,12 @@
 
 #include <string.h>
 
-static bool is_minting(const struct keepers *all)
+static bool awaits_answer(const struct keepers *all)
 {
         for (const struct keeper *k = all->first; k; k = k->next)
                 if (k->call && k->life.in_flight == LIFE_MINT && life_mints(&k->life))
                         return true;
-        return false;
+        return stray_tokens_in_flight(&all->strays);
 }
 
 /* The queue would go on sending until the wait is over, and nobody would hear the last answers. */
@@ -41,12 +41,18 @@ static void nobody(void *arg)
         (void)arg;
 }
 
+static void on_stray_answer(void *all)
+{
+        keepers_look_finished(all);
+}
+
 int keepers_finish(struct keepers *all, void (*done)(void *arg), void *arg)
 {
         int r;
 
         take_back_queued(all);
-        r = is_minting(all);
+        stray_tokens_finish(&all->strays, on_stray_answer, all);
+        r = awaits_answer(all);
         all->on_finished = r ? done : nobody;
         all->finished_arg = arg;
         return r;
@@ -56,7 +62,7 @@ void keepers_look_finished(struct keepers *all)
 {
         void (*done)(void *arg) = all->on_finished;
 
-        if (!done || is_minting(all))
+        if (!done || awaits_answer(all))
                 return;
         all->on_finished = nobody;
         done(all->finished_arg);

@@ -31,20 +31,27 @@ static void forget(struct stray_token *s)
         mem_free(s);
 }
 
-static void on_revoked(const struct vault_reply *reply, void *arg)
+static void try_later(struct stray_token *s, const struct vault_reply *reply)
 {
-        struct stray_token *s = arg;
-        uint64_t wait;
+        uint64_t wait = usec_max(backoff_next(&s->backoff, backoff_random()), reply->retry_after_usec);
 
-        s->call = NULL;
-        if (reply->outcome == VAULT_OK || reply->outcome == VAULT_FORBIDDEN) {
-                forget(s);
-                return;
-        }
-        wait = usec_max(backoff_next(&s->backoff, backoff_random()), reply->retry_after_usec);
         log_warn("revoking a token that nobody gets failed: %s (%ld); next try in %.1f s", reply->error, reply->status,
                  (double)wait / 1e6);
         loop_timer_in(s->timer, wait);
+}
+
+static void on_revoked(const struct vault_reply *reply, void *arg)
+{
+        struct stray_token *s = arg;
+        struct stray_tokens *all = s->all;
+
+        s->call = NULL;
+        if (reply->outcome == VAULT_OK || reply->outcome == VAULT_FORBIDDEN)
+                forget(s);
+        else
+                try_later(s, reply);
+        if (all->on_answer)
+                all->on_answer(all->arg);
 }
 
 /* It revokes itself: it may be of another policy than ours. */
@@ -72,8 +79,29 @@ void stray_tokens_revoke(struct stray_tokens *all, const struct secret *value)
         revoke(s);
 }
 
+void stray_tokens_finish(struct stray_tokens *all, void (*on_answer)(void *arg), void *arg)
+{
+        all->on_answer = on_answer;
+        all->arg = arg;
+        for (struct stray_token *s = all->first; s; s = s->next) {
+                loop_timer_cancel(s->timer);
+                if (!s->call)
+                        revoke(s);
+        }
+}
+
+bool stray_tokens_in_flight(const struct stray_tokens *all)
+{
+        for (const struct stray_token *s = all->first; s; s = s->next)
+                if (s->call)
+                        return true;
+        return false;
+}
+
 void stray_tokens_done(struct stray_tokens *all)
 {
+        if (all->first)
+                log_warn("a token that nobody gets could not be revoked: it lives to its own end");
         while (all->first)
                 forget(all->first);
 }

@@ -139,14 +139,86 @@ static void a_token_is_given_to_nobody_and_revoked(void **state)
         (void)state;
 }
 
+/* Beside the agent's token live some that wait for the next try. */
+static void fail_to_revoke_a_token(void)
+{
+        configure(LOGIN, "parameters { role_id = \"role\"  secret_id = \"right\" }");
+        world_at("auth/token/revoke-self")->status = 500;
+        world_start();
+        world_run_for(100);
+        assert_true(living_tokens() > 1);
+}
+
+static void rule_16_token_that_awaits_revoking_is_tried_at_the_end(void **state)
+{
+        fail_to_revoke_a_token();
+        world_at("auth/token/revoke-self")->status = 0;
+        world_signal(SIGTERM);
+        world_run_for(1);
+        assert_false(world.running);
+        assert_int_equal(living_tokens(), 1);
+        (void)state;
+}
+
+static void rule_16_token_that_comes_during_the_end_is_revoked(void **state)
+{
+        configure(LOGIN, "parameters { role_id = \"role\"  secret_id = \"right\" }");
+        world_at(LOGIN)->back_s = 2;
+        world_at("auth/token/revoke-self")->there_s = 0.5;
+        world_start();
+        world_run_for(1);
+        assert_int_equal(living_tokens(), 2);
+        world_signal(SIGTERM);
+        world_run_for(2);
+        assert_false(world.running);
+        assert_int_equal(living_tokens(), 1);
+        (void)state;
+}
+
+static void rule_16_token_that_cannot_be_revoked_delays_the_end_by_3_s_at_most(void **state)
+{
+        fail_to_revoke_a_token();
+        world_at("auth/token/revoke-self")->status = -1;
+        world_signal(SIGTERM);
+        world_run_for(3.1);
+        assert_false(world.running);
+        (void)state;
+}
+
+static void rule_16_token_that_is_revoked_late_begins_no_second_farewell(void **state)
+{
+        cleanup_free char *text =
+                mem_printf("on_stop = \"revoke\"\nsecret \"x\" { path = \"" LOGIN "\"  file \"%s/x\" { }\n"
+                           "parameters { role_id = \"role\"  secret_id = \"right\" } }\n",
+                           world.dir);
+
+        world_config(text);
+        world_at("auth/token/revoke-self")->back_s = 4;
+        world_start();
+        world_run_for(0.3);
+        world_signal(SIGTERM);
+        world_run_for(7.5);
+        assert_false(world.running);
+        assert_int_equal(living_tokens(), 0);
+        assert_int_equal(world_asked("auth/token/revoke-self"), world.tokens);
+        (void)state;
+}
+
 #define T(test) cmocka_unit_test_setup_teardown(test, world_setup, world_teardown)
 
 int main(void)
 {
         const struct CMUnitTest tests[] = {
-                T(what_is_sent_is_what_is_configured),          T(a_lease_of_a_post_lives_by_its_lease),
-                T(without_a_lease_it_is_made_again_at_refresh), T(a_restart_makes_nothing_anew),
-                T(other_parameters_make_another_version),       T(a_token_is_given_to_nobody_and_revoked),
+                T(what_is_sent_is_what_is_configured),
+                T(a_lease_of_a_post_lives_by_its_lease),
+                T(without_a_lease_it_is_made_again_at_refresh),
+                T(a_restart_makes_nothing_anew),
+                T(other_parameters_make_another_version),
+                T(a_token_is_given_to_nobody_and_revoked),
+                T(rule_16_token_that_awaits_revoking_is_tried_at_the_end),
+                T(rule_16_token_that_comes_during_the_end_is_revoked),
+                T(rule_16_token_that_cannot_be_revoked_delays_the_end_by_3_s_at_most),
+                T(rule_16_token_that_is_revoked_late_begins_no_second_farewell),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
