@@ -5,11 +5,11 @@
 #include "agent/output/hook.h"
 #include "agent/render/child.h"
 #include "agent/render/render.h"
+#include "agent/render/render_file.h"
 #include "agent/store/health.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
 #include "common/file_watch.h"
-#include "common/fs.h"
 #include "common/log.h"
 #include "common/loop.h"
 #include "common/mem.h"
@@ -180,20 +180,9 @@ static void write_up(struct metric_rows *rows, void *arg)
 /* What a killed agent left half-written holds secrets. */
 static void sweep_folders(const struct renders *all)
 {
-        cleanup_free char *last = NULL;
-
-        for (size_t i = 0; i < all->len; i++) {
-                const struct render_config *cfg = all->items[i]->cfg;
-                char *folder;
-
-                if (cfg->is_variable)
-                        continue;
-                folder = mem_strndup(cfg->destination, (size_t)(strrchr(cfg->destination, '/') - cfg->destination) + 1);
-                if ((!last || strcmp(last, folder) != 0) && fs_sweep(folder) < 0)
-                        log_warn("%s: half-written files of a killed agent cannot be removed", folder);
-                mem_free(last);
-                last = folder;
-        }
+        for (size_t i = 0; i < all->len; i++)
+                if (!all->items[i]->cfg->is_variable)
+                        render_file_sweep(all->swept, all->items[i]->cfg->destination);
 }
 
 /* What an earlier life of the agent saved is there at once: each asks for what it needs before the rest of the state counts as gone. */
@@ -202,6 +191,7 @@ static int start(const struct output_context *ctx, void **ret_self)
         struct renders *all = mem_new(sizeof(*all));
 
         all->ctx = *ctx;
+        all->swept = json_object();
         all->wants = render_wants_new(ctx->store);
         all->timer = loop_timer_new(ctx->loop, on_timer, all);
         all->judge = loop_timer_new(ctx->loop, render_on_judge, all);
@@ -284,6 +274,7 @@ static void reconfigure(void *self, const struct config *config)
         cleanup_name_map struct name_map *there = retire(all);
 
         make_all(all, config);
+        sweep_folders(all);
         child_configured(all->child, child);
         inherit(all, there);
         forget_owed(all, before, there);
@@ -389,6 +380,7 @@ static void stop(void *self)
         mem_free(all->items);
         mem_free(all->followed);
         mem_free(all->due);
+        json_decref(all->swept);
         render_wants_free(all->wants);
         loop_timer_free(all->timer);
         loop_timer_free(all->judge);

@@ -151,6 +151,7 @@ void render_now(struct render *r)
                                 .render = r,
                                 .cfg = r->cfg,
                                 .state_dir = all->ctx.config->state_dir,
+                                .swept = all->swept,
                                 .edges = &r->edges,
                                 .before_read = before_read,
                                 .number = ++all->passes};

@@ -6,6 +6,7 @@
 #include "agent/output/target.h"
 #include "agent/render/render_config.h"
 #include "agent/render/render_wants.h"
+#include "common/json.h"
 
 struct child;
 struct file_watch;
@@ -54,6 +55,7 @@ struct renders {
         struct loop_timer *timer, *judge, *commands;
         struct runner_run *run; /* the command that runs; NULL: none */
         struct child *child;
+        json_t *swept;          /* for render_file_sweep() */
         uint64_t patience_usec; /* CLOCK_BOOTTIME: until then commands wait for all files */
         bool is_ending; /* the secrets leave the store, and none is asked for any more */
         unsigned passes;

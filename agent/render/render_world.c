@@ -142,7 +142,8 @@ static int file(void *context, const char *path, struct secret **ret_content, ch
 
 static int write_file(void *context, const struct template_write *w, char **ret_error)
 {
-        cleanup_free char *path = mem_strdup(w->path);
+        const struct render_pass *p = context;
+        cleanup_free char *path = mem_strdup(w->path), *behind = NULL;
         struct render_file f = {.path = path,
                                 .owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = w->mode & 0777},
                                 .create_folders = true,
@@ -150,7 +151,6 @@ static int write_file(void *context, const struct template_write *w, char **ret_
                                 .append = w->append};
         int r;
 
-        (void)context;
         if (*path && *path != '/') {
                 config_make_absolute(&path);
                 f.path = path;
@@ -163,6 +163,8 @@ static int write_file(void *context, const struct template_write *w, char **ret_
                 *ret_error = mem_strdup("there is no path");
                 return -EINVAL;
         }
+        behind = fs_follow_links(path);
+        render_file_sweep(p->swept, behind);
         r = render_file_write(&f, w->bytes, w->len, ret_error);
         if (r < 0 && !*ret_error)
                 *ret_error = mem_printf("writing %s failed: %s", w->path, strerror(-r));

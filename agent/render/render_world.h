@@ -3,6 +3,7 @@
 #define AGENT_RENDER_WORLD_H
 
 #include "agent/render/render_wants.h"
+#include "common/json.h"
 
 struct render_config;
 
@@ -12,6 +13,7 @@ struct render_pass { /* one execution */
         struct render *render;
         const struct render_config *cfg;
         const char *state_dir;
+        json_t *swept; /* for render_file_sweep() */
         struct render_edge **edges;
         unsigned number;
         void (*before_read)(struct render *r, const char *path); /* of each file */

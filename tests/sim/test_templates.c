@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -611,6 +612,38 @@ static void template_that_changes_blocks_keeps_no_lease_of_the_first(void **stat
 }
 
 #define test(name) cmocka_unit_test_setup_teardown(name, world_setup, world_teardown)
+static void what_write_to_file_left_half_written_is_removed(void **state)
+{
+        cleanup_free char *folder = mem_printf("%s/keys", world.dir), *link = mem_printf("%s/link", world.dir);
+        cleanup_free char *text = mem_printf("{{ `new` | writeToFile `%s` `` `` `0600` }}", link);
+
+        assert_int_equal(mkdir(folder, 0700), 0);
+        assert_int_equal(symlink("keys/key", link), 0);
+        world_file("keys/key", "old");
+        world_file("keys/.key.0123456789abcdef", "password");
+        configure("db", text, "");
+        world_start();
+        world_run_for(1);
+        assert_true(says("keys/key", "new"));
+        assert_false(says("keys/.key.0123456789abcdef", "password"));
+        (void)state;
+}
+
+static void half_written_file_of_a_template_that_a_reload_brings_is_removed(void **state)
+{
+        cleanup_free char *folder = mem_printf("%s/keys", world.dir);
+
+        assert_int_equal(mkdir(folder, 0700), 0);
+        world_file("keys/.db.0123456789abcdef", "password");
+        configure("db", USER, "");
+        world_start();
+        world_run_for(1);
+        configure("keys/db", USER, "");
+        reload();
+        assert_false(says("keys/.db.0123456789abcdef", "password"));
+        (void)state;
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -644,6 +677,8 @@ int main(void)
                 test(exit_after_auth_reads_static_secrets_again),
                 test(exit_after_auth_gives_up_on_what_no_try_heals),
                 test(exit_after_auth_gives_up_on_a_path_that_is_not_there_after_some_tries),
+                test(what_write_to_file_left_half_written_is_removed),
+                test(half_written_file_of_a_template_that_a_reload_brings_is_removed),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
