@@ -1,72 +1,113 @@
 /* agent/config/config_parameters.c: the parameters of a secret's request, as the JSON that is sent. */
 #include "agent/config/config_secret.h"
 
+#include <stdlib.h>
 #include <string.h>
 
-#include "common/json.h"
+#include "common/json_text.h"
 #include "common/mem.h"
+#include "common/secret.h"
 
 #define PARAMETERS_MAX ((size_t)64 << 10)
 
-static json_t *object_of(struct config_reader *r, const struct hcl_node *body, bool is_top);
+struct writer {
+        struct config_reader *reader;
+        struct secret *text;
+        bool is_full;
+};
 
-/* A number as it is written; what JSON has no number for is text. */
-static json_t *number_of(const char *text)
+static void add_object(struct writer *w, const struct hcl_node *body, bool is_top);
+
+static void add(struct writer *w, const char *text)
 {
-        json_t *number = json_loads(text, JSON_DECODE_ANY, NULL);
-
-        return number ? number : json_string(text);
+        if (secret_append_str(w->text, text) < 0)
+                w->is_full = true;
 }
 
-static json_t *value_of(struct config_reader *r, const struct hcl_node *n, bool is_top)
+/* Escaped as a template's arguments are: the same request has the same text. */
+static void add_string(struct writer *w, const struct hcl_node *member, const char *text)
 {
-        json_t *list;
+        cleanup_json json_t *string = json_string(text);
 
-        switch (n->type) {
-        case HCL_OBJECT: return object_of(r, n, false);
-        case HCL_NUMBER: return is_top ? json_string(n->text) : number_of(n->text);
-        case HCL_BOOL: return is_top ? json_string(n->text) : json_boolean(strcmp(n->text, "true") == 0);
-        case HCL_LIST: break;
-        default: return json_string(n->text);
+        if (!string)
+                config_error(w->reader, member, "parameters: \"%.100s\" is no UTF-8; correct it", member->key);
+        else if (json_write_secret(string, w->text) < 0)
+                w->is_full = true;
+}
+
+static bool is_json(const char *text)
+{
+        struct json_text value;
+        char unused[1];
+
+        return json_text_read(text, strlen(text), &value, unused, 0) == 0;
+}
+
+/* n: member, or an item in it. A number as it is written; what JSON has no number for is text. */
+static void add_value(struct writer *w, const struct hcl_node *member, const struct hcl_node *n, bool is_top)
+{
+        if (n->type == HCL_OBJECT) {
+                add_object(w, n, false);
+        } else if (n->type == HCL_LIST) {
+                add(w, "[");
+                for (size_t i = 0; i < n->items_len; i++) {
+                        add(w, i > 0 ? "," : "");
+                        add_value(w, member, n->items[i], false);
+                }
+                add(w, "]");
+        } else if (n->type == HCL_STRING || is_top || !is_json(n->text)) {
+                add_string(w, member, n->text);
+        } else {
+                add(w, n->text);
         }
-        list = json_array();
-        for (size_t i = 0; i < n->items_len; i++)
-                json_array_append_new(list, value_of(r, n->items[i], false));
-        return list;
+}
+
+static int by_key(const void *a, const void *b)
+{
+        const struct hcl_node *const *x = a, *const *y = b;
+        int order = strcmp((*x)->key, (*y)->key);
+
+        return order != 0 ? order : (int)(*x)->line - (int)(*y)->line;
 }
 
 /*
  * Vault reads a number or a truth value out of text, too, where it wants one; as text `ttl = 30` is the same request as "ttl=30" is.
  * Inside lists and objects it may look closer.
  */
-static json_t *object_of(struct config_reader *r, const struct hcl_node *body, bool is_top)
+static void add_object(struct writer *w, const struct hcl_node *body, bool is_top)
 {
-        json_t *object = json_object();
+        cleanup_free const struct hcl_node **sorted = mem_array(body->items_len + 1, sizeof(struct hcl_node *));
 
+        for (size_t i = 0; i < body->items_len; i++)
+                sorted[i] = body->items[i];
+        qsort(sorted, body->items_len, sizeof(struct hcl_node *), by_key);
+        add(w, "{");
         for (size_t i = 0; i < body->items_len; i++) {
-                const struct hcl_node *n = body->items[i];
+                const struct hcl_node *n = sorted[i];
 
-                if (json_object_get(object, n->key))
-                        config_error(r, n, "parameters: \"%.100s\" stands there twice; leave one out", n->key);
-                else if (json_object_set_new(object, n->key, value_of(r, n, is_top)) < 0)
-                        config_error(r, n, "parameters: \"%.100s\" is no UTF-8; correct it", n->key);
+                if (i > 0 && strcmp(sorted[i - 1]->key, n->key) == 0)
+                        config_error(w->reader, n, "parameters: \"%.100s\" stands there twice; leave one out", n->key);
+                add(w, i > 0 ? "," : "");
+                add_string(w, n, n->key);
+                add(w, ":");
+                add_value(w, n, n, is_top);
         }
-        return object;
+        add(w, "}");
 }
 
 static void read_body(struct config_reader *r, const char *label, const struct hcl_node *body, void *field)
 {
-        json_t **parameters = field;
-        cleanup_free char *text = NULL;
+        struct secret **parameters = field;
+        struct writer w = {.reader = r};
 
         (void)label;
         if (*parameters) {
                 config_error(r, body, "parameters stand there twice; write them in one block");
                 return;
         }
-        *parameters = object_of(r, body, true);
-        text = json_write(*parameters, false);
-        if (strlen(text) > PARAMETERS_MAX)
+        *parameters = w.text = secret_new(PARAMETERS_MAX);
+        add_object(&w, body, true);
+        if (w.is_full)
                 config_error(r, body, "parameters are longer than 64 KiB; shorten them");
 }
 

@@ -7,6 +7,6 @@
 /* file and directory blocks: the field is the struct config_secret. */
 void config_read_file(struct config_reader *r, const struct hcl_node *value, void *secret);
 void config_read_directory(struct config_reader *r, const struct hcl_node *value, void *secret);
-void config_read_parameters(struct config_reader *r, const struct hcl_node *value, void *parameters); /* json_t *, new */
+void config_read_parameters(struct config_reader *r, const struct hcl_node *value, void *parameters); /* struct secret *, new */
 
 #endif

@@ -8,6 +8,7 @@
 #include "agent/login/auth.h"
 #include "agent/rules/token.h"
 #include "common/clock.h"
+#include "common/json_text.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/metrics.h"
@@ -144,8 +145,10 @@ static bool tells_own_token(const struct keeper *k, const json_t *data)
 /* The answer to a renewal repeats a token that it did not make. */
 static bool made_token(const struct keeper *k, const struct secret *token)
 {
+        struct json_text sent;
+
         return token && !(k->asked_with && secret_equal(token, k->asked_with->value)) &&
-               !is_token(token, json_str(k->asked_for->parameters, "token"));
+               !(spec_parameter(k->asked_for, "token", &sent) && json_text_is(sent, secret_bytes(token)));
 }
 
 static int read_content(const struct keeper *k, const struct vault_reply *reply, struct source_content *ret,

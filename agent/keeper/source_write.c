@@ -6,6 +6,7 @@
 #include "agent/keeper/mounts.h"
 #include "agent/keeper/source.h"
 #include "common/clock.h"
+#include "common/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
@@ -14,15 +15,27 @@ static bool takes(const struct spec *spec)
         return spec->parameters != NULL;
 }
 
+/* New. KV version 2 wants its content in "data". */
+static struct secret *body_of(const struct spec *spec, const struct mount *mount)
+{
+        struct secret *body = secret_new(secret_len(spec->parameters) + strlen("{\"data\":}"));
+        struct json_text data;
+        bool wraps = mount_is_kv2_data(mount, spec->path) &&
+                     !(spec_parameter(spec, "data", &data) && data.kind == JSON_TEXT_OBJECT);
+
+        (void)secret_append_str(body, wraps ? "{\"data\":" : "");
+        (void)secret_append(body, secret_bytes(spec->parameters), secret_len(spec->parameters));
+        (void)secret_append_str(body, wraps ? "}" : "");
+        return body;
+}
+
 static int build(const struct source_question *question, struct vault_request *ret, char **ret_error)
 {
         const struct spec *spec = question->spec;
         cleanup_free char *path = mount_api_path(question->mount, spec->path, "data");
-        cleanup_json json_t *body = json_incref(spec->parameters);
+        cleanup_secret struct secret *body = body_of(spec, question->mount);
 
         (void)ret_error;
-        if (mount_is_kv2_data(question->mount, spec->path) && !json_is_object(json_object_get(body, "data")))
-                body = json_pack("{s:o}", "data", body);
         if (mount_is_static(question->mount) && question->mount->kv_version != 2)
                 vault_request_put(ret, path, body);
         else

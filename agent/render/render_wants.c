@@ -8,6 +8,9 @@
 #include "common/json.h"
 #include "common/mem.h"
 #include "common/name_map.h"
+#include "common/secret.h"
+
+#define PARAMETERS_MAX ((size_t)1 << 20)
 
 struct want { /* one secret */
         struct spec spec;
@@ -195,14 +198,23 @@ static struct want *want_new(struct render_wants *w, struct spec *spec, char *id
         return want;
 }
 
+static struct secret *parameters_of(const struct template_ask *ask)
+{
+        cleanup_json json_t *object = json_object();
+        struct secret *text = secret_new(PARAMETERS_MAX);
+
+        for (size_t i = 0; i < ask->parameters_len; i++)
+                json_object_set_new(object, ask->parameters[i].key, json_string(ask->parameters[i].value));
+        (void)json_write_secret(object, text); /* too long: it stays empty, and Vault says what it misses */
+        return text;
+}
+
 static struct spec spec_of(const struct template_ask *ask)
 {
         struct spec spec = {.path = mem_strdup(ask->path), .list = ask->kind == TEMPLATE_LIST};
 
         if (ask->kind == TEMPLATE_WRITE || ask->kind == TEMPLATE_PKI)
-                spec.parameters = json_object();
-        for (size_t i = 0; i < ask->parameters_len; i++)
-                json_object_set_new(spec.parameters, ask->parameters[i].key, json_string(ask->parameters[i].value));
+                spec.parameters = parameters_of(ask);
         return spec;
 }
 

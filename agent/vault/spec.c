@@ -5,10 +5,9 @@
 #include <string.h>
 
 #include "common/buf.h"
+#include "common/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
-
-#define PARAMETERS_MAX ((size_t)1 << 20) /* far more than a configuration holds */
 
 const char *const key_type_texts[KEY_TYPES] = {
         [KEY_EC_P256] = "ec-p256",   [KEY_EC_P384] = "ec-p384",   [KEY_RSA_2048] = "rsa-2048",
@@ -61,7 +60,8 @@ struct spec *spec_copy(const struct spec *s)
 
         copy->path = copy_text(s->path);
         copy->certificate = s->certificate ? copy_certificate(s->certificate) : NULL;
-        copy->parameters = json_incref(s->parameters); /* nobody changes them */
+        if (s->parameters)
+                copy->parameters = secret_new_from(secret_bytes(s->parameters), secret_len(s->parameters));
         copy->list = s->list;
         return copy;
 }
@@ -77,7 +77,7 @@ void spec_done(struct spec *s)
                 free_list(s->certificate->other_sans);
         }
         mem_free(s->certificate);
-        json_decref(s->parameters);
+        secret_free(s->parameters);
         *s = (struct spec){0};
 }
 
@@ -134,11 +134,8 @@ char *spec_identity(const struct spec *s)
                 add_member(&b, "key_type", key_type_texts[c->key_type]);
         }
         if (s->parameters) {
-                cleanup_secret struct secret *text = secret_new(PARAMETERS_MAX);
-
-                (void)json_write_secret(s->parameters, text); /* with its keys in order */
                 buf_str(&b, ",\"parameters\":");
-                buf_add(&b, secret_bytes(text), secret_len(text));
+                buf_add(&b, secret_bytes(s->parameters), secret_len(s->parameters));
         }
         if (s->list)
                 buf_str(&b, ",\"list\":true");
@@ -178,17 +175,32 @@ static struct spec_certificate *parse_certificate(const json_t *top, const char 
         return c;
 }
 
+/* No value where it is NULL, or no JSON. */
+static struct json_text read_text(const struct secret *bytes)
+{
+        struct json_text text = {0};
+        char unused[1];
+
+        if (bytes && json_text_read(secret_bytes(bytes), secret_len(bytes), &text, unused, 0) == 0)
+                return text;
+        return (struct json_text){0};
+}
+
 struct spec *spec_parse(const char *identity)
 {
-        char unused[1];
-        cleanup_json json_t *top = json_read(identity, strlen(identity), unused, 0);
+        cleanup_secret struct secret *bytes = secret_new_from(identity, strlen(identity));
+        struct json_text text = read_text(bytes), parameters = {0};
+        cleanup_json json_t *top = text.kind == JSON_TEXT_OBJECT ? json_text_tree(text) : NULL;
         const char *path = json_str(top, "path"), *key_type = json_str(top, "key_type");
         struct spec *s = mem_new(sizeof(*s));
 
         s->path = mem_strdup(path ? path : "");
         if (key_type)
                 s->certificate = parse_certificate(top, key_type);
-        s->parameters = json_incref(json_object_get(top, "parameters"));
+        if (json_text_find(text, "parameters", &parameters)) {
+                s->parameters = secret_new(parameters.len);
+                (void)json_text_compact(parameters, s->parameters);
+        }
         s->list = json_flag(top, "list");
         return s;
 }
@@ -202,6 +214,11 @@ bool spec_same(const struct spec *a, const struct spec *b)
         x = spec_identity(a);
         y = spec_identity(b);
         return strcmp(x, y) == 0;
+}
+
+bool spec_parameter(const struct spec *s, const char *name, struct json_text *ret_value)
+{
+        return json_text_find(read_text(s->parameters), name, ret_value);
 }
 
 bool spec_is_read(const struct spec *s)

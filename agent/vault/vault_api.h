@@ -52,8 +52,8 @@ void vault_request_simple(struct vault_request *ret, enum vault_op op); /* UNWRA
 void vault_request_mount(struct vault_request *ret, const char *path);
 void vault_request_read(struct vault_request *ret, const char *path); /* path may end in "?version=N" */
 void vault_request_list(struct vault_request *ret, const char *path);
-void vault_request_write(struct vault_request *ret, const char *path, json_t *parameters); /* an object; borrowed */
-void vault_request_put(struct vault_request *ret, const char *path, json_t *parameters);
+void vault_request_write(struct vault_request *ret, const char *path, const struct secret *parameters); /* JSON; copied */
+void vault_request_put(struct vault_request *ret, const char *path, const struct secret *parameters);
 void vault_request_lease(struct vault_request *ret, enum vault_op op, const char *lease_id); /* LEASE_RENEW, LEASE_LOOKUP, LEASE_REVOKE */
 /* csr: PEM for .../sign/, NULL for .../issue/. The SANs stand in both the CSR and the request. */
 void vault_request_certificate(struct vault_request *ret, const char *path, const struct spec_certificate *c, const char *csr);

@@ -138,14 +138,16 @@ void vault_request_list(struct vault_request *ret, const char *path)
         fill(ret, VAULT_LIST, "GET", api_path(path, "?list=true"), NULL);
 }
 
-void vault_request_write(struct vault_request *ret, const char *path, json_t *parameters)
+void vault_request_write(struct vault_request *ret, const char *path, const struct secret *parameters)
 {
-        fill(ret, VAULT_WRITE, "POST", api_path(path, ""), json_incref(parameters));
+        fill(ret, VAULT_WRITE, "POST", api_path(path, ""), NULL);
+        ret->body = secret_new_from(secret_bytes(parameters), secret_len(parameters));
 }
 
-void vault_request_put(struct vault_request *ret, const char *path, json_t *parameters)
+void vault_request_put(struct vault_request *ret, const char *path, const struct secret *parameters)
 {
-        fill(ret, VAULT_PUT, "POST", api_path(path, ""), json_incref(parameters));
+        fill(ret, VAULT_PUT, "POST", api_path(path, ""), NULL);
+        ret->body = secret_new_from(secret_bytes(parameters), secret_len(parameters));
 }
 
 /*

@@ -5,6 +5,7 @@
 #include "agent/vault/spec.h"
 #include "agent/vault/vault_api.h"
 #include "common/http/http_client.h"
+#include "common/json_text.h"
 #include "common/parse.h"
 #include "common/secret.h"
 #include "tests/proof/contracts.h"
@@ -42,8 +43,8 @@ static void make_requests(const struct spec *s, const struct spec_certificate *c
         vault_request_mount(&r, s->path);
         vault_request_read(&r, s->path);
         vault_request_list(&r, s->path);
-        vault_request_write(&r, s->path, s->parameters);
-        vault_request_put(&r, s->path, s->parameters);
+        vault_request_write(&r, s->path, secret_new(0));
+        vault_request_put(&r, s->path, secret_new(0));
         vault_request_lease(&r, any(0, VAULT_OPS - 1), any_text());
         vault_request_certificate(&r, s->path, c, any_text_or_null());
         vault_request_done(&r);
@@ -57,11 +58,12 @@ static void use_spec(void)
         struct spec_certificate c = {
                 any_text_or_null(),   list, list, list, list, any_flag(), any_flag(), any(0, UINT64_MAX),
                 any(0, KEY_TYPES - 1)};
-        const struct spec s = {any_text(), any_flag() ? &c : NULL, any_json(), any_flag()};
+        const struct spec s = {any_text(), any_flag() ? &c : NULL, any_flag() ? secret_new(0) : NULL, any_flag()};
 
         make_requests(&s, &c);
         spec_identity(&s);
         spec_same(&s, &s);
+        spec_parameter(&s, any_text(), &(struct json_text){0});
         spec_is_read(&s);
         spec_gives_token(&s);
         spec_verb_is(&s, any_text());

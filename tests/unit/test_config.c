@@ -880,16 +880,18 @@ static void identity_holds_what_is_asked_of_vault(void **state)
 /* What is sent: at the top all is text, as a template's arguments are, and the order says nothing. */
 static void parameters_are_part_of_what_is_asked(void **state)
 {
-        static const char wanted[] =
-                "{\"path\":\"ssh/sign/"
-                "ops\",\"parameters\":{\"a\":\"1.10\",\"b\":{\"c\":[1,true,\"x\"],\"permit-pty\":\"\"},"
-                "\"d\":\"true\",\"e\":\"\"}}";
+        static const char wanted[] = "{\"path\":\"ssh/sign/"
+                                     "ops\",\"parameters\":{\"a\":\"1.10\",\"b\":{\"c\":[1,0.1,1.10,1e400,-0,"
+                                     "18446744073709551616,true,\"x\"],\"permit-pty\":\"\"},"
+                                     "\"d\":\"true\",\"e\":\"\"}}";
         static const char *const texts[] = {
                 "secret \"x\" { path = \"ssh/sign/ops\"  parameters { e = \"\"  d = true  a = 1.10  "
-                "b { permit-pty = \"\"  c = [1, true, \"x\"] } } allow { user = 1 } }",
+                "b { permit-pty = \"\"  c = [1, 0.1, 1.10, 1e400, -0, 18446744073709551616, true, \"x\"] } } allow { "
+                "user = 1 } }",
                 "{\"secret\": {\"x\": {\"path\": \"ssh/sign/ops\", \"allow\": {\"user\": 1}, \"parameters\": [{\"a\": "
                 "1.10, "
-                "\"b\": {\"c\": [1, true, \"x\"], \"permit-pty\": \"\"}, \"d\": true, \"e\": \"\"}]}}}",
+                "\"b\": {\"c\": [1, 0.1, 1.10, 1e400, -0, 18446744073709551616, true, \"x\"], \"permit-pty\": \"\"}, "
+                "\"d\": true, \"e\": \"\"}]}}}",
         };
 
         (void)state;

@@ -170,7 +170,7 @@ static void health_for_clients_that_ask_first(void **state)
 /* Its engine takes no GET there, and the answer to one would be anybody's guess. */
 static void what_takes_parameters_is_405(void **state)
 {
-        cleanup_json json_t *parameters = json_object();
+        cleanup_secret struct secret *parameters = secret_new_from("{}", 2);
         cleanup_free char *mine = NULL, *both = NULL;
         struct world *w = *state;
 

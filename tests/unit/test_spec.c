@@ -9,6 +9,7 @@
 #include "agent/vault/spec.h"
 #include "common/mem.h"
 #include "common/parse.h"
+#include "common/secret.h"
 
 static char path[] = "pki/issuer/x/sign/notes", name[] = "n\"otes", alt[] = "a.example", ip[] = "::1", uri[] = "x:y";
 static char *alts[] = {alt, name, NULL}, *ips[] = {ip, NULL}, *uris[] = {uri, NULL}, *nobody[] = {NULL};
@@ -24,7 +25,8 @@ static void the_identity_is_read_back_as_it_was(void **state)
 
         (void)state;
         for (size_t i = 0; i <= array_len(certificates); i++) {
-                cleanup_json json_t *parameters = json_pack("{s:s, s:[i]}", "b", "\"x", "a", 1);
+                const char *text = "{\"a\":[0.1,1e400,18446744073709551616],\"b\":\"\\\"x\"}";
+                cleanup_secret struct secret *parameters = secret_new_from(text, strlen(text));
                 const struct spec s = {.path = path,
                                        .certificate = i < array_len(certificates) ? &certificates[i] : NULL,
                                        .parameters = i < array_len(certificates) ? NULL : parameters};
@@ -57,7 +59,7 @@ static void a_damaged_identity_is_like_no_other(void **state)
 static void any_other_parameter_is_another_spec(void **state)
 {
         struct spec_certificate a = {.common_name = name}, b = a, c = a, d = a, e = a, f = a, g = a;
-        cleanup_json json_t *object = json_object();
+        cleanup_secret struct secret *object = secret_new_from("{}", 2);
         const struct spec spec = {.path = path, .certificate = &a}, others[] = {{.path = path},
                                                                                 {.path = path, .certificate = &b},
                                                                                 {.path = path, .certificate = &c},

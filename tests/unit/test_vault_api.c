@@ -158,13 +158,14 @@ static void certificate_request_holds_what_few_ask_for(void **state)
 
 static void a_write_sends_its_parameters_as_they_are(void **state)
 {
-        cleanup_json json_t *parameters = json_pack("{s:s, s:{s:s}}", "ttl", "30m", "extensions", "permit-pty", "");
+        const char *text = "{\"extensions\":{\"permit-pty\":\"\"},\"n\":[1.10]}";
+        cleanup_secret struct secret *parameters = secret_new_from(text, strlen(text));
         struct vault_request r;
 
         (void)state;
         vault_request_write(&r, "ssh/sign/ops", parameters);
         assert_true(r.once);
-        check_request(&r, "POST", "/v1/ssh/sign/ops", "{\"extensions\":{\"permit-pty\":\"\"},\"ttl\":\"30m\"}");
+        check_request(&r, "POST", "/v1/ssh/sign/ops", text);
 }
 
 #define NO_LEASE "\"request_id\":\"r\",\"lease_id\":\"\",\"renewable\":false,\"lease_duration\":0"

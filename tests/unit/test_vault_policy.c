@@ -12,6 +12,7 @@
 #include "agent/vault_policy.h"
 #include "common/buf.h"
 #include "common/mem.h"
+#include "common/secret.h"
 
 #define OWN                                                                                                            \
         "path \"auth/token/lookup-self\" { capabilities = [\"read\"] }\n"                                              \
@@ -93,10 +94,10 @@ static void what_is_sent_by_post_needs_update_alone(void **state)
         (void)state;
         for (size_t i = 0; i < array_len(wants); i++) {
                 cleanup_free char *path = mem_strdup(wants[i].path);
-                struct config_secret s = {.spec = {.path = path, .parameters = json_object()}};
+                struct config_secret s = {.spec = {.path = path, .parameters = secret_new_from("{}", 2)}};
 
                 check(&wants[i], &s);
-                json_decref(s.spec.parameters);
+                secret_free(s.spec.parameters);
         }
 }
 
@@ -107,9 +108,9 @@ static void one_path_is_one_line(void **state)
         cleanup_free char *text = NULL;
 
         (void)state;
-        s[2].spec.parameters = json_object();
+        s[2].spec.parameters = secret_new_from("{}", 2);
         text = policy_of("approle", s, 3);
-        json_decref(s[2].spec.parameters);
+        secret_free(s[2].spec.parameters);
         assert_string_equal(
                 text, "path \"ssh/creds/\\\"x\\\\\" { capabilities = [\"read\", \"update\"] }\n" OWN REVOKES LEASES);
 }
