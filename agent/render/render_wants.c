@@ -205,7 +205,7 @@ static struct secret *parameters_of(const struct template_ask *ask)
 
         for (size_t i = 0; i < ask->parameters_len; i++)
                 json_object_set_new(object, ask->parameters[i].key, json_string(ask->parameters[i].value));
-        (void)json_write_secret(object, text); /* too long: it stays empty, and Vault says what it misses */
+        (void)json_write_secret(object, text); /* too long: it stays empty */
         return text;
 }
 
@@ -225,6 +225,9 @@ static struct want *find(struct render_wants *w, const struct template_ask *ask,
         struct want *want = name_map_get(w->by_identity, identity);
 
         if (want) {
+                mem_free(identity);
+        } else if (spec.parameters && secret_len(spec.parameters) == 0) {
+                *ret_error = mem_printf("%s: the arguments are longer than 1 MiB; shorten them", ask->path);
                 mem_free(identity);
         } else if (spec_gives_token(&spec)) {
                 *ret_error = mem_printf("%s gives a token, and the agent gives none to anybody", ask->path);

@@ -391,6 +391,11 @@ def test_no_write_is_sent_without_an_argument_that_is_no_text(run):
     assert "no UTF-8" in agent.log()
 
 
+def test_no_write_is_sent_without_arguments_that_are_too_long(run):
+    agent = run(ONCE + template("a", '{{ secret "kv1/long" (printf "a=%0600000d" 1) (printf "b=%0600000d" 2) }}')).ended(1)
+    assert "arguments are longer than 1 MiB" in agent.log()
+
+
 def test_the_cert_of_a_bundle_holds_no_key(run):
     agent = run(template("a", '{{ (pkiCert "pki/issue/web" "common_name=a" "format=pem_bundle").Cert }}'))
     assert re.fullmatch(cases.SHAPES["cert"] + "\n", agent.wait_for("a"))
