@@ -252,6 +252,7 @@ static int run(const struct command_line *cl, struct runner *runner)
 {
         if (http_client_setup() < 0) /* before anything uses OpenSSL or curl */
                 return 1;
+        mem_setup();
         json_setup();
         return cl->policy ? print_policy(cl) : cl->check ? check(cl) : start(cl, runner);
 }

@@ -25,6 +25,12 @@ void mem_exhausted(void)
         _exit(EXIT_FAILURE);
 }
 
+/* glibc's fast bins are merged, all at once, for each large block; the cache of each thread serves the small ones anyway. */
+void mem_setup(void)
+{
+        (void)mallopt(M_MXFAST, 0);
+}
+
 void *mem_new(size_t size)
 {
         return mem_array(1, size);

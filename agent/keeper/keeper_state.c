@@ -14,9 +14,17 @@
 #include "common/mem.h"
 #include "common/secret.h"
 
-static json_t *pack_time(uint64_t usec)
+/* "Never" and "no" are left out: that is what a missing member is read as. */
+static void set_time(json_t *obj, const char *key, uint64_t usec)
 {
-        return json_integer(usec == USEC_NEVER ? -1 : (json_int_t)usec);
+        if (usec != USEC_NEVER)
+                json_object_set_new(obj, key, json_integer((json_int_t)usec));
+}
+
+static void set_flag(json_t *obj, const char *key, bool flag)
+{
+        if (flag)
+                json_object_set_new(obj, key, json_true());
 }
 
 static uint64_t time_of(const json_t *obj, const char *key)
@@ -28,20 +36,24 @@ static uint64_t time_of(const json_t *obj, const char *key)
 
 static json_t *pack_lease(const struct lease *l)
 {
-        json_t *j = json_pack("{s:I, s:s, s:I, s:b, s:b, s:b, s:b, s:b, s:I}", "number", (json_int_t)l->number, "id",
-                              l->id, "generation", (json_int_t)(l->token ? l->token->generation : 0), "movable",
-                              l->movable, "failing", l->failing, "acked", l->acked, "rejected", l->rejected,
-                              "revoke_refused", l->revoke_refused, "first_usec", (json_int_t)l->first_usec);
+        json_t *j =
+                json_pack("{s:I, s:s, s:I, s:I}", "number", (json_int_t)l->number, "id", l->id, "generation",
+                          (json_int_t)(l->token ? l->token->generation : 0), "first_usec", (json_int_t)l->first_usec);
 
+        set_flag(j, "movable", l->movable);
+        set_flag(j, "failing", l->failing);
+        set_flag(j, "acked", l->acked);
+        set_flag(j, "rejected", l->rejected);
+        set_flag(j, "revoke_refused", l->revoke_refused);
         /* What hooks hold they save themselves, and the agent's child ended with it. */
-        json_object_set_new(j, "in_template", json_boolean(l->held & STORE_TEMPLATES));
-        json_object_set_new(j, "issued_wall_usec", pack_time(l->issued_wall_usec));
-        json_object_set_new(j, "end_usec", pack_time(l->end_usec));
-        json_object_set_new(j, "late_usec", pack_time(l->late_usec));
-        json_object_set_new(j, "end_wall_usec", pack_time(l->end_wall_usec));
-        json_object_set_new(j, "replace_wall_usec", pack_time(l->replace_wall_usec));
-        json_object_set_new(j, "renew_usec", pack_time(l->renew_usec));
-        json_object_set_new(j, "verify_every_usec", pack_time(l->verify_every_usec));
+        set_flag(j, "in_template", l->held & STORE_TEMPLATES);
+        set_time(j, "issued_wall_usec", l->issued_wall_usec);
+        set_time(j, "end_usec", l->end_usec);
+        set_time(j, "late_usec", l->late_usec);
+        set_time(j, "end_wall_usec", l->end_wall_usec);
+        set_time(j, "replace_wall_usec", l->replace_wall_usec);
+        set_time(j, "renew_usec", l->renew_usec);
+        set_time(j, "verify_every_usec", l->verify_every_usec);
         return j;
 }
 
