@@ -23,16 +23,14 @@
 #include "common/parse.h"
 #include "common/secret.h"
 
-#define SAVE_RETRY_USEC USEC_PER_SEC
-
 struct block { /* one file or directory block */
         struct output_file *out;
         char *secret; /* its name: blocks are sorted by it */
         char *path;
-        bool is_directory;
         const struct config_output *cfg;
-        bool noted; /* the state knows that it was written, in this life of the agent or in an earlier one */
-        bool due;   /* a disk may take long, so it is written by on_turn() */
+        off_t noted_at; /* in the list of written files, by this life of the agent or an earlier one; negative: nowhere */
+        bool is_directory;
+        bool due; /* a disk may take long, so it is written by on_turn() */
         struct target *target;
 };
 
@@ -42,7 +40,7 @@ struct output_file {
         size_t len;
         size_t due_len, due_from; /* none before due_from is due */
         struct loop_timer *turn;
-        struct loop_timer *save; /* armed while the state remembers more than the noted blocks */
+        size_t gaps; /* in the list of written files, at most */
 };
 
 /* --- writing --- */
@@ -81,62 +79,67 @@ static void succeed(struct block *b, const struct store_version *v)
                 log_info("%s: %s is written again", b->secret, b->path);
 }
 
-static struct written_file file_of(const struct block *b)
+static bool is_noted(const struct block *b)
 {
-        return (struct written_file){b->secret, b->path, b->is_directory};
+        return b->noted_at >= 0;
 }
 
-/* Once for all that were forgotten: a reload may drop thousands. */
-static void save_noted(void *arg)
+static struct written_file file_of(const struct block *b)
 {
-        struct output_file *out = arg;
+        return (struct written_file){b->secret, b->path, b->is_directory, b->noted_at};
+}
+
+/* Where it fails they stay: they cost room, and nothing else. */
+static void close_gaps(struct output_file *out)
+{
         cleanup_free struct written_file *files = mem_array(out->len, sizeof(*files));
         size_t len = 0;
 
-        loop_timer_cancel(out->save);
+        out->gaps = 0;
         for (size_t i = 0; i < out->len; i++)
-                if (out->blocks[i]->noted)
+                if (is_noted(out->blocks[i]))
                         files[len++] = file_of(out->blocks[i]);
         if (written_replace(out->ctx.config->state_dir, files, len) < 0)
-                loop_timer_in(out->save, SAVE_RETRY_USEC);
+                return;
+        for (size_t i = 0, k = 0; i < out->len; i++)
+                if (is_noted(out->blocks[i]))
+                        out->blocks[i]->noted_at = files[k++].at;
 }
 
-static void save_if_due(struct output_file *out)
-{
-        if (loop_timer_due(out->save) != USEC_NEVER)
-                save_noted(out);
-}
-
-/* Before it is written: the next start must find it, also after a kill in between. Return: for unnote(); negative: nothing was added. */
-static off_t note(struct block *b)
+/* Before it is written: the next start must find it, also after a kill in between. */
+static void note(struct block *b)
 {
         const struct written_file file = file_of(b);
-        off_t mark;
 
-        if (b->noted || !b->out->ctx.config->state_dir)
-                return -1;
-        mark = written_add(b->out->ctx.config->state_dir, &file);
-        b->noted = mark >= 0;
-        if (!b->noted)
+        if (is_noted(b) || !b->out->ctx.config->state_dir)
+                return;
+        b->noted_at = written_add(b->out->ctx.config->state_dir, &file);
+        if (!is_noted(b))
                 log_warn("%s: the state cannot remember that %s is written: if it leaves the configuration while the "
                          "agent is down, remove it by hand",
                          b->secret, b->path);
-        return mark;
+}
+
+static void drop_note(const struct output_file *out, const struct written_file *file)
+{
+        int err = file->at >= 0 ? written_drop(out->ctx.config->state_dir, file) : 0;
+
+        if (err < 0)
+                log_warn("%s: the state cannot forget %s: %s; put nothing there before the next start, which may "
+                         "remove it",
+                         file->secret, file->path, strerror(-err));
 }
 
 static void forget(struct block *b)
 {
-        if (b->noted)
-                loop_timer_in(b->out->save, 0);
-        b->noted = false;
-}
+        const struct written_file file = file_of(b);
 
-static void unnote(struct block *b, off_t mark)
-{
-        if (written_undo(b->out->ctx.config->state_dir, mark) == 0)
-                b->noted = false;
-        else
-                forget(b);
+        if (!is_noted(b))
+                return;
+        b->noted_at = -1;
+        drop_note(b->out, &file);
+        if (++b->out->gaps >= b->out->len)
+                close_gaps(b->out);
 }
 
 /* A version made for other parameters goes to no new file, and to none that more users can read than before. */
@@ -151,21 +154,21 @@ static void write_current(struct block *b, struct store_secret *s)
 {
         const struct store_version *v = version_for(b, s);
         cleanup_free char *error = NULL;
-        off_t mark;
+        bool was_noted = is_noted(b);
         int err;
 
         if (!v || target_version(b->target) == v->number)
                 return;
         /* A reader may open the file the moment it is there, so it counts as given before. */
         (void)store_give(b->out->ctx.store, s, geteuid(), NULL);
-        mark = note(b);
+        note(b);
         err = write_block(b, v, &error);
         if (err >= 0) {
                 succeed(b, v);
                 return;
         }
-        if (mark >= 0) /* what lies there is not ours, as it was before */
-                unnote(b, mark);
+        if (!was_noted) /* what lies there is not ours, as it was before */
+                forget(b);
         fail(b, v, err, error);
 }
 
@@ -235,7 +238,7 @@ static void remove_file(const char *secret, const char *path, bool is_directory)
 /* Only what was written: another file may lie where a block has a path. */
 static void unlink_block(struct block *b)
 {
-        if (b->noted || target_version(b->target))
+        if (is_noted(b) || target_version(b->target))
                 remove_file(b->secret, b->path, b->is_directory);
         target_stop(b->target);
         set_due(b, false);
@@ -254,6 +257,7 @@ static struct block *block_new(struct output_file *out, const struct config_secr
         b->path = mem_strdup(cfg->path);
         b->is_directory = cfg->is_directory;
         b->cfg = cfg;
+        b->noted_at = -1;
         b->target = target_new(out->ctx.loop, on_retry, b);
         return b;
 }
@@ -431,13 +435,15 @@ static void on_written_before(const struct written_file *file, void *arg)
         struct block *b = find_block(out, file->secret, file->path, file->is_directory);
         cleanup_free char *copy = mem_strdup(file->path);
 
-        if (b) {
-                b->noted = true;
+        if (b && !is_noted(b)) {
+                b->noted_at = file->at;
                 return;
         }
-        sweep(dirname(copy));
-        remove_file(file->secret, file->path, file->is_directory);
-        loop_timer_in(out->save, 0);
+        if (!b) {
+                sweep(dirname(copy));
+                remove_file(file->secret, file->path, file->is_directory);
+        }
+        drop_note(out, file);
 }
 
 static int file_start(const struct output_context *ctx, void **ret_self)
@@ -446,13 +452,11 @@ static int file_start(const struct output_context *ctx, void **ret_self)
 
         out->ctx = *ctx;
         out->turn = loop_timer_new(ctx->loop, on_turn, out);
-        out->save = loop_timer_new(ctx->loop, save_noted, out);
         match_blocks(out, ctx->config);
         sort_blocks(out);
         sweep_folders(out);
-        if (ctx->config->state_dir && !written_load(ctx->config->state_dir, on_written_before, out))
-                save_noted(out);
-        save_if_due(out);
+        if (ctx->config->state_dir && written_load(ctx->config->state_dir, on_written_before, out))
+                close_gaps(out);
         store_subscribe(ctx->store, on_change, out);
         update_all(out);
         *ret_self = out;
@@ -481,7 +485,6 @@ static void file_reconfigure(void *self, const struct config *config)
         }
         sort_blocks(out);
         drop_blocks(out);
-        save_if_due(out);
         update_all(out);
 }
 
@@ -534,12 +537,10 @@ static void file_stop(void *self)
         struct output_file *out = self;
 
         store_unsubscribe(out->ctx.store, on_change, out);
-        save_if_due(out);
         for (size_t i = 0; i < out->len; i++)
                 block_free(out->blocks[i]);
         mem_free(out->blocks);
         loop_timer_free(out->turn);
-        loop_timer_free(out->save);
         mem_free(out);
 }
 

@@ -5,6 +5,7 @@
 #include "agent/output/written.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -38,14 +39,37 @@ off_t written_add(const char *state_dir, const struct written_file *file)
         return fs_append(path, text.data, text.len);
 }
 
-int written_undo(const char *state_dir, off_t mark)
+/* A list that somebody removed has begun anew, and has other lines at the old places. */
+static int blank(int fd, struct buf *line, off_t at)
 {
-        cleanup_free char *path = mem_printf("%s/" LIST, state_dir);
+        cleanup_free char *there = mem_new(line->len + 1);
+        ssize_t len = pread(fd, there, line->len + 1, at);
 
-        return truncate(path, mark) < 0 ? -errno : 0;
+        if (len < 0)
+                return -errno;
+        if (memcmp(there, line->data, line->len) != 0)
+                return 0;
+        if ((size_t)len == line->len) /* the last one */
+                return ftruncate(fd, at) < 0 ? -errno : 0;
+        memset(line->data, '\n', line->len);
+        return pwrite(fd, line->data, line->len, at) < 0 ? -errno : 0;
 }
 
-int written_replace(const char *state_dir, const struct written_file *files, size_t len)
+int written_drop(const char *state_dir, const struct written_file *file)
+{
+        cleanup_free char *path = mem_printf("%s/" LIST, state_dir);
+        cleanup_buf struct buf line = BUF_INIT;
+        int r, fd = open(path, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+
+        if (fd < 0)
+                return errno == ENOENT ? 0 : -errno;
+        add_line(&line, file);
+        r = blank(fd, &line, file->at);
+        close(fd);
+        return r;
+}
+
+int written_replace(const char *state_dir, struct written_file *files, size_t len)
 {
         const struct fs_owner owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = 0600};
         cleanup_free char *path = mem_printf("%s/" LIST, state_dir);
@@ -53,8 +77,10 @@ int written_replace(const char *state_dir, const struct written_file *files, siz
 
         if (len == 0)
                 return unlink(path) < 0 && errno != ENOENT ? -errno : 0;
-        for (size_t i = 0; i < len; i++)
+        for (size_t i = 0; i < len; i++) {
+                files[i].at = (off_t)text.len;
                 add_line(&text, &files[i]);
+        }
         return fs_write_whole(path, text.data, text.len, &owner);
 }
 
@@ -62,7 +88,7 @@ int written_replace(const char *state_dir, const struct written_file *files, siz
 
 static bool read_item(const json_t *item, const char *secret, struct written_file *ret)
 {
-        *ret = (struct written_file){secret, json_str(item, "path"), json_flag(item, "directory")};
+        *ret = (struct written_file){secret, json_str(item, "path"), json_flag(item, "directory"), -1};
         return secret && ret->path && ret->path[0] == '/';
 }
 
@@ -71,13 +97,14 @@ static void warn_damaged(const char *path)
         log_warn("%s: damaged: files that left the configuration may not be found by it; remove them by hand", path);
 }
 
-static bool load_line(const char *line, size_t len, written_fn fn, void *arg)
+static bool load_line(const char *line, size_t len, off_t at, written_fn fn, void *arg)
 {
         cleanup_json json_t *item = json_read(line, len, NULL, 0);
         struct written_file file;
 
         if (!read_item(item, json_str(item, "secret"), &file))
                 return false;
+        file.at = at;
         fn(&file, arg);
         return true;
 }
@@ -91,21 +118,20 @@ static bool load_list(const char *state_dir, written_fn fn, void *arg)
 
         for (size_t at = 0, line_len; at < len; at += line_len + 1) {
                 line_len = strcspn(text + at, "\n");
-                if (line_len > 0 && !load_line(text + at, line_len, fn, arg))
+                if (line_len > 0 && !load_line(text + at, line_len, (off_t)at - 1, fn, arg))
                         is_whole = false;
         }
         if (!is_whole)
                 warn_damaged(path);
-        return is_whole;
+        return err == 0 || err == -ENOENT;
 }
 
-/* It is removed once the list has all of it. */
+/* Removed even where the list has no room for it: nothing would keep it true, and a stale path has somebody else's file removed. */
 static void load_old(const char *state_dir, const char *secret, written_fn fn, void *arg)
 {
         cleanup_free char *path = mem_printf("%s/" OLD_PREFIX "%s" OLD_SUFFIX, state_dir, secret), *text = NULL;
         cleanup_json json_t *top = NULL;
         struct written_file file;
-        bool is_moved = true;
         size_t len, i;
         json_t *item;
 
@@ -116,16 +142,15 @@ static void load_old(const char *state_dir, const char *secret, written_fn fn, v
         json_array_foreach (json_object_get(top, "files"), i, item) {
                 if (!read_item(item, secret, &file))
                         continue;
-                is_moved = written_add(state_dir, &file) >= 0 && is_moved;
+                file.at = written_add(state_dir, &file);
                 fn(&file, arg);
         }
-        if (is_moved)
-                (void)unlink(path);
+        (void)unlink(path);
 }
 
 bool written_load(const char *state_dir, written_fn fn, void *arg)
 {
-        bool is_whole = load_list(state_dir, fn, arg);
+        bool is_read = load_list(state_dir, fn, arg);
         char **secrets = fs_list_names(state_dir, OLD_PREFIX, OLD_SUFFIX);
 
         for (size_t i = 0; secrets[i]; i++) {
@@ -133,5 +158,5 @@ bool written_load(const char *state_dir, written_fn fn, void *arg)
                 mem_free(secrets[i]);
         }
         mem_free(secrets);
-        return is_whole;
+        return is_read;
 }

@@ -9,17 +9,18 @@
 struct written_file {
         const char *secret, *path; /* borrowed */
         bool is_directory;
+        off_t at; /* its place in the list; negative: it has none */
 };
 
-/* Remembers one more. Return: a mark for written_undo(), 0 or more; -errno: nothing has changed. */
-off_t written_add(const char *state_dir, const struct written_file *file);
-int written_undo(const char *state_dir, off_t mark); /* forgets the one that was added last; works where there is no room. -errno */
-int written_replace(const char *state_dir, const struct written_file *files, size_t len); /* remembers these alone. -errno */
+off_t written_add(const char *state_dir, const struct written_file *file); /* Return: its place; -errno: nothing has changed */
+int written_drop(const char *state_dir, const struct written_file *file);  /* needs no room, and may leave a gap. -errno */
+/* These alone, without gaps. 0: each has its new place; -errno: the list is as it was. */
+int written_replace(const char *state_dir, struct written_file *files, size_t len);
 
 typedef void (*written_fn)(const struct written_file *file, void *arg); /* file: borrowed */
 /*
  * Tells of each file that an earlier life of the agent wrote, whatever the configuration says; of some more than once. What is damaged is
- * left out, with a warning. Return: false: the list is there but could not be read, or not all of it.
+ * left out, with a warning. Return: false: the list is there but could not be read.
  */
 bool written_load(const char *state_dir, written_fn fn, void *arg);
 

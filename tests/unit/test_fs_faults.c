@@ -148,6 +148,19 @@ static void a_file_is_the_old_or_the_new_one(void **state)
         (void)state;
 }
 
+static void all_is_appended_or_nothing(void **state)
+{
+        assert_int_equal(fs_append(path, "old", 3), 0);
+        for (int step = 0; step < 2; step++) { /* to write and to sync */
+                fail_at(step);
+                assert_int_equal(fs_append(path, "new", 3), -EIO);
+                assert_content(path, "old", step);
+        }
+        assert_int_equal(fs_append(path, "new", 3), 3);
+        assert_content(path, "oldnew", -1);
+        (void)state;
+}
+
 static void a_folder_is_the_old_or_the_new_one(void **state)
 {
         static const struct fs_file old = {"one", "old", 3}, new = {"one", "new", 3};
@@ -177,6 +190,7 @@ static void a_folder_is_the_old_or_the_new_one(void **state)
 int main(void)
 {
         const struct CMUnitTest tests[] = {
+                cmocka_unit_test_setup_teardown(all_is_appended_or_nothing, enter_folder, leave_folder),
                 cmocka_unit_test_setup_teardown(a_file_is_the_old_or_the_new_one, enter_folder, leave_folder),
                 cmocka_unit_test_setup_teardown(a_folder_is_the_old_or_the_new_one, enter_folder, leave_folder),
         };

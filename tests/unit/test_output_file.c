@@ -570,6 +570,32 @@ static void a_removed_file_is_forgotten(void **state)
         assert_content(w, "db.json", "theirs");
 }
 
+static void files_are_forgotten_at_once_and_in_place(void **state)
+{
+        struct world *w = *state;
+        cleanup_free char *list = mem_printf("%s/files.jsonl", w->folder);
+        struct stat before, after;
+
+        set_output(w, 1, "second.json", &format_json);
+        set_output(w, 2, "third.json", &format_json);
+        start_with_state(w);
+        publish(w, "{}");
+        assert_int_equal(stat(list, &before), 0);
+        for (unsigned i = 0; i < 10; i++) { /* the first and the last leave by turns */
+                w->secret.outputs = &w->outputs[(i + 1) % 2];
+                w->secret.outputs_len = 2;
+                output_file.reconfigure(w->self, &w->config);
+                assert_int_equal(remembered(w), 2);
+                assert_int_equal(stat(list, &after), 0);
+                assert_true(i > 0 || after.st_ino == before.st_ino); /* a full tmpfs has no room for another */
+                assert_true(after.st_size < 2 * before.st_size);
+        }
+        w->secret.outputs_len = 1;
+        output_file.reconfigure(w->self, &w->config);
+        assert_int_equal(remembered(w), 1);
+        restart_without_blocks(w);
+}
+
 static void a_line_cut_short_spoils_no_other(void **state)
 {
         struct world *w = *state;
@@ -626,6 +652,7 @@ int main(void)
                 T(pem_of_something_else_is_an_error),
                 T(a_failed_first_write_is_not_remembered),
                 T(a_removed_file_is_forgotten),
+                T(files_are_forgotten_at_once_and_in_place),
                 T(a_line_cut_short_spoils_no_other),
                 T(lists_of_earlier_versions_are_taken_over),
         };
