@@ -279,12 +279,18 @@ off_t fs_append(const char *path, const void *bytes, size_t len)
 
 int fs_sweep(const char *folder)
 {
-        DIR *dir = opendir(folder);
+        int r = 0, fd = fs_folder_open(folder);
         struct dirent *entry;
-        int r = 0;
+        DIR *dir;
 
-        if (!dir)
-                return errno == ENOENT ? 0 : -errno;
+        if (fd < 0)
+                return fd == -ENOENT ? 0 : fd;
+        dir = fdopendir(fd);
+        if (!dir) {
+                r = -errno;
+                close(fd);
+                return r;
+        }
         while ((entry = readdir(dir))) {
                 struct stat st;
 

@@ -168,6 +168,7 @@ static void link_of_somebody_else_leads_nowhere(void **state)
                 return;
         assert_int_equal(lchown(link, 65534, 65534), 0);
         assert_int_equal(fs_write_whole(file, "other", 5, &private_owner), -ELOOP);
+        assert_int_equal(fs_sweep(link), -ELOOP);
         assert_content(file, "mine", 0400);
         assert_int_equal(entries(there), 1);
 }
