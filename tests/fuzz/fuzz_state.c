@@ -20,7 +20,7 @@
 static const char *const files[] = {"secret-db.json", "secret-info.json", "tokens.json"};
 
 static struct world fresh;
-static char *end_of_file; /* behind the content: format and identity, as the agent itself wrote them */
+static char *head; /* before the content: format, identity and boot, as the agent itself wrote them */
 
 static char *path_of(const char *name)
 {
@@ -60,6 +60,7 @@ static void stop(void)
 static void start(void)
 {
         cleanup_free char *config = NULL, *saved = NULL;
+        const char *content;
 
         must(setenv("CMOCKA_TEST_ABORT", "1", 1) == 0);
         json_setup();
@@ -71,8 +72,10 @@ static void start(void)
         run();
         saved = world_read("state/tokens.json");
         must(saved != NULL);
-        end_of_file = mem_strdup(strstr(saved, ",\"format\":"));
-        must(end_of_file != NULL);
+        content = strstr(saved, "\"content\":");
+        must(content != NULL);
+        head = mem_strndup(saved, (size_t)(content - saved));
+        must(strstr(head, "\"format\":") && strstr(head, "\"identity\":") && strstr(head, "\"boot_id\":"));
 }
 
 static void write_state(const char *name, const uint8_t *data, size_t size, bool is_whole)
@@ -82,10 +85,10 @@ static void write_state(const char *name, const uint8_t *data, size_t size, bool
 
         must(f != NULL);
         if (!is_whole)
-                fputs("{\"boot_id\":\"this-boot\",\"content\":", f);
+                fprintf(f, "%s\"content\":", head);
         fwrite(data, 1, size, f);
         if (!is_whole)
-                fputs(end_of_file, f);
+                fputc('}', f);
         must(fclose(f) == 0);
 }
 
@@ -94,7 +97,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
         if (size < 1)
                 return 0;
-        if (!end_of_file)
+        if (!head)
                 start();
         world = fresh;
         remove_state();

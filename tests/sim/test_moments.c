@@ -601,17 +601,18 @@ static void readers_of_the_last_version_are_known_after_a_restart(void **state)
  */
 static void static_secret_is_not_replaced_by_date(void **state)
 {
-        cleanup_free char *text = NULL;
-        char *date;
+        cleanup_free char *text = NULL, *dated = NULL;
+        const char *at;
 
         start_with("info", KV);
         world_run_to(1);
         world_kill();
         text = world_read("state/secret-info.json");
-        date = strstr(text, "\"replace_wall_usec\":-1");
-        assert_non_null(date);
-        memcpy(strchr(date, '-'), " 0", 2);
-        world_file("state/secret-info.json", text);
+        at = strstr(text, "\"issued_wall_usec\":");
+        assert_non_null(at);
+        assert_null(strstr(text, "replace_wall_usec"));
+        dated = mem_printf("%.*s\"replace_wall_usec\":0,%s", (int)(at - text), text, at);
+        world_file("state/secret-info.json", dated);
         world_start();
         world_run_for(60);
         assert_int_equal(world_asked(KV), 2);

@@ -552,7 +552,8 @@ static void rule_14_files_of_a_secret_that_left_meanwhile_are_removed(void **sta
         world_start();
         world_run_for(1);
         assert_false(is_there("kept.json") || is_there("other.json"));
-        assert_false(is_there("state/files.jsonl"));
+        assert_true(file_says("state/files.jsonl", "\"any\""));
+        assert_false(file_says("state/files.jsonl", "\"db\""));
         (void)state;
 }
 
