@@ -9,6 +9,7 @@
 #include "agent/output/output.h"
 #include "agent/output/socket_metrics.h"
 #include "agent/store/store.h"
+#include "common/clock.h"
 #include "common/json.h"
 
 struct buf;
@@ -70,7 +71,7 @@ void socket_reply_denied(const struct socket_call *call, const char *name); /* 4
 void socket_reply_nothing(const struct socket_call *call, const struct store_secret *s); /* 503: no valid version */
 char *socket_error_body(const char *text);                                               /* new: {"errors":["TEXT"]} */
 struct secret *socket_version_text(const struct store_secret *s, const struct store_version *v); /* new */
-void socket_time_json(uint64_t wall_usec, char *text, size_t cap); /* "\"2026-...Z\"" or "null" */
+void socket_time_json(uint64_t wall_usec, char text[CLOCK_TEXT_LEN + 2]); /* "\"2026-...Z\"" or "null" */
 
 /* --- socket_reader.c: what one peer may read, and how it gets it --- */
 struct store_secret *socket_readable(const struct socket_call *call, const char *name); /* NULL: unknown or forbidden */

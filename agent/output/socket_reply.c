@@ -148,16 +148,16 @@ void socket_reply_nothing(const struct socket_call *call, const struct store_sec
  * socket_time_json() - a time as a JSON value
  * @wall_usec: USEC_NEVER gives null
  * @text:      gets the value
- * @cap:       at least CLOCK_TEXT_LEN + 2
  */
-void socket_time_json(uint64_t wall_usec, char *text, size_t cap)
+void socket_time_json(uint64_t wall_usec, char text[CLOCK_TEXT_LEN + 2])
 {
-        char time[CLOCK_TEXT_LEN];
-
-        if (wall_usec == USEC_NEVER)
-                snprintf(text, cap, "null");
-        else
-                snprintf(text, cap, "\"%s\"", clock_rfc3339(wall_usec, time));
+        if (wall_usec == USEC_NEVER) {
+                strcpy(text, "null");
+                return;
+        }
+        text[0] = '"';
+        clock_rfc3339(wall_usec, text + 1);
+        strcat(text, "\"");
 }
 
 /**
@@ -173,8 +173,8 @@ struct secret *socket_version_text(const struct store_secret *s, const struct st
         size_t len;
         struct secret *out;
 
-        socket_time_json(v->issued_usec, issued, sizeof(issued));
-        socket_time_json(store_expires_at(v), expires, sizeof(expires));
+        socket_time_json(v->issued_usec, issued);
+        socket_time_json(store_expires_at(v), expires);
         /* A name needs no escaping: parse_is_name(). */
         len = (size_t)snprintf(head, sizeof(head),
                                "{\"name\":\"%s\",\"kind\":\"%s\",\"version\":%" PRIu64

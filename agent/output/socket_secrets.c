@@ -21,7 +21,7 @@ static void list_one(struct policy_view *view, const struct store_secret *s, str
         const struct store_version *v = socket_version_in_view(view, s);
         char expires[CLOCK_TEXT_LEN + 2], number[24] = "null";
 
-        socket_time_json(v ? store_expires_at(v) : USEC_NEVER, expires, sizeof(expires));
+        socket_time_json(v ? store_expires_at(v) : USEC_NEVER, expires);
         if (store_last_number(s))
                 snprintf(number, sizeof(number), "%" PRIu64, store_last_number(s));
         buf_printf(b, "{\"name\":\"%s\",\"kind\":\"%s\",\"version\":%s,\"state\":\"%s\",\"expires_at\":%s}",

@@ -165,7 +165,7 @@ static char *lease_event(const struct store_secret *s)
         const struct store_version *v = store_current(s);
         char expires[CLOCK_TEXT_LEN + 2];
 
-        socket_time_json(store_expires_at(v), expires, sizeof(expires));
+        socket_time_json(store_expires_at(v), expires);
         return mem_printf("event: lease\ndata: {\"name\":\"%s\",\"version\":%" PRIu64
                           ",\"expires_at\":%s,\"stale\":%s}\n\n",
                           store_name(s), v->number, expires, v->stale ? "true" : "false");
