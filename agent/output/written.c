@@ -135,14 +135,17 @@ static void load_old(const char *state_dir, const char *secret, written_fn fn, v
         size_t len, i;
         json_t *item;
 
-        if (fs_read_whole(path, LIST_MAX, &text, &len) < 0 || !(top = json_read(text, len, NULL, 0))) {
+        if (fs_read_whole(path, LIST_MAX, &text, &len) < 0 || !(top = json_read(text, len, NULL, 0)))
                 warn_damaged(path);
-                return;
-        }
         json_array_foreach (json_object_get(top, "files"), i, item) {
                 if (!read_item(item, secret, &file))
                         continue;
                 file.at = written_add(state_dir, &file);
+                if (file.at < 0 && unlink(path) == 0) /* that makes room */
+                        file.at = written_add(state_dir, &file);
+                if (file.at < 0)
+                        log_warn("%s: the state cannot remember %s any more: remove it by hand when it is not needed",
+                                 secret, file.path);
                 fn(&file, arg);
         }
         (void)unlink(path);

@@ -276,7 +276,7 @@ def test_on_stop_revoke_leaves_nothing(stand):
         wait_until("the word to its reader", lambda: watch.of("lost", name), 5)
         assert [lost["reason"] for lost in watch.of("lost", name)] == ["agent stopping"]
     assert not os.path.exists(path)
-    assert not [name for name in os.listdir(agent.state) if name.endswith(".json")]
+    assert not [name for name in os.listdir(agent.state) if name.endswith((".json", ".jsonl"))]
     assert not token_lives(stand, token)
     wait_until("no database user", lambda: not stand.users(), 5)
     agent.launch()

@@ -169,7 +169,7 @@ def test_a_hung_vault_does_not_hold_up_the_end(stand):
         os.kill(stand.bao.process.pid, signal.SIGCONT)
     assert [lost["reason"] for lost in watch.of("lost", "db")] == ["agent stopping"]
     assert not os.path.exists(path)
-    assert not [name for name in os.listdir(agent.state) if name.endswith(".json")]
+    assert not [name for name in os.listdir(agent.state) if name.endswith((".json", ".jsonl"))]
     assert "did not answer in time" in agent.process.log_text()
 
 
