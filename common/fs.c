@@ -250,6 +250,17 @@ int fs_write_whole(const char *path, const void *bytes, size_t len, const struct
         return r;
 }
 
+int fs_remove_file(const char *path)
+{
+        struct fs_place place = FS_PLACE_NONE;
+        int r = fs_place_open(path, &place);
+
+        if (r == 0 && unlinkat(place.folder_fd, place.name, 0) < 0)
+                r = -errno;
+        fs_place_close(&place);
+        return r == -ENOENT ? 0 : r;
+}
+
 static off_t append(int fd, const void *bytes, size_t len)
 {
         off_t before = lseek(fd, 0, SEEK_END);

@@ -24,6 +24,7 @@ int fs_mkdir_parents(const char *path, mode_t mode);
  * fchmod, fsync, rename. On failure what was there stands, and no temporary is left. -ELOOP: its folder lies behind a symlink of another
  * user. */
 int fs_write_whole(const char *path, const void *bytes, size_t len, const struct fs_owner *owner);
+int fs_remove_file(const char *path); /* which need not be there; -ELOOP: its folder is behind a link of somebody else */
 /* Adds all of it or nothing to a file with one writer, in a private folder; a new one is 0600. Return: its length before; -errno. */
 off_t fs_append(const char *path, const void *bytes, size_t len);
 /* New: where a path leads that is a symlink of root or of this user; else the path itself. */

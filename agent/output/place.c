@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <libgen.h>
-#include <unistd.h>
 
 #include "common/mem.h"
 
@@ -67,7 +66,5 @@ int place_write(const struct place *p, const struct fs_file *files, size_t len, 
 
 int place_remove(const char *path, bool is_directory)
 {
-        if (is_directory)
-                return fs_remove_directory(path);
-        return unlink(path) < 0 && errno != ENOENT ? -errno : 0;
+        return is_directory ? fs_remove_directory(path) : fs_remove_file(path);
 }

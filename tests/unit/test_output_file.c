@@ -15,6 +15,7 @@
 #include "agent/config/config.h"
 #include "agent/format/format.h"
 #include "agent/output/output.h"
+#include "agent/output/place.h"
 #include "agent/output/written.h"
 #include "agent/store/health.h"
 #include "agent/store/store.h"
@@ -596,6 +597,26 @@ static void files_are_forgotten_at_once_and_in_place(void **state)
         restart_without_blocks(w);
 }
 
+static void nothing_is_removed_through_a_link_of_somebody_else(void **state)
+{
+        struct world *w = *state;
+        cleanup_free char *link = mem_printf("%s/link", w->folder), *file = mem_printf("%s/db.json", link);
+
+        put(w, "db.json", "theirs");
+        assert_int_equal(symlink(".", link), 0);
+        if (geteuid() == 0) {
+                assert_int_equal(lchown(link, 65534, 65534), 0);
+                assert_int_equal(place_remove(file, false), -ELOOP);
+                assert_int_equal(place_remove(file, true), -ELOOP);
+                assert_content(w, "db.json", "theirs");
+                assert_int_equal(lchown(link, 0, 0), 0);
+        }
+        assert_int_equal(place_remove(file, false), 0);
+        assert_false(exists(w, "db.json"));
+        assert_int_equal(unlink(link), 0);
+        assert_int_equal(place_remove(file, false), 0);
+}
+
 static void a_line_cut_short_spoils_no_other(void **state)
 {
         struct world *w = *state;
@@ -653,6 +674,7 @@ int main(void)
                 T(a_failed_first_write_is_not_remembered),
                 T(a_removed_file_is_forgotten),
                 T(files_are_forgotten_at_once_and_in_place),
+                T(nothing_is_removed_through_a_link_of_somebody_else),
                 T(a_line_cut_short_spoils_no_other),
                 T(lists_of_earlier_versions_are_taken_over),
         };
