@@ -268,6 +268,7 @@ static void read_files(struct config_reader *r, const struct files *files)
                 r->config->secrets =
                         mem_resize(r->config->secrets, r->config->secrets_len, sizeof(*r->config->secrets));
         mem_free(root.items);
+        mem_free(r->memory_folder);
         mem_free(r->auth_where);
         mem_free(r->method_namespace);
         mem_free(r->state_dir_where);

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "agent/format/format.h"
 #include "common/fs.h"
@@ -65,12 +66,32 @@ static void check_mode(struct config_reader *r, const struct hcl_node *body, con
                              (unsigned)o->mode);
 }
 
+/* The usual case with one system call: a regular file, or none, in a folder that thousands may share. */
+static bool is_file_in_memory(struct config_reader *r, const char *path)
+{
+        cleanup_free char *folder = config_folder_of(path);
+        bool is_memory;
+        struct stat st;
+
+        if (lstat(path, &st) == 0 ? !S_ISREG(st.st_mode) : errno != ENOENT)
+                return false;
+        if (r->memory_folder && strcmp(r->memory_folder, folder) == 0)
+                return true;
+        if (fs_is_memory(folder, &is_memory) < 0 || !is_memory)
+                return false;
+        mem_free(r->memory_folder);
+        r->memory_folder = mem_strdup(folder);
+        return true;
+}
+
 static void check_memory(struct config_reader *r, const struct hcl_node *body, const char *title,
                          const struct config_output *o)
 {
         bool is_memory = true;
         int found;
 
+        if (is_file_in_memory(r, o->path))
+                return;
         if (fs_is_device(o->path)) /* /dev is a tmpfs */
                 config_error(r, body, "%s is a device, and would be replaced; name a file", title);
         if (o->allow_disk)

@@ -37,6 +37,7 @@ struct config_reader {
         char *auth_where;             /* "FILE:LINE" of the method; NULL: none */
         char *method_namespace;       /* NULL: none */
         char *state_dir_where;        /* "FILE:LINE"; NULL: not given */
+        char *memory_folder;          /* the last that was found to lie in memory; NULL: none */
         bool has_socket;              /* programs can read secrets through a listener */
         bool has_templates;           /* they name secrets that stand in no block */
         bool has_api_proxy;           /* there is such a block, which is ignored */
