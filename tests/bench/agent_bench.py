@@ -84,6 +84,12 @@ class Ground:
         if faults:
             raise Failed(faults[0])
 
+    def drop_users(self):
+        """Each user that a run leaves behind makes MariaDB slower at making the next."""
+        users = self.mariadb.sql("SELECT user, host FROM mysql.global_priv WHERE user LIKE 'v-%'")
+        if users:
+            self.mariadb.sql("DROP USER " + ", ".join(f"'{user}'@'{host}'" for user, host in users))
+
     def stop(self):
         self.bao.stop()
         self.mariadb.stop()
@@ -329,6 +335,7 @@ class Bench:
                 self.read_cached(candidate, who)
         finally:
             candidate.stop()
+        self.ground.drop_users()
 
     def fetch_floor(self, job):
         bao, folder, began = self.ground.bao, self.ground.scratch.folder("floor", os.geteuid(), 0o700), time.monotonic()
