@@ -1,4 +1,4 @@
-"""tests/fakes/preload.py: builds clock.c and failing.c for LD_PRELOAD, each once a run."""
+"""tests/fakes/preload.py: builds the C files beside it for LD_PRELOAD, each once a run."""
 
 import atexit
 import functools

@@ -1,7 +1,7 @@
 """Rule 12: certificate, key and chain are one unit; one that does not hold together is refused alone, and the old one stays."""
 
-import contextlib
 import os
+import pathlib
 import sys
 import time
 
@@ -9,6 +9,7 @@ import pytest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
+from preload import preload  # noqa: E402
 from scene import all_scenes, certificate, forever, scene_of, secret  # noqa: E402
 from servers import wait_until  # noqa: E402
 from vault import Authority  # noqa: E402
@@ -129,20 +130,32 @@ def test_a_certificate_of_tomorrow_is_published_with_a_warning(scene):
     scene.wait_log("later: the certificate does not hold the name notes.localhost")
 
 
+def start_with_a_held_key(scene, bits):
+    """The agent works on while the key is not ready. Return: the file whose removal lets OpenSSL begin."""
+    gate, quick = pathlib.Path(scene.agent.out, "slow-keys"), f"quick{bits}"
+    gate.write_text("")
+    gate.chmod(0o666)
+    env = {"LD_PRELOAD": preload("slow_keys"), "SLOW_KEYS": str(gate),
+           "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
+    scene.start(certificate("slow", "pki/sign/slow", f'key_type = "rsa-{bits}"'), certificate(quick, f"pki/sign/{quick}"),
+                ready=False, env=env)
+    wait_until("the key to be begun", lambda: gate.read_text() == f"{bits}\n")
+    before = scene.wait_other(quick, 0)
+    scene.rotate(quick)
+    scene.wait_other(quick, before)
+    assert scene.status_of("slow")["state"] == "waiting" and scene.count("pki/sign/slow") == 0
+    return gate
+
+
 @scene_of
 def test_keys_that_take_long_are_made_beside_the_loop(scene):
-    """Eight of RSA with 4,096 bits: the agent answers all the while, and the metric of its turns tells the same."""
-    names = [f"tls{i}" for i in range(8)]
-    scene.start(*(certificate(name, f"pki/sign/{name}", 'key_type = "rsa-4096"') for name in names), ready=False)
-    answers = 0
+    start_with_a_held_key(scene, 2048).unlink()
+    scene.wait_other("slow", 0, 90)
+    assert "PRIVATE KEY" in scene.data("slow")["data"]["private_key"]
 
-    def all_there():
-        nonlocal answers
-        with contextlib.suppress(OSError):  # its socket is not there at once
-            answers += scene.ask("GET", "/agent/v1/health?live").status == 200
-            return all(s["state"] == "valid" for s in scene.agent.status()["secrets"])
-    wait_until("the certificates", all_there, 90, 0.01)
-    assert answers > 4 * len(names)
-    for name in names:
-        assert b"PRIVATE KEY" in scene.data(name)["data"]["private_key"].encode()
-    assert scene.metric('leasekeeper_loop_stall_seconds_bucket{le="+Inf"}') > answers
+
+@scene_of
+def test_a_key_that_never_comes_does_not_keep_the_agent_from_ending(scene):
+    for bits in (3072, 4096):
+        start_with_a_held_key(scene, bits)
+        assert scene.agent.stop() == 0

@@ -107,6 +107,7 @@ static void every_kind_of_key_is_made(void **state)
                 {KEY_EC_P256, "prime256v1"},
                 {KEY_EC_P384, "secp384r1"},
                 {KEY_RSA_2048, "(2048 bit, 2 primes)"},
+                {KEY_RSA_4096, "(4096 bit, 2 primes)"},
                 {KEY_ED25519, "ED25519"},
         };
         char name[] = "localhost";
