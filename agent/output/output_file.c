@@ -2,7 +2,6 @@
 #include "agent/output/output.h"
 
 #include <inttypes.h>
-#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -402,28 +401,10 @@ static void on_change(struct store_secret *s, enum store_change change, void *ar
 
 /* --- life --- */
 
-static void sweep(const char *folder)
-{
-        if (fs_sweep(folder) < 0)
-                log_warn("%s: half-written files of a killed agent cannot be removed", folder);
-}
-
-/* What a killed agent left half-written holds secrets too. */
-static void sweep_folders(const struct output_file *out)
-{
-        cleanup_free char *last = NULL;
-
-        for (size_t i = 0; i < out->len; i++) {
-                cleanup_free char *copy = mem_strdup(out->blocks[i]->path);
-                const char *folder = dirname(copy);
-
-                if (last && strcmp(last, folder) == 0)
-                        continue;
-                sweep(folder);
-                mem_free(last);
-                last = mem_strdup(folder);
-        }
-}
+struct leftovers {
+        struct output_file *out;
+        json_t *swept; /* for place_sweep() */
+};
 
 /*
  * A secret or a block that left the configuration while the agent was down leaves its file behind. Removed first and forgotten then:
@@ -431,19 +412,29 @@ static void sweep_folders(const struct output_file *out)
  */
 static void on_written_before(const struct written_file *file, void *arg)
 {
-        struct output_file *out = arg;
-        struct block *b = find_block(out, file->secret, file->path, file->is_directory);
-        cleanup_free char *copy = mem_strdup(file->path);
+        const struct leftovers *left = arg;
+        struct block *b = find_block(left->out, file->secret, file->path, file->is_directory);
 
         if (b && !is_noted(b)) {
                 b->noted_at = file->at;
                 return;
         }
         if (!b) {
-                sweep(dirname(copy));
+                place_sweep(left->swept, file->path);
                 remove_file(file->secret, file->path, file->is_directory);
         }
-        drop_note(out, file);
+        drop_note(left->out, file);
+}
+
+static void remove_leftovers(struct output_file *out)
+{
+        const char *state_dir = out->ctx.config->state_dir;
+        cleanup_json json_t *swept = json_object();
+
+        for (size_t i = 0; i < out->len; i++)
+                place_sweep(swept, out->blocks[i]->path);
+        if (state_dir && written_load(state_dir, on_written_before, &(struct leftovers){out, swept}))
+                close_gaps(out);
 }
 
 static int file_start(const struct output_context *ctx, void **ret_self)
@@ -454,9 +445,7 @@ static int file_start(const struct output_context *ctx, void **ret_self)
         out->turn = loop_timer_new(ctx->loop, on_turn, out);
         match_blocks(out, ctx->config);
         sort_blocks(out);
-        sweep_folders(out);
-        if (ctx->config->state_dir && written_load(ctx->config->state_dir, on_written_before, out))
-                close_gaps(out);
+        remove_leftovers(out);
         store_subscribe(ctx->store, on_change, out);
         update_all(out);
         *ret_self = out;

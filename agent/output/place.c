@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <libgen.h>
 
+#include "common/log.h"
 #include "common/mem.h"
 
 static int check_memory(const struct place *p, char **ret_error)
@@ -67,4 +68,16 @@ int place_write(const struct place *p, const struct fs_file *files, size_t len, 
 int place_remove(const char *path, bool is_directory)
 {
         return is_directory ? fs_remove_directory(path) : fs_remove_file(path);
+}
+
+void place_sweep(json_t *swept, const char *path)
+{
+        cleanup_free char *copy = mem_strdup(path);
+        const char *folder = dirname(copy);
+
+        if (json_object_get(swept, folder))
+                return;
+        json_object_set_new_nocheck(swept, folder, json_true());
+        if (fs_sweep(folder) < 0)
+                log_warn("%s: half-written files of a killed agent cannot be removed", folder);
 }

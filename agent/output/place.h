@@ -6,6 +6,7 @@
 #include <stddef.h>
 
 #include "common/fs.h"
+#include "common/json.h"
 
 #define PLACE_SAME 1 /* all of it was there already: nothing was touched */
 
@@ -21,5 +22,7 @@ struct place {
  */
 int place_write(const struct place *p, const struct fs_file *files, size_t len, char **ret_error);
 int place_remove(const char *path, bool is_directory); /* 0 also where there is nothing */
+/* Removes what a killed agent left half-written beside path, once a folder. swept: an object, with a member for each that is done. */
+void place_sweep(json_t *swept, const char *path);
 
 #endif

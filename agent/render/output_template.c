@@ -5,7 +5,7 @@
 #include "agent/output/hook.h"
 #include "agent/render/child.h"
 #include "agent/render/render.h"
-#include "agent/render/render_file.h"
+#include "agent/output/place.h"
 #include "agent/store/health.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
@@ -182,7 +182,7 @@ static void sweep_folders(const struct renders *all)
 {
         for (size_t i = 0; i < all->len; i++)
                 if (!all->items[i]->cfg->is_variable)
-                        render_file_sweep(all->swept, all->items[i]->cfg->destination);
+                        place_sweep(all->swept, all->items[i]->cfg->destination);
 }
 
 /* What an earlier life of the agent saved is there at once: each asks for what it needs before the rest of the state counts as gone. */

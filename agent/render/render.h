@@ -55,7 +55,7 @@ struct renders {
         struct loop_timer *timer, *judge, *commands;
         struct runner_run *run; /* the command that runs; NULL: none */
         struct child *child;
-        json_t *swept;          /* for render_file_sweep() */
+        json_t *swept;          /* for place_sweep() */
         uint64_t patience_usec; /* CLOCK_BOOTTIME: until then commands wait for all files */
         bool is_ending; /* the secrets leave the store, and none is asked for any more */
         unsigned passes;

@@ -10,7 +10,6 @@
 
 #include "agent/config/config_read.h"
 #include "agent/template/template.h"
-#include "common/log.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
@@ -183,16 +182,4 @@ int render_file_write(const struct render_file *f, const void *bytes, size_t len
                 return -EINVAL;
         }
         return write_at_link(f, bytes, len, ret_error);
-}
-
-void render_file_sweep(json_t *swept, const char *path)
-{
-        cleanup_free char *copy = mem_strdup(path);
-        const char *folder = dirname(copy);
-
-        if (json_object_get(swept, folder))
-                return;
-        json_object_set_new_nocheck(swept, folder, json_true());
-        if (fs_sweep(folder) < 0)
-                log_warn("%s: half-written files of a killed agent cannot be removed", folder);
 }

@@ -6,7 +6,6 @@
 #include <stddef.h>
 
 #include "common/fs.h"
-#include "common/json.h"
 
 #define RENDER_FILE_SAME 1 /* it was there already: nothing was touched, not even its mode */
 
@@ -19,7 +18,5 @@ struct render_file {
 
 /* Return: 0; RENDER_FILE_SAME; -errno, ret_error (new) says more. */
 int render_file_write(const struct render_file *f, const void *bytes, size_t len, char **ret_error);
-/* Removes what a killed agent left half-written beside path, once a folder. swept: an object, with a member for each that is done. */
-void render_file_sweep(json_t *swept, const char *path);
 
 #endif

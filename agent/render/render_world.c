@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "agent/render/render_config.h"
+#include "agent/output/place.h"
 #include "agent/render/render_file.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
@@ -164,7 +165,7 @@ static int write_file(void *context, const struct template_write *w, char **ret_
                 return -EINVAL;
         }
         behind = fs_follow_links(path);
-        render_file_sweep(p->swept, behind);
+        place_sweep(p->swept, behind);
         r = render_file_write(&f, w->bytes, w->len, ret_error);
         if (r < 0 && !*ret_error)
                 *ret_error = mem_printf("writing %s failed: %s", w->path, strerror(-r));

@@ -13,7 +13,7 @@ struct render_pass { /* one execution */
         struct render *render;
         const struct render_config *cfg;
         const char *state_dir;
-        json_t *swept; /* for render_file_sweep() */
+        json_t *swept; /* for place_sweep() */
         struct render_edge **edges;
         unsigned number;
         void (*before_read)(struct render *r, const char *path); /* of each file */
