@@ -158,13 +158,18 @@ static json_t *on_status(void *arg)
         json_object_set_new(j, "ready", json_boolean(a->ready));
         json_object_set_new(j, "vault", vault_status(a));
         json_object_set_new(j, "token", auth_status(a->auth));
-        json_object_set_new(j, "secrets", keepers_status(a->keepers));
         json_object_set_new(j, "leaving", json_integer(keepers_leaving(a->keepers)));
         json_object_set_new(j, "warnings", warnings);
         json_object_set_new(j, "kernel",
                             json_pack("{s:b, s:b, s:b}", "peerpidfd", unixsock_has_peerpidfd(), "swap", swap_is_on(),
                                       "noswap", swap_spares(a->config->state_dir)));
         return j;
+}
+
+static json_t *on_describe(const struct store_secret *s, void *arg)
+{
+        (void)arg;
+        return keepers_describe(s);
 }
 
 static struct store_secret *on_want(const struct spec *spec, bool required, void *arg)
@@ -243,6 +248,7 @@ void agent_control_set(struct agent *a)
                 .rotate = on_rotate,
                 .reload = on_reload,
                 .status = on_status,
+                .describe = on_describe,
                 .health = on_health,
                 .want = on_want,
                 .unwant = on_unwant,

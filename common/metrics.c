@@ -40,16 +40,11 @@ struct metric {
         void *rows_arg;
 };
 
-struct filter { /* labels NULL: all is wanted */
-        const char *const *labels;
-        metrics_wanted_fn fn;
-        void *arg;
-};
-
 struct metric_rows {
         const struct metric *family;
-        const struct filter *filter;
+        const struct metrics_filter *filter;
         struct buf *out;
+        size_t len; /* of rows, wanted or not */
         bool begun;
 };
 
@@ -167,7 +162,7 @@ static void begin(struct metric_rows *rows)
         rows->begun = true;
 }
 
-static bool is_filtered(const struct filter *filter, const char *name)
+static bool is_filtered(const struct metrics_filter *filter, const char *name)
 {
         const char *const *label = filter->labels;
 
@@ -177,7 +172,7 @@ static bool is_filtered(const struct filter *filter, const char *name)
 }
 
 /* The number of the first label that the filter asks about; labels_len: the family has none of them. */
-static unsigned filtered_label(const struct metric *f, const struct filter *filter)
+static unsigned filtered_label(const struct metric *f, const struct metrics_filter *filter)
 {
         const char *name = f->label_names;
         unsigned i = 0;
@@ -197,10 +192,10 @@ static bool is_row_wanted(const struct metric_rows *rows, va_list values)
                 return true;
         while (at-- > 0)
                 (void)va_arg(values, const char *);
-        return rows->filter->fn(va_arg(values, const char *), rows->filter->arg);
+        return rows->filter->is_wanted(va_arg(values, const char *), rows->filter->arg);
 }
 
-static bool is_series_wanted(const struct metric_series *s, const struct filter *filter)
+static bool is_series_wanted(const struct metric_series *s, const struct metrics_filter *filter)
 {
         unsigned at = filtered_label(s->family, filter);
         const char *value = s->key;
@@ -209,7 +204,7 @@ static bool is_series_wanted(const struct metric_series *s, const struct filter 
                 return true;
         while (at-- > 0)
                 value += strlen(value) + 1;
-        return filter->fn(value, filter->arg);
+        return filter->is_wanted(value, filter->arg);
 }
 
 void metric_row(struct metric_rows *rows, double value, ...)
@@ -219,6 +214,7 @@ void metric_row(struct metric_rows *rows, double value, ...)
         va_list values;
         bool wanted;
 
+        rows->len++;
         va_start(values, value);
         wanted = is_row_wanted(rows, values);
         va_end(values);
@@ -491,29 +487,37 @@ static void write_series(struct metric_rows *rows)
         }
 }
 
-static void write_all(struct metrics *m, struct buf *out, const struct filter *filter)
+bool metrics_write_piece(struct metrics *m, struct buf *out, const struct metrics_filter *filter, size_t *done)
 {
         const struct collector *c;
         const struct metric *f;
+        size_t at = 0, samples = 0;
 
-        TAILQ_FOREACH (c, &m->collectors, link)
-                c->fn(c->arg);
-        TAILQ_FOREACH (f, &m->families, link) {
+        if (*done == 0) {
+                TAILQ_FOREACH (c, &m->collectors, link)
+                        c->fn(c->arg);
+        }
+        TAILQ_FOREACH (f, &m->families, link) { /* none is ever removed */
                 struct metric_rows rows = {.family = f, .filter = filter, .out = out};
 
+                if (at++ < *done)
+                        continue;
+                if (samples >= METRICS_PIECE_SAMPLES)
+                        return false;
                 if (f->rows)
                         f->rows(&rows, f->rows_arg);
                 else
                         write_series(&rows);
+                samples += f->rows ? rows.len : f->series_len;
+                *done = at;
         }
+        return true;
 }
 
 void metrics_write(struct metrics *m, struct buf *out)
 {
-        write_all(m, out, &(struct filter){0});
-}
+        size_t done = 0;
 
-void metrics_write_for(struct metrics *m, struct buf *out, const char *const *labels, metrics_wanted_fn fn, void *arg)
-{
-        write_all(m, out, &(struct filter){labels, fn, arg});
+        while (!metrics_write_piece(m, out, &(struct metrics_filter){0}, &done))
+                ;
 }

@@ -45,8 +45,20 @@ void metrics_on_collect(struct metrics *m, void (*fn)(void *arg), void *arg);
 /* process_cpu_seconds_total, _resident_memory_bytes, _open_fds, ...: without a prefix of ours, as dashboards know them. Once. */
 void metrics_add_process(struct metrics *m);
 void metrics_write(struct metrics *m, struct buf *out); /* appended; families without a series are left out */
-/* Leaves out the samples where one of these labels (NULL at the end) has a value that is not wanted; other families are written whole. */
-typedef bool (*metrics_wanted_fn)(const char *value, void *arg);
-void metrics_write_for(struct metrics *m, struct buf *out, const char *const *labels, metrics_wanted_fn fn, void *arg);
+
+#define METRICS_PIECE_SAMPLES 2000
+
+/* Leaves out the samples where one of these labels has a value that is not wanted; other families are written whole. */
+struct metrics_filter {
+        const char *const *labels; /* NULL at the end; NULL: all is wanted */
+        bool (*is_wanted)(const char *value, void *arg);
+        void *arg;
+};
+
+/*
+ * Appends whole families until METRICS_PIECE_SAMPLES were looked at. done: how many families are written, 0 at first.
+ * Return: true: none is left.
+ */
+bool metrics_write_piece(struct metrics *m, struct buf *out, const struct metrics_filter *filter, size_t *done);
 
 #endif

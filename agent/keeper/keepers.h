@@ -98,7 +98,7 @@ const char *keepers_trouble(const struct store_secret *s, unsigned *ret_tries);
  */
 int keepers_rotate(struct keepers *all, const char *name, enum life_why why, json_t **ret_body,
                    uint64_t *ret_retry_after_usec);
-json_t *keepers_status(const struct keepers *all); /* new: an array, one object a secret */
+json_t *keepers_describe(const struct store_secret *s); /* new: its entry in the status */
 
 /* Is anything not as it is configured now: of other parameters, or saved by an earlier life and not read again while Vault could be asked? */
 bool keepers_is_outdated(const struct keepers *all);

@@ -110,8 +110,9 @@ static const char *next_text(const struct keeper *k, const struct life_action *a
         return step_text(k, a->step == LIFE_WAIT ? life_next_step(&k->life, keeper_now()) : a->step);
 }
 
-static json_t *describe(const struct keeper *k)
+json_t *keepers_describe(const struct store_secret *s)
 {
+        const struct keeper *k = store_tag(s);
         struct instant now = keeper_now();
         struct life_action a = life_next(&k->life, now);
         const struct store_version *v = store_current(k->secret);
@@ -131,15 +132,6 @@ static json_t *describe(const struct keeper *k)
         json_object_set_new(j, "held_by", holders_of(k));
         json_object_set_new(j, "last_error", k->error ? json_string(k->error) : json_null());
         return j;
-}
-
-json_t *keepers_status(const struct keepers *all)
-{
-        json_t *list = json_array();
-
-        for (struct store_secret *s = store_next(all->ctx.store, NULL); s; s = store_next(all->ctx.store, s))
-                json_array_append_new(list, describe(store_tag(s)));
-        return list;
 }
 
 double keepers_reads_per_second(const struct keepers *all)

@@ -46,6 +46,7 @@ static int socket_start(const struct output_context *ctx, void **ret_self)
         o->ctx = *ctx;
         o->audit = socket_audit_new(ctx);
         o->watch = socket_watch_new(ctx, o->audit);
+        TAILQ_INIT(&o->reports);
         o->metrics = socket_metrics_new(ctx);
         store_subscribe(ctx->store, on_change, o);
         o->listeners = mem_array(all->len + 1, sizeof(*o->listeners));

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "agent/output/output.h"
 #include "agent/output/socket_metrics.h"
@@ -22,8 +23,10 @@ struct policy_view;
 struct secret;
 struct socket_audit;
 struct socket_listener;
+struct socket_report;
 struct socket_watch;
 
+#define SOCKET_JSON          "application/json"
 #define SOCKET_BACKLOG       256
 #define SOCKET_RETRY_AFTER_S 1 /* said with 503 while a secret has nothing valid: clients had better watch */
 
@@ -31,6 +34,7 @@ struct output_socket {
         struct output_context ctx;                   /* ctx.config changes with a reload */
         struct http_server *server, *metrics_server; /* NULL where no listener wants them */
         struct socket_watch *watch;
+        TAILQ_HEAD(, socket_report) reports; /* unanswered, the oldest first */
         struct socket_metrics *metrics;
         struct socket_audit *audit;
         struct socket_listener *listeners;

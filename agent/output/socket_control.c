@@ -3,7 +3,9 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
+#include "agent/output/socket_report.h"
 #include "agent/store/health.h"
 #include "agent/store/policy.h"
 #include "common/buf.h"
@@ -50,17 +52,43 @@ void socket_health(const struct socket_call *call)
         policy_view_done(&view);
 }
 
+static char *status_entry(struct socket_report *r, const struct store_secret *s)
+{
+        void *arg;
+        const struct store_control *control = control_of(&r->call, &arg);
+        cleanup_json json_t *entry = control->describe(s, arg);
+
+        return json_write(entry, false);
+}
+
+static void begin_status(struct socket_report *r)
+{
+        void *arg;
+        const struct store_control *control = control_of(&r->call, &arg);
+        cleanup_json json_t *status = control->status(arg);
+        cleanup_free char *text = json_write(status, false);
+
+        buf_printf(&r->body, "%.*s,\"secrets\":[", (int)strlen(text) - 1, text); /* the object stays open */
+}
+
+static bool status_piece(struct socket_report *r)
+{
+        if (r->body.len == 0)
+                begin_status(r);
+        if (!socket_report_secrets(r, status_entry))
+                return false;
+        buf_str(&r->body, "]}");
+        return true;
+}
+
 /**
  * socket_status() - GET /agent/v1/status
  * @call: dead afterwards
  */
 void socket_status(const struct socket_call *call)
 {
-        void *arg;
-        const struct store_control *control = control_of(call, &arg);
-
         if (is_operator(call, "status"))
-                socket_reply_json(call, 200, control->status(arg));
+                socket_report_start(socket_report_new(call, SOCKET_JSON, status_piece));
 }
 
 /* Retry-After is in whole seconds and never 0: RFC 9110 10.2.3. */
@@ -114,17 +142,22 @@ void socket_reload(const struct socket_call *call)
 
 /* --- metrics --- */
 
-struct audience {
-        struct store *store;
-        struct policy_view view;
-};
-
 static bool may_hear_of(const char *secret, void *arg)
 {
-        struct audience *a = arg;
-        const struct store_secret *s = store_find(a->store, secret);
+        struct socket_report *r = arg;
+        const struct store_secret *s = store_find(r->call.o->ctx.store, secret);
 
-        return s && policy_view_may_read(&a->view, store_config(s));
+        return s && policy_view_may_read(&r->view, store_config(s));
+}
+
+static bool metrics_piece(struct socket_report *r)
+{
+        static const char *const naming[] = {"secret", "name", "template", NULL};
+        const struct output_context *ctx = &r->call.o->ctx;
+        bool tells_all = !r->call.peer || policy_is_operator(ctx->config, r->call.peer);
+        const struct metrics_filter filter = {tells_all ? NULL : naming, may_hear_of, r};
+
+        return metrics_write_piece(ctx->metrics, &r->body, &filter, &r->done);
 }
 
 /**
@@ -136,14 +169,5 @@ static bool may_hear_of(const char *secret, void *arg)
  */
 void socket_metrics(const struct socket_call *call)
 {
-        static const char *const naming[] = {"secret", "name", "template", NULL};
-        struct audience audience = {.store = call->o->ctx.store, .view = {.peer = call->peer}};
-        cleanup_buf struct buf b = BUF_INIT;
-
-        if (!call->peer || policy_is_operator(call->o->ctx.config, call->peer))
-                metrics_write(call->o->ctx.metrics, &b);
-        else
-                metrics_write_for(call->o->ctx.metrics, &b, naming, may_hear_of, &audience);
-        policy_view_done(&audience.view);
-        socket_reply(call, 200, "text/plain; version=0.0.4; charset=utf-8", buf_text(&b), b.len);
+        socket_report_start(socket_report_new(call, "text/plain; version=0.0.4; charset=utf-8", metrics_piece));
 }

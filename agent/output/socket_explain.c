@@ -6,6 +6,7 @@
 #include <sys/pidfd.h>
 
 #include "agent/output/listener.h"
+#include "agent/output/socket_report.h"
 #include "agent/store/explain.h"
 #include "agent/store/policy.h"
 #include "common/http/http_server.h"
@@ -76,48 +77,52 @@ static json_t *explain_credentials(const struct config *config, const char *name
         return told;
 }
 
-/* Return: new: what the status tells of the secrets, and who may read them; NULL: there is none of that name. */
-static json_t *explain_all(const struct socket_call *call, const json_t *status, struct policy_view *view)
-{
-        json_t *told = json_array(), *item;
-        size_t i;
-
-        json_array_foreach (json_object_get(status, "secrets"), i, item) {
-                const char *name = json_str(item, "name");
-                const struct store_secret *s = store_find(call->o->ctx.store, name);
-
-                if (!s || (call->name && strcmp(call->name, name) != 0))
-                        continue;
-                explain_secret(item, s, view);
-                json_object_set_new(item, "credentials", explain_credentials(call->o->ctx.config, name));
-                json_array_append(told, item);
-        }
-        if (!call->name || json_array_size(told) > 0)
-                return told;
-        json_decref(told);
-        return NULL;
-}
-
-static void answer(const struct socket_call *call, const struct peer *about)
+/* What the status tells of it, and who may read it. */
+static char *explain_entry(struct socket_report *r, const struct store_secret *s)
 {
         void *arg;
-        const struct store_control *control = store_control(call->o->ctx.store, &arg);
-        struct policy_view view = {.peer = about};
-        cleanup_json json_t *status = control->status(arg);
-        json_t *secrets = explain_all(call, status, about ? &view : NULL), *body;
+        const struct store_control *control = store_control(r->call.o->ctx.store, &arg);
+        cleanup_json json_t *entry = control->describe(s, arg);
 
-        if (!secrets) {
-                socket_reply_error(call, 404, "%s: no such secret", call->name);
-        } else {
-                body = json_pack("{s:o}", "secrets", secrets);
-                if (about)
-                        json_object_set_new(body, "operator",
-                                            json_boolean(policy_is_operator(call->o->ctx.config, about)));
-                if (view.unit)
-                        json_object_set_new(body, "unit", json_string(view.unit));
-                socket_reply_json(call, 200, body);
+        explain_secret(entry, s, r->view.peer ? &r->view : NULL);
+        json_object_set_new(entry, "credentials", explain_credentials(r->call.o->ctx.config, store_name(s)));
+        return json_write(entry, false);
+}
+
+static bool last_piece(struct socket_report *r)
+{
+        buf_char(&r->body, ']');
+        if (r->view.peer)
+                buf_printf(&r->body, ",\"operator\":%s",
+                           policy_is_operator(r->call.o->ctx.config, r->view.peer) ? "true" : "false");
+        if (r->view.unit) {
+                buf_str(&r->body, ",\"unit\":");
+                buf_json_str(&r->body, r->view.unit, strlen(r->view.unit));
         }
-        policy_view_done(&view);
+        buf_char(&r->body, '}');
+        return true;
+}
+
+static bool piece_of_all(struct socket_report *r)
+{
+        return socket_report_secrets(r, explain_entry) && last_piece(r);
+}
+
+/* only: NULL: all. about: what it owns is taken; NULL: nobody. */
+static void answer(const struct socket_call *call, const struct store_secret *only, struct peer *about)
+{
+        struct socket_report *r = socket_report_new(call, SOCKET_JSON, only ? last_piece : piece_of_all);
+        cleanup_free char *entry = NULL;
+
+        r->view.peer = about ? &r->about : NULL;
+        if (about) {
+                r->about = *about;
+                *about = (struct peer){.pidfd = -1};
+        }
+        if (only)
+                entry = explain_entry(r, only);
+        buf_printf(&r->body, "{\"secrets\":[%s", entry ? entry : "");
+        socket_report_start(r);
 }
 
 /**
@@ -126,6 +131,7 @@ static void answer(const struct socket_call *call, const struct peer *about)
  */
 void socket_explain(const struct socket_call *call)
 {
+        const struct store_secret *only = call->name ? store_find(call->o->ctx.store, call->name) : NULL;
         struct peer about;
         int r;
 
@@ -139,7 +145,9 @@ void socket_explain(const struct socket_call *call)
         else if (r < 0)
                 socket_reply_error(call, 400,
                                    "uid, gid, groups and pid are numbers, and uid is needed with the others");
+        else if (call->name && !only)
+                socket_reply_error(call, 404, "%s: no such secret", call->name);
         else
-                answer(call, r == 1 ? NULL : &about);
+                answer(call, only, r == 1 ? NULL : &about);
         peer_done(&about);
 }

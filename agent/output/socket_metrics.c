@@ -69,8 +69,9 @@ static void on_collect(void *arg)
 static void version_rows(struct metric_rows *rows, void *arg)
 {
         const struct socket_metrics *m = arg;
+        const struct store_secret *s;
 
-        for (struct store_secret *s = store_next(m->store, NULL); s; s = store_next(m->store, s)) {
+        for (size_t i = 0; (s = store_nth(m->store, i)); i++) {
                 if (store_last_number(s))
                         metric_row(rows, (double)store_last_number(s), store_name(s));
         }
@@ -79,8 +80,9 @@ static void version_rows(struct metric_rows *rows, void *arg)
 static void expiry_rows(struct metric_rows *rows, void *arg)
 {
         const struct socket_metrics *m = arg;
+        const struct store_secret *s;
 
-        for (struct store_secret *s = store_next(m->store, NULL); s; s = store_next(m->store, s)) {
+        for (size_t i = 0; (s = store_nth(m->store, i)); i++) {
                 const struct store_version *v = store_current(s);
                 uint64_t expires = v ? store_expires_at(v) : USEC_NEVER;
 
@@ -92,8 +94,9 @@ static void expiry_rows(struct metric_rows *rows, void *arg)
 static void stale_rows(struct metric_rows *rows, void *arg)
 {
         const struct socket_metrics *m = arg;
+        const struct store_secret *s;
 
-        for (struct store_secret *s = store_next(m->store, NULL); s; s = store_next(m->store, s)) {
+        for (size_t i = 0; (s = store_nth(m->store, i)); i++) {
                 if (store_current(s))
                         metric_row(rows, store_current(s)->stale, store_name(s));
         }

@@ -14,7 +14,6 @@
 #include "common/parse.h"
 #include "common/secret.h"
 
-#define JSON_TYPE        "application/json"
 #define ERROR_TEXT_MAX   1024
 #define VERSION_HEAD_MAX 512 /* all of a version's answer but its data */
 
@@ -59,7 +58,7 @@ void socket_reply_json(const struct socket_call *call, int status, json_t *body)
         cleanup_free char *text = json_write(body, false);
 
         json_decref(body);
-        socket_reply(call, status, JSON_TYPE, text, strlen(text));
+        socket_reply(call, status, SOCKET_JSON, text, strlen(text));
 }
 
 /**
@@ -70,7 +69,7 @@ void socket_reply_json(const struct socket_call *call, int status, json_t *body)
 void socket_reply_secret(const struct socket_call *call, const struct secret *body)
 {
         count(call, 200);
-        http_reply_secret(call->req, 200, JSON_TYPE, body);
+        http_reply_secret(call->req, 200, SOCKET_JSON, body);
 }
 
 /**
@@ -105,7 +104,7 @@ void socket_reply_error(const struct socket_call *call, int status, const char *
         vsnprintf(text, sizeof(text), fmt, args);
         va_end(args);
         body = socket_error_body(text);
-        socket_reply(call, status, JSON_TYPE, body, strlen(body));
+        socket_reply(call, status, SOCKET_JSON, body, strlen(body));
 }
 
 static bool is_read(const struct socket_call *call)
@@ -127,7 +126,7 @@ void socket_reply_denied(const struct socket_call *call, const char *name)
 
         if (is_read(call))
                 socket_audit_denied(call->o->audit, call->peer, name);
-        socket_reply(call, 403, JSON_TYPE, body, strlen(body));
+        socket_reply(call, 403, SOCKET_JSON, body, strlen(body));
 }
 
 /**

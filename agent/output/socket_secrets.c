@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "agent/output/socket_report.h"
 #include "agent/store/policy.h"
 #include "common/buf.h"
 #include "common/clock.h"
@@ -16,20 +17,31 @@
 
 #define WAIT_MAX_USEC (60 * USEC_PER_SEC)
 
-static void list_one(struct policy_view *view, const struct store_secret *s, struct buf *b)
+static char *list_entry(struct socket_report *r, const struct store_secret *s)
 {
-        const struct store_version *v = socket_version_in_view(view, s);
+        const struct store_version *v;
         char expires[CLOCK_TEXT_LEN + 2], number[24] = "null";
 
+        if (!policy_view_may_read(&r->view, store_config(s)))
+                return NULL;
+        v = socket_version_in_view(&r->view, s);
         socket_time_json(v ? store_expires_at(v) : USEC_NEVER, expires);
         if (store_last_number(s))
                 snprintf(number, sizeof(number), "%" PRIu64, store_last_number(s));
-        buf_printf(b, "{\"name\":\"%s\",\"kind\":\"%s\",\"version\":%s,\"state\":\"%s\",\"expires_at\":%s}",
-                   store_name(s), secret_kind_text(store_kind(s)), number,
-                   !v         ? "none"
-                   : v->stale ? "stale"
-                              : "valid",
-                   expires);
+        return mem_printf("{\"name\":\"%s\",\"kind\":\"%s\",\"version\":%s,\"state\":\"%s\",\"expires_at\":%s}",
+                          store_name(s), secret_kind_text(store_kind(s)), number,
+                          !v         ? "none"
+                          : v->stale ? "stale"
+                                     : "valid",
+                          expires);
+}
+
+static bool list_piece(struct socket_report *r)
+{
+        if (!socket_report_secrets(r, list_entry))
+                return false;
+        buf_str(&r->body, "]}");
+        return true;
 }
 
 /**
@@ -38,21 +50,10 @@ static void list_one(struct policy_view *view, const struct store_secret *s, str
  */
 void socket_secrets(const struct socket_call *call)
 {
-        struct policy_view view = {.peer = call->peer};
-        cleanup_buf struct buf b = BUF_INIT;
-        const char *separator = "";
+        struct socket_report *r = socket_report_new(call, SOCKET_JSON, list_piece);
 
-        buf_str(&b, "{\"secrets\":[");
-        for (struct store_secret *s = store_next(call->o->ctx.store, NULL); s; s = store_next(call->o->ctx.store, s)) {
-                if (!policy_view_may_read(&view, store_config(s)))
-                        continue;
-                buf_str(&b, separator);
-                list_one(&view, s, &b);
-                separator = ",";
-        }
-        policy_view_done(&view);
-        buf_str(&b, "]}");
-        socket_reply(call, 200, "application/json", b.data, b.len);
+        buf_str(&r->body, "{\"secrets\":[");
+        socket_report_start(r);
 }
 
 /* --- read --- */

@@ -344,29 +344,43 @@ void store_unsubscribe(struct store *st, store_fn fn, void *arg)
         }
 }
 
-struct store_secret *store_find(const struct store *st, const char *name)
+/* Return: how many secrets have that name or one before it. */
+static size_t count_up_to(const struct store *st, const char *name)
 {
         size_t from = 0, to = st->by_name.len;
 
         while (from < to) {
                 size_t middle = from + (to - from) / 2;
-                int order = strcmp(st->by_name.items[middle]->cfg->name, name);
 
-                if (order == 0)
-                        return st->by_name.items[middle];
-                if (order < 0)
+                if (strcmp(st->by_name.items[middle]->cfg->name, name) <= 0)
                         from = middle + 1;
                 else
                         to = middle;
         }
-        return NULL;
+        return from;
+}
+
+struct store_secret *store_find(const struct store *st, const char *name)
+{
+        size_t len = count_up_to(st, name);
+        struct store_secret *s = len > 0 ? st->by_name.items[len - 1] : NULL;
+
+        return s && strcmp(s->cfg->name, name) == 0 ? s : NULL;
+}
+
+struct store_secret *store_nth(const struct store *st, size_t n)
+{
+        return n < st->by_name.len ? st->by_name.items[n] : NULL;
+}
+
+struct store_secret *store_after(const struct store *st, const char *name)
+{
+        return store_nth(st, count_up_to(st, name));
 }
 
 struct store_secret *store_next(const struct store *st, const struct store_secret *after)
 {
-        size_t at = after ? index_place(&st->by_name, after) + 1 : 0;
-
-        return at < st->by_name.len ? st->by_name.items[at] : NULL;
+        return store_after(st, after ? after->cfg->name : "");
 }
 
 /**

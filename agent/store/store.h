@@ -122,7 +122,8 @@ struct store_control {
         /* name NULL: all. HTTP status 202, 404, 429, 503. */
         int (*rotate)(const char *name, json_t **ret_body, uint64_t *ret_retry_after_usec, void *arg);
         int (*reload)(json_t **ret_body, void *arg); /* HTTP status 200, 400, 503 */
-        json_t *(*status)(void *arg);                /* new */
+        json_t *(*status)(void *arg);                /* new: an object, not empty: all but the list of secrets */
+        json_t *(*describe)(const struct store_secret *s, void *arg); /* new: its entry in that list */
         /* HTTP status 200, 503. ret_status: static, "ok". h: gets the reasons; NULL: nobody listens. */
         int (*health)(struct health *h, const char **ret_status, void *arg);
         /*
@@ -146,6 +147,8 @@ void store_subscribe(struct store *st, store_fn fn, void *arg); /* told in the o
 void store_unsubscribe(struct store *st, store_fn fn, void *arg);
 
 struct store_secret *store_find(const struct store *st, const char *name); /* borrowed; NULL */
+struct store_secret *store_nth(const struct store *st, size_t n); /* by name, from 0, without a search; NULL */
+struct store_secret *store_after(const struct store *st, const char *name); /* the first whose name sorts behind that; NULL */
 /* In order of names; NULL starts and ends. store_next_at(): only those read from one path in Vault. */
 struct store_secret *store_next(const struct store *st, const struct store_secret *after);
 struct store_secret *store_next_at(const struct store *st, const char *path, const struct store_secret *after);

@@ -235,21 +235,25 @@ state_dir = "{self.folder}/state"
         return {**done, **self.turns(), **self.reports(), "reload_cpu_s": self.reload()} if done["start_s"] else done
 
     def reports(self):
-        """Return: how long the calls take that tell of all secrets, each in one turn."""
-        took = {}
+        """Return: how long the calls take that tell of all secrets, and the turns meanwhile."""
+        took, before = {}, self.buckets()
         for name in ("metrics", "status"):
             began = time.monotonic()
             if ask(UnixConnection(self.socket, 30), "GET", f"/agent/v1/{name}").status != 200:
                 raise Failed(f"{name} was refused")
             took[f"{name}_ms"] = (time.monotonic() - began) * 1e3
-        return took
+        return {**took, **{f"report_{name}": value for name, value in self.turns(before).items()}}
 
-    def turns(self):
-        """Return: how many the loop made, how many of over 10 ms, and the bound of the bucket that the longest fell into."""
+    def buckets(self):
         text = ask(UnixConnection(self.socket, 30), "GET", "/agent/v1/metrics").text
-        buckets = re.findall(r'^leasekeeper_loop_stall_seconds_bucket{le="([^"]+)"} (\d+)$', text, re.MULTILINE)
-        return {"turns": int(buckets[-1][1]), "long_turns": int(buckets[-1][1]) - int(dict(buckets)["0.01"]),
-                "turn_ms": next(float(bound) * 1e3 for bound, count in buckets if count == buckets[-1][1])}
+        found = re.findall(r'^leasekeeper_loop_stall_seconds_bucket{le="([^"]+)"} (\d+)$', text, re.MULTILINE)
+        return {bound: int(count) for bound, count in found}
+
+    def turns(self, before=None):
+        """Return: how many the loop made, how many of over 10 ms, and the bound of the bucket that the longest fell into."""
+        buckets = {bound: count - (before[bound] if before else 0) for bound, count in self.buckets().items()}
+        return {"turns": buckets["+Inf"], "long_turns": buckets["+Inf"] - buckets["0.01"],
+                "turn_ms": next(float(bound) * 1e3 for bound, count in buckets.items() if count == buckets["+Inf"])}
 
     def reload(self):
         """Return: the CPU that it takes to read the configuration again."""
@@ -391,9 +395,10 @@ class Bench:
                  ("private MiB", "private_mib", 1), ("idle CPU ms/s", "idle_cpu_ms_s", 2), ("wake-ups/s", "idle_wakes_s", 2))
         parts = [report.goals_table(self.targets()),
                  report.table(["until all is published, then at rest"] + [w[0] for w in whats], self.rows(whats))]
-        parts.append(report.table(["leasekeeperd's loop", "turns of the start", "over 10 ms", "metrics ms", "status ms"],
-                                  [[job.label] + [self._cell(job.label, OURS, what, 0)
-                                                  for what in ("turns", "long_turns", "metrics_ms", "status_ms")]
+        loop = {"turns of the start": "turns", "over 10 ms": "long_turns", "metrics ms": "metrics_ms", "status ms": "status_ms",
+                "their longest turn, ms": "report_turn_ms"}
+        parts.append(report.table(["leasekeeperd's loop", *loop],
+                                  [[job.label] + [self._cell(job.label, OURS, what, 0) for what in loop.values()]
                                    for job in self.jobs]))
         reads = []
         for cell in sorted({c for c, _ in self.results.runs if c.startswith("cached")}):

@@ -82,7 +82,25 @@ static int on_reload(json_t **ret_body, void *arg)
 
 static json_t *on_status(void *arg)
 {
-        return json_incref(((struct world *)arg)->status);
+        json_t *status = json_copy(((struct world *)arg)->status);
+
+        json_object_del(status, "secrets");
+        return status;
+}
+
+static json_t *on_describe(const struct store_secret *s, void *arg)
+{
+        struct world *w = arg;
+        json_t *entry;
+        size_t i;
+
+        w->described++;
+        if (w->stops_at_describe)
+                loop_stop(w->loop);
+        json_array_foreach (json_object_get(w->status, "secrets"), i, entry)
+                if (strcmp(json_str(entry, "name"), store_name(s)) == 0)
+                        return json_copy(entry);
+        return json_pack("{s:s}", "name", store_name(s));
 }
 
 static int on_health(struct health *h, const char **ret_status, void *arg)
@@ -105,6 +123,7 @@ static const struct store_control control = {
         .rotate = on_rotate,
         .reload = on_reload,
         .status = on_status,
+        .describe = on_describe,
         .health = on_health,
 };
 

@@ -34,11 +34,12 @@ struct world {
         size_t secrets_len;
         void *output;
         /* what the fake agent above the seam saw, and what it answers */
-        unsigned given, acked, rejected, denied;
+        unsigned given, acked, rejected, denied, described;
+        bool stops_at_describe; /* the loop */
         char *rotated; /* "" for all */
         const char *waiting; /* rotate: this one waits for 90 s; NULL: none */
         int rotate_status, reload_status, health_status;
-        json_t *status;
+        json_t *status; /* its "secrets" describe those of the store that have their names */
 };
 
 int world_new(void **state); /* for cmocka: a started output, listening on w->path */

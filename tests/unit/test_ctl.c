@@ -233,9 +233,9 @@ static void rotate_returns_when_a_static_one_was_read_again(void **state)
 static void set_two(struct world *w, int db_version, const char *next, const char *holder)
 {
         json_decref(w->status);
-        w->status = json_pack("{s:[{s:s,s:s,s:i},{s:s,s:s,s:i,s:s,s:[]}]}", "secrets", "name", "db", "kind", "dynamic",
-                              "version", db_version, "name", "tls", "kind", "certificate", "version", 3, "next_action",
-                              next, "held_by");
+        w->status = json_pack("{s:s,s:[{s:s,s:s,s:i},{s:s,s:s,s:i,s:s,s:[]}]}", "version", "0.1.0", "secrets", "name",
+                              "db", "kind", "dynamic", "version", db_version, "name", "tls", "kind", "certificate",
+                              "version", 3, "next_action", next, "held_by");
         if (holder)
                 json_array_append_new(
                         json_object_get(json_array_get(json_object_get(w->status, "secrets"), 1), "held_by"),
@@ -249,6 +249,7 @@ static void rotate_names_what_has_to_wait(void **state)
         struct run r;
 
         world_add(w, "db", "database/creds/notes", getuid());
+        world_add(w, "tls", "pki/sign/notes", getuid());
         w->waiting = "tls";
         set_two(w, 7, "wait for the mint budget", NULL);
         begin(w, &r, rotate, NULL);
@@ -284,6 +285,7 @@ static void rotate_tells_what_is_waited_for(void **state)
         struct world *w = *state;
 
         world_add(w, "db", "database/creds/notes", getuid());
+        world_add(w, "tls", "pki/sign/notes", getuid());
         w->waiting = "tls";
         for (size_t i = 0; i < array_len(cases); i++) {
                 cleanup_free char *expected = mem_printf("tls: waits for %s, until 20", cases[i].text);
@@ -293,7 +295,7 @@ static void rotate_tells_what_is_waited_for(void **state)
 
                 json_object_set_new(tls, "name", json_string("tls"));
                 json_decref(w->status);
-                w->status = json_pack("{s:[o]}", "secrets", tls);
+                w->status = json_pack("{s:s,s:[o]}", "version", "0.1.0", "secrets", tls);
                 begin(w, &r, rotate_no_wait, NULL);
                 finish(w, &r);
                 assert_int_equal(r.code, CTL_DONE);
@@ -322,6 +324,7 @@ static void status_is_a_table_for_people(void **state)
         struct world *w = *state;
         struct run r;
 
+        world_add(w, "db", "database/creds/notes", getuid());
         set_status(w, "dynamic", 7, 1);
         json_object_set_new(w->status, "warnings", json_pack("[s]", "swap is on"));
         begin(w, &r, status_table, NULL);
@@ -341,6 +344,7 @@ static void status_tells_what_is_wrong(void **state)
         json_t *db;
         struct run r;
 
+        world_add(w, "db", "database/creds/notes", getuid());
         set_status(w, "dynamic", 0, 1);
         db = json_array_get(json_object_get(w->status, "secrets"), 0);
         json_object_set_new(db, "last_error", json_string("Vault is sealed"));
@@ -366,7 +370,7 @@ static void status_is_json_for_programs(void **state)
 
         json_decref(w->status);
         w->status = json_pack("{s:s}", "version", "0.1.0");
-        assert_run(w, status_json, NULL, CTL_DONE, "{\"version\":\"0.1.0\"}\n", "");
+        assert_run(w, status_json, NULL, CTL_DONE, "{\"version\":\"0.1.0\",\"secrets\":[]}\n", "");
 }
 
 static void health_is_the_exit_code(void **state)

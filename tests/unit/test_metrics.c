@@ -109,6 +109,10 @@ static void numbers_are_short_and_exact(void **state)
                 {-3, "-3"},
                 {1795502972, "1795502972"},
                 {9007199254740991.0, "9007199254740991"},
+                {1795502972.000123, "1795502972.000123"},
+                {1795502972.25, "1795502972.25"},
+                {1.9999999, "1.9999999"},
+                {10.1, "10.1"},
                 {0.1, "0.1"},
                 {0.1 + 0.2, "0.30000000000000004"},
                 {1e300, "1e+300"},
@@ -273,6 +277,8 @@ static void samples_of_a_label_are_left_out(void **state)
                       *other = metrics_add(m, METRIC_GAUGE, "o", "Other.", "name", NULL);
         cleanup_buf struct buf out = BUF_INIT;
         unsigned asked = 0;
+        const struct metrics_filter filter = {(const char *const[]){"none", "secret", NULL}, is_not_b, &asked};
+        size_t done = 0;
 
         (void)state;
         metrics_add_rows(m, METRIC_GAUGE, "r", "Rows.", "state,secret", rows_of_two_states, NULL);
@@ -280,7 +286,7 @@ static void samples_of_a_label_are_left_out(void **state)
         metric_set(kept, 2, "b");
         metric_inc(gone, 1, "a", "b");
         metric_set(other, 3, "b");
-        metrics_write_for(m, &out, (const char *const[]){"none", "secret", NULL}, is_not_b, &asked);
+        assert_true(metrics_write_piece(m, &out, &filter, &done));
         assert_string_equal(buf_text(&out), "# HELP k Kept.\n# TYPE k gauge\nk{secret=\"a\"} 1\n"
                                             "# HELP o Other.\n# TYPE o gauge\no{name=\"b\"} 3\n"
                                             "# HELP r Rows.\n# TYPE r gauge\nr{state=\"x\",secret=\"a\"} 1\n");
