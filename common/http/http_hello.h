@@ -21,7 +21,7 @@ struct http_hello {                          /* all zero at first */
  * than HELLO_MAX, be it the first or the one after a HelloRetryRequest.
  */
 enum hello_scan { HELLO_MORE, HELLO_WHOLE, HELLO_REFUSED };
-/* What the client sent next, cut as it may be; from the first other message on it is silent. */
+/* What the client sent next, cut as it may be; from the first other message on it is silent. Not for what TLS 1.2 has encrypted. */
 enum hello_scan http_hello_feed(struct http_hello *h, const unsigned char *bytes, size_t len);
 
 #endif

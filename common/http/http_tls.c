@@ -58,6 +58,15 @@ static int take_first(struct transport *t, char *bytes, int len)
         return (int)n;
 }
 
+/*
+ * Only TLS 1.3 has a second ClientHello (RFC 8446, 4.1.4). In a resumed TLS 1.2 the Finished comes in its place (RFC 5246, 7.3):
+ * encrypted, yet in a record of the same type. Until a version is agreed OpenSSL names its highest.
+ */
+static bool may_greet_again(const struct transport *t)
+{
+        return SSL_version(t->ssl) >= TLS1_3_VERSION;
+}
+
 static int on_bio_read(BIO *bio, char *bytes, int len)
 {
         struct transport *t = BIO_get_data(bio);
@@ -69,7 +78,8 @@ static int on_bio_read(BIO *bio, char *bytes, int len)
         n = receive(t, bytes, (size_t)len);
         if (n < 0 && t->error == 0)
                 BIO_set_retry_read(bio);
-        if (n > 0 && http_hello_feed(&t->hello, (const unsigned char *)bytes, (size_t)n) == HELLO_REFUSED) {
+        if (n > 0 && may_greet_again(t) &&
+            http_hello_feed(&t->hello, (const unsigned char *)bytes, (size_t)n) == HELLO_REFUSED) {
                 t->error = EMSGSIZE;
                 return -1;
         }

@@ -1,5 +1,6 @@
 """TLS on both sides of notesd: clients that must show a certificate, tickets across a rotation, a database by its name."""
 
+import hashlib
 import datetime
 import os
 import re
@@ -145,6 +146,34 @@ def test_a_long_pipeline_is_answered_and_one_that_is_left_harms_nobody(stand, tl
 
 def serial(s):
     return s.getpeercert()["serialNumber"]
+
+
+def test_no_resumed_handshake_fails_by_chance(stand):
+    """TLS 1.2's encrypted Finished follows the ClientHello, and one in 256 begins like another. TLS 1.3 marks what is encrypted."""
+    app = stand.start(CALM)
+    for version, times in ((ssl.TLSVersion.TLSv1_2, 2000), (ssl.TLSVersion.TLSv1_3, 20)):
+        tls, session = context(stand), None
+        tls.maximum_version = version
+        for i in range(times):
+            with socket.create_connection(("127.0.0.1", app.tls_port), 10) as raw:
+                raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                with tls.wrap_socket(raw, server_hostname="localhost", session=session) as s:
+                    s.sendall(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
+                    assert s.recv(1000).startswith(b"HTTP/1.1 200"), f"{version.name}, connection {i}"
+                    assert s.session_reused == (i > 0)
+                    session = session or s.session
+
+
+def test_a_second_client_hello_that_announces_too_much_is_refused(stand):
+    """The first offers TLS 1.3, two groups and ECDSA, but no key: the server asks for another (RFC 8446, 4.1.4)."""
+    app = stand.start(CALM)
+    extensions = bytes.fromhex("002b 0003 02 0304  000a 0006 0004 0018 0017  000d 0004 0002 0403  0033 0002 0000")
+    hello = b"\3\3" + bytes(32) + bytes.fromhex("00 0002 1302 0100") + len(extensions).to_bytes(2, "big") + extensions
+    with socket.create_connection(("127.0.0.1", app.tls_port), 10) as raw:
+        raw.sendall(bytes([22, 3, 1, 0, len(hello) + 4, 1, 0, 0, len(hello)]) + hello)
+        assert hashlib.sha256(b"HelloRetryRequest").digest() in raw.recv(1000)
+        raw.sendall(bytes.fromhex("14 0303 0001 01  16 0303 0004 01 01ffb8"))
+        wait_until("the refusal", lambda: "connection closed: the handshake failed" in app.process.log_text(), 10)
 
 
 @pytest.mark.fault(56)
