@@ -4,6 +4,8 @@ Used by the demo, by the tests (each test with a prefix of its own) and by the c
 """
 
 import argparse
+import contextlib
+import copy
 import dataclasses
 import http.client
 import json
@@ -27,7 +29,7 @@ class VaultError(Exception):
 
 
 class Vault:
-    """The HTTP API, one call a connection: provisioning is not worth a pool."""
+    """The HTTP API, one call a connection: the server may have been restarted since the last."""
 
     def __init__(self, address, ca_file=None, token=None, timeout=30):
         url = urllib.parse.urlsplit(address)
@@ -36,6 +38,14 @@ class Vault:
         self.token = token
         self._host, self._port, self._timeout = url.hostname, url.port, timeout
         self._tls = ssl.create_default_context(cafile=ca_file) if url.scheme == "https" else None
+        self._kept = None
+
+    @contextlib.contextmanager
+    def one_connection(self):
+        """Gives the same API for a series of calls from one thread: a handshake costs more than most calls."""
+        series = copy.copy(self)
+        with contextlib.closing(self._connect()) as series._kept:
+            yield series
 
     def with_token(self, token):
         return Vault(self.address, self.ca_file, token, self._timeout)
@@ -50,14 +60,15 @@ class Vault:
         all_headers = {"X-Vault-Request": "true", **(headers or {})}
         if self.token:
             all_headers["X-Vault-Token"] = self.token
-        connection = self._connect()
+        connection = self._kept or self._connect()
         try:
             data = None if body is None else json.dumps(body)
             connection.request(method, "/v1/" + path, data, all_headers)
             answer = connection.getresponse()
             return answer.status, answer.read().decode()
         finally:
-            connection.close()
+            if not self._kept:
+                connection.close()
 
     def call(self, method, path, body=None, headers=None):
         status, text = self.raw(method, path, body, headers)
@@ -267,12 +278,13 @@ def provision(vault, names, settings, run_sql, schema, policy):
     provision_root(vault)
     password = random_password()
     run_sql(database_sql(names, password, schema, settings.database_kind))
-    provision_database(vault, names, settings, password)
-    provision_pki(vault, names, settings)
-    provision_kv(vault, names, settings)
-    provision_approle(vault, names, settings, policy)
-    if settings.quota:
-        provision_quota(vault, names)
+    with vault.one_connection() as series:
+        provision_database(series, names, settings, password)
+        provision_pki(series, names, settings)
+        provision_kv(series, names, settings)
+        provision_approle(series, names, settings, policy)
+        if settings.quota:
+            provision_quota(series, names)
 
 
 def main():

@@ -66,15 +66,12 @@ class Ground:
         vault, faults = self.bao.vault(), []
 
         def work(first):
-            connection = vault._connect()  # noqa: SLF001
-            for i in range(first, count, 4):
-                path, body = what(i)
-                connection.request("POST", "/v1/" + path, json.dumps(body), {"X-Vault-Token": vault.token})
-                answer = connection.getresponse()
-                text = answer.read()
-                if answer.status >= 300:
-                    faults.append(f"{path}: {answer.status} {text[:200]}")
-            connection.close()
+            with vault.one_connection() as series:
+                for i in range(first, count, 4):
+                    path, body = what(i)
+                    status, text = series.raw("POST", path, body)
+                    if status >= 300:
+                        faults.append(f"{path}: {status} {text[:200]}")
 
         threads = [threading.Thread(target=work, args=(k,)) for k in range(4)]
         for t in threads:

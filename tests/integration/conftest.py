@@ -16,7 +16,7 @@ pytest_plugins = ["faults"]
 LOG_DIR = os.path.join(TOP, "build", "test-logs")
 STANDS = ("stand", "own_stand", "short")  # fixtures
 LONGEST = ("test_http_tools", "test_rotation", "scenes", "test_fault_vault", "test_http_fuzz", "test_http_page",
-           "test_engine_outage")  # begin first
+           "test_engine_outage", "test_policy")  # begin first
 
 
 def pytest_configure(config):
