@@ -63,7 +63,7 @@ def test_the_next_address_is_asked(scene):
     wait_until("Vault to be away", lambda: not scene.agent.status()["vault"]["reachable"], 10, 0.05)
     renewals = scene.count("sys/leases/renew")
     scene.vault.up()
-    wait_until("a renewal", lambda: scene.count("sys/leases/renew") > renewals, 6, 0.05)
+    wait_until("a renewal", lambda: scene.count("sys/leases/renew") > renewals, scene.model.lease_ttl, 0.05)
     scene.agent.stop()
     scene.agent.address = scene.vault.address
     scene.agent.write_config()

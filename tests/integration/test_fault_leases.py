@@ -96,13 +96,13 @@ def test_a_secret_id_that_cannot_be_read_costs_no_login(stand):
 @side_by_side
 def test_a_secret_id_that_ended_costs_nothing_until_the_token_does(stand):
     """The login before the token's end is refused: told, what there is is served, and a new one is used at once."""
-    stand.provision(**CALM, token_ttl="20s", token_max_ttl="20s")
-    set_role(stand, secret_id_ttl="3s")
+    stand.provision(**CALM, token_ttl="30s", token_max_ttl="30s")
+    set_role(stand, secret_id_ttl="10s")
     stand.start_agent(wrapped=False, grace="1s")
     stand.start_app()
     version, made = version_of(stand), Made(stand)
     with under_load(stand, "ended"):
-        wait_until("the refusal", lambda: stand.agent.status()["token"]["login_refusals"], 20, 0.1)
+        wait_until("the refusal", lambda: stand.agent.status()["token"]["login_refusals"], 30, 0.1)
         assert "secret" in stand.agent.status()["token"]["error"]
         assert version_of(stand) == version and made.logins() == 0
         set_role(stand, secret_id_ttl="1h")
