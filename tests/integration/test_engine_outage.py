@@ -87,7 +87,7 @@ def test_openbao_restarted(stand):
         wait_until("the agent to notice", lambda: stand.agent.status()["vault"]["reachable"], 7, 0.1)
         renewals = len(made.asked("sys/leases/renew"))
         wait_until("a renewal", lambda: len(made.asked("sys/leases/renew")) > renewals, 15, 0.1)
-        wait_until("its answer", lambda: not asked(stand).json()["stale"], 12, 0.1)
+        wait_until("its answer", lambda: not asked(stand).json()["stale"], 6, 0.1)  # before the next renewal
     assert versions(stand) == before
     assert (made.logins(), made.leases()) == (0, 0)
 

@@ -571,7 +571,7 @@ def test_the_access_log_has_one_line_a_request_and_no_text(served):
     try:
         before = second.process.log_text().count("request method=")
         second.ask("POST", "/api/v1/notes", {"text": "a very private matter"})
-        second.ask("GET", "/api/v1/notes?before=12345&limit=7")
+        second.ask("GET", "/api/v1/notes?before=918273645546&limit=7")
         second.ask("GET", "/some/private/path")
         send(door_of(second), b"rubbish\r\n\r\n")
         wait_until("the lines", lambda: second.process.log_text().count("request method=") >= before + 4, 5)
@@ -581,7 +581,7 @@ def test_the_access_log_has_one_line_a_request_and_no_text(served):
                          r"scheme=http client=127\.0\.0\.1\n", log)
         assert "route=none status=404" in log
         assert re.search(r'route=refused status=400 reason="[^"\n]+" scheme=http client=127\.0\.0\.1\n', log)
-        for word in ("private", "12345", "limit=7", "rubbish"):
+        for word in ("private", "918273645546", "limit=7", "rubbish"):
             assert word not in log, word
     finally:
         assert second.stop() == 0

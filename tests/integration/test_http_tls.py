@@ -1,7 +1,7 @@
 """TLS on both sides of notesd: clients that must show a certificate, tickets across a rotation, a database by its name."""
 
-import hashlib
 import datetime
+import hashlib
 import os
 import re
 import select

@@ -36,7 +36,8 @@ struct mariadb {
         char folder[64];
         char *socket, *ca;
         char *version; /* "--version=...", NULL: its own */
-        unsigned port;
+        unsigned port, galera_port;
+        int port_fd, galera_fd;
         pid_t pid;
         MYSQL *root;
         bool is_node; /* of a Galera cluster */
@@ -82,15 +83,17 @@ static int run_shell(const struct mariadb *m, const char *script)
         return run(m, (const char *const[]){"/bin/sh", "-euc", script, NULL});
 }
 
-static unsigned free_port(void)
+/* Bound, but not listening: the server can bind it too, and the kernel gives it to nobody else until *ret_fd is closed. */
+static unsigned reserve_port(int *ret_fd)
 {
         struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
         socklen_t len = sizeof(a);
-        int fd = socket(AF_INET, SOCK_STREAM, 0);
+        int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
+        assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
         assert_int_equal(bind(fd, (struct sockaddr *)&a, sizeof(a)), 0);
         assert_int_equal(getsockname(fd, (struct sockaddr *)&a, &len), 0);
-        close(fd);
+        *ret_fd = fd;
         return ntohs(a.sin_port);
 }
 
@@ -110,7 +113,7 @@ static void serve(struct mariadb *m)
         char *socket_arg cleanup_free = mem_printf("--socket=%s", m->socket);
         char *port cleanup_free = mem_printf("--port=%u", m->port);
         char *options cleanup_free = mem_printf(
-                "--wsrep-provider-options=pc.wait_prim=no;gmcast.listen_addr=tcp://127.0.0.1:%u", free_port());
+                "--wsrep-provider-options=pc.wait_prim=no;gmcast.listen_addr=tcp://127.0.0.1:%u", m->galera_port);
         const char *argv[32] = {MARIADBD,
                                 "--no-defaults",
                                 datadir,
@@ -196,7 +199,8 @@ struct mariadb *mariadb_new_posing(const char *version)
         if (getuid() == 0)
                 assert_int_equal(chown(m->folder, NOBODY, NOBODY), 0);
         m->socket = mem_printf("%s/sock", m->folder);
-        m->port = free_port();
+        m->port = reserve_port(&m->port_fd);
+        m->galera_port = reserve_port(&m->galera_fd);
         install(m);
         if (version)
                 assert_non_null(strstr(mysql_get_server_info(m->root), version));
@@ -233,6 +237,8 @@ struct mariadb *mariadb_free(struct mariadb *m)
 {
         if (!m)
                 return NULL;
+        close(m->port_fd);
+        close(m->galera_fd);
         end(m);
         nftw(m->folder, remove_one, 16, FTW_DEPTH | FTW_PHYS);
         mem_free(m->socket);

@@ -256,7 +256,8 @@ static void certificate_tells_its_facts(void **state)
         (void)state;
         assert_int_equal(certificate_read(pem, &facts, &error), 0);
         assert_in_range(facts.not_before_usec, now - 600 * USEC_PER_SEC, now + 600 * USEC_PER_SEC);
-        assert_int_equal(facts.not_after_usec - facts.not_before_usec, 86400 * USEC_PER_SEC);
+        /* A second may begin while openssl sets the two. */
+        assert_in_range(facts.not_after_usec - facts.not_before_usec, 86400 * USEC_PER_SEC, 86401 * USEC_PER_SEC);
         out = shell("openssl x509 -in t.pem -noout -serial | cut -d= -f2 | tr A-F a-f");
         for (p = out; *p && *p != '\n'; p += 2)
                 n += (size_t)snprintf(want + n, sizeof(want) - n, "%s%.2s", n ? ":" : "", p);

@@ -139,6 +139,8 @@ static void callers_may_close_while_they_wait(void **state)
 
         add_secrets(w, SECRETS_MAX);
         close(begin(w, LAST("explain?uid=1&groups=2,3")));
+        for (unsigned i = 0; i < 5; i++) /* these wait behind each other */
+                close(send_new(w, LAST("status")));
         fd = send_new(w, LAST("status"));
         assert_int_equal(shutdown(fd, SHUT_WR), 0); /* as netcat does */
         assert_lists(w, fd, SECRETS_MAX);
