@@ -12,6 +12,7 @@ import time
 
 import pytest
 
+from daemons import App
 from load import Load
 from servers import wait_until
 
@@ -19,26 +20,23 @@ CALM = {"default_ttl": "1h", "max_ttl": "24h"}
 RST = b"\x01\0\0\0\0\0\0\0"  # SO_LINGER of 0 makes close() send RST
 POST = b"POST /api/v1/notes HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 20\r\n\r\n"
 
-# Opens 2,000 connections with half a request (or half a ClientHello) each, and then 500 more a second.
+# Opens 2,000 connections with half a request (or half a ClientHello) each, and then up to 500 more a second. Prints each thousand.
+# It never catches up after a stall: a burst would evict honest clients that the same stall has kept silent.
 FLOOD = """
-import os, resource, socket, sys, time
-os.nice(5)  # what it costs on its own machine is no part of the fault
+import collections, itertools, resource, socket, sys, time
 most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
 resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-port, half, sockets, begin = int(sys.argv[1]), bytes.fromhex(sys.argv[2]), [], time.monotonic()
-while True:
-    while len(sockets) < 2000 + 500 * (time.monotonic() - begin):
-        s = socket.socket()
-        s.setblocking(False)
-        s.connect_ex(("127.0.0.1", port))
-        sockets.append(s)
-        if len(sockets) % 50 == 0:
-            time.sleep(0.005)
-        try:
-            sockets[-50:][0].send(half)  # one that is connected by now
-        except OSError:
-            pass
-    time.sleep(0.002)
+port, half, sockets, due = int(sys.argv[1]), bytes.fromhex(sys.argv[2]), collections.deque(), 0
+for count in itertools.count(1):
+    sockets.append(socket.create_connection(("127.0.0.1", port), 30))
+    sockets[-1].sendall(half)
+    if count % 1000 == 0:
+        print(count, flush=True)
+    if count > 2000:
+        sockets.popleft().close()
+    if count >= 2000 and count % 10 == 0:
+        time.sleep(max(0, due - time.monotonic()))
+        due = time.monotonic() + 0.02
 """
 
 
@@ -55,38 +53,50 @@ def connections(app):
 
 
 @contextlib.contextmanager
-def flood(port, half, app):
-    with subprocess.Popen([sys.executable, "-c", FLOOD, str(port), half.hex()]) as process:
+def flood(port, half):
+    """Yields a function that waits until so many connections have been opened."""
+    with subprocess.Popen([sys.executable, "-c", FLOOD, str(port), half.hex()], stdout=subprocess.PIPE, text=True) as process:
+        def wait_for(count):
+            assert f"{count}\n" in process.stdout, "the flood has ended"
         try:
-            wait_until("the crowd", lambda: connections(app) >= 900, 60)
-            yield
+            yield wait_for
         finally:
             process.kill()
-    wait_until("the crowd to be gone", lambda: connections(app) < 100, 30)
+
+
+@contextlib.contextmanager
+def second_app(stand, *words):
+    other = App(stand.scratch, stand.agent, stand.pair.root_ca, name=f"{stand.tag}-other").start(words=words)
+    try:
+        yield other
+    finally:
+        assert other.stop() == 0
 
 
 @pytest.mark.fault(53)
 @pytest.mark.parametrize("tls", [False, True], ids=["plain", "tls"])
 def test_honest_clients_keep_their_pace_beside_half_requests(stand, tls):
-    """Where places are scarce, too: no honest request fails, and in the same time at least 0.8 times as many are answered."""
+    """Where places are scarce, too: no honest request fails, and at least 0.8 times as many are answered as by a notesd that is left
+    in peace. Both are measured at once, so that a busy machine slows down both."""
+    words = ("--max-connections", "1000", "--access-log", "off", "--log-level", "info")
     stand.provision(**CALM)
     stand.start_agent()
-    app = stand.start_app("--max-connections", "1000", "--access-log", "off", "--log-level", "info")
+    app = stand.start_app(*words)
     port, half = (app.tls_port, client_hello()[:200]) if tls else (app.port, POST[:60])
-    done = {False: 0, True: 0}
-    with Load(app, each=2, pause=0.02, name="honest") as load:
-        def measure(under_attack):
-            before = load.requests
-            time.sleep(2)
-            done[under_attack] += load.requests - before
-        for turn in range(8):  # more than two only where others are busy on this machine
-            measure(False)
-            with flood(port, half, app):
-                measure(True)
-            if turn and done[True] >= 0.8 * done[False]:
-                break
-    load.check(stand)
-    assert done[True] >= 0.8 * done[False], done
+    with second_app(stand, *words) as other, flood(port, half) as wait_for_flood:
+        wait_for_flood(2000)
+        assert app.ask("GET", "/healthz", tls=tls).status == 200  # all that connected before it has been accepted
+        with Load(app, pause=0.02, name="attacked") as attacked, Load(other, pause=0.02, name="calm") as calm:
+            wait_for_flood(3000)  # both have their database sessions by now
+            before = attacked.requests, calm.requests
+            wait_for_flood(6000)
+            wait_until("enough requests to compare", lambda: calm.requests - before[1] >= 1000, 120)
+            done = attacked.requests - before[0], calm.requests - before[1]
+            assert connections(app) >= 900
+    print(f"{done[0]} requests under attack, {done[1]} beside it")
+    attacked.check(stand)
+    calm.check(stand)
+    assert done[0] >= 0.8 * done[1]
 
 
 @pytest.mark.fault(54)
@@ -158,19 +168,16 @@ def test_what_is_no_tls_is_closed_in_time(stand):
 def test_a_ticket_that_cannot_be_read_costs_a_full_handshake(stand):
     """Of another server, as good as one that has ended."""
     app = stand.start(CALM)
-    other = type(app)(stand.scratch, stand.agent, stand.pair.root_ca, name=f"{stand.tag}-other").start()
     app.tls.maximum_version = ssl.TLSVersion.TLSv1_2  # the session is there when the handshake is done
 
     def shake(port, session=None):
         with socket.create_connection(("127.0.0.1", port), 5) as raw:
             with app.tls.wrap_socket(raw, server_hostname="localhost", session=session) as s:
                 return s.session, s.session_reused
-    try:
+    with second_app(stand) as other:
         session = shake(other.tls_port)[0]
         assert shake(other.tls_port, session)[1]
         assert not shake(app.tls_port, session)[1]
-    finally:
-        assert other.stop() == 0
 
 
 @pytest.mark.fault(59)
