@@ -433,8 +433,10 @@ static void remove_leftovers(struct output_file *out)
 
         for (size_t i = 0; i < out->len; i++)
                 place_sweep(swept, out->blocks[i]->path);
-        if (state_dir && written_load(state_dir, on_written_before, &(struct leftovers){out, swept}))
-                close_gaps(out);
+        if (!state_dir)
+                return;
+        written_load(state_dir, on_written_before, &(struct leftovers){out, swept});
+        close_gaps(out);
 }
 
 static int file_start(const struct output_context *ctx, void **ret_self)

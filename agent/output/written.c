@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -109,13 +110,27 @@ static bool load_line(const char *line, size_t len, off_t at, written_fn fn, voi
         return true;
 }
 
-static bool load_list(const char *state_dir, written_fn fn, void *arg)
+/* No line could be struck from it, and a stale path has somebody else's file removed. */
+static void set_aside(const char *path, int err)
+{
+        cleanup_free char *aside = mem_printf("%s.aside", path);
+
+        if (rename(path, aside) == 0)
+                log_warn("%s: %s; set aside as %s and not used: remove by hand the files that left the configuration",
+                         path, strerror(-err), aside);
+        else
+                warn_damaged(path);
+}
+
+static void load_list(const char *state_dir, written_fn fn, void *arg)
 {
         cleanup_free char *path = mem_printf("%s/" LIST, state_dir), *text = NULL;
         size_t len = 0;
         int err = fs_read_whole(path, LIST_MAX, &text, &len);
-        bool is_whole = err == 0 || err == -ENOENT;
+        bool is_whole = true;
 
+        if (err < 0 && err != -ENOENT)
+                set_aside(path, err);
         for (size_t at = 0, line_len; at < len; at += line_len + 1) {
                 line_len = strcspn(text + at, "\n");
                 if (line_len > 0 && !load_line(text + at, line_len, (off_t)at - 1, fn, arg))
@@ -123,7 +138,6 @@ static bool load_list(const char *state_dir, written_fn fn, void *arg)
         }
         if (!is_whole)
                 warn_damaged(path);
-        return err == 0 || err == -ENOENT;
 }
 
 /* Removed even where the list has no room for it: nothing would keep it true, and a stale path has somebody else's file removed. */
@@ -151,15 +165,14 @@ static void load_old(const char *state_dir, const char *secret, written_fn fn, v
         (void)unlink(path);
 }
 
-bool written_load(const char *state_dir, written_fn fn, void *arg)
+void written_load(const char *state_dir, written_fn fn, void *arg)
 {
-        bool is_read = load_list(state_dir, fn, arg);
         char **secrets = fs_list_names(state_dir, OLD_PREFIX, OLD_SUFFIX);
 
+        load_list(state_dir, fn, arg);
         for (size_t i = 0; secrets[i]; i++) {
                 load_old(state_dir, secrets[i], fn, arg);
                 mem_free(secrets[i]);
         }
         mem_free(secrets);
-        return is_read;
 }

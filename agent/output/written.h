@@ -20,8 +20,8 @@ int written_replace(const char *state_dir, struct written_file *files, size_t le
 typedef void (*written_fn)(const struct written_file *file, void *arg); /* file: borrowed */
 /*
  * Tells of each file that an earlier life of the agent wrote, whatever the configuration says; of some more than once. What is damaged is
- * left out, with a warning. Return: false: the list is there but could not be read.
+ * left out, with a warning. A list that cannot be read is renamed to NAME.aside.
  */
-bool written_load(const char *state_dir, written_fn fn, void *arg);
+void written_load(const char *state_dir, written_fn fn, void *arg);
 
 #endif

@@ -539,7 +539,7 @@ static unsigned remembered(const struct world *w)
 {
         unsigned count = 0;
 
-        assert_true(written_load(w->folder, count_file, &count));
+        written_load(w->folder, count_file, &count);
         return count;
 }
 
@@ -632,6 +632,30 @@ static void a_line_cut_short_spoils_no_other(void **state)
         assert_false(exists(w, "db.json"));
 }
 
+/* Nobody can strike a line from it, and a later start would remove what others have put at that path. */
+static void a_list_that_cannot_be_read_is_set_aside(void **state)
+{
+        struct world *w = *state;
+        cleanup_free char *list = mem_printf("%s/files.jsonl", w->folder);
+        struct stat readable;
+
+        set_output(w, 1, "second.json", &format_json);
+        start_with_state(w);
+        publish(w, "{}");
+        output_file.stop(w->self);
+        assert_int_equal(stat(list, &readable), 0);
+        assert_int_equal(truncate(list, (off_t)1 << 30), 0); /* too large: no mode keeps root from reading */
+        start(w);
+        w->secret.outputs_len = 1;
+        output_file.reconfigure(w->self, &w->config);
+        put(w, "second.json", "theirs");
+        if (!exists(w, "files.jsonl.aside"))
+                assert_int_equal(truncate(list, readable.st_size), 0);
+        restart_without_blocks(w);
+        assert_content(w, "second.json", "theirs");
+        assert_true(exists(w, "files.jsonl.aside") && !exists(w, "db.json"));
+}
+
 static void lists_of_earlier_versions_are_taken_over(void **state)
 {
         struct world *w = *state;
@@ -676,6 +700,7 @@ int main(void)
                 T(files_are_forgotten_at_once_and_in_place),
                 T(nothing_is_removed_through_a_link_of_somebody_else),
                 T(a_line_cut_short_spoils_no_other),
+                T(a_list_that_cannot_be_read_is_set_aside),
                 T(lists_of_earlier_versions_are_taken_over),
         };
 
