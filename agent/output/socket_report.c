@@ -53,10 +53,12 @@ static void on_gone(struct http_request *req, void *arg)
 static void on_turn(void *arg)
 {
         struct socket_report *r = arg;
-        bool is_late = clock_monotonic_usec() >= r->late_usec;
+        uint64_t now = clock_monotonic_usec();
 
+        if (r->late_usec == 0)
+                r->late_usec = now + SOCKET_REPORT_LATE_USEC;
         while (!r->piece(r)) {
-                if (!is_late) {
+                if (now < r->late_usec) {
                         loop_timer_in(r->turn, 0);
                         return;
                 }
@@ -79,7 +81,6 @@ struct socket_report *socket_report_new(const struct socket_call *call, const ch
 void socket_report_start(struct socket_report *r)
 {
         r->turn = loop_timer_new(r->call.o->ctx.loop, on_turn, r);
-        r->late_usec = clock_monotonic_usec() + SOCKET_REPORT_LATE_USEC;
         TAILQ_INSERT_TAIL(&r->call.o->reports, r, link);
         http_request_on_gone(r->call.req, on_gone, r);
         if (first_of_user(r) == r)

@@ -9,7 +9,7 @@
 #include "common/unixsock.h"
 
 #define SOCKET_REPORT_SECRETS 100 /* in one piece */
-/* A report that old is finished in one turn: a caller that makes all turns long must not starve it. */
+/* So long after its first piece a report is finished in one turn: a caller that makes all turns long must not starve it. */
 #define SOCKET_REPORT_LATE_USEC (2 * USEC_PER_SEC)
 
 struct socket_report;
@@ -26,7 +26,7 @@ struct socket_report {
         /* private */
         TAILQ_ENTRY(socket_report) link;
         struct loop_timer *turn;
-        uint64_t late_usec; /* CLOCK_MONOTONIC */
+        uint64_t late_usec; /* CLOCK_MONOTONIC; 0: it waits for its first piece */
         const char *type;
         socket_piece_fn piece;
         char *last; /* the name of the secret that the last piece ended with */

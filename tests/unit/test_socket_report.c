@@ -179,6 +179,27 @@ static void long_turns_do_not_delay_a_report_for_ever(void **state)
         assert_lists(w, fd, SECRETS_MAX);
 }
 
+/* Else a user could make each turn long by asking more often than can be answered. */
+static void a_report_is_not_late_for_waiting_behind_others(void **state)
+{
+        struct world *w = *state;
+        int fds[2];
+
+        add_secrets(w, SECRETS_MAX);
+        for (size_t i = 0; i < array_len(fds); i++)
+                fds[i] = send_new(w, LAST("status"));
+        w->stops_at_describe = true;
+        while (w->described < 2 * SOCKET_REPORT_SECRETS) /* both have been read by then */
+                assert_int_equal(loop_run(w->loop), 0);
+        usleep(SOCKET_REPORT_LATE_USEC + 1);
+        while (w->described <= SECRETS_MAX)
+                assert_int_equal(loop_run(w->loop), 0);
+        assert_int_equal(w->described, SECRETS_MAX + SOCKET_REPORT_SECRETS);
+        w->stops_at_describe = false;
+        for (size_t i = 0; i < array_len(fds); i++)
+                assert_lists(w, fds[i], SECRETS_MAX);
+}
+
 static void pipelined_reports_are_answered_in_order(void **state)
 {
         struct world *w = *state;
@@ -240,8 +261,9 @@ int main(void)
                 T(lists_are_whole_around_the_end_of_a_piece), T(rights_count_in_each_piece),
                 T(secrets_come_and_go_between_two_pieces),    T(explaining_one_looks_at_no_other),
                 T(callers_may_close_while_they_wait),         T(a_stranger_is_not_ahead_of_an_operator),
-                T(long_turns_do_not_delay_a_report_for_ever), T(pipelined_reports_are_answered_in_order),
-                T(the_end_amid_a_report_sends_no_half),       T(metrics_are_cut_between_large_families),
+                T(long_turns_do_not_delay_a_report_for_ever), T(a_report_is_not_late_for_waiting_behind_others),
+                T(pipelined_reports_are_answered_in_order),   T(the_end_amid_a_report_sends_no_half),
+                T(metrics_are_cut_between_large_families),
         };
 
         return cmocka_run_group_tests_name("socket_report", tests, NULL, NULL);
