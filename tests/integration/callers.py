@@ -121,18 +121,22 @@ def crowd(path, number):
             return
 
 
-def pace(path, name, number):
-    """Reads a secret so many times, on a connection of its own each time. Prints the 99th percentile, in ms."""
-    taken = []
-    for _ in range(int(number)):
+def pace(name, number, *paths):
+    """
+    Reads a secret so many times from each agent, by turns and on a connection of its own each time. Prints a line for each agent:
+    the median and the 99th percentile, in ms.
+    """
+    taken = {path: [] for path in paths}
+    for path in paths * int(number):
         began = time.perf_counter()
         with socket.socket(socket.AF_UNIX) as s:
             s.settimeout(10)
             s.connect(path)
             if status(s, name) != 200:
                 sys.exit("it was refused")
-        taken.append(time.perf_counter() - began)
-    print(1000 * sorted(taken)[len(taken) * 99 // 100], flush=True)
+        taken[path].append(time.perf_counter() - began)
+    for times in taken.values():
+        print(*(1000 * sorted(times)[len(times) * percent // 100] for percent in (50, 99)), flush=True)
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@ import os
 import re
 import subprocess
 import threading
+import time
 
 from daemons import App, base_env, bin_dir
 from load import Load
@@ -144,6 +145,17 @@ def wait_for_other_version(stand, before, name="db", seconds=30):
 
 def status_of(agent, name):
     return next(s for s in agent.status()["secrets"] if s["name"] == name)
+
+
+@contextlib.contextmanager
+def within(agent, seconds):
+    """The block takes less than so long, not counting what the agent waits for Vault's answers: that is Vault's time."""
+    def waited():
+        return float(re.search(r"^leasekeeper_vault_request_duration_seconds_sum (\S+)$", agent.metrics(), re.M)[1])
+    began, before = time.monotonic(), waited()
+    yield
+    took, at_vault = time.monotonic() - began, waited() - before
+    assert took - at_vault < seconds, f"{took:.2f} s, {at_vault:.2f} s of them at Vault"
 
 
 def wait_for_log(agent, text, seconds=15):

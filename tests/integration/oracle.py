@@ -57,6 +57,23 @@ def check_metrics(read_metrics):
     raise AssertionError(f"/metrics took {taken} s")
 
 
+@contextlib.contextmanager
+def at_once(app, *routes):
+    """
+    In the block notesd answers these routes within a second, and no turn of its loop takes longer. By its own clock: the test's
+    also counts the time that the test itself waits for a processor.
+    """
+    series = [("notesd_loop_stall_seconds", ""), *(("notesd_http_request_duration_seconds", f'route="{r}",') for r in routes)]
+
+    def late():
+        samples = dict(line.rsplit(" ", 1) for line in app.metrics().splitlines() if line)
+        return {name + " " + labels: int(samples[f'{name}_bucket{{{labels}le="+Inf"}}']) -
+                int(samples[f'{name}_bucket{{{labels}le="1"}}']) for name, labels in series}
+    before = late()
+    yield
+    assert late() == before, "some took more than a second"
+
+
 def check_daemon(part, recovers):
     """part: an Agent or an App that runs. Return: {where: text} for check_texts()."""
     check_alive(part.process)

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from conftest import LOG_DIR, finish
-from lease_support import CALM, Made, relaunch, under_load, user_of, version_of, versions
+from lease_support import CALM, Made, relaunch, under_load, user_of, version_of, versions, within
 from load import Client, Load
 from servers import wait_until
 from stand import Pair, Stand
@@ -47,7 +47,8 @@ def asked(stand, name="db"):
 def test_sealed_for_longer_than_half_a_lease_and_beyond_the_end_of_another(stand, short):
     """
     20 s: renewed after the unseal, nothing minted, no failed request. 4 s: not served after its end, with the reason;
-    again within 2 s of the unseal, with one lease. Neither logs in. An agent killed meanwhile serves what it saved.
+    again within 2 s of the unseal and what Vault takes, with one lease. Neither logs in.
+    An agent killed meanwhile serves what it saved.
     """
     made, made_short = Made(stand), Made(short)
     stand.start({"default_ttl": "20s", "max_ttl": "1h", "quota": False})
@@ -63,9 +64,8 @@ def test_sealed_for_longer_than_half_a_lease_and_beyond_the_end_of_another(stand
         relaunch(stand.agent, 3)
         wait_until("more than half of a lease", lambda: time.monotonic() > began + 10.5, 15)
         stand.bao.unseal()
-        unsealed = time.monotonic()
-        wait_until("the short one to be served", short.agent.is_ready, 10)  # not by a peer: its start would count
-        assert time.monotonic() - unsealed < 2
+        with within(short.agent, 2):
+            wait_until("the short one to be served", short.agent.is_ready, 5)  # rule 9. Not by a peer: its start would count
         assert asked(short).status == 200
         wait_until("the long one to be renewed", lambda: made.asked("sys/leases/renew"), 15, 0.1)
         assert version_of(stand) == version

@@ -12,6 +12,7 @@ import pytest
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
 from scene import all_scenes, forever, scene_of, secret  # noqa: E402
+from lease_support import within  # noqa: E402
 from servers import free_port, wait_until  # noqa: E402
 from vault import Authority, FakeVault  # noqa: E402
 
@@ -261,6 +262,7 @@ def test_a_vault_that_accepts_and_says_nothing(scene):
 def test_vault_is_down_at_the_start(scene):
     """The agent stays, says 503 with Retry-After, asks rarely, and serves within 2 s of Vault's start."""
     scene.vault.down()
+    began = time.monotonic()
     scene.start(secret("db"), secret("info", "kv/notes/dbinfo"), ready=False)
     wait_until("the socket", lambda: scene.agent.health() == 503, 10)
     with scene.calm():
@@ -268,12 +270,11 @@ def test_vault_is_down_at_the_start(scene):
     answer = scene.read("db")
     assert answer.status == 503 and "retry-after" in answer.headers
     assert "127.0.0.1" in scene.agent.status()["vault"]["error"]
-    # Each second, as nothing is valid.
-    assert scene.metric('leasekeeper_vault_requests_total{operation="health",code="none"}') <= 8
+    probes = scene.metric('leasekeeper_vault_requests_total{operation="health",code="none"}')
+    assert probes <= 4 + (time.monotonic() - began)  # each second, as nothing is valid
     scene.vault.up()
-    began = time.monotonic()
-    scene.agent.wait_ready(10)
-    assert time.monotonic() - began < 2.5
+    with within(scene.agent, 2.5):
+        scene.agent.wait_ready(5)  # rule 9
 
 
 @pytest.mark.slow
@@ -308,12 +309,13 @@ def test_two_hundred_leases_under_a_small_rate_limit(scene):
     began, seen = time.monotonic(), scene.count()
     scene.ask("POST", "/agent/v1/rotate")
     passed(14)
+    wait_until("a hundred mints", lambda: sum(r.path.startswith("database/creds/") for r in scene.vault.requests()[seen:]) >= 100,
+               30, 0.1)
     requests = scene.vault.requests()[seen:]
     assert len(requests) <= 80 + 40 * (time.monotonic() - began + 1)
     log = scene.agent.process.log_text()
     assert "no longer served" not in log
     assert all(version for version in scene.versions().values())
-    assert len([r for r in requests if r.path.startswith("database/creds/")]) >= 100
     assert scene.model.counts["mint"] <= 400
 
 

@@ -178,14 +178,14 @@ def test_five_seconds_without_an_answer(own_stand):
     own_stand.mariadb.process.send(signal.SIGSTOP)
     begin, asked = time.monotonic(), []
     try:
-        while time.monotonic() - begin < 5:
-            for tls in (False, True):
-                asked += [Later(post, app, f"hung {len(asked)}", None, tls), Later(app.ask, "GET", "/api/v1/notes", None, None, tls)]
-            for path in ("/healthz", "/metrics"):
-                now = time.monotonic()
-                assert app.ask("GET", path).status == 200
-                assert time.monotonic() - now < 1, path
-            time.sleep(0.2)
+        with oracle.at_once(app, "/healthz", "/metrics"):
+            while time.monotonic() - begin < 5:
+                for tls in (False, True):
+                    asked += [Later(post, app, f"hung {len(asked)}", None, tls),
+                              Later(app.ask, "GET", "/api/v1/notes", None, None, tls)]
+                for path in ("/healthz", "/metrics"):
+                    assert app.ask("GET", path).status == 200
+                time.sleep(0.2)
     finally:
         own_stand.mariadb.process.send(signal.SIGCONT)
     resumed = time.monotonic()

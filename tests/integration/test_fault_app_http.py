@@ -12,6 +12,7 @@ import time
 
 import pytest
 
+import oracle
 from daemons import App
 from load import Load
 from servers import wait_until
@@ -206,9 +207,8 @@ def test_metrics_have_no_more_series_for_strange_requests(stand):
         for _ in range(5):
             for tls in (False, True):
                 bomb(300, tls)
-            began = time.monotonic()
-            assert len(series() - before) <= 5, series() - before  # of the others' requests
-            assert time.monotonic() - began < 1
+            with oracle.at_once(app, "/metrics"):
+                assert len(series() - before) <= 5, series() - before  # of the others' requests
         load.wait_enough()
     load.check(stand)
     assert len(before) < 5000

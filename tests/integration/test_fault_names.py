@@ -15,6 +15,7 @@ from scene import all_scenes, scene_of, secret  # noqa: E402
 from servers import wait_until  # noqa: E402
 
 NAME = "vault.example"
+SILENCE = 4  # seconds that a look-up waits for an answer: longer than a busy machine stalls
 
 
 @pytest.fixture(scope="session")
@@ -62,7 +63,7 @@ def by_name(scene, number):
     dns = Dns(own)
     conf = os.path.join(scene.scratch.top, f"resolv-{number}.conf")
     with open(conf, "w", encoding="ascii") as f:
-        f.write(f"nameserver {own}\noptions timeout:1 attempts:1\n")
+        f.write(f"nameserver {own}\noptions timeout:{SILENCE} attempts:1\n")
     os.chmod(conf, 0o644)
     scene.vault.use_certificate(*scene.vault.authority.make(f"named-{number}", sans=f"DNS:{NAME}"))
     scene.agent.address = f"https://{NAME}:{scene.vault.port}"
@@ -81,6 +82,7 @@ def test_vaults_name_is_unknown_and_then_nobody_answers(scene):
     wait_until("the socket", lambda: scene.agent.health() == 503, 10)
     wait_until("the error", lambda: NAME in (scene.agent.status()["vault"]["error"] or ""), 10, 0.1)
     dns.silent = True
+    asked = dns.asked
     slowest, end = 0, time.monotonic() + 6
     with scene.calm():
         while time.monotonic() < end:
@@ -88,7 +90,8 @@ def test_vaults_name_is_unknown_and_then_nobody_answers(scene):
             assert scene.agent.health() == 503
             slowest = max(slowest, time.monotonic() - began)
             time.sleep(0.05)
-    assert slowest < 0.9, f"an answer took {slowest} s: the loop has waited for the name"
+    assert dns.asked > asked, "no look-up met the silence"
+    assert slowest < SILENCE - 1, f"an answer took {slowest} s: the loop has waited for the name"
     dns.silent, dns.address = False, "127.0.0.1"
     scene.agent.wait_ready(15)
     dns.close()

@@ -8,8 +8,10 @@ import subprocess
 
 import pytest
 
+from conftest import LOG_DIR, finish
 from lease_support import CALM, block, run_leasekeeperd
 from servers import wait_until
+from stand import Stand
 
 with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "callers.py"), encoding="utf-8") as _f:
     CALLERS = _f.read()
@@ -151,23 +153,32 @@ def test_a_socket_path_that_is_a_trap_is_refused(stand, trap):
 ROUNDS = 10
 
 
+@pytest.fixture
+def control(request, scratch, pair):
+    """A second stand, which no crowd visits."""
+    stand = Stand(scratch, pair, LOG_DIR)
+    yield stand
+    finish(request, stand)
+
+
 @pytest.mark.fault(41)
 @pytest.mark.root
-def test_a_thousand_idle_clients_slow_nobody_down(stand):
-    """With them, a deaf one and one of a byte a second: the 99th percentile of an honest reader is at most twice that without."""
-    agent, ids = stand.provision(**CALM).start_agent(), stand.ids
-
-    def pace():
-        return float(answer_of("pace", agent.socket, "db", 1000, uid=ids.app, ids=ids))
-    alone, among = [], []
-    for _ in range(ROUNDS):  # the best of each: what this machine does beside is in some rounds, what the crowd does in all
-        alone.append(pace())
+def test_a_thousand_idle_clients_slow_nobody_down(stand, control):
+    """
+    With them, a deaf one and one of a byte a second: median and 99th percentile of an honest reader are at most twice those at
+    an agent without them. He asks both by turns, so that what this machine does beside meets both.
+    """
+    agent, other, ids = stand.provision(**CALM).start_agent(), control.provision(**CALM).start_agent(), stand.ids
+    rounds = []
+    for _ in range(ROUNDS):  # ten reads make a 99th percentile: chance is in some rounds, what the crowd does in all
         with subprocess.Popen(caller("crowd", agent.socket, 1000, uid=ids.stranger, ids=ids), stdin=subprocess.PIPE,
                               stdout=subprocess.PIPE, text=True, cwd="/") as crowd:
             assert crowd.stdout.readline().strip() == "1000"
-            among.append(pace())
+            lines = answer_of("pace", "db", 1000, agent.socket, other.socket, uid=ids.app, ids=ids).splitlines()
             assert "leasekeeper_build_info" in agent.metrics()
             crowd.stdin.close()
-        if min(among) <= 2 * min(alone):
+        among, alone = ([float(word) for word in line.split()] for line in lines)
+        if all(ms <= 2 * ms_alone for ms, ms_alone in zip(among, alone)):
             return
-    raise AssertionError(f"99th percentiles in ms: alone {alone}, among them {among}")
+        rounds.append(f"{among} among them, {alone} alone")
+    raise AssertionError(f"medians and 99th percentiles in ms: {rounds}")

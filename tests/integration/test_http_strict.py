@@ -5,6 +5,7 @@ import json
 import os
 import re
 import resource
+import select
 import signal
 import socket
 import ssl
@@ -343,19 +344,24 @@ def test_one_byte_every_two_seconds_is_cut_by_the_absolute_deadline(app):
     """Head and body have 10 s in all, however alive the peer seems."""
     lines = {"head": b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nX: ", "body": post(b'{"text":"', "Content-Length: 60000")}
     lines |= {what + " over TLS": line for what, line in lines.items()}
+    begin = time.monotonic()  # before any deadline begins
     peers = {what: door_of(app, "TLS" in what).connect() for what in lines}
     peers["TLS hello"] = connect(app, tls=True)
     lines["TLS hello"] = b"\x16\x03\x01\x02\x00"
     ended = {}
-    begin = time.monotonic()
     for what, s in peers.items():
         s.sendall(lines[what])
         s.settimeout(0.01)
+    sent = time.monotonic()
     while len(ended) < len(peers) and time.monotonic() - begin < 20:
-        time.sleep(2)
+        time.sleep(0.05)  # an end is seen when it comes, not one or two bytes later
+        is_due = time.monotonic() - sent >= 2
+        if is_due:
+            sent = time.monotonic()
         for what, s in peers.items():
             try:
-                s.sendall(b"a")
+                if is_due:
+                    s.sendall(b"a")
                 if s.recv(10000) == b"" and what not in ended:
                     ended[what] = time.monotonic() - begin
             except socket.timeout:
@@ -482,15 +488,21 @@ def test_a_database_that_hangs_is_told_of_and_costs_nobody_else(own_stand):
         crowd = [connect(app) for _ in range(2300)]
         ask = b"GET /api/v1/notes HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
         # Whoever waits shares the next query: the first alone hangs in the database, so that all others wait in the queue.
-        crowd[0].sendall(ask)
-        for _ in range(200):
-            assert app.ask("GET", "/healthz").status == 200
+        with oracle.at_once(app, "/healthz"):
+            crowd[0].sendall(ask)
+            for _ in range(200):
+                assert app.ask("GET", "/healthz").status == 200
         for s in crowd[1:]:
             s.sendall(ask)
-        for path in ("/healthz", "/metrics", "/version", "/openapi.json"):
-            asked = time.monotonic()
-            assert app.ask("GET", path).status == 200
-            assert time.monotonic() - asked < 1, path
+        paths = ("/healthz", "/metrics", "/version", "/openapi.json")
+        # Its first look at the metrics stands behind the crowd's requests: reading those is work, not a wait for the database.
+        with oracle.at_once(app, *paths):
+            for path in paths:
+                assert app.ask("GET", path).status == 200
+        answered = select.poll()
+        for s in crowd:
+            answered.register(s, select.POLLIN)
+        assert len(crowd) - len(answered.poll(0)) >= 1000, "they were answered only after those who wait for the database"
         replies = []
         for s in crowd:
             s.settimeout(40)

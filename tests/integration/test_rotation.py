@@ -243,12 +243,12 @@ def test_the_app_survives_the_agents_death(stand):
 def test_outage_is_not_expiry(own_stand):
     """Rule 9: a sealed Vault changes nothing while the lease lives; unsealed, renewals go on."""
     stand = own_stand
-    stand.start({"default_ttl": "12s", "max_ttl": "1h", "quota": False})
+    stand.start({"default_ttl": "24s", "max_ttl": "1h", "quota": False})
     version = stand.secret("db")["version"]
     with Load(stand.app, each=1, name="sealed") as load:
         stand.bao.seal()
-        # Some 4 s of the lease are left then: too few to start one reader after the other.
-        wait_until("the secret to be stale", lambda: status_of(stand.agent, "db")["state"] == "stale", 12)
+        # Its last tenth, in which it is replaced, begins 4.8 s later at the least: a reader, the unseal and a probe must fit in.
+        wait_until("the secret to be stale", lambda: status_of(stand.agent, "db")["state"] == "stale", 24)
         assert stand.secret("db")["stale"]
         stand.bao.unseal()
         wait_until("the secret to be fresh", lambda: not stand.secret("db")["stale"], 12)

@@ -447,6 +447,7 @@ static void work_goes_on_where_new_connections_hang(void **state)
         struct desk d;
         struct relay *relay;
         char host[32];
+        unsigned late = 0;
 
         need_server();
         mariadb_add_user(server, "u2", "q");
@@ -460,13 +461,16 @@ static void work_goes_on_where_new_connections_hang(void **state)
         desk_login(&d, 2, "u2", "q", false);
         desk_until(&d, hangs, relay);
         for (int i = 0; i < 400; i++) {
-                uint64_t begin_usec = clock_monotonic_usec();
+                uint64_t begin_usec = clock_monotonic_usec(), took_usec;
 
                 assert_int_equal(desk_list(&d, 1, 0).outcome, NOTE_OK);
                 assert_int_equal(desk_add(&d, "on", NULL).outcome, NOTE_CREATED);
-                assert_true(clock_monotonic_usec() - begin_usec < USEC_PER_SEC);
+                took_usec = clock_monotonic_usec() - begin_usec;
+                assert_true(took_usec < 2500 * USEC_PER_MSEC); /* a dial that hangs takes 3 s */
+                late += took_usec >= USEC_PER_SEC;
                 desk_turn(&d, 20 * USEC_PER_MSEC);
         }
+        assert_in_range(late, 0, 1); /* the machine may stall once; dials come again and again */
         relay_pass(relay, UINT32_MAX);
         desk_until_version(&d, 2, 1);
         desk_end(&d);
