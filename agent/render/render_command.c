@@ -15,6 +15,8 @@ static void on_again(void *arg)
 {
         struct render *r = arg;
 
+        if (r->in_run) /* that is its try */
+                return;
         r->command_due = true;
         render_command_next(r->all);
 }

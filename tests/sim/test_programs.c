@@ -1,0 +1,149 @@
+/* tests/sim/test_programs.c: commands and hooks of templates, and the program of exec, under a simulated runner. */
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "agent/runner/runner.h"
+#include "agent/store/store.h"
+#include "common/loop.h"
+#include "common/mem.h"
+#include "common/parse.h"
+#include "tests/sim/world.h"
+
+#define DB         "database/creds/notes"
+#define ADMIN      "database/creds/admin"
+#define USER(path) "contents = \"{{ with secret \\\"" path "\\\" }}{{ .Data.username }}{{ end }}\"\n"
+#define COMMAND    "command = [\"a\"]\n"
+#define HOOK       "on_change { exec = [\"a\"] }\n"
+
+/* --- the runner --- */
+
+static struct program {   /* by the first letter of its name */
+        unsigned takes_s; /* that of exec stays until it gets a signal */
+        int exit_code;
+        unsigned runs, dropped;
+} programs['z' + 1];
+
+struct runner_run {
+        struct program *program;
+        struct loop_timer *timer;
+        runner_fn on_end;
+        void *arg;
+};
+
+static struct loop *loop;
+
+static void on_over(void *arg)
+{
+        struct runner_run run = *(struct runner_run *)arg;
+
+        loop_timer_free(run.timer);
+        mem_free(arg);
+        run.on_end(&(struct runner_end){.exit_code = run.program->exit_code, .output = ""}, run.arg);
+}
+
+void __wrap_runner_attach(struct runner *r, struct loop *l);
+void __wrap_runner_attach(struct runner *r, struct loop *l)
+{
+        (void)r;
+        loop = l;
+}
+
+struct runner_run *__wrap_runner_run(struct runner *r, const struct runner_command *c, runner_fn on_end, void *arg);
+struct runner_run *__wrap_runner_run(struct runner *r, const struct runner_command *c, runner_fn on_end, void *arg)
+{
+        struct runner_run *run = mem_new(sizeof(*run));
+
+        (void)r;
+        *run = (struct runner_run){&programs[(int)c->argv[0][0]], loop_timer_new(loop, on_over, run), on_end, arg};
+        run->program->runs++;
+        if (c->timeout_usec > 0)
+                loop_timer_in(run->timer, run->program->takes_s * USEC_PER_SEC + 1000);
+        return run;
+}
+
+void __wrap_runner_signal(struct runner_run *run, int signo);
+void __wrap_runner_signal(struct runner_run *run, int signo)
+{
+        (void)signo;
+        loop_timer_in(run->timer, 0);
+}
+
+void __wrap_runner_drop(struct runner_run *run);
+void __wrap_runner_drop(struct runner_run *run)
+{
+        if (!run)
+                return;
+        run->program->dropped++;
+        loop_timer_free(run->timer);
+        mem_free(run);
+}
+
+/* --- the scene --- */
+
+static int setup(void **state)
+{
+        memset(programs, 0, sizeof(programs));
+        return world_setup(state);
+}
+
+/* Starts the agent with it, or reloads. */
+static void apply(const char *text)
+{
+        cleanup_free char *whole = mem_printf("on_hup = \"reload\"\n%s", text);
+
+        world_config(whole);
+        if (world.running)
+                world_signal(SIGHUP);
+        else
+                world_start();
+        world_run_for(1);
+}
+
+/* new */
+static char *block(const char *name, const char *keys)
+{
+        return mem_printf("template {\n destination = \"%s/%s\"\n perms = \"0600\"\n%s}\n", world.dir, name, keys);
+}
+
+static void apply_template(const char *keys, const char *more)
+{
+        cleanup_free char *template = block("db", keys), *whole = mem_printf("%s%s", template, more);
+
+        apply(whole);
+}
+
+static void rotate(const char *name)
+{
+        assert_int_equal(world_rotate(name), 202);
+        world_run_for(1);
+}
+
+/* --- how often they run --- */
+
+/* The next try of the failure comes due while it runs for another file. */
+static void command_that_succeeds_after_a_failure_is_not_run_again(void **state)
+{
+        programs['a'].exit_code = 1;
+        apply_template(USER(DB) COMMAND "command_timeout = \"5m\"\n", "");
+        world_run_for(600);
+        programs['a'] = (struct program){.takes_s = 100};
+        rotate(DB);
+        world_run_for(3600);
+        assert_int_equal(programs['a'].runs, 1);
+        (void)state;
+}
+
+#define test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+int main(void)
+{
+        const struct CMUnitTest tests[] = {
+                test(command_that_succeeds_after_a_failure_is_not_run_again),
+        };
+
+        return cmocka_run_group_tests(tests, NULL, NULL);
+}
