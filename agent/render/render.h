@@ -30,6 +30,7 @@ struct render {
         struct hooks *hooks;         /* on_change, on_failure; NULL: none */
         struct secret *variable;     /* of an env_template: as the program of exec gets it; NULL: none yet */
         uint64_t version;            /* of the file, for the hooks */
+        uint64_t retry;              /* the place of its command among those that are tried again; 0: its first try */
         bool required;               /* the agent is not ready, and -exit-after-auth no success, without it */
         bool hooks_due;              /* the file changed, and they are to be told after the others of its pass */
         bool due;                    /* it stands in the list of those to be rendered */
@@ -59,6 +60,7 @@ struct renders {
         uint64_t patience_usec; /* CLOCK_BOOTTIME: until then commands wait for all files */
         bool is_ending; /* the secrets leave the store, and none is asked for any more */
         unsigned passes;
+        uint64_t retries;
         uint64_t failed_usec; /* CLOCK_BOOTTIME: since then one has failed for good; 0: none */
 };
 

@@ -18,6 +18,7 @@ static void on_again(void *arg)
         if (r->in_run) /* that is its try */
                 return;
         r->command_due = true;
+        r->retry = ++r->all->retries;
         render_command_next(r->all);
 }
 
@@ -31,6 +32,7 @@ void render_command_due(struct render *r)
         if (!r->command)
                 return;
         r->owes_command = r->command_due = true;
+        r->retry = 0;
         r->in_run = false; /* what runs now may have read the old file */
 }
 
@@ -178,12 +180,15 @@ static bool waits_for_files(const struct renders *all)
         return false;
 }
 
+/* Those of new files first; those that failed take turns. */
 static struct render *next_of(const struct renders *all)
 {
+        struct render *next = NULL;
+
         for (size_t i = 0; i < all->followed_len; i++)
-                if (all->followed[i]->command_due)
-                        return all->followed[i];
-        return NULL;
+                if (all->followed[i]->command_due && (!next || all->followed[i]->retry < next->retry))
+                        next = all->followed[i];
+        return next;
 }
 
 void render_command_next(struct renders *all)

@@ -138,11 +138,33 @@ static void command_that_succeeds_after_a_failure_is_not_run_again(void **state)
         (void)state;
 }
 
+static void commands_that_hang_keep_no_other_from_its_turn(void **state)
+{
+        cleanup_free char *b = block("b", "contents = \"b\"\n command = [\"b\"]\n"),
+                          *c = block("c", "contents = \"c\"\n command = [\"c\"]\n"),
+                          *d = block("d", "contents = \"d\"\n command = [\"d\"]\n"),
+                          *db = block("db", USER(DB) COMMAND), *all = mem_printf("%s%s%s%s", b, c, d, db);
+
+        programs['b'] = programs['c'] = programs['d'] = (struct program){.takes_s = 30, .exit_code = 1};
+        programs['a'].exit_code = 1;
+        apply(all);
+        world_run_for(91);
+        assert_int_equal(programs['a'].runs, 1);
+        programs['a'].exit_code = 0;
+        world_run_for(100);
+        assert_int_equal(programs['a'].runs, 2);
+        rotate(DB);
+        world_run_for(30);
+        assert_int_equal(programs['a'].runs, 3);
+        (void)state;
+}
+
 #define test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 int main(void)
 {
         const struct CMUnitTest tests[] = {
                 test(command_that_succeeds_after_a_failure_is_not_run_again),
+                test(commands_that_hang_keep_no_other_from_its_turn),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
