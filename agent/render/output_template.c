@@ -55,7 +55,7 @@ static void render_free(struct render *r)
         render_wants_keep(r->all->wants, &r->edges, 0);
         target_free(r->target);
         target_free(r->command);
-        hooks_free(r->hooks);
+        render_hooks_free(r);
         secret_free(r->variable);
         loop_timer_free(r->wait);
         file_watch_free(r->watch);
@@ -127,7 +127,7 @@ static struct render *render_new(struct renders *all, const struct render_config
         r->required = cfg->required && (cfg->error_is_fatal || !all->ctx.ends_once_current);
         r->target = target_new(all->ctx.loop, on_again, r);
         r->command = render_command_new(r);
-        r->hooks = render_hooks_new(r);
+        render_hooks_new(r);
         if (cfg->quiet_usec > 0)
                 r->wait = loop_timer_new(all->ctx.loop, on_again, r);
         return r;
@@ -221,10 +221,7 @@ static struct name_map *retire(struct renders *all)
                 struct render *r = all->items[i];
 
                 name_map_put(there, r->cfg->destination, r);
-                r->cfg = NULL;
                 target_stop(r->target);
-                r->hooks_due = !render_hooks_are_done(r);
-                r->hooks = hooks_free(r->hooks);
                 r->wait = loop_timer_free(r->wait);
                 r->watch = file_watch_free(r->watch);
                 all->old[all->old_len++] = r;
@@ -248,21 +245,21 @@ static void inherit(struct renders *all, const struct name_map *there)
                 old->saved_command_owed = old->saved_hooks_owed = false;
                 r->complete = old->complete;
                 render_wants_inherit(r, &r->edges, old->edges);
-                if (old->owes_command)
-                        render_command_due(r);
-                if (old->hooks_due)
-                        render_hooks_due(r);
+                render_command_inherit(r, old);
+                render_hooks_inherit(r, old);
         }
 }
 
-/* What is owed to those that left the configuration; the one before is alive still. */
-static void forget_owed(struct renders *all, const struct renders_config *before, const struct name_map *there)
+/* What no other has taken over; the configuration before is alive still. */
+static void forget_old(struct renders *all, const struct renders_config *before, const struct name_map *there)
 {
         for (size_t i = 0; i < before->len; i++) {
-                const struct render *old = name_map_get(there, before->items[i].destination);
+                struct render *old = name_map_get(there, before->items[i].destination);
 
-                if (old && (old->saved_command_owed || old->saved_hooks_owed))
+                if (old->saved_command_owed || old->saved_hooks_owed)
                         render_owed_forget(all, before->items[i].destination);
+                render_hooks_free(old);
+                old->cfg = NULL;
         }
 }
 
@@ -277,7 +274,7 @@ static void reconfigure(void *self, const struct config *config)
         sweep_folders(all);
         child_configured(all->child, child);
         inherit(all, there);
-        forget_owed(all, before, there);
+        forget_old(all, before, there);
         refresh_wanted(all);
         render_wants_reconfigure(all->wants, render_on_changed);
         for (size_t i = 0; i < all->len; i++)

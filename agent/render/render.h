@@ -12,6 +12,7 @@ struct child;
 struct file_watch;
 struct hooks;
 struct loop_timer;
+struct render_listener;
 struct runner_command;
 struct runner_run;
 struct secret;
@@ -28,6 +29,7 @@ struct render {
         char **files;
         struct target *command;      /* NULL: it has none */
         struct hooks *hooks;         /* on_change, on_failure; NULL: none */
+        struct render_listener *listener; /* whom they tell */
         struct secret *variable;     /* of an env_template: as the program of exec gets it; NULL: none yet */
         uint64_t version;            /* of the file, for the hooks */
         uint64_t retry;              /* the place of its command among those that are tried again; 0: its first try */
@@ -74,11 +76,14 @@ const char **render_environment(void);               /* new: the agent's, withou
 struct runner_command render_program(char *const *command, const char *const *env); /* borrows both */
 struct target *render_command_new(struct render *r); /* NULL: it has no command */
 void render_command_due(struct render *r);           /* its file is another one */
+void render_command_inherit(struct render *r, const struct render *old); /* after a reload: what is owed, and what runs */
 void render_command_next(struct renders *all);       /* the next that is owed, where none runs and no file is to be waited for */
 void render_command_drop(struct renders *all);       /* the one that runs is of no interest any more */
 
 /* --- render_hook.c --- */
-struct hooks *render_hooks_new(struct render *r); /* NULL: it has none */
+void render_hooks_new(struct render *r); /* where it has any */
+void render_hooks_free(struct render *r);
+void render_hooks_inherit(struct render *r, struct render *old); /* after a reload: those that stay go on as they were */
 void render_hooks_due(struct render *r);                /* its file is another one */
 void render_hooks_run(const struct renders *all);       /* of all whose files are */
 void render_on_failing(struct render *r);

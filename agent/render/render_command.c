@@ -47,6 +47,15 @@ static bool is_equal(const struct render_config *a, const struct render_config *
         return !*x && !*y;
 }
 
+void render_command_inherit(struct render *r, const struct render *old)
+{
+        if (!old->owes_command || !r->command)
+                return;
+        render_command_due(r);
+        r->in_run = old->in_run && is_equal(r->cfg, old->cfg);
+        r->command_due = !r->in_run;
+}
+
 /* What speaks of the agent alone, or would let its child speak for it. */
 static bool is_ours(const char *variable)
 {

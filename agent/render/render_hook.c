@@ -1,26 +1,57 @@
 /* agent/render/render_hook.c: the on_change and on_failure hooks of templates. */
 #include "agent/output/hook.h"
 #include "agent/render/render.h"
+#include "common/mem.h"
+
+struct render_listener { /* hooks outlive a reload, and a struct render and its destination do not */
+        struct render *render;
+        char *name;
+};
 
 static void on_done(void *arg)
 {
-        struct render *r = arg;
+        struct render *r = ((struct render_listener *)arg)->render;
 
         render_settle(r);
         render_owed_save(r, false);
 }
 
-struct hooks *render_hooks_new(struct render *r)
+void render_hooks_new(struct render *r)
 {
         struct output_context ctx = r->all->ctx;
-        struct hooks *h;
 
         if (r->cfg->hooks.len == 0)
-                return NULL;
+                return;
         ctx.ends_once_current = ctx.ends_once_current && r->required; /* else their failure ends nothing */
-        h = hooks_new(&ctx, r->cfg->destination, on_done, r);
-        hooks_configure(h, &r->cfg->hooks);
-        return h;
+        r->listener = mem_new(sizeof(*r->listener));
+        *r->listener = (struct render_listener){.render = r, .name = mem_strdup(r->cfg->destination)};
+        r->hooks = hooks_new(&ctx, r->listener->name, on_done, r->listener);
+        hooks_configure(r->hooks, &r->cfg->hooks);
+}
+
+void render_hooks_free(struct render *r)
+{
+        r->hooks = hooks_free(r->hooks);
+        if (r->listener)
+                mem_free(r->listener->name);
+        r->listener = mem_free(r->listener);
+}
+
+void render_hooks_inherit(struct render *r, struct render *old)
+{
+        if (!r->hooks || !old->hooks)
+                return;
+        render_hooks_free(r);
+        r->hooks = old->hooks;
+        r->listener = old->listener;
+        r->listener->render = r;
+        r->version = old->version;
+        r->hooks_due = old->hooks_due;
+        old->hooks = NULL;
+        old->listener = NULL;
+        hooks_configure(r->hooks, &r->cfg->hooks);
+        if (!r->hooks_due) /* a new one stands for one that had not succeeded */
+                hooks_changed(r->hooks, r->version);
 }
 
 void render_hooks_due(struct render *r)

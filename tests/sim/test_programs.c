@@ -159,12 +159,63 @@ static void commands_that_hang_keep_no_other_from_its_turn(void **state)
         (void)state;
 }
 
+/* It may be the program itself that asks for the reload. */
+static void reload_while_it_runs(const char *keys)
+{
+        programs['a'].takes_s = 10;
+        apply_template(keys, "");
+        apply_template(keys, "");
+        world_run_for(60);
+        assert_int_equal(programs['a'].runs, 1);
+        assert_int_equal(programs['a'].dropped, 0);
+        rotate(DB);
+        world_run_for(60);
+        assert_int_equal(programs['a'].runs, 2);
+        assert_int_equal(world_live(), 1);
+}
+
+static void reload_leaves_a_command_that_runs_alone(void **state)
+{
+        reload_while_it_runs(USER(DB) COMMAND);
+        (void)state;
+}
+
+static void reload_leaves_a_hook_that_runs_alone(void **state)
+{
+        reload_while_it_runs(USER(DB) HOOK);
+        (void)state;
+}
+
+static void reload_that_corrects_a_hook_runs_that_one_alone(void **state)
+{
+        programs['b'].exit_code = 1;
+        apply_template(USER(DB) HOOK "on_change { exec = [\"b\"] }\n", "");
+        apply_template(USER(DB) HOOK "on_change { exec = [\"c\"] }\n", "");
+        assert_int_equal(programs['a'].runs, 1);
+        assert_int_equal(programs['c'].runs, 1);
+        (void)state;
+}
+
+static void reload_that_changes_a_command_that_runs_runs_the_new_one(void **state)
+{
+        programs['a'].takes_s = 10;
+        apply_template(USER(DB) COMMAND, "");
+        apply_template(USER(DB) "command = [\"b\"]\n", "");
+        world_run_for(60);
+        assert_int_equal(programs['b'].runs, 1);
+        (void)state;
+}
+
 #define test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 int main(void)
 {
         const struct CMUnitTest tests[] = {
                 test(command_that_succeeds_after_a_failure_is_not_run_again),
                 test(commands_that_hang_keep_no_other_from_its_turn),
+                test(reload_leaves_a_command_that_runs_alone),
+                test(reload_leaves_a_hook_that_runs_alone),
+                test(reload_that_corrects_a_hook_runs_that_one_alone),
+                test(reload_that_changes_a_command_that_runs_runs_the_new_one),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
