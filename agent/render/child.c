@@ -8,7 +8,6 @@
 
 #include "agent/render/render.h"
 #include "agent/runner/runner.h"
-#include "agent/store/store.h"
 #include "common/log.h"
 #include "common/loop.h"
 #include "common/mem.h"
@@ -19,20 +18,14 @@
 #define VARIABLE_MAX  ((size_t)128 << 10) /* execve(2) takes no longer one */
 #define ALL_MAX       ((size_t)4 << 20)
 
-struct used { /* a version that the program has */
-        char *secret;
-        uint64_t version;
-};
-
 struct child {
         struct renders *all;
-        struct runner_run *run;   /* NULL: no program runs */
-        char *program;            /* for messages */
-        struct secret *variables; /* what it has; with restart_on_secret_changes = "never" what it could have */
-        struct used *used;
-        size_t used_len;
-        struct loop_timer *timer; /* until a change is acted upon; until a program that was told to end is killed */
-        int stop_signo;           /* as configured when it started */
+        struct runner_run *run;    /* NULL: no program runs */
+        char *program;             /* for messages */
+        struct secret *variables;  /* what it has; with restart_on_secret_changes = "never" what it could have */
+        struct render_edge *edges; /* the versions that it has */
+        struct loop_timer *timer;  /* until a change is acted upon; until a program that was told to end is killed */
+        int stop_signo;            /* as configured when it started */
         uint64_t kill_usec;
         bool is_stopping; /* it was told to end */
         bool is_leaving;  /* the agent ends: no other one follows */
@@ -108,43 +101,19 @@ static const char **environment_of(const struct renders *all, const struct secre
 
 /* --- the versions that it uses --- */
 
-static void use(struct store_secret *s, void *arg)
-{
-        struct child *c = arg;
-        const struct store_version *v = store_current(s);
-
-        if (!v)
-                return;
-        c->used = mem_resize(c->used, c->used_len + 1, sizeof(*c->used));
-        c->used[c->used_len++] = (struct used){.secret = mem_strdup(store_name(s)), .version = v->number};
-        store_hold_version(c->all->ctx.store, s, v->number, STORE_CHILD, true);
-}
-
-static bool is_used(const struct child *c, const struct used *u)
-{
-        for (size_t i = 0; i < c->used_len; i++)
-                if (c->used[i].version == u->version && strcmp(c->used[i].secret, u->secret) == 0)
-                        return true;
-        return false;
-}
-
-/* Their leases live on while a program has them (rule 3): what the one before had is let go when the next one starts. */
+/* Their leases live on while a program has them (rule 3): what the one before had is let go when the next one starts, or none does. */
 static void use_current(struct child *c)
 {
-        struct used *before = c->used;
-        size_t len = c->used_len;
+        struct renders *all = c->all;
+        struct render_edge *before = c->edges;
 
-        c->used = NULL;
-        c->used_len = 0;
-        render_wants_used(c->all->wants, use, c);
-        for (size_t i = 0; i < len; i++) {
-                struct store_secret *s = store_find(c->all->ctx.store, before[i].secret);
-
-                if (s && !is_used(c, &before[i]))
-                        store_hold_version(c->all->ctx.store, s, before[i].version, STORE_CHILD, false);
-                mem_free(before[i].secret);
-        }
-        mem_free(before);
+        c->edges = NULL;
+        for (size_t i = 0; i < all->len; i++)
+                if (all->items[i]->cfg->is_variable)
+                        render_wants_hand_over(all->wants, all->items[i]->edges, &c->edges);
+        if (before)
+                loop_timer_in(all->timer, 0); /* for the sweep */
+        render_wants_drop(all->wants, &before);
 }
 
 /* --- the program --- */
@@ -225,6 +194,8 @@ static void look(struct child *c, bool is_due)
         if (!c->all->config->child.command) {
                 if (c->run)
                         stop(c);
+                else
+                        use_current(c);
                 return;
         }
         variables = all_variables(c->all);
@@ -276,9 +247,7 @@ struct child *child_free(struct child *c)
         runner_drop(c->run);
         loop_timer_free(c->timer);
         secret_free(c->variables);
-        for (size_t i = 0; i < c->used_len; i++)
-                mem_free(c->used[i].secret);
-        mem_free(c->used);
+        render_wants_drop(c->all->wants, &c->edges);
         mem_free(c->program);
         return mem_free(c);
 }

@@ -52,7 +52,7 @@ static void on_commands(void *arg)
 
 static void render_free(struct render *r)
 {
-        render_wants_keep(r->all->wants, &r->edges, 0);
+        render_wants_drop(r->all->wants, &r->edges);
         target_free(r->target);
         target_free(r->command);
         render_hooks_free(r);
@@ -367,9 +367,9 @@ static void stop(void *self)
 {
         struct renders *all = self;
 
-        all->child = child_free(all->child);
         store_unsubscribe(all->ctx.store, on_store, all);
         render_wants_stop(all->wants);
+        all->child = child_free(all->child);
         render_command_drop(all);
         free_old(all);
         for (size_t i = 0; i < all->len; i++)

@@ -97,7 +97,7 @@ static void write_output(struct render *r, const struct secret *output)
                 render_hooks_due(r);
         }
         render_owed_save(r, false);
-        render_wants_written(r->edges);
+        render_wants_written(r->all->wants, r->edges);
         render_settle(r);
 }
 

@@ -10,6 +10,7 @@
 #include "common/fs.h"
 #include "common/json.h"
 #include "common/log.h"
+#include "common/loop.h"
 #include "common/mem.h"
 #include "common/name_map.h"
 
@@ -24,7 +25,8 @@ bool render_hooks_are_done(const struct render *r)
 
 void render_settle(struct render *r)
 {
-        render_wants_settle(r->all->wants, r->edges, !r->owes_command && render_hooks_are_done(r));
+        if (render_wants_settle(r->all->wants, &r->edges, !r->owes_command && render_hooks_are_done(r)))
+                loop_timer_in(r->all->timer, 0);
 }
 
 /* new */

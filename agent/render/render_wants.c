@@ -23,17 +23,18 @@ struct want { /* one secret */
         bool required; /* by one of its templates */
         bool has_heir; /* a block was made for the same, and has no version yet */
         bool is_idle;  /* in the list of those that may be given up */
-        bool is_past;  /* its block is for something else now: in neither map, it only keeps what files have */
+        bool is_past; /* another secret answers for that now: in neither map, it only keeps what files and programs have */
 };
 
 struct render_edge { /* this template needs that secret */
         struct want *want;
-        struct render *render;
+        struct render *render;    /* NULL: the program of exec has it */
         struct render_edge *next; /* of the template */
         struct render_edge *next_of_want, **at_want;
-        uint64_t written; /* the version that the template's file was made of; 0: none yet */
+        uint64_t given;   /* the version that the template got last; 0: none */
+        uint64_t written; /* the one that its file was made of: its lease is kept; 0: none */
         uint64_t used;    /* the one that programs have, for all that is known: its lease is kept; 0: none */
-        unsigned pass;    /* the last that asked for it */
+        unsigned pass;    /* the last that asked for it; 0: it is asked for no more, and only keeps those two */
         bool is_known;    /* since the start its file was written and programs were told of it; or it has no file */
 };
 
@@ -83,7 +84,7 @@ struct render_wants *render_wants_free(struct render_wants *w)
 
 static bool has_no_file(const struct render *render)
 {
-        return render->cfg && render->cfg->is_variable;
+        return !render || (render->cfg && render->cfg->is_variable);
 }
 
 static void set_secret(struct render_wants *w, struct want *want, struct store_secret *s)
@@ -92,7 +93,7 @@ static void set_secret(struct render_wants *w, struct want *want, struct store_s
                 name_map_remove(w->by_name, want->name);
         mem_free(want->name);
         for (struct render_edge *e = want->edges; e && s != want->secret; e = e->next_of_want) {
-                e->written = e->used = 0; /* of that secret */
+                e->given = e->written = e->used = 0; /* of that secret */
                 e->is_known = has_no_file(e->render);
         }
         want->secret = s;
@@ -109,12 +110,17 @@ static struct store_secret *ask_for(const struct render_wants *w, const struct w
         return control->want(&want->spec, want->required, arg);
 }
 
+/* Unless another want has it, too. */
 static void give_up(const struct render_wants *w, struct store_secret *s)
 {
         void *arg;
         const struct store_control *control = store_control(w->store, &arg);
 
-        control->unwant(s, arg);
+        for (size_t i = 0; w->past > 0 && i < w->len; i++)
+                if (w->all[i]->secret == s)
+                        return;
+        if (!name_map_get(w->by_name, store_name(s)))
+                control->unwant(s, arg);
 }
 
 static void set_heir(struct render_wants *w, struct want *want, bool has_heir)
@@ -123,37 +129,58 @@ static void set_heir(struct render_wants *w, struct want *want, bool has_heir)
         want->has_heir = has_heir;
 }
 
-static bool is_used(const struct want *want, uint64_t version)
+/* A template that still asks for the same gets a new want. */
+static void set_past(struct render_wants *w, struct want *want)
 {
-        const struct render_edge *e = want->edges;
+        name_map_remove(w->by_identity, want->identity);
+        name_map_remove(w->by_name, want->name);
+        want->name = mem_free(want->name);
+        set_heir(w, want, false);
+        want->is_past = true;
+        w->past++;
+}
 
-        while (e && e->used != version)
-                e = e->next_of_want;
-        return e != NULL;
+static enum store_holder holder_of(const struct render_edge *e)
+{
+        return e->render ? STORE_TEMPLATE : STORE_CHILD;
+}
+
+static bool keeps_any(const struct render_edge *e)
+{
+        return e->written > 0 || e->used > 0;
+}
+
+static bool is_kept(const struct want *want, uint64_t version, enum store_holder holder)
+{
+        for (const struct render_edge *e = want->edges; e; e = e->next_of_want)
+                if (holder_of(e) == holder && (e->written == version || e->used == version))
+                        return true;
+        return false;
 }
 
 /* A block that gets its path back has the same version for two. */
-static bool is_used_by_any(const struct render_wants *w, const struct want *want, uint64_t version)
+static bool is_kept_by_any(const struct render_wants *w, const struct want *want, uint64_t version,
+                           enum store_holder holder)
 {
         for (size_t i = 0; w->past > 0 && i < w->len; i++)
-                if (w->all[i]->secret == want->secret && is_used(w->all[i], version))
+                if (w->all[i]->secret == want->secret && is_kept(w->all[i], version, holder))
                         return true;
-        return is_used(want, version);
+        return is_kept(want, version, holder);
 }
 
-/* The new one is held before the old one is let go. */
-static void use(const struct render_wants *w, struct render_edge *e, uint64_t version)
+/* place: written or used of e. The new one is held before the old one is let go. */
+static void hold(const struct render_wants *w, struct render_edge *e, uint64_t *place, uint64_t version)
 {
         struct store_secret *s = e->want->secret;
-        uint64_t before = e->used;
+        uint64_t before = *place;
 
         if (version == before || !s || w->is_ending)
                 return;
-        e->used = version;
+        *place = version;
         if (version > 0)
-                store_hold_version(w->store, s, version, STORE_TEMPLATE, true);
-        if (before > 0 && !is_used_by_any(w, e->want, before))
-                store_hold_version(w->store, s, before, STORE_TEMPLATE, false);
+                store_hold_version(w->store, s, version, holder_of(e), true);
+        if (before > 0 && !is_kept_by_any(w, e->want, before, holder_of(e)))
+                store_hold_version(w->store, s, before, holder_of(e), false);
 }
 
 static bool has_version(const struct store_secret *s)
@@ -173,8 +200,12 @@ static bool find_secret(struct render_wants *w, struct want *want)
         set_heir(w, want, waits);
         if (waits || s == old)
                 return false;
-        for (struct render_edge *e = want->edges; e; e = e->next_of_want)
-                use(w, e, 0);
+        for (const struct render_edge *e = want->edges; e; e = e->next_of_want) {
+                if (keeps_any(e)) {
+                        set_past(w, want);
+                        return true;
+                }
+        }
         set_secret(w, want, s);
         if (old)
                 give_up(w, old);
@@ -279,7 +310,8 @@ static void edge_free(struct render_wants *w, struct render_edge *e)
 {
         struct want *want = e->want;
 
-        use(w, e, 0);
+        hold(w, e, &e->written, 0);
+        hold(w, e, &e->used, 0);
         *e->at_want = e->next_of_want;
         if (e->next_of_want)
                 e->next_of_want->at_want = e->at_want;
@@ -301,59 +333,95 @@ struct store_secret *render_wants_get(struct render_wants *w, struct render *ren
 
         if (!want)
                 return NULL;
-        e = edge_to(*edges, want);
-        if (!e)
-                e = edge_new(want, render, edges);
-        e->pass = pass;
         if (!want->secret || want->has_heir || (render->required && !want->required)) {
                 want->required = want->required || render->required;
                 (void)find_secret(w, want);
         }
+        if (want->is_past)
+                return render_wants_get(w, render, edges, ask, pass, ret_error);
+        e = edge_to(*edges, want);
+        if (!e)
+                e = edge_new(want, render, edges);
+        e->pass = pass;
+        e->given = want->secret && has_version(want->secret) ? store_current(want->secret)->number : 0;
         return want->secret;
 }
 
-void render_wants_keep(struct render_wants *w, struct render_edge **edges, unsigned pass)
+/* Those that are neither asked for nor keep anything. Return: was there one? */
+static bool prune(struct render_wants *w, struct render_edge **edges)
 {
+        bool any = false;
+
         while (*edges) {
                 struct render_edge *e = *edges;
 
-                if (pass > 0 && e->pass == pass) {
+                if (e->pass > 0 || keeps_any(e)) {
                         edges = &e->next;
                         continue;
                 }
                 *edges = e->next;
                 edge_free(w, e);
+                any = true;
+        }
+        return any;
+}
+
+void render_wants_keep(struct render_wants *w, struct render_edge **edges, unsigned pass)
+{
+        for (struct render_edge *e = *edges; e; e = e->next)
+                if (e->pass != pass)
+                        e->pass = 0;
+        (void)prune(w, edges);
+}
+
+void render_wants_drop(struct render_wants *w, struct render_edge **edges)
+{
+        while (*edges) {
+                struct render_edge *e = *edges;
+
+                *edges = e->next;
+                edge_free(w, e);
         }
 }
 
-void render_wants_written(struct render_edge *edges)
+void render_wants_written(const struct render_wants *w, struct render_edge *edges)
 {
         for (struct render_edge *e = edges; e; e = e->next)
-                e->written = store_current(e->want->secret)->number;
+                hold(w, e, &e->written, e->pass > 0 ? e->given : 0);
 }
 
-void render_wants_settle(const struct render_wants *w, struct render_edge *edges, bool is_told)
+bool render_wants_settle(struct render_wants *w, struct render_edge **edges, bool is_told)
 {
-        for (struct render_edge *e = edges; e; e = e->next) {
+        for (struct render_edge *e = *edges; e; e = e->next) {
                 if (is_told || e->used == 0)
-                        use(w, e, e->written);
+                        hold(w, e, &e->used, e->written);
                 if (is_told && e->written > 0 && !e->is_known) {
                         e->is_known = true;
                         let_go_if_known(w, e->want->secret);
                 }
         }
+        return prune(w, edges);
 }
 
 void render_wants_inherit(struct render *heir, struct render_edge **edges, const struct render_edge *old)
 {
         for (; old; old = old->next) {
-                struct render_edge *e = old->used > 0 ? edge_new(old->want, heir, edges) : NULL;
+                struct render_edge *e = keeps_any(old) ? edge_new(old->want, heir, edges) : NULL;
 
                 if (!e)
                         continue;
                 e->written = old->written;
                 e->used = old->used;
                 e->is_known = old->is_known;
+        }
+}
+
+void render_wants_hand_over(struct render_wants *w, const struct render_edge *edges, struct render_edge **of_child)
+{
+        for (; edges; edges = edges->next) {
+                struct render_edge *e = edge_new(edges->want, NULL, of_child);
+
+                hold(w, e, &e->used, edges->given);
         }
 }
 
@@ -408,20 +476,14 @@ void render_wants_sweep(struct render_wants *w)
 static void tell_all(const struct want *want, void (*changed)(struct render *render))
 {
         for (const struct render_edge *e = want->edges; e; e = e->next_of_want)
-                changed(e->render);
+                if (e->render)
+                        changed(e->render);
 }
 
-/* A template that still asks for the same gets a new want. */
 static void set_past_if_moved(struct render_wants *w, struct want *want)
 {
-        if (want->is_past || !want->secret || spec_same(&store_config(want->secret)->spec, &want->spec))
-                return;
-        name_map_remove(w->by_identity, want->identity);
-        name_map_remove(w->by_name, want->name);
-        want->name = mem_free(want->name);
-        set_heir(w, want, false);
-        want->is_past = true;
-        w->past++;
+        if (!want->is_past && want->secret && !spec_same(&store_config(want->secret)->spec, &want->spec))
+                set_past(w, want);
 }
 
 void render_wants_reconfigure(struct render_wants *w, void (*changed)(struct render *render))
@@ -459,16 +521,9 @@ bool render_wants_have_written(const struct render_wants *w, const struct store_
         const struct store_version *v = store_current(s);
 
         for (const struct render_edge *e = want ? want->edges : NULL; e; e = e->next_of_want)
-                if (is_busy(e->render) || (v && e->written > 0 && e->written != v->number))
+                if ((e->render && is_busy(e->render)) || (v && e->written > 0 && e->written != v->number))
                         return false;
         return true;
-}
-
-void render_wants_used(const struct render_wants *w, void (*fn)(struct store_secret *s, void *arg), void *arg)
-{
-        for (size_t i = 0; i < w->len; i++)
-                if (w->all[i]->secret && w->all[i]->edges)
-                        fn(w->all[i]->secret, arg);
 }
 
 const char *render_wants_missing(const struct render_wants *w, const struct render_edge *edges, const char **ret_why,
@@ -480,7 +535,7 @@ const char *render_wants_missing(const struct render_wants *w, const struct rend
         for (const struct render_edge *e = edges; e; e = e->next) {
                 struct store_secret *s = e->want->secret;
 
-                if (!s || e->want->is_past || has_version(s))
+                if (!s || e->pass == 0 || e->want->is_past || has_version(s))
                         continue;
                 *ret_why = control->trouble(s, ret_tries, arg);
                 return e->want->name;

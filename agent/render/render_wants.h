@@ -19,19 +19,22 @@ struct render_wants *render_wants_free(struct render_wants *w); /* takes NULL; t
  */
 struct store_secret *render_wants_get(struct render_wants *w, struct render *render, struct render_edge **edges,
                                       const struct template_ask *ask, unsigned pass, char **ret_error);
-/* What a complete pass did not ask for is needed no more; pass 0: nothing is. */
+/* What a complete pass did not ask for is needed only for as long as the file, or a program, has it. */
 void render_wants_keep(struct render_wants *w, struct render_edge **edges, unsigned pass);
+void render_wants_drop(struct render_wants *w, struct render_edge **edges); /* none is needed */
 void render_wants_sweep(struct render_wants *w); /* gives up the secrets that no template needs */
 void render_wants_reconfigure(struct render_wants *w, void (*changed)(struct render *render));
 
 /*
- * Which versions programs have, whose leases are kept for them (rule 3). Written: the file is made of the current ones. Settle: so is what
- * programs have, where they were told of it; before the first time they read what is there. Inherit: after a reload, from the template
- * that wrote the same file.
+ * Which versions files and programs have, whose leases are kept for them (rule 3). Written: the file is made of those of the last pass.
+ * Settle: so is what programs have, where they were told of it; before the first time they read what is there. It returns whether there
+ * is something to sweep. Inherit: after a reload, from the template that wrote the same file. Hand over: the program of exec has those
+ * of the last pass, until of_child is dropped.
  */
-void render_wants_written(struct render_edge *edges);
-void render_wants_settle(const struct render_wants *w, struct render_edge *edges, bool is_told);
+void render_wants_written(const struct render_wants *w, struct render_edge *edges);
+bool render_wants_settle(struct render_wants *w, struct render_edge **edges, bool is_told);
 void render_wants_inherit(struct render *heir, struct render_edge **edges, const struct render_edge *old);
+void render_wants_hand_over(struct render_wants *w, const struct render_edge *edges, struct render_edge **of_child);
 void render_wants_stop(struct render_wants *w); /* the agent ends, and lets nothing go any more */
 
 /* It is another one, or left the store: tells each template that needs it. */
@@ -39,9 +42,6 @@ void render_wants_tell(struct render_wants *w, const struct store_secret *s, boo
 
 /* Is its current version in the files of all templates that need it? is_busy: one is about to be rendered. */
 bool render_wants_have_written(const struct render_wants *w, const struct store_secret *s, bool (*is_busy)(const struct render *render));
-
-/* Each secret that a template needs now. */
-void render_wants_used(const struct render_wants *w, void (*fn)(struct store_secret *s, void *arg), void *arg);
 
 /* Of what a template needs, the first that is not there: its name, why, and how often it was tried. Borrowed; NULL: all is there */
 const char *render_wants_missing(const struct render_wants *w, const struct render_edge *edges, const char **ret_why, unsigned *ret_tries);

@@ -123,6 +123,11 @@ static void rotate(const char *name)
         world_run_for(1);
 }
 
+static bool lives(unsigned lease)
+{
+        return world_lease_lives(&world.lease[lease]);
+}
+
 /* --- how often they run --- */
 
 /* The next try of the failure comes due while it runs for another file. */
@@ -206,6 +211,116 @@ static void reload_that_changes_a_command_that_runs_runs_the_new_one(void **stat
         (void)state;
 }
 
+/* --- what they keep --- */
+
+#define DB_BLOCK "secret \"db\" { path = \"" DB "\"  on_change { exec = [\"z\"] } }\n"
+
+/* The program has the first login until it is told of the second. */
+static void change_while_it_fails(const char *before, const char *after, const char *more)
+{
+        apply_template(before, "");
+        programs['a'].exit_code = 1;
+        apply_template(after, more);
+        world_run_for(600);
+        apply_template(after, more);
+        world_run_for(600);
+        assert_int_equal(world_live(), 2);
+        programs['a'].exit_code = 0;
+        world_run_for(100);
+        assert_false(lives(0));
+        assert_int_equal(world_live(), 1);
+}
+
+static void rule_3_secret_that_is_named_no_more_lives_until_the_command_succeeds(void **state)
+{
+        change_while_it_fails(USER(DB) COMMAND, USER(ADMIN) COMMAND, "");
+        (void)state;
+}
+
+static void rule_3_secret_that_is_named_no_more_lives_until_the_hook_succeeds(void **state)
+{
+        change_while_it_fails(USER(DB) HOOK, USER(ADMIN) HOOK, "");
+        (void)state;
+}
+
+static void rule_3_secret_that_a_block_replaces_lives_until_the_command_succeeds(void **state)
+{
+        change_while_it_fails(USER(DB) COMMAND, USER(DB) COMMAND, DB_BLOCK);
+        (void)state;
+}
+
+static void secret_that_a_block_replaced_for_a_while_is_taken_again(void **state)
+{
+        apply_template(USER(DB) COMMAND, "");
+        programs['a'].exit_code = 1;
+        apply_template(USER(DB) COMMAND, DB_BLOCK);
+        apply_template(USER(DB) COMMAND, "");
+        programs['a'].exit_code = 0;
+        world_run_for(100);
+        assert_true(lives(0));
+        assert_int_equal(world.leases, 2);
+        rotate(DB);
+        world_run_for(60);
+        assert_false(lives(0));
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+/* The program has the first, the file the second, and the third is current. */
+static void rule_3_lease_in_a_file_lives_while_its_command_fails(void **state)
+{
+        apply_template(USER(DB) COMMAND "wait { min = \"10m\" }\n", "");
+        programs['a'].exit_code = 1;
+        rotate(DB);
+        world_run_for(700);
+        rotate(DB);
+        world_run_for(300);
+        assert_int_equal(world_live(), 3);
+        programs['a'].exit_code = 0;
+        world_run_for(600);
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+#define VARIABLE(name, path) "env_template \"" name "\" {\n" USER(path) "}\n"
+#define EXEC(name, restarts) "exec {\n command = [\"" name "\"]\n restart_on_secret_changes = \"" restarts "\"\n}\n"
+
+static void rule_3_program_keeps_a_secret_that_is_named_no_more(void **state)
+{
+        apply(VARIABLE("A", DB) EXEC("a", "never"));
+        apply(VARIABLE("B", ADMIN) EXEC("a", "never"));
+        world_run_for(600);
+        assert_int_equal(programs['a'].runs, 1);
+        assert_true(lives(0));
+        apply(VARIABLE("B", ADMIN) EXEC("b", "never"));
+        world_run_for(60);
+        assert_false(lives(0));
+        assert_true(lives(1));
+        (void)state;
+}
+
+static void rule_3_program_keeps_a_secret_that_a_block_replaces(void **state)
+{
+        apply(VARIABLE("A", DB) EXEC("a", "never"));
+        apply(VARIABLE("A", DB) EXEC("a", "never") DB_BLOCK);
+        world_run_for(600);
+        assert_true(lives(0));
+        (void)state;
+}
+
+static void program_that_left_the_configuration_keeps_no_lease(void **state)
+{
+        cleanup_free char *db = mem_printf("secret \"db\" { path = \"" DB "\"  file \"%s/db.json\" { } }\n", world.dir),
+                          *both = mem_printf("%s" VARIABLE("A", DB) EXEC("a", "always"), db);
+
+        apply(both);
+        apply(db);
+        rotate("db");
+        world_run_for(60);
+        assert_false(lives(0));
+        (void)state;
+}
+
 #define test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 int main(void)
 {
@@ -216,6 +331,14 @@ int main(void)
                 test(reload_leaves_a_hook_that_runs_alone),
                 test(reload_that_corrects_a_hook_runs_that_one_alone),
                 test(reload_that_changes_a_command_that_runs_runs_the_new_one),
+                test(rule_3_secret_that_is_named_no_more_lives_until_the_command_succeeds),
+                test(rule_3_secret_that_is_named_no_more_lives_until_the_hook_succeeds),
+                test(rule_3_secret_that_a_block_replaces_lives_until_the_command_succeeds),
+                test(secret_that_a_block_replaced_for_a_while_is_taken_again),
+                test(rule_3_lease_in_a_file_lives_while_its_command_fails),
+                test(rule_3_program_keeps_a_secret_that_is_named_no_more),
+                test(rule_3_program_keeps_a_secret_that_a_block_replaces),
+                test(program_that_left_the_configuration_keeps_no_lease),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
