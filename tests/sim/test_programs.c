@@ -321,6 +321,37 @@ static void program_that_left_the_configuration_keeps_no_lease(void **state)
         (void)state;
 }
 
+/* --- a secret that is lost --- */
+
+static void program_is_not_restarted_with_a_login_that_has_ended(void **state)
+{
+        world.lease_s = world.max_s = 600;
+        apply(VARIABLE("A", DB) VARIABLE("B", ADMIN) EXEC("a", "always"));
+        world_at(DB)->status = 500;
+        world_run_for(601);
+        assert_null(world_served(DB));
+        programs['a'].runs = 0;
+        world_run_for(1200);
+        assert_int_equal(programs['a'].runs, 0);
+        world_at(DB)->status = 0;
+        world_run_for(120);
+        assert_int_not_equal(programs['a'].runs, 0);
+        (void)state;
+}
+
+static void exit_on_retry_failure_counts_a_secret_that_is_lost(void **state)
+{
+        world.lease_s = world.max_s = 600;
+        apply_template(USER(DB), "template_config { exit_on_retry_failure = true }\n");
+        world_at(DB)->status = 500;
+        world_run_for(590);
+        assert_true(world.running);
+        world_run_for(320);
+        assert_false(world.running);
+        assert_int_equal(world.exit_code, 1);
+        (void)state;
+}
+
 #define test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 int main(void)
 {
@@ -339,6 +370,8 @@ int main(void)
                 test(rule_3_program_keeps_a_secret_that_is_named_no_more),
                 test(rule_3_program_keeps_a_secret_that_a_block_replaces),
                 test(program_that_left_the_configuration_keeps_no_lease),
+                test(program_is_not_restarted_with_a_login_that_has_ended),
+                test(exit_on_retry_failure_counts_a_secret_that_is_lost),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
