@@ -117,8 +117,10 @@ struct store_secret *keepers_want(struct keepers *all, const struct spec *spec, 
         name = name_of(all, spec, identity, &there);
         if (there) {
                 k = store_tag(there);
-                if (k->wanted)
-                        k->wanted->required = k->wanted->required || required;
+                if (k->wanted && k->wanted->required != required) {
+                        k->wanted->required = required;
+                        store_set_config(all->ctx.store, there, k->wanted); /* the agent may be ready now */
+                }
                 mem_free(name);
                 return there;
         }

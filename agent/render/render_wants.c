@@ -22,7 +22,7 @@ struct want { /* one secret */
         size_t at;     /* in `all` */
         bool required; /* by one of its templates */
         bool has_heir; /* a block was made for the same, and has no version yet */
-        bool is_idle;  /* in the list of those that may be given up */
+        bool is_idle;  /* in the list of those that may be given up, or be required no more */
         bool is_past; /* another secret answers for that now: in neither map, it only keeps what files and programs have */
 };
 
@@ -306,6 +306,15 @@ static void let_go_if_known(const struct render_wants *w, struct store_secret *s
         store_let_go(w->store, s, STORE_TEMPLATE_SAVED);
 }
 
+static void set_idle(struct render_wants *w, struct want *want)
+{
+        if (want->is_idle)
+                return;
+        want->is_idle = true;
+        want->next_idle = w->idle;
+        w->idle = want;
+}
+
 static void edge_free(struct render_wants *w, struct render_edge *e)
 {
         struct want *want = e->want;
@@ -318,11 +327,7 @@ static void edge_free(struct render_wants *w, struct render_edge *e)
         if (!e->is_known)
                 let_go_if_known(w, want->secret);
         mem_free(e);
-        if (want->edges || want->is_idle)
-                return;
-        want->is_idle = true;
-        want->next_idle = w->idle;
-        w->idle = want;
+        set_idle(w, want);
 }
 
 struct store_secret *render_wants_get(struct render_wants *w, struct render *render, struct render_edge **edges,
@@ -368,9 +373,12 @@ static bool prune(struct render_wants *w, struct render_edge **edges)
 
 void render_wants_keep(struct render_wants *w, struct render_edge **edges, unsigned pass)
 {
-        for (struct render_edge *e = *edges; e; e = e->next)
-                if (e->pass != pass)
-                        e->pass = 0;
+        for (struct render_edge *e = *edges; e; e = e->next) {
+                if (e->pass == pass)
+                        continue;
+                e->pass = 0;
+                set_idle(w, e->want);
+        }
         (void)prune(w, edges);
 }
 
@@ -451,6 +459,19 @@ static void let_go_saved(struct render_wants *w)
                 let_go_if_known(w, s);
 }
 
+static void look_at_required(const struct render_wants *w, struct want *want)
+{
+        const struct render_edge *e = want->edges;
+
+        while (e && !(e->pass > 0 && e->render->required))
+                e = e->next_of_want;
+        if (e || !want->required)
+                return;
+        want->required = false;
+        if (want->secret && !want->is_past)
+                (void)ask_for(w, want);
+}
+
 void render_wants_sweep(struct render_wants *w)
 {
         if (!w->all_asked)
@@ -461,8 +482,10 @@ void render_wants_sweep(struct render_wants *w)
 
                 w->idle = want->next_idle;
                 want->is_idle = false;
-                if (want->edges)
+                if (want->edges) {
+                        look_at_required(w, want);
                         continue;
+                }
                 set_heir(w, want, false);
                 set_secret(w, want, NULL); /* before the store tells that it is gone */
                 forget(w, want);

@@ -352,6 +352,22 @@ static void exit_on_retry_failure_counts_a_secret_that_is_lost(void **state)
         (void)state;
 }
 
+/* --- what a reload corrects --- */
+
+static void template_that_a_reload_makes_optional_is_not_waited_for(void **state)
+{
+        cleanup_free char *good = block("good", USER(ADMIN));
+
+        world.exit_after_auth = true;
+        world_at(DB)->status = 500;
+        apply_template(USER(DB), good);
+        apply_template(USER(DB) "required = false\n", good);
+        world_run_for(10);
+        assert_false(world.running);
+        assert_int_equal(world.exit_code, 0);
+        (void)state;
+}
+
 #define test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 int main(void)
 {
@@ -372,6 +388,7 @@ int main(void)
                 test(program_that_left_the_configuration_keeps_no_lease),
                 test(program_is_not_restarted_with_a_login_that_has_ended),
                 test(exit_on_retry_failure_counts_a_secret_that_is_lost),
+                test(template_that_a_reload_makes_optional_is_not_waited_for),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
