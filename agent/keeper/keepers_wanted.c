@@ -59,7 +59,7 @@ static bool is_taken(const struct keepers *all, const char *name, const struct s
         return s != NULL;
 }
 
-/* new: its path; with a hash where that says not all of it, or is somebody else's name. ret_same: as above */
+/* new: its path; with a hash where that says not all of it, or could be a block's name. ret_same: as above */
 static char *name_of(const struct keepers *all, const struct spec *spec, const char *identity,
                      struct store_secret **ret_same)
 {
@@ -67,7 +67,7 @@ static char *name_of(const struct keepers *all, const struct spec *spec, const c
         char hex[DIGEST_HEX_LEN + 1];
 
         *ret_same = NULL;
-        if (!spec->parameters && (!is_taken(all, path, spec, ret_same) || *ret_same))
+        if (!spec->parameters && strchr(path, '/') && (!is_taken(all, path, spec, ret_same) || *ret_same))
                 return path;
         digest_hex(identity, hex);
         name = mem_printf("%s#%.*s", path, NAME_HASH_LEN, hex);

@@ -368,6 +368,18 @@ static void template_that_a_reload_makes_optional_is_not_waited_for(void **state
         (void)state;
 }
 
+/* Somebody takes `secret "db"` in a template for the name of a block. */
+static void path_of_a_template_takes_no_name_from_a_block(void **state)
+{
+        world_at("db")->status = 404;
+        apply_template(USER("db"), "");
+        apply_template(USER(DB), DB_BLOCK);
+        world_run_for(60);
+        assert_non_null(world_served("db"));
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
 #define test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 int main(void)
 {
@@ -389,6 +401,7 @@ int main(void)
                 test(program_is_not_restarted_with_a_login_that_has_ended),
                 test(exit_on_retry_failure_counts_a_secret_that_is_lost),
                 test(template_that_a_reload_makes_optional_is_not_waited_for),
+                test(path_of_a_template_takes_no_name_from_a_block),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
