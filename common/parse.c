@@ -29,6 +29,21 @@ int parse_u64(const char *text, size_t len, uint64_t max, uint64_t *ret_value)
         return 0;
 }
 
+/* For what each request writes: snprintf() takes several times as long. */
+size_t parse_u64_write(uint64_t value, char out[U64_TEXT_LEN])
+{
+        char digits[U64_TEXT_LEN], *first = digits + sizeof(digits);
+        size_t len;
+
+        do
+                *--first = (char)('0' + value % 10);
+        while (value /= 10);
+        len = (size_t)(digits + sizeof(digits) - first);
+        memcpy(out, first, len);
+        out[len] = '\0';
+        return len;
+}
+
 /* Return: the unit's length in usec and the bytes of its name; 0 for none. */
 static uint64_t take_unit(const char *text, size_t *ret_len)
 {
@@ -222,7 +237,7 @@ int parse_hex_digit(char c)
 
 int parse_percent(const char *text, size_t len, bool plus_is_space, char **ret_text, size_t *ret_len)
 {
-        cleanup_free char *out = mem_new(len + 1);
+        cleanup_free char *out = mem_resize(NULL, len + 1, 1);
         size_t out_len = 0;
 
         for (size_t i = 0; i < len; i++) {
@@ -241,6 +256,7 @@ int parse_percent(const char *text, size_t len, bool plus_is_space, char **ret_t
                 }
                 out[out_len++] = c;
         }
+        out[out_len] = '\0';
         *ret_text = out;
         *ret_len = out_len;
         out = NULL;

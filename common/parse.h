@@ -12,6 +12,8 @@
 
 /* decimal digits alone; -EINVAL, -ERANGE */
 int parse_u64(const char *text, size_t len, uint64_t max, uint64_t *ret_value);
+#define U64_TEXT_LEN 21 /* the most digits, and a NUL */
+size_t parse_u64_write(uint64_t value, char out[U64_TEXT_LEN]); /* decimal, NUL added; how many digits it has */
 /* "90s" "5m" "1h30m" "250ms" "1.5h" "7d" or bare seconds, no sign, no blank; -EINVAL, -ERANGE */
 int parse_duration(const char *text, uint64_t *ret_usec);
 

@@ -68,7 +68,9 @@ void socket_reply(const struct socket_call *call, int status, const char *type, 
 void socket_reply_empty(const struct socket_call *call, int status);
 void socket_reply_json(const struct socket_call *call, int status,
                        json_t *body); /* steals body; nothing secret in it */
-void socket_reply_secret(const struct socket_call *call, const struct secret *body);
+void socket_reply_secret(const struct socket_call *call, const char *before, const struct secret *data,
+                         const char *after);
+void socket_reply_version(const struct socket_call *call, const struct store_secret *s, const struct store_version *v);
 void socket_reply_error(const struct socket_call *call, int status, const char *fmt, ...)
         __attribute__((format(printf, 3, 4)));
 void socket_reply_denied(const struct socket_call *call, const char *name); /* 403: unknown and forbidden look alike */

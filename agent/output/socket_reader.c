@@ -3,8 +3,6 @@
 #include "agent/output/socket_audit.h"
 
 #include <errno.h>
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "agent/store/consumers.h"
@@ -13,7 +11,6 @@
 #include "common/http/http_server.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/secret.h"
 #include "common/unixsock.h"
 
 #define ETAG_MAX 32
@@ -83,9 +80,9 @@ void socket_reply_crowded(const struct socket_call *call)
 
 static void set_etag(const struct socket_call *call, const struct store_version *v)
 {
-        char etag[ETAG_MAX];
+        char etag[ETAG_MAX] = "W/\"", *number = etag + strlen(etag);
 
-        snprintf(etag, sizeof(etag), "W/\"%" PRIu64 "\"", v->number);
+        number[parse_u64_write(v->number, number)] = '"';
         http_reply_header(call->req, "ETag", etag);
 }
 
@@ -115,7 +112,6 @@ void socket_not_modified(const struct socket_call *call, const struct store_vers
 void socket_give(const struct socket_call *call, struct store_secret *s, const char *consumer)
 {
         const struct store_version *v;
-        cleanup_secret struct secret *body = NULL;
 
         if (store_give(call->o->ctx.store, s, call->peer->uid, consumer) < 0) {
                 socket_reply_crowded(call);
@@ -123,7 +119,6 @@ void socket_give(const struct socket_call *call, struct store_secret *s, const c
         }
         socket_audit_read(call->o->audit, call->peer, s);
         v = store_current(s);
-        body = socket_version_text(s, v);
         set_etag(call, v);
-        socket_reply_secret(call, body);
+        socket_reply_version(call, s, v);
 }

@@ -2,7 +2,6 @@
 #include "agent/output/socket.h"
 #include "agent/output/socket_audit.h"
 
-#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -63,13 +62,16 @@ void socket_reply_json(const struct socket_call *call, int status, json_t *body)
 
 /**
  * socket_reply_secret() - answers a call with 200 and secret JSON
- * @call: dead afterwards
- * @body: borrowed
+ * @call:   dead afterwards
+ * @before: the JSON up to the secret
+ * @data:   borrowed
+ * @after:  the rest of it
  */
-void socket_reply_secret(const struct socket_call *call, const struct secret *body)
+void socket_reply_secret(const struct socket_call *call, const char *before, const struct secret *data,
+                         const char *after)
 {
         count(call, 200);
-        http_reply_secret(call->req, 200, SOCKET_JSON, body);
+        http_reply_secret(call->req, 200, SOCKET_JSON, before, data, after);
 }
 
 /**
@@ -159,8 +161,48 @@ void socket_time_json(uint64_t wall_usec, char text[CLOCK_TEXT_LEN + 2])
         strcat(text, "\"");
 }
 
+static char *put_time(char *at, uint64_t wall_usec)
+{
+        socket_time_json(wall_usec, at);
+        return at + strlen(at);
+}
+
+/*
+ * What stands before a version's data. Each read takes this way, so there is neither a JSON tree nor printf(). A name is short and
+ * needs no escaping: parse_is_name().
+ */
+static void version_head(const struct store_secret *s, const struct store_version *v, char head[VERSION_HEAD_MAX])
+{
+        char *at = stpcpy(head, "{\"name\":\"");
+
+        at = mempcpy(at, store_name(s), strnlen(store_name(s), VERSION_HEAD_MAX / 2));
+        at = stpcpy(at, "\",\"kind\":\"");
+        at = stpcpy(at, secret_kind_text(store_kind(s)));
+        at = stpcpy(at, "\",\"version\":");
+        at += parse_u64_write(v->number, at);
+        at = stpcpy(at, ",\"issued_at\":");
+        at = put_time(at, v->issued_usec);
+        at = stpcpy(at, ",\"expires_at\":");
+        at = put_time(at, store_expires_at(v));
+        strcpy(at, v->stale ? ",\"stale\":true,\"data\":" : ",\"stale\":false,\"data\":");
+}
+
 /**
- * socket_version_text() - a version as the socket gives it, without a JSON tree in between: each read takes this way
+ * socket_reply_version() - answers a call with a version, whose data is sent from where the store has it
+ * @call: dead afterwards
+ * @s:    the secret
+ * @v:    its version
+ */
+void socket_reply_version(const struct socket_call *call, const struct store_secret *s, const struct store_version *v)
+{
+        char head[VERSION_HEAD_MAX];
+
+        version_head(s, v, head);
+        socket_reply_secret(call, head, v->data, "}");
+}
+
+/**
+ * socket_version_text() - the same body in one piece, for an event
  * @s: the secret
  * @v: its version
  *
@@ -168,20 +210,12 @@ void socket_time_json(uint64_t wall_usec, char text[CLOCK_TEXT_LEN + 2])
  */
 struct secret *socket_version_text(const struct store_secret *s, const struct store_version *v)
 {
-        char head[VERSION_HEAD_MAX], issued[CLOCK_TEXT_LEN + 2], expires[CLOCK_TEXT_LEN + 2];
-        size_t len;
+        char head[VERSION_HEAD_MAX];
         struct secret *out;
 
-        socket_time_json(v->issued_usec, issued);
-        socket_time_json(store_expires_at(v), expires);
-        /* A name needs no escaping: parse_is_name(). */
-        len = (size_t)snprintf(head, sizeof(head),
-                               "{\"name\":\"%s\",\"kind\":\"%s\",\"version\":%" PRIu64
-                               ",\"issued_at\":%s,\"expires_at\":%s,\"stale\":%s,\"data\":",
-                               store_name(s), secret_kind_text(store_kind(s)), v->number, issued, expires,
-                               v->stale ? "true" : "false");
-        out = secret_new(len + secret_len(v->data) + 1);
-        (void)secret_append(out, head, len);
+        version_head(s, v, head);
+        out = secret_new(strlen(head) + secret_len(v->data) + 1);
+        (void)secret_append_str(out, head);
         (void)secret_append(out, secret_bytes(v->data), secret_len(v->data));
         (void)secret_append(out, "}", 1);
         return out;

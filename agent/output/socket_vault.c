@@ -3,7 +3,6 @@
 #include "agent/output/socket_audit.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
 
@@ -14,7 +13,6 @@
 #include "common/http/http_server.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/secret.h"
 #include "common/unixsock.h"
 
 #define UUID_LEN    37
@@ -28,8 +26,13 @@ static void make_request_id(char id[UUID_LEN])
         (void)!getrandom(b, sizeof(b), GRND_NONBLOCK); /* an identifier: all zero is no danger */
         b[6] = (unsigned char)((b[6] & 0x0f) | 0x40);
         b[8] = (unsigned char)((b[8] & 0x3f) | 0x80);
-        snprintf(id, UUID_LEN, "%02x%02x%02x%02x-%02x%02x-%02x%02x-%02x%02x-%02x%02x%02x%02x%02x%02x", b[0], b[1], b[2],
-                 b[3], b[4], b[5], b[6], b[7], b[8], b[9], b[10], b[11], b[12], b[13], b[14], b[15]);
+        for (size_t i = 0; i < sizeof(b); i++) {
+                if (i == 4 || i == 6 || i == 8 || i == 10)
+                        *id++ = '-';
+                *id++ = "0123456789abcdef"[b[i] >> 4];
+                *id++ = "0123456789abcdef"[b[i] & 0x0f];
+        }
+        *id = '\0';
 }
 
 /* What was made for another path is not what stands at this one, whoever asks. */
@@ -51,12 +54,17 @@ static uint64_t seconds_left(const struct store_version *v)
 
 static void begin(struct buf *b, const char *lease_id, uint64_t lease_duration)
 {
-        char id[UUID_LEN];
+        char id[UUID_LEN], seconds[U64_TEXT_LEN];
 
         make_request_id(id);
-        buf_printf(b, "{\"request_id\":\"%s\",\"lease_id\":", id);
+        parse_u64_write(lease_duration, seconds);
+        buf_str(b, "{\"request_id\":\"");
+        buf_str(b, id);
+        buf_str(b, "\",\"lease_id\":");
         buf_json_str(b, lease_id, strlen(lease_id));
-        buf_printf(b, ",\"renewable\":false,\"lease_duration\":%" PRIu64 ",\"data\":", lease_duration);
+        buf_str(b, ",\"renewable\":false,\"lease_duration\":");
+        buf_str(b, seconds);
+        buf_str(b, ",\"data\":");
 }
 
 #define END ",\"wrap_info\":null,\"warnings\":null,\"auth\":null}"
@@ -65,8 +73,6 @@ static void reply_secret(const struct socket_call *call, struct store_secret *s)
 {
         const struct store_version *v = version_at_path(s);
         cleanup_buf struct buf head = BUF_INIT;
-        cleanup_secret struct secret *body = NULL;
-        const struct secret *data;
 
         if (!v) {
                 socket_reply_nothing(call, s);
@@ -74,13 +80,8 @@ static void reply_secret(const struct socket_call *call, struct store_secret *s)
         }
         (void)store_give(call->o->ctx.store, s, call->peer->uid, NULL);
         socket_audit_read(call->o->audit, call->peer, s);
-        data = v->envelope ? v->envelope : v->data;
         begin(&head, v->lease_id ? v->lease_id : "", seconds_left(v));
-        body = secret_new(head.len + secret_len(data) + sizeof(END));
-        (void)secret_append(body, head.data, head.len);
-        (void)secret_append(body, secret_bytes(data), secret_len(data));
-        (void)secret_append_str(body, END);
-        socket_reply_secret(call, body);
+        socket_reply_secret(call, head.data, v->envelope ? v->envelope : v->data, END);
 }
 
 /* --- what clients ask on the way --- */
@@ -220,8 +221,8 @@ static struct store_secret *find_readable(const struct socket_call *call)
 {
         cleanup_free char *version = http_request_param(call->req, "version");
         bool is_newest = !version || !*version || strcmp(version, "0") == 0;
-        cleanup_free char *path =
-                mem_printf("%s%s%s", call->name, is_newest ? "" : "?version=", is_newest ? "" : version);
+        cleanup_free char *versioned = is_newest ? NULL : mem_printf("%s?version=%s", call->name, version);
+        const char *path = is_newest ? call->name : versioned;
         struct store_secret *s = find_at(call, path);
 
         for (const char *at = strstr(path, "/data/"); at && !s; at = strstr(at + 1, "/data/")) {

@@ -10,6 +10,7 @@
 #include "common/http/http_progress.h"
 #include "common/http/http_state.h"
 #include "common/http/http_status.h"
+#include "common/parse.h"
 
 #define TYPE_MAX 200
 
@@ -58,12 +59,7 @@ static void add_str(struct head *h, const char *text)
 
 static void add_number(struct head *h, size_t n)
 {
-        char digits[24], *p = digits + sizeof(digits);
-
-        do
-                *--p = (char)('0' + n % 10);
-        while (n /= 10);
-        add(h, p, (size_t)(digits + sizeof(digits) - p));
+        h->len += parse_u64_write(n, h->bytes + h->len);
 }
 
 /* RFC 9110 5.6.7, once a second. By hand: strftime() speaks the locale's language. */
@@ -104,10 +100,10 @@ static void begin_head(struct http_conn *c, struct head *h, int status, const ch
 }
 
 /* The head, the handler's own fields, and the body: one system call, nothing copied unless the kernel's buffer is full. */
-static void send_head(struct http_conn *c, struct head *h, const void *body, size_t len)
+static void send_head(struct http_conn *c, struct head *h, const struct iovec *body, int parts)
 {
         const struct buf *extra = &c->request.extra;
-        struct iovec iov[4];
+        struct iovec iov[3 + ANSWER_PARTS_MAX];
         int n = 0;
 
         if (extra->len == 0)
@@ -117,16 +113,20 @@ static void send_head(struct http_conn *c, struct head *h, const void *body, siz
                 iov[n++] = (struct iovec){extra->data, extra->len};
                 iov[n++] = (struct iovec){(void *)(uintptr_t)crlf, 2};
         }
-        if (len)
-                iov[n++] = (struct iovec){(void *)(uintptr_t)body, len};
+        for (int i = 0; i < parts; i++)
+                if (body[i].iov_len)
+                        iov[n++] = body[i];
         send_parts(c, iov, n);
 }
 
-void answer_whole(struct http_conn *c, int status, const char *type, const void *body, size_t len, bool close)
+void answer_whole(struct http_conn *c, int status, const char *type, const struct iovec *body, int parts, bool close)
 {
         struct head h;
+        size_t len = 0;
         bool none = status == 204 || status == 304; /* RFC 9110 6.4.1, 8.6: neither body nor length */
 
+        for (int i = 0; i < parts; i++)
+                len += body[i].iov_len;
         begin_head(c, &h, status, none ? NULL : type);
         if (!none) {
                 add_str(&h, "Content-Length: ");
@@ -135,7 +135,7 @@ void answer_whole(struct http_conn *c, int status, const char *type, const void 
         }
         if (close)
                 add_str(&h, "Connection: close\r\n");
-        send_head(c, &h, body, none || c->request.bodiless ? 0 : len);
+        send_head(c, &h, body, none || c->request.bodiless ? 0 : parts);
 }
 
 void answer_begin_stream(struct http_conn *c, int status, const char *type, bool close)

@@ -70,7 +70,7 @@ void conn_refuse(struct http_conn *c, int status, const char *detail)
         c->request.close = true;
         c->request.bodiless = receive_is_head(c);
         c->request_usec = clock_boottime_usec();
-        answer_whole(c, status, type, body, strlen(body), true);
+        answer_whole(c, status, type, &(struct iovec){body, strlen(body)}, 1, true);
         conn_answered(c);
 }
 

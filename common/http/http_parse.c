@@ -256,7 +256,7 @@ static bool take_host(const char *p, size_t len, struct http_fault *fault)
         for (const char *c = name; c < p; c++)
                 if (parse_hex_digit(*c) < 0 && !strchr("[]:.", *c))
                         return refuse(fault, 400, "Host is not a proper host name");
-        while (p < end && is(*p, IS_HOST) && !strchr("[]:", *p))
+        while (p < end && is(*p, IS_HOST) && *p != '[' && *p != ']' && *p != ':')
                 p++;
         if (p < end && *p == ':')
                 for (p++; p < end && *p >= '0' && *p <= '9';)

@@ -1,6 +1,8 @@
 /* common/http/http_reply.c: what a handler can answer: whole answers and streams. */
 #include "common/http/http_server.h"
 
+#include <string.h>
+
 #include "common/http/http_answer.h"
 #include "common/http/http_conn.h"
 #include "common/http/http_state.h"
@@ -45,7 +47,12 @@ void http_reply_close(struct http_request *r)
         r->close = true;
 }
 
-void http_reply(struct http_request *r, int status, const char *type, const void *body, size_t len)
+static struct iovec part(const void *bytes, size_t len)
+{
+        return (struct iovec){(void *)(uintptr_t)bytes, len};
+}
+
+static void reply(struct http_request *r, int status, const char *type, const struct iovec *body, int parts)
 {
         struct http_conn *c = request_conn(r);
 
@@ -53,15 +60,25 @@ void http_reply(struct http_request *r, int status, const char *type, const void
                 drop_answer(r);
                 return;
         }
-        answer_whole(c, status, type, body, len, conn_ends(c));
+        answer_whole(c, status, type, body, parts, conn_ends(c));
         conn_answered(c);
 }
 
-void http_reply_secret(struct http_request *r, int status, const char *type, const struct secret *body)
+void http_reply(struct http_request *r, int status, const char *type, const void *body, size_t len)
 {
-        size_t len = secret_len(body);
+        struct iovec whole = part(body, len);
 
-        http_reply(r, status, type, len ? secret_bytes(body) : NULL, len);
+        reply(r, status, type, &whole, 1);
+}
+
+void http_reply_secret(struct http_request *r, int status, const char *type, const char *before,
+                       const struct secret *secret, const char *after)
+{
+        struct iovec body[ANSWER_PARTS_MAX] = {part(before, strlen(before)),
+                                               part(secret_bytes(secret), secret_len(secret)),
+                                               part(after, strlen(after))};
+
+        reply(r, status, type, body, ANSWER_PARTS_MAX);
 }
 
 void http_stream_begin(struct http_request *r, int status, const char *type)

@@ -87,9 +87,10 @@ void http_reply_header(struct http_request *r, const char *name, const char *val
 void http_reply_close(struct http_request *r); /* say "Connection: close" and close after this answer */
 /* type: NULL: none. body: copied, or sent before this returns; left out for HEAD, 204 and 304. */
 void http_reply(struct http_request *r, int status, const char *type, const void *body, size_t len);
-/* On a plain socket the bytes go from there to the kernel; what it does not take at once, and all of it with TLS, waits in
- * libevent's buffers, which loop.c's allocators wipe as they are freed. */
-void http_reply_secret(struct http_request *r, int status, const char *type, const struct secret *body);
+/* The body is a secret between two texts. What the kernel does not take at once waits in libevent's buffers, which loop.c's
+ * allocators wipe as they are freed. */
+void http_reply_secret(struct http_request *r, int status, const char *type, const char *before,
+                       const struct secret *secret, const char *after);
 /* An answer without end, chunked (RFC 9112 7.1); the request stays until http_stream_end() or on_gone. */
 void http_stream_begin(struct http_request *r, int status, const char *type);
 /* One chunk, copied. Where more than unsent_max waits already the connection is closed soon, and on_gone called. */

@@ -125,7 +125,7 @@ static uint64_t deadline_of(const struct http_conn *c, enum conn_state state)
         const struct http_limits *l = &c->server->limits;
 
         switch (state) {
-        case CONN_IDLE: return after(clock_boottime_usec(), c->fresh ? first_request_usec(c) : l->idle_usec);
+        case CONN_IDLE: return after(c->moved_usec, c->fresh ? first_request_usec(c) : l->idle_usec);
         case CONN_HEAD:
         case CONN_BODY: return c->fresh ? c->deadline_usec : after(c->request_usec, l->receive_usec);
         case CONN_BUSY:
@@ -154,10 +154,10 @@ void state_set(struct http_conn *c, enum conn_state state)
 {
         if (c->state == CONN_DOOMED)
                 return;
-        state_set_deadline(c, deadline_of(c, state));
-        c->state = state;
         if (state == CONN_IDLE)
                 c->moved_usec = clock_boottime_usec();
+        state_set_deadline(c, deadline_of(c, state));
+        c->state = state;
         enter_list(c, list_of(c, state));
 }
 

@@ -137,9 +137,9 @@ static void reply_big(struct http_request *r)
 
 static void reply_secret(struct http_request *r)
 {
-        struct secret *secret = secret_new_from("s3cret", 6);
+        struct secret *secret = secret_new_from("cr", 2);
 
-        http_reply_secret(r, 200, "text/plain", secret);
+        http_reply_secret(r, 200, "text/plain", "s3", secret, "et");
         secret_free(secret);
 }
 

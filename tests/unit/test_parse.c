@@ -31,6 +31,20 @@ static void numbers_are_digits_alone(void **state)
         assert_int_equal(value, 100);
 }
 
+static void numbers_are_written_in_decimal(void **state)
+{
+        static const char *const texts[] = {"0", "9", "10", "1764000000003", "18446744073709551615"};
+        char out[U64_TEXT_LEN];
+        uint64_t value;
+
+        (void)state;
+        for (size_t i = 0; i < array_len(texts); i++) {
+                assert_int_equal(parse_u64(texts[i], strlen(texts[i]), UINT64_MAX, &value), 0);
+                assert_int_equal(parse_u64_write(value, out), strlen(texts[i]));
+                assert_string_equal(out, texts[i]);
+        }
+}
+
 static void durations_are_read_as_go_writes_them(void **state)
 {
         static const struct {
@@ -220,6 +234,7 @@ int main(void)
 {
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(numbers_are_digits_alone),
+                cmocka_unit_test(numbers_are_written_in_decimal),
                 cmocka_unit_test(durations_are_read_as_go_writes_them),
                 cmocka_unit_test(names_are_1_to_64_plain_characters),
                 cmocka_unit_test(utf8_is_checked_as_rfc_3629_says),
