@@ -186,6 +186,13 @@ static void on_unwant(struct store_secret *s, void *arg)
         keepers_unwant(a->keepers, s);
 }
 
+static void on_all_wanted(void *arg)
+{
+        struct agent *a = arg;
+
+        keepers_all_wanted(a->keepers);
+}
+
 static void on_refresh_wanted(uint64_t refresh_usec, void *arg)
 {
         struct agent *a = arg;
@@ -252,6 +259,7 @@ void agent_control_set(struct agent *a)
                 .health = on_health,
                 .want = on_want,
                 .unwant = on_unwant,
+                .all_wanted = on_all_wanted,
                 .refresh_wanted = on_refresh_wanted,
                 .trouble = on_trouble,
                 .give_up = on_give_up,

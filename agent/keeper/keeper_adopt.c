@@ -6,6 +6,7 @@
 #include "agent/keeper/keeper_publish.h"
 #include "agent/keeper/keeper_state.h"
 #include "agent/keeper/keeper_step.h"
+#include "common/parse.h"
 
 static void on_due(void *arg)
 {
@@ -20,6 +21,12 @@ static void take_over(const struct keeper *heir)
                         keeper_hand_over(k);
 }
 
+/* Rule 3. A block that is gone is revoked whoever has it (rule 14); what templates name has no name that a block could have. */
+static void set_unclaimed(struct keeper *k)
+{
+        k->life.unclaimed = k->life.leaving && !k->all->all_wanted && !parse_is_name(k->name, strlen(k->name));
+}
+
 /* What ended while nobody was there is not served; what was adopted for other parameters is replaced. */
 struct keeper *keeper_adopt(struct keepers *all, const char *name, const struct config_secret *cfg)
 {
@@ -27,6 +34,7 @@ struct keeper *keeper_adopt(struct keepers *all, const char *name, const struct 
 
         if (keeper_load(k) == 0 && all->begun)
                 take_over(k);
+        set_unclaimed(k);
         life_reconfigured(&k->life, keeper_now()); /* `verify` may have been changed while nobody was there */
         return k;
 }
@@ -40,6 +48,7 @@ void keeper_leave(struct keeper *k)
         keeper_free_wanted(k);
         keeper_drop_unpublished(k); /* its lease is the current one of its life */
         k->life.leaving = true;
+        set_unclaimed(k);
         if (k->life.has_current) {
                 current = k->life.current;
                 k->life.has_current = false;

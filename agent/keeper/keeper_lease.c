@@ -25,7 +25,7 @@ static void renewed(struct keeper *k, const struct vault_reply *reply)
         lease = life_find(&k->life, number);
         if (lease && reply->outcome != VAULT_OK)
                 keeper_call_failed(k, "renewing the lease", reply, lease->renew_usec);
-        if (lease && lease == &k->life.current)
+        if (lease)
                 keeper_save(k);
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "agent/keeper/keeper_adopt.h"
+#include "agent/keeper/keeper_state.h"
 #include "common/digest.h"
 #include "common/mem.h"
 #include "common/name_map.h"
@@ -142,6 +143,19 @@ void keepers_unwant(struct keepers *all, struct store_secret *s)
         (void)all;
         if (k->wanted)
                 keeper_leave(k);
+}
+
+void keepers_all_wanted(struct keepers *all)
+{
+        all->all_wanted = true;
+        for (struct keeper *k = all->first; k; k = k->next) {
+                if (!k->life.unclaimed || k->finished)
+                        continue;
+                k->life.unclaimed = false;
+                if (life_let_go(&k->life, keeper_now(), STORE_TEMPLATE_SAVED))
+                        keeper_save(k);
+                loop_timer_in(k->timer, 0);
+        }
 }
 
 void keepers_refresh_wanted(struct keepers *all, uint64_t refresh_usec)

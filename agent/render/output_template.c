@@ -100,6 +100,13 @@ static bool render_some(struct renders *all)
         return all->due_len == 0;
 }
 
+static bool were_all_complete(struct renders *all)
+{
+        while (all->were_complete < all->len && all->items[all->were_complete]->was_complete)
+                all->were_complete++;
+        return all->were_complete == all->len;
+}
+
 static void on_timer(void *arg)
 {
         struct renders *all = arg;
@@ -111,6 +118,8 @@ static void on_timer(void *arg)
                 return;
         }
         free_old(all);
+        if (were_all_complete(all))
+                render_wants_all_written(all->wants);
         render_wants_sweep(all->wants);
         render_command_next(all);
         child_look(all->child);
@@ -146,7 +155,7 @@ static void make_all(struct renders *all, const struct config *config)
                 name_map_put(last, all->config->items[i].destination, &all->config->items[i]);
         all->items = mem_array(all->config->len + 1, sizeof(struct render *));
         all->followed = mem_array(all->config->len + 1, sizeof(struct render *));
-        all->len = all->followed_len = 0;
+        all->len = all->followed_len = all->were_complete = 0;
         for (size_t i = 0; i < all->config->len; i++) {
                 const struct render_config *cfg = &all->config->items[i];
 
@@ -244,6 +253,7 @@ static void inherit(struct renders *all, const struct name_map *there)
                 r->saved_hooks_owed = old->saved_hooks_owed;
                 old->saved_command_owed = old->saved_hooks_owed = false;
                 r->complete = old->complete;
+                r->was_complete = old->was_complete;
                 render_wants_inherit(r, &r->edges, old->edges);
                 render_command_inherit(r, old);
                 render_hooks_inherit(r, old);

@@ -44,9 +44,10 @@ struct render_wants {
         struct want *idle;
         struct want **all;
         size_t len, cap;
-        size_t heirs;   /* how many have one */
-        size_t past;    /* how many are */
-        bool all_asked; /* each template has been rendered since the start or the last reload, or tried to be */
+        size_t heirs;     /* how many have one */
+        size_t past;      /* how many are */
+        bool all_asked;   /* each template has been rendered since the start or the last reload, or tried to be */
+        bool all_written; /* each has been written since the start: until then it may have what it has not asked for */
         bool is_ending;
 };
 
@@ -300,6 +301,8 @@ static void let_go_if_known(const struct render_wants *w, struct store_secret *s
         if (!s || !w->all_asked || w->is_ending)
                 return;
         want = name_map_get(w->by_name, store_name(s));
+        if (!w->all_written && !(want && want->edges))
+                return;
         for (const struct render_edge *e = want ? want->edges : NULL; e; e = e->next_of_want)
                 if (!e->is_known)
                         return;
@@ -457,6 +460,19 @@ static void let_go_saved(struct render_wants *w)
         w->all_asked = true;
         for (struct store_secret *s = store_next(w->store, NULL); s; s = store_next(w->store, s))
                 let_go_if_known(w, s);
+}
+
+void render_wants_all_written(struct render_wants *w)
+{
+        void *arg;
+        const struct store_control *control = store_control(w->store, &arg);
+
+        if (w->all_written)
+                return;
+        w->all_written = true;
+        let_go_saved(w);
+        if (control->all_wanted)
+                control->all_wanted(arg);
 }
 
 static void look_at_required(const struct render_wants *w, struct want *want)

@@ -74,7 +74,7 @@ static bool is_kept(const struct life *l, const struct lease *lease)
 {
         bool unwanted = l->has_current ? l->current.rejected && !l->current.acked : l->lost_unwanted;
 
-        if (lease->held && !l->leaving)
+        if (lease->held && (!l->leaving || l->unclaimed))
                 return true;
         if (!unwanted || !lease->acked)
                 return false;

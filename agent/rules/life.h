@@ -90,6 +90,7 @@ struct life { /* by size, not by sense: ten thousand of them are to be small */
         bool mint_failing;
         bool in_flight_drew; /* it drew on the bucket */
         bool leaving;        /* gone from the configuration: only what was replaced is seen to its end */
+        bool unclaimed;      /* leaving, but a template may still ask for it: what is held is kept */
         bool away;           /* Vault cannot be asked, or there is no token: only ends count */
         bool denied_again;   /* a second one came, at least 1.5 s after the first */
         bool no_look_ups;    /* the policy forbids them (rule 15) */

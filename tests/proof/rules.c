@@ -261,6 +261,7 @@ static void any_life(struct life *l, struct bucket *b, struct token *t, bool has
                 .mint_failing = any_flag(),
                 .in_flight_drew = any_flag(),
                 .leaving = any_flag(),
+                .unclaimed = any_flag(),
                 .away = any_flag(),
                 .denied_again = any_flag(),
                 .no_look_ups = any_flag(),

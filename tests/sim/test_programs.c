@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -321,6 +322,134 @@ static void program_that_left_the_configuration_keeps_no_lease(void **state)
         (void)state;
 }
 
+static void rule_14_block_that_is_removed_is_revoked_though_a_file_has_it(void **state)
+{
+        apply_template(USER(DB), DB_BLOCK);
+        world_at(DB)->status = 500;
+        apply_template(USER(DB), "");
+        world_run_for(60);
+        assert_false(lives(0));
+        (void)state;
+}
+
+static void rule_14_block_that_is_removed_while_the_agent_is_down_is_revoked_too(void **state)
+{
+        apply_template(USER(DB), DB_BLOCK);
+        world_kill();
+        world_at(DB)->status = 500;
+        apply_template(USER(DB), "");
+        world_run_for(60);
+        assert_false(lives(0));
+        (void)state;
+}
+
+/* --- a template that fails before it asks --- */
+
+static void apply_behind_a_file(const char *path, const char *more)
+{
+        cleanup_free char *keys =
+                mem_printf("contents = \"{{ file `%s/in` }}{{ with secret `%s` }}{{ .Data.username }}{{ end }}\"\n",
+                           world.dir, path);
+
+        apply_template(keys, more);
+}
+
+static void restart_without_the_file(const char *more)
+{
+        cleanup_free char *in = mem_printf("%s/in", world.dir);
+
+        world_file("in", "x");
+        apply_behind_a_file(DB, more);
+        world_kill();
+        assert_int_equal(unlink(in), 0);
+        apply_behind_a_file(DB, more);
+}
+
+static void rule_3_saved_lease_is_adopted_by_a_template_that_asks_late(void **state)
+{
+        restart_without_the_file("");
+        world_run_for(60);
+        assert_true(lives(0));
+        world_file("in", "x");
+        world_run_for(200);
+        assert_true(lives(0));
+        assert_int_equal(world.leases, 1);
+        rotate(DB);
+        world_run_for(60);
+        assert_false(lives(0));
+        (void)state;
+}
+
+static void rule_3_saved_lease_is_renewed_until_its_template_is_written(void **state)
+{
+        world.lease_s = 600;
+        restart_without_the_file("");
+        world_run_for(700);
+        apply_behind_a_file(DB, "");
+        world_run_for(700);
+        world_kill();
+        apply_behind_a_file(DB, "");
+        world_run_for(700);
+        assert_true(lives(0));
+        assert_int_equal(world.leases, 1);
+        world_file("in", "x");
+        world_run_for(200);
+        assert_false(lives(0));
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+static void rule_10_saved_lease_goes_once_all_templates_are_written_without_it(void **state)
+{
+        restart_without_the_file("");
+        world_run_for(600);
+        world_file("in", "x");
+        apply_behind_a_file(ADMIN, "");
+        world_run_for(20);
+        assert_true(lives(0));
+        world_run_for(20);
+        assert_false(lives(0));
+        (void)state;
+}
+
+static void rule_10_saved_lease_goes_with_the_template_that_fails(void **state)
+{
+        cleanup_free char *other = block("other", USER(ADMIN));
+
+        restart_without_the_file(other);
+        world_run_for(600);
+        assert_int_equal(world_live(), 2);
+        apply(other);
+        world_run_for(40);
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+static void rule_3_saved_lease_of_a_block_is_kept_for_a_template_that_has_not_asked(void **state)
+{
+        restart_without_the_file(DB_BLOCK);
+        rotate("db");
+        world_run_for(600);
+        assert_true(lives(0));
+        world_file("in", "x");
+        world_run_for(200);
+        assert_false(lives(0));
+        (void)state;
+}
+
+/* It asks for DB at the start and waits for ADMIN; after the reload it fails before it asks. */
+static void rule_3_saved_lease_outlives_a_reload_that_breaks_its_template(void **state)
+{
+        apply_template(USER(DB), "");
+        world_kill();
+        world_at(ADMIN)->status = 500;
+        apply_template("contents = \"{{ secret `" DB "` }}{{ secret `" ADMIN "` }}\"\n", "");
+        apply_behind_a_file(DB, "");
+        world_run_for(600);
+        assert_true(lives(0));
+        (void)state;
+}
+
 /* --- a secret that is lost --- */
 
 static void program_is_not_restarted_with_a_login_that_has_ended(void **state)
@@ -398,6 +527,14 @@ int main(void)
                 test(rule_3_program_keeps_a_secret_that_is_named_no_more),
                 test(rule_3_program_keeps_a_secret_that_a_block_replaces),
                 test(program_that_left_the_configuration_keeps_no_lease),
+                test(rule_14_block_that_is_removed_is_revoked_though_a_file_has_it),
+                test(rule_14_block_that_is_removed_while_the_agent_is_down_is_revoked_too),
+                test(rule_3_saved_lease_is_adopted_by_a_template_that_asks_late),
+                test(rule_3_saved_lease_is_renewed_until_its_template_is_written),
+                test(rule_10_saved_lease_goes_once_all_templates_are_written_without_it),
+                test(rule_10_saved_lease_goes_with_the_template_that_fails),
+                test(rule_3_saved_lease_of_a_block_is_kept_for_a_template_that_has_not_asked),
+                test(rule_3_saved_lease_outlives_a_reload_that_breaks_its_template),
                 test(program_is_not_restarted_with_a_login_that_has_ended),
                 test(exit_on_retry_failure_counts_a_secret_that_is_lost),
                 test(template_that_a_reload_makes_optional_is_not_waited_for),
