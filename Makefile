@@ -225,7 +225,7 @@ test-vm: deps
 	$(Q)tests/run-vm.sh $(PYTEST_ARGS)
 
 format:
-	clang-format -i $(call below,common agent app tests,*.[ch])
+	clang-format -i $(call below,common agent app tests,*.c)
 map:
 	$(Q)awk 'FNR == 1 || (FNR == 2 && !done) { line = $$0; gsub("^/?[*]+ ?| ?[*]/$$| [*] ", "", line); done = FNR == 1 ? 0 : done; \
 	        if (line ~ /^[a-z_\/]+\.h: /) { print line; done = 1 } }' $(call below,common agent app,*.h)
