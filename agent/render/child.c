@@ -194,7 +194,7 @@ static void look(struct child *c, bool is_due)
         if (!c->all->config->child.command) {
                 if (c->run)
                         stop(c);
-                else
+                else if (c->edges)
                         use_current(c);
                 return;
         }
