@@ -71,7 +71,7 @@ static void fail(struct hook *k, const char *trouble)
         if (target_fail(k->target, mem_printf("%s \"%s\" failed: %s", kind_of(k), k->cfg->text, trouble)))
                 log_error("%s: %s; %strying again every minute or sooner", k->all->name, target_trouble(k->target),
                           kept);
-        if (++k->failures == TRIES_MAX && k->all->ctx.ends_once_current)
+        if (++k->failures >= TRIES_MAX && k->all->ctx.ends_once_current)
                 give_up(k);
 }
 
@@ -272,6 +272,11 @@ void hooks_configure(struct hooks *h, const struct config_hooks *config)
         for (size_t i = 0; i < h->len; i++)
                 if (is_new[i] && !config->items[i].on_failure)
                         (void)target_succeed(h->items[i]->target, version_before(h, saved, config->items[i].text));
+}
+
+void hooks_set_fatal(struct hooks *h, bool is_fatal)
+{
+        h->ctx.ends_once_current = is_fatal;
 }
 
 struct hooks *hooks_free(struct hooks *h)

@@ -22,6 +22,7 @@ struct hooks *hooks_free(struct hooks *h); /* what runs is ended; takes NULL; re
 
 /* Another configuration, borrowed until the next one. What stood in the old one, too, goes on as it was; what is new counts as done. */
 void hooks_configure(struct hooks *h, const struct config_hooks *config);
+void hooks_set_fatal(struct hooks *h, bool is_fatal); /* does one that goes on failing end the process? At first: with -exit-after-auth */
 void hooks_changed(struct hooks *h, uint64_t version); /* it is there, and written: each on_change hook runs that has not succeeded with it */
 void hooks_failing(struct hooks *h);                   /* the on_failure hooks run */
 /* That version is older than this life of the agent. What is saved of a hook says whether it has succeeded with it; nothing saved: it has. */

@@ -16,17 +16,20 @@ static void on_done(void *arg)
         render_owed_save(r, false);
 }
 
+static void configure(struct render *r)
+{
+        hooks_configure(r->hooks, &r->cfg->hooks);
+        hooks_set_fatal(r->hooks, r->all->ctx.ends_once_current && r->required);
+}
+
 void render_hooks_new(struct render *r)
 {
-        struct output_context ctx = r->all->ctx;
-
         if (r->cfg->hooks.len == 0)
                 return;
-        ctx.ends_once_current = ctx.ends_once_current && r->required; /* else their failure ends nothing */
         r->listener = mem_new(sizeof(*r->listener));
         *r->listener = (struct render_listener){.render = r, .name = mem_strdup(r->cfg->destination)};
-        r->hooks = hooks_new(&ctx, r->listener->name, on_done, r->listener);
-        hooks_configure(r->hooks, &r->cfg->hooks);
+        r->hooks = hooks_new(&r->all->ctx, r->listener->name, on_done, r->listener);
+        configure(r);
 }
 
 void render_hooks_free(struct render *r)
@@ -49,7 +52,7 @@ void render_hooks_inherit(struct render *r, struct render *old)
         r->hooks_due = old->hooks_due;
         old->hooks = NULL;
         old->listener = NULL;
-        hooks_configure(r->hooks, &r->cfg->hooks);
+        configure(r);
         if (!r->hooks_due) /* a new one stands for one that had not succeeded */
                 hooks_changed(r->hooks, r->version);
 }

@@ -497,6 +497,21 @@ static void template_that_a_reload_makes_optional_is_not_waited_for(void **state
         (void)state;
 }
 
+static void hook_that_a_reload_makes_optional_ends_nothing(void **state)
+{
+        cleanup_free char *slow = block("slow", "contents = \"b\"\n command = [\"b\"]\n");
+
+        world.exit_after_auth = true;
+        programs['a'] = (struct program){.takes_s = 2, .exit_code = 1};
+        programs['b'].takes_s = 29;
+        apply_template(USER(DB) HOOK, slow);
+        apply_template(USER(DB) HOOK "required = false\n", slow);
+        world_run_for(100);
+        assert_false(world.running);
+        assert_int_equal(world.exit_code, 0);
+        (void)state;
+}
+
 /* Somebody takes `secret "db"` in a template for the name of a block. */
 static void path_of_a_template_takes_no_name_from_a_block(void **state)
 {
@@ -538,6 +553,7 @@ int main(void)
                 test(program_is_not_restarted_with_a_login_that_has_ended),
                 test(exit_on_retry_failure_counts_a_secret_that_is_lost),
                 test(template_that_a_reload_makes_optional_is_not_waited_for),
+                test(hook_that_a_reload_makes_optional_ends_nothing),
                 test(path_of_a_template_takes_no_name_from_a_block),
         };
 
