@@ -186,6 +186,12 @@ static void on_unwant(struct store_secret *s, void *arg)
         keepers_unwant(a->keepers, s);
 }
 
+static bool on_lives(const struct store_secret *s, uint64_t version, void *arg)
+{
+        (void)arg;
+        return keepers_lives(s, version);
+}
+
 static void on_all_wanted(void *arg)
 {
         struct agent *a = arg;
@@ -259,6 +265,7 @@ void agent_control_set(struct agent *a)
                 .health = on_health,
                 .want = on_want,
                 .unwant = on_unwant,
+                .lives = on_lives,
                 .all_wanted = on_all_wanted,
                 .refresh_wanted = on_refresh_wanted,
                 .trouble = on_trouble,

@@ -85,6 +85,7 @@ void keepers_let_go(struct store_secret *s, uint8_t holder); /* as store_let_go(
 struct store_secret *keepers_want(struct keepers *all, const struct spec *spec, bool required);
 void keepers_unwant(struct keepers *all,
                     struct store_secret *s); /* it leaves as a removed one does; a configured one stays */
+bool keepers_lives(const struct store_secret *s, uint64_t version); /* it is current, or its lease is held still */
 void keepers_all_wanted(struct keepers *all); /* saved leases that were in files, and that nobody wants, go after g */
 void keepers_refresh_wanted(struct keepers *all,
                             uint64_t refresh_usec); /* how often those without a lease are read again */

@@ -145,6 +145,13 @@ void keepers_unwant(struct keepers *all, struct store_secret *s)
                 keeper_leave(k);
 }
 
+bool keepers_lives(const struct store_secret *s, uint64_t version)
+{
+        const struct keeper *k = store_tag(s);
+
+        return life_find(&k->life, version) != NULL;
+}
+
 void keepers_all_wanted(struct keepers *all)
 {
         all->all_wanted = true;

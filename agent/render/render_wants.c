@@ -488,6 +488,25 @@ static void look_at_required(const struct render_wants *w, struct want *want)
                 (void)ask_for(w, want);
 }
 
+/* Does a template ask for it, or a file or a program have a version that lives? */
+static bool is_needed(const struct render_wants *w, const struct want *want)
+{
+        void *arg;
+        const struct store_control *control = store_control(w->store, &arg);
+        const struct store_secret *s = want->secret;
+
+        for (const struct render_edge *e = want->edges; e; e = e->next_of_want)
+                if (!s || (e->pass > 0 && !want->is_past) || control->lives(s, e->written, arg) ||
+                    control->lives(s, e->used, arg))
+                        return true;
+        return false;
+}
+
+bool render_wants_have_idle(const struct render_wants *w)
+{
+        return w->idle != NULL;
+}
+
 void render_wants_sweep(struct render_wants *w)
 {
         if (!w->all_asked)
@@ -498,13 +517,14 @@ void render_wants_sweep(struct render_wants *w)
 
                 w->idle = want->next_idle;
                 want->is_idle = false;
-                if (want->edges) {
+                if (is_needed(w, want)) {
                         look_at_required(w, want);
                         continue;
                 }
                 set_heir(w, want, false);
                 set_secret(w, want, NULL); /* before the store tells that it is gone */
-                forget(w, want);
+                if (!want->edges)
+                        forget(w, want);
                 if (s)
                         give_up(w, s);
         }
@@ -540,9 +560,13 @@ void render_wants_tell(struct render_wants *w, const struct store_secret *s, boo
 {
         struct want *want = name_map_get(w->by_name, store_name(s));
 
-        for (size_t i = 0; is_removed && w->past > 0 && i < w->len; i++)
-                if (w->all[i]->is_past && w->all[i]->secret == s)
+        for (size_t i = 0; (is_removed || !want) && w->past > 0 && i < w->len; i++) {
+                if (!w->all[i]->is_past || w->all[i]->secret != s)
+                        continue;
+                set_idle(w, w->all[i]);
+                if (is_removed)
                         set_secret(w, w->all[i], NULL);
+        }
         for (size_t i = 0; !want && w->heirs > 0 && i < w->len; i++)
                 if (w->all[i]->has_heir && spec_same(&store_config(s)->spec, &w->all[i]->spec))
                         tell_all(w->all[i], changed);
@@ -550,6 +574,7 @@ void render_wants_tell(struct render_wants *w, const struct store_secret *s, boo
                 return;
         if (is_removed)
                 set_secret(w, want, NULL);
+        set_idle(w, want); /* what was kept of it may have ended */
         tell_all(want, changed);
 }
 

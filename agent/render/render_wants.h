@@ -22,6 +22,7 @@ struct store_secret *render_wants_get(struct render_wants *w, struct render *ren
 /* What a complete pass did not ask for is needed only for as long as the file, or a program, has it. */
 void render_wants_keep(struct render_wants *w, struct render_edge **edges, unsigned pass);
 void render_wants_drop(struct render_wants *w, struct render_edge **edges); /* none is needed */
+bool render_wants_have_idle(const struct render_wants *w); /* is there something to sweep? */
 void render_wants_sweep(struct render_wants *w); /* gives up the secrets that no template needs */
 void render_wants_reconfigure(struct render_wants *w, void (*changed)(struct render *render));
 

@@ -309,6 +309,36 @@ static void rule_3_program_keeps_a_secret_that_a_block_replaces(void **state)
         (void)state;
 }
 
+static void change_under_a_program_that_stays(const char *after)
+{
+        unsigned asked;
+
+        world.lease_s = world.max_s = 600;
+        apply(VARIABLE("A", DB) EXEC("a", "never"));
+        apply(after);
+        world_run_for(590);
+        assert_true(lives(0));
+        world_run_for(700);
+        asked = world_asked(DB);
+        assert_null(world_served(DB));
+        apply(VARIABLE("A", DB) EXEC("b", "never"));
+        world_run_for(60);
+        assert_int_equal(programs['b'].runs, 1);
+        assert_true(world_asked(DB) > asked);
+}
+
+static void secret_that_is_named_no_more_goes_when_what_the_program_has_has_ended(void **state)
+{
+        change_under_a_program_that_stays(VARIABLE("B", ADMIN) EXEC("a", "never"));
+        (void)state;
+}
+
+static void secret_that_a_block_replaces_goes_when_what_the_program_has_has_ended(void **state)
+{
+        change_under_a_program_that_stays(VARIABLE("A", DB) EXEC("a", "never") DB_BLOCK);
+        (void)state;
+}
+
 static void program_that_left_the_configuration_keeps_no_lease(void **state)
 {
         cleanup_free char *db = mem_printf("secret \"db\" { path = \"" DB "\"  file \"%s/db.json\" { } }\n", world.dir),
@@ -541,6 +571,8 @@ int main(void)
                 test(rule_3_lease_in_a_file_lives_while_its_command_fails),
                 test(rule_3_program_keeps_a_secret_that_is_named_no_more),
                 test(rule_3_program_keeps_a_secret_that_a_block_replaces),
+                test(secret_that_is_named_no_more_goes_when_what_the_program_has_has_ended),
+                test(secret_that_a_block_replaces_goes_when_what_the_program_has_has_ended),
                 test(program_that_left_the_configuration_keeps_no_lease),
                 test(rule_14_block_that_is_removed_is_revoked_though_a_file_has_it),
                 test(rule_14_block_that_is_removed_while_the_agent_is_down_is_revoked_too),
