@@ -16,7 +16,6 @@
 
 #define DEBOUNCE_USEC (2 * USEC_PER_SEC)  /* what changes together leads to one restart */
 #define VARIABLE_MAX  ((size_t)128 << 10) /* execve(2) takes no longer one */
-#define ALL_MAX       ((size_t)4 << 20)
 
 struct child {
         struct renders *all;
@@ -57,7 +56,7 @@ int child_set_variable(struct render *r, const struct secret *value, char **ret_
 /* New: "NAME=value" strings, each with its NUL; NULL: not all are there. */
 static struct secret *all_variables(const struct renders *all)
 {
-        struct secret *block = secret_new(ALL_MAX);
+        struct secret *block = secret_new(all->len * VARIABLE_MAX); /* too many are the runner's to refuse */
 
         for (size_t i = 0; i < all->len; i++) {
                 const struct render *r = all->items[i];

@@ -352,6 +352,24 @@ static void program_that_left_the_configuration_keeps_no_lease(void **state)
         (void)state;
 }
 
+/* The runner refuses them, and says so. */
+static void variables_that_are_too_long_together_are_not_waited_for(void **state)
+{
+        cleanup_free char *text = mem_new(120001), *all = mem_strdup(EXEC("a", "always"));
+
+        world_file("in", memset(text, 'x', 120000));
+        for (int i = 0; i < 36; i++) {
+                char *more =
+                        mem_printf("%senv_template \"V%d\" { contents = \"{{ file `%s/in` }}\" }\n", all, i, world.dir);
+
+                mem_free(all);
+                all = more;
+        }
+        apply(all);
+        assert_int_equal(programs['a'].runs, 1);
+        (void)state;
+}
+
 static void rule_14_block_that_is_removed_is_revoked_though_a_file_has_it(void **state)
 {
         apply_template(USER(DB), DB_BLOCK);
@@ -574,6 +592,7 @@ int main(void)
                 test(secret_that_is_named_no_more_goes_when_what_the_program_has_has_ended),
                 test(secret_that_a_block_replaces_goes_when_what_the_program_has_has_ended),
                 test(program_that_left_the_configuration_keeps_no_lease),
+                test(variables_that_are_too_long_together_are_not_waited_for),
                 test(rule_14_block_that_is_removed_is_revoked_though_a_file_has_it),
                 test(rule_14_block_that_is_removed_while_the_agent_is_down_is_revoked_too),
                 test(rule_3_saved_lease_is_adopted_by_a_template_that_asks_late),
