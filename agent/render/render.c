@@ -165,17 +165,16 @@ void render_now(struct render *r)
                 r->waits_usec = clock_boottime_usec();
         watch_files(r, &p);
         render_pass_done(&p);
+        render_wants_keep(all->wants, &r->edges, p.number);
         if (err < 0) {
                 fail(r, error);
         } else if (err == TEMPLATE_INCOMPLETE) { /* what it waits for tells when it is there */
                 target_stop(r->target);
                 r->complete = false;
+        } else if (r->cfg->is_variable) {
+                set_variable(r, output);
         } else {
-                render_wants_keep(all->wants, &r->edges, p.number);
-                if (r->cfg->is_variable)
-                        set_variable(r, output);
-                else
-                        write_output(r, output);
+                write_output(r, output);
         }
         secret_free(output);
 }

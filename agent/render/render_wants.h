@@ -19,7 +19,7 @@ struct render_wants *render_wants_free(struct render_wants *w); /* takes NULL; t
  */
 struct store_secret *render_wants_get(struct render_wants *w, struct render *render, struct render_edge **edges,
                                       const struct template_ask *ask, unsigned pass, char **ret_error);
-/* What a complete pass did not ask for is needed only for as long as the file, or a program, has it. */
+/* What the last pass did not ask for is needed only for as long as the file, or a program, has it. */
 void render_wants_keep(struct render_wants *w, struct render_edge **edges, unsigned pass);
 void render_wants_drop(struct render_wants *w, struct render_edge **edges); /* none is needed */
 bool render_wants_have_idle(const struct render_wants *w); /* is there something to sweep? */

@@ -498,6 +498,17 @@ static void rule_3_saved_lease_outlives_a_reload_that_breaks_its_template(void *
         (void)state;
 }
 
+static void template_that_fails_keeps_only_what_it_asked_for_last(void **state)
+{
+        apply_template("contents = \"{{ with secret `ssh/creds/a` (printf `at=%s` (timestamp)) }}{{ end }}{{ file "
+                       "`/nonexistent/in` }}\"\n",
+                       "");
+        world_run_for(900);
+        assert_in_range(world.leases, 10, 1000);
+        assert_in_range(world_live(), 0, 5); /* those within their g */
+        (void)state;
+}
+
 /* --- a secret that is lost --- */
 
 static void program_is_not_restarted_with_a_login_that_has_ended(void **state)
@@ -601,6 +612,7 @@ int main(void)
                 test(rule_10_saved_lease_goes_with_the_template_that_fails),
                 test(rule_3_saved_lease_of_a_block_is_kept_for_a_template_that_has_not_asked),
                 test(rule_3_saved_lease_outlives_a_reload_that_breaks_its_template),
+                test(template_that_fails_keeps_only_what_it_asked_for_last),
                 test(program_is_not_restarted_with_a_login_that_has_ended),
                 test(exit_on_retry_failure_counts_a_secret_that_is_lost),
                 test(template_that_a_reload_makes_optional_is_not_waited_for),
