@@ -3,14 +3,12 @@
 
 #include "agent/config/config.h"
 #include "agent/render/render.h"
+#include "agent/render/render_spec.h"
 #include "agent/store/store.h"
 #include "agent/vault/spec.h"
-#include "common/json.h"
 #include "common/mem.h"
 #include "common/name_map.h"
 #include "common/secret.h"
-
-#define PARAMETERS_MAX ((size_t)1 << 20)
 
 struct want { /* one secret */
         struct spec spec;
@@ -230,29 +228,9 @@ static struct want *want_new(struct render_wants *w, struct spec *spec, char *id
         return want;
 }
 
-static struct secret *parameters_of(const struct template_ask *ask)
-{
-        cleanup_json json_t *object = json_object();
-        struct secret *text = secret_new(PARAMETERS_MAX);
-
-        for (size_t i = 0; i < ask->parameters_len; i++)
-                json_object_set_new(object, ask->parameters[i].key, json_string(ask->parameters[i].value));
-        (void)json_write_secret(object, text); /* too long: it stays empty */
-        return text;
-}
-
-static struct spec spec_of(const struct template_ask *ask)
-{
-        struct spec spec = {.path = mem_strdup(ask->path), .list = ask->kind == TEMPLATE_LIST};
-
-        if (ask->kind == TEMPLATE_WRITE || ask->kind == TEMPLATE_PKI)
-                spec.parameters = parameters_of(ask);
-        return spec;
-}
-
 static struct want *find(struct render_wants *w, const struct template_ask *ask, char **ret_error)
 {
-        struct spec spec = spec_of(ask);
+        struct spec spec = render_spec_of(ask);
         char *identity = spec_identity(&spec);
         struct want *want = name_map_get(w->by_identity, identity);
 
