@@ -98,7 +98,9 @@ WORLD_BIN += $(BUILD)/tests/fuzz/fuzz_state
 $(WORLD_BIN): $(BUILD)/tests/sim/world.o $(BUILD)/tests/sim/world_vault.o
 $(WORLD_BIN): LDFLAGS += -Wl,--wrap=store_new -Wl,--wrap=keypair_csr
 $(BUILD)/tests/sim/test_logins: LDFLAGS += -Wl,--wrap=auth_file_read
-$(BUILD)/tests/sim/test_programs: LDFLAGS += $(patsubst %,-Wl$(,)--wrap=runner_%,attach drop run signal)
+RUNNER_BIN := $(patsubst %,$(BUILD)/tests/sim/test_%,programs)
+$(RUNNER_BIN): $(BUILD)/tests/sim/world_runner.o
+$(RUNNER_BIN): LDFLAGS += $(patsubst %,-Wl$(,)--wrap=runner_%,attach drop run signal)
 # Their clock moves when they move it: tests/unit/support_clock.h.
 STEPPED_BIN := $(patsubst %,$(BUILD)/tests/unit/test_http_%,limits server transport)
 $(STEPPED_BIN): LDFLAGS += $(patsubst %,-Wl$(,)--wrap=%,clock_boottime_usec clock_monotonic_usec timerfd_settime)

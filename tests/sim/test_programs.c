@@ -8,81 +8,17 @@
 
 #include <cmocka.h>
 
-#include "agent/runner/runner.h"
 #include "agent/store/store.h"
-#include "common/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "tests/sim/world.h"
+#include "tests/sim/world_runner.h"
 
 #define DB         "database/creds/notes"
 #define ADMIN      "database/creds/admin"
 #define USER(path) "contents = \"{{ with secret \\\"" path "\\\" }}{{ .Data.username }}{{ end }}\"\n"
 #define COMMAND    "command = [\"a\"]\n"
 #define HOOK       "on_change { exec = [\"a\"] }\n"
-
-/* --- the runner --- */
-
-static struct program {   /* by the first letter of its name */
-        unsigned takes_s; /* that of exec stays until it gets a signal */
-        int exit_code;
-        unsigned runs, dropped;
-} programs['z' + 1];
-
-struct runner_run {
-        struct program *program;
-        struct loop_timer *timer;
-        runner_fn on_end;
-        void *arg;
-};
-
-static struct loop *loop;
-
-static void on_over(void *arg)
-{
-        struct runner_run run = *(struct runner_run *)arg;
-
-        loop_timer_free(run.timer);
-        mem_free(arg);
-        run.on_end(&(struct runner_end){.exit_code = run.program->exit_code, .output = ""}, run.arg);
-}
-
-void __wrap_runner_attach(struct runner *r, struct loop *l);
-void __wrap_runner_attach(struct runner *r, struct loop *l)
-{
-        (void)r;
-        loop = l;
-}
-
-struct runner_run *__wrap_runner_run(struct runner *r, const struct runner_command *c, runner_fn on_end, void *arg);
-struct runner_run *__wrap_runner_run(struct runner *r, const struct runner_command *c, runner_fn on_end, void *arg)
-{
-        struct runner_run *run = mem_new(sizeof(*run));
-
-        (void)r;
-        *run = (struct runner_run){&programs[(int)c->argv[0][0]], loop_timer_new(loop, on_over, run), on_end, arg};
-        run->program->runs++;
-        if (c->timeout_usec > 0)
-                loop_timer_in(run->timer, run->program->takes_s * USEC_PER_SEC + 1000);
-        return run;
-}
-
-void __wrap_runner_signal(struct runner_run *run, int signo);
-void __wrap_runner_signal(struct runner_run *run, int signo)
-{
-        (void)signo;
-        loop_timer_in(run->timer, 0);
-}
-
-void __wrap_runner_drop(struct runner_run *run);
-void __wrap_runner_drop(struct runner_run *run)
-{
-        if (!run)
-                return;
-        run->program->dropped++;
-        loop_timer_free(run->timer);
-        mem_free(run);
-}
 
 /* --- the scene --- */
 

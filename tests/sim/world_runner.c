@@ -1,0 +1,72 @@
+/* tests/sim/world_runner.c: programs in the simulated world: stands in for agent/runner. */
+#include "tests/sim/world_runner.h"
+
+#include "agent/runner/runner.h"
+#include "common/loop.h"
+#include "common/mem.h"
+#include "common/parse.h"
+
+struct program programs['z' + 1];
+
+struct runner_run {
+        struct program *program;
+        struct loop_timer *timer;
+        runner_fn on_end;
+        void *arg;
+        void *seen;
+};
+
+static struct loop *loop;
+
+static void on_over(void *arg)
+{
+        struct runner_run run = *(struct runner_run *)arg;
+
+        loop_timer_free(run.timer);
+        mem_free(arg);
+        if (run.program->on_end)
+                run.program->on_end(run.program, run.seen);
+        mem_free(run.seen);
+        run.on_end(&(struct runner_end){.exit_code = run.program->exit_code, .output = ""}, run.arg);
+}
+
+void __wrap_runner_attach(struct runner *r, struct loop *l);
+void __wrap_runner_attach(struct runner *r, struct loop *l)
+{
+        (void)r;
+        loop = l;
+}
+
+struct runner_run *__wrap_runner_run(struct runner *r, const struct runner_command *c, runner_fn on_end, void *arg);
+struct runner_run *__wrap_runner_run(struct runner *r, const struct runner_command *c, runner_fn on_end, void *arg)
+{
+        struct runner_run *run = mem_new(sizeof(*run));
+
+        (void)r;
+        *run = (struct runner_run){&programs[(int)c->argv[0][0]], loop_timer_new(loop, on_over, run), on_end, arg,
+                                   NULL};
+        run->program->runs++;
+        if (run->program->on_begin)
+                run->seen = run->program->on_begin(run->program);
+        if (c->timeout_usec > 0)
+                loop_timer_in(run->timer, run->program->takes_s * USEC_PER_SEC + 1000);
+        return run;
+}
+
+void __wrap_runner_signal(struct runner_run *run, int signo);
+void __wrap_runner_signal(struct runner_run *run, int signo)
+{
+        (void)signo;
+        loop_timer_in(run->timer, 0);
+}
+
+void __wrap_runner_drop(struct runner_run *run);
+void __wrap_runner_drop(struct runner_run *run)
+{
+        if (!run)
+                return;
+        run->program->dropped++;
+        loop_timer_free(run->timer);
+        mem_free(run->seen);
+        mem_free(run);
+}

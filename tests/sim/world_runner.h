@@ -1,0 +1,15 @@
+/* tests/sim/world_runner.h: commands, hooks and the program of exec in the simulated world: they take their time, and end. */
+#ifndef TESTS_SIM_WORLD_RUNNER_H
+#define TESTS_SIM_WORLD_RUNNER_H
+
+struct program {
+        unsigned takes_s; /* that of exec stays until it gets a signal */
+        int exit_code;
+        unsigned runs, dropped;
+        void *(*on_begin)(const struct program *p); /* new: what this run sees; may be NULL, like the next */
+        void (*on_end)(const struct program *p, const void *seen);
+};
+
+extern struct program programs['z' + 1]; /* by the first letter of its name */
+
+#endif
