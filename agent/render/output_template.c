@@ -1,6 +1,8 @@
 /* agent/render/output_template.c: template blocks as an output: which there are, from the start to the end. */
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "agent/output/hook.h"
 #include "agent/render/child.h"
@@ -103,11 +105,11 @@ static bool render_some(struct renders *all)
         return all->due_len == 0;
 }
 
-static bool were_all_complete(struct renders *all)
+static bool are_all_known(struct renders *all)
 {
-        while (all->were_complete < all->len && all->items[all->were_complete]->was_complete)
-                all->were_complete++;
-        return all->were_complete == all->len;
+        while (all->known < all->len && !all->items[all->known]->is_unknown)
+                all->known++;
+        return all->known == all->len;
 }
 
 static void on_timer(void *arg)
@@ -121,8 +123,8 @@ static void on_timer(void *arg)
                 return;
         }
         free_old(all);
-        if (were_all_complete(all))
-                render_wants_all_written(all->wants);
+        if (are_all_known(all))
+                render_wants_all_known(all->wants);
         render_wants_sweep(all->wants);
         render_command_next(all);
         child_look(all->child);
@@ -158,7 +160,7 @@ static void make_all(struct renders *all, const struct config *config)
                 name_map_put(last, all->config->items[i].destination, &all->config->items[i]);
         all->items = mem_array(all->config->len + 1, sizeof(struct render *));
         all->followed = mem_array(all->config->len + 1, sizeof(struct render *));
-        all->len = all->followed_len = all->were_complete = 0;
+        all->len = all->followed_len = all->known = 0;
         for (size_t i = 0; i < all->config->len; i++) {
                 const struct render_config *cfg = &all->config->items[i];
 
@@ -197,6 +199,17 @@ static void sweep_folders(const struct renders *all)
                         place_sweep(all->swept, all->items[i]->cfg->destination);
 }
 
+/* One that was never written has no lease, and holds up the revocation of none. */
+static void find_unknown(const struct renders *all)
+{
+        for (size_t i = 0; i < all->len; i++) {
+                struct render *r = all->items[i];
+                bool has_file = !r->cfg->is_variable && (access(r->cfg->destination, F_OK) == 0 || errno != ENOENT);
+
+                r->is_unknown = has_file || r->cfg->writes_files || r->owes_command || r->hooks_due;
+        }
+}
+
 /* What an earlier life of the agent saved is there at once: each asks for what it needs before the rest of the state counts as gone. */
 static int start(const struct output_context *ctx, void **ret_self)
 {
@@ -212,6 +225,7 @@ static int start(const struct output_context *ctx, void **ret_self)
         sweep_folders(all);
         all->child = child_new(all);
         render_owed_load(all);
+        find_unknown(all);
         refresh_wanted(all);
         store_subscribe(ctx->store, on_store, all);
         metrics_add_rows(ctx->metrics, METRIC_GAUGE, "leasekeeper_template_up",
@@ -256,7 +270,8 @@ static void inherit(struct renders *all, const struct name_map *there)
                 r->saved_hooks_owed = old->saved_hooks_owed;
                 old->saved_command_owed = old->saved_hooks_owed = false;
                 r->complete = old->complete;
-                r->was_complete = old->was_complete;
+                r->was_written = old->was_written;
+                r->is_unknown = old->is_unknown;
                 render_wants_inherit(r, &r->edges, old->edges);
                 render_command_inherit(r, old);
                 render_hooks_inherit(r, old);

@@ -87,7 +87,7 @@ static void write_output(struct render *r, const struct secret *output)
                 mem_free(error);
                 return;
         }
-        r->complete = r->was_complete = true;
+        r->complete = true;
         if (target_succeed(r->target, 1))
                 log_info("template %s is written again", c->destination);
         else if (err != RENDER_FILE_SAME)
@@ -97,6 +97,7 @@ static void write_output(struct render *r, const struct secret *output)
                 render_hooks_due(r);
         }
         render_owed_save(r, false);
+        r->was_written = true;
         render_wants_written(r->all->wants, r->edges);
         render_settle(r);
 }
@@ -109,7 +110,7 @@ static void set_variable(struct render *r, const struct secret *output)
                 fail(r, error);
                 return;
         }
-        r->complete = r->was_complete = true;
+        r->complete = true;
         if (target_succeed(r->target, 1))
                 log_info("env_template %s is there again", r->cfg->destination);
 }

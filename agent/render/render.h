@@ -37,7 +37,8 @@ struct render {
         bool hooks_due;              /* the file changed, and they are to be told after the others of its pass */
         bool due;                    /* it stands in the list of those to be rendered */
         bool complete;               /* the file has what was there at the last pass */
-        bool was_complete;           /* at some time since the start */
+        bool was_written;            /* at some time since the start */
+        bool is_unknown;             /* its file, or a program, may have any lease of an earlier life of the agent */
         bool owes_command;           /* the file changed, and its command has not succeeded since */
         bool command_due;            /* it is to be run now; else it is tried again later */
         bool in_run;                 /* the command that runs now is for this change, too */
@@ -50,7 +51,7 @@ struct renders {
         struct render_wants *wants;
         struct render **items; /* in the order of the configuration */
         size_t len;
-        size_t were_complete; /* so many of the first of them, at least */
+        size_t known; /* so many of the first of them, at least */
         struct render **followed; /* those with a command or hooks, in the same order */
         size_t followed_len;
         struct render **old; /* of the configuration before */

@@ -25,7 +25,12 @@ bool render_hooks_are_done(const struct render *r)
 
 void render_settle(struct render *r)
 {
-        if (render_wants_settle(r->all->wants, &r->edges, !r->owes_command && render_hooks_are_done(r)))
+        bool is_told = !r->owes_command && render_hooks_are_done(r);
+        bool is_news = r->is_unknown && r->was_written && is_told;
+
+        if (is_news)
+                r->is_unknown = false;
+        if (render_wants_settle(r->all->wants, &r->edges, is_told) || is_news)
                 loop_timer_in(r->all->timer, 0);
 }
 

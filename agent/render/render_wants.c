@@ -33,7 +33,6 @@ struct render_edge { /* this template needs that secret */
         uint64_t written; /* the one that its file was made of: its lease is kept; 0: none */
         uint64_t used;    /* the one that programs have, for all that is known: its lease is kept; 0: none */
         unsigned pass;    /* the last that asked for it; 0: it is asked for no more, and only keeps those two */
-        bool is_known;    /* since the start its file was written and programs were told of it; or it has no file */
 };
 
 struct render_wants {
@@ -42,10 +41,9 @@ struct render_wants {
         struct want *idle;
         struct want **all;
         size_t len, cap;
-        size_t heirs;     /* how many have one */
-        size_t past;      /* how many are */
-        bool all_asked;   /* each template has been rendered since the start or the last reload, or tried to be */
-        bool all_written; /* each has been written since the start: until then it may have what it has not asked for */
+        size_t heirs; /* how many have one */
+        size_t past;  /* how many are */
+        bool all_known; /* what an earlier life of the agent had in files was let go, since the start or the last reload */
         bool is_ending;
 };
 
@@ -81,20 +79,13 @@ struct render_wants *render_wants_free(struct render_wants *w)
 
 /* --- a secret --- */
 
-static bool has_no_file(const struct render *render)
-{
-        return !render || (render->cfg && render->cfg->is_variable);
-}
-
 static void set_secret(struct render_wants *w, struct want *want, struct store_secret *s)
 {
         if (want->name)
                 name_map_remove(w->by_name, want->name);
         mem_free(want->name);
-        for (struct render_edge *e = want->edges; e && s != want->secret; e = e->next_of_want) {
+        for (struct render_edge *e = want->edges; e && s != want->secret; e = e->next_of_want)
                 e->given = e->written = e->used = 0; /* of that secret */
-                e->is_known = has_no_file(e->render);
-        }
         want->secret = s;
         want->name = s ? mem_strdup(store_name(s)) : NULL;
         if (s)
@@ -264,27 +255,10 @@ static struct render_edge *edge_new(struct want *want, struct render *render, st
 
         *e = (struct render_edge){
                 .want = want, .render = render, .next = *edges, .next_of_want = want->edges, .at_want = &want->edges};
-        e->is_known = has_no_file(render);
         if (want->edges)
                 want->edges->at_want = &e->next_of_want;
         want->edges = *edges = e;
         return e;
-}
-
-/* What an earlier life of the agent had in files is kept until each template of that secret is known, or gone. */
-static void let_go_if_known(const struct render_wants *w, struct store_secret *s)
-{
-        const struct want *want;
-
-        if (!s || !w->all_asked || w->is_ending)
-                return;
-        want = name_map_get(w->by_name, store_name(s));
-        if (!w->all_written && !(want && want->edges))
-                return;
-        for (const struct render_edge *e = want ? want->edges : NULL; e; e = e->next_of_want)
-                if (!e->is_known)
-                        return;
-        store_let_go(w->store, s, STORE_TEMPLATE_SAVED);
 }
 
 static void set_idle(struct render_wants *w, struct want *want)
@@ -305,8 +279,6 @@ static void edge_free(struct render_wants *w, struct render_edge *e)
         *e->at_want = e->next_of_want;
         if (e->next_of_want)
                 e->next_of_want->at_want = e->at_want;
-        if (!e->is_known)
-                let_go_if_known(w, want->secret);
         mem_free(e);
         set_idle(w, want);
 }
@@ -381,14 +353,9 @@ void render_wants_written(const struct render_wants *w, struct render_edge *edge
 
 bool render_wants_settle(struct render_wants *w, struct render_edge **edges, bool is_told)
 {
-        for (struct render_edge *e = *edges; e; e = e->next) {
+        for (struct render_edge *e = *edges; e; e = e->next)
                 if (is_told || e->used == 0)
                         hold(w, e, &e->used, e->written);
-                if (is_told && e->written > 0 && !e->is_known) {
-                        e->is_known = true;
-                        let_go_if_known(w, e->want->secret);
-                }
-        }
         return prune(w, edges);
 }
 
@@ -401,7 +368,6 @@ void render_wants_inherit(struct render *heir, struct render_edge **edges, const
                         continue;
                 e->written = old->written;
                 e->used = old->used;
-                e->is_known = old->is_known;
         }
 }
 
@@ -432,23 +398,16 @@ static void forget(struct render_wants *w, struct want *want)
         want_free(want);
 }
 
-/* What an earlier life of the agent had in files of templates that are written again by now, or went. */
-static void let_go_saved(struct render_wants *w)
-{
-        w->all_asked = true;
-        for (struct store_secret *s = store_next(w->store, NULL); s; s = store_next(w->store, s))
-                let_go_if_known(w, s);
-}
-
-void render_wants_all_written(struct render_wants *w)
+void render_wants_all_known(struct render_wants *w)
 {
         void *arg;
         const struct store_control *control = store_control(w->store, &arg);
 
-        if (w->all_written)
+        if (w->all_known)
                 return;
-        w->all_written = true;
-        let_go_saved(w);
+        w->all_known = true;
+        for (struct store_secret *s = store_next(w->store, NULL); s; s = store_next(w->store, s))
+                store_let_go(w->store, s, STORE_TEMPLATE_SAVED);
         if (control->all_wanted)
                 control->all_wanted(arg);
 }
@@ -487,8 +446,6 @@ bool render_wants_have_idle(const struct render_wants *w)
 
 void render_wants_sweep(struct render_wants *w)
 {
-        if (!w->all_asked)
-                let_go_saved(w);
         while (w->idle) {
                 struct want *want = w->idle;
                 struct store_secret *s = want->secret;
@@ -525,7 +482,7 @@ static void set_past_if_moved(struct render_wants *w, struct want *want)
 
 void render_wants_reconfigure(struct render_wants *w, void (*changed)(struct render *render))
 {
-        w->all_asked = false; /* a block that is back has adopted what was saved */
+        w->all_known = false; /* a block that is back has adopted what was saved */
         for (size_t i = 0; i < w->len; i++)
                 set_past_if_moved(w, w->all[i]);
         for (size_t i = 0; i < w->len; i++)

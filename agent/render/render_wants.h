@@ -36,7 +36,7 @@ void render_wants_written(const struct render_wants *w, struct render_edge *edge
 bool render_wants_settle(struct render_wants *w, struct render_edge **edges, bool is_told);
 void render_wants_inherit(struct render *heir, struct render_edge **edges, const struct render_edge *old);
 void render_wants_hand_over(struct render_wants *w, const struct render_edge *edges, struct render_edge **of_child);
-void render_wants_all_written(struct render_wants *w); /* each template was, since the start: no file has what none asks for */
+void render_wants_all_known(struct render_wants *w); /* no file or program has anything but these: what was saved is let go */
 void render_wants_stop(struct render_wants *w); /* the agent ends, and lets nothing go any more */
 
 /* It is another one, or left the store: tells each template that needs it. */

@@ -133,7 +133,7 @@ struct store_control {
         struct store_secret *(*want)(const struct spec *spec, bool required, void *arg);
         void (*unwant)(struct store_secret *s, void *arg);
         bool (*lives)(const struct store_secret *s, uint64_t version, void *arg); /* it is current, or its lease is held still */
-        void (*all_wanted)(void *arg); /* once: each template has been written since the start, and has said all that it wants */
+        void (*all_wanted)(void *arg); /* no file or program has a lease of an earlier life that its template does not hold */
         void (*refresh_wanted)(uint64_t refresh_usec, void *arg); /* how often those without a lease are read again */
         /* Why there is nothing new of it, and how often that was tried. Borrowed, for this moment; NULL: nothing fails */
         const char *(*trouble)(const struct store_secret *s, unsigned *ret_tries, void *arg);

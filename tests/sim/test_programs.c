@@ -434,6 +434,51 @@ static void rule_3_saved_lease_outlives_a_reload_that_breaks_its_template(void *
         (void)state;
 }
 
+static void rule_3_saved_lease_is_kept_though_another_template_has_moved_on(void **state)
+{
+        cleanup_free char *other = block("other", USER(DB));
+
+        restart_without_the_file(other);
+        rotate(DB);
+        world_run_for(600);
+        rotate(DB);
+        world_run_for(600);
+        assert_true(lives(0));
+        assert_false(lives(1));
+        assert_true(lives(2));
+        world_file("in", "x");
+        world_run_for(200);
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+static void rule_3_saved_lease_that_is_named_no_more_lives_until_the_command_succeeds(void **state)
+{
+        apply_template(USER(DB) COMMAND, "");
+        world_kill();
+        programs['a'].exit_code = 1;
+        apply_template(USER(ADMIN) COMMAND, "");
+        world_run_for(600);
+        assert_true(lives(0));
+        programs['a'].exit_code = 0;
+        world_run_for(100);
+        assert_false(lives(0));
+        (void)state;
+}
+
+static void rule_3_template_that_was_never_written_keeps_no_saved_lease(void **state)
+{
+        cleanup_free char *other = block("other", USER(DB));
+
+        apply_behind_a_file(DB, other);
+        world_kill();
+        apply_behind_a_file(DB, other);
+        rotate(DB);
+        world_run_for(60);
+        assert_false(lives(0));
+        (void)state;
+}
+
 static void template_that_fails_keeps_only_what_it_asked_for_last(void **state)
 {
         apply_template("contents = \"{{ with secret `ssh/creds/a` (printf `at=%s` (timestamp)) }}{{ end }}{{ file "
@@ -548,6 +593,9 @@ int main(void)
                 test(rule_10_saved_lease_goes_with_the_template_that_fails),
                 test(rule_3_saved_lease_of_a_block_is_kept_for_a_template_that_has_not_asked),
                 test(rule_3_saved_lease_outlives_a_reload_that_breaks_its_template),
+                test(rule_3_saved_lease_is_kept_though_another_template_has_moved_on),
+                test(rule_3_saved_lease_that_is_named_no_more_lives_until_the_command_succeeds),
+                test(rule_3_template_that_was_never_written_keeps_no_saved_lease),
                 test(template_that_fails_keeps_only_what_it_asked_for_last),
                 test(program_is_not_restarted_with_a_login_that_has_ended),
                 test(exit_on_retry_failure_counts_a_secret_that_is_lost),
