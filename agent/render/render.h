@@ -42,6 +42,7 @@ struct render {
         bool owes_command;           /* the file changed, and its command has not succeeded since */
         bool command_due;            /* it is to be run now; else it is tried again later */
         bool in_run;                 /* the command that runs now is for this change, too */
+        bool is_offered;             /* the command that runs now began for this file, or for one before it */
         bool saved_command_owed, saved_hooks_owed; /* as the state has it */
 };
 

@@ -49,6 +49,9 @@ static bool is_equal(const struct render_config *a, const struct render_config *
 
 void render_command_inherit(struct render *r, const struct render *old)
 {
+        r->is_offered = old->is_offered && r->command;
+        if (old->is_offered && !r->command)
+                render_wants_end_offer(r->all->wants, r->edges, false);
         if (!old->owes_command || !r->command)
                 return;
         render_command_due(r);
@@ -97,6 +100,20 @@ struct runner_command render_program(char *const *command, const char *const *en
                                        .shares_output = true};
 }
 
+/* The program has what the command found, also where the file is another one by now. What hooks told of stays until they succeed. */
+static void end_offers(const struct renders *all, bool has_succeeded)
+{
+        for (size_t i = 0; i < all->followed_len; i++) {
+                struct render *r = all->followed[i];
+
+                if (!r->is_offered)
+                        continue;
+                r->is_offered = false;
+                render_wants_end_offer(all->wants, r->edges, has_succeeded && !r->hooks);
+                render_settle(r);
+        }
+}
+
 static void on_end(const struct runner_end *end, void *arg)
 {
         cleanup_free char *trouble = runner_end_trouble(end);
@@ -104,6 +121,7 @@ static void on_end(const struct runner_end *end, void *arg)
         struct render *first = NULL;
 
         all->run = NULL;
+        end_offers(all, !trouble);
         for (size_t i = 0; i < all->followed_len; i++) {
                 struct render *r = all->followed[i];
 
@@ -168,8 +186,9 @@ static void begin(struct renders *all, const struct render_config *cfg)
 
                 if (!r->owes_command || !is_equal(r->cfg, cfg))
                         continue;
-                r->in_run = true;
+                r->in_run = r->is_offered = true;
                 r->command_due = false;
+                render_wants_offer(all->wants, r->edges);
         }
         all->run = runner_run(all->ctx.runner, &command, on_end, all);
         child_config_free_list(env);

@@ -31,8 +31,9 @@ struct render_edge { /* this template needs that secret */
         struct render_edge *next_of_want, **at_want;
         uint64_t given;   /* the version that the template got last; 0: none */
         uint64_t written; /* the one that its file was made of: its lease is kept; 0: none */
+        uint64_t offered; /* the one that was in the file when its command began: its lease is kept; 0: none */
         uint64_t used;    /* the one that programs have, for all that is known: its lease is kept; 0: none */
-        unsigned pass;    /* the last that asked for it; 0: it is asked for no more, and only keeps those two */
+        unsigned pass;    /* the last that asked for it; 0: it is asked for no more, and only keeps those three */
 };
 
 struct render_wants {
@@ -85,7 +86,7 @@ static void set_secret(struct render_wants *w, struct want *want, struct store_s
                 name_map_remove(w->by_name, want->name);
         mem_free(want->name);
         for (struct render_edge *e = want->edges; e && s != want->secret; e = e->next_of_want)
-                e->given = e->written = e->used = 0; /* of that secret */
+                e->given = e->written = e->offered = e->used = 0; /* of that secret */
         want->secret = s;
         want->name = s ? mem_strdup(store_name(s)) : NULL;
         if (s)
@@ -137,13 +138,13 @@ static enum store_holder holder_of(const struct render_edge *e)
 
 static bool keeps_any(const struct render_edge *e)
 {
-        return e->written > 0 || e->used > 0;
+        return e->written > 0 || e->offered > 0 || e->used > 0;
 }
 
 static bool is_kept(const struct want *want, uint64_t version, enum store_holder holder)
 {
         for (const struct render_edge *e = want->edges; e; e = e->next_of_want)
-                if (holder_of(e) == holder && (e->written == version || e->used == version))
+                if (holder_of(e) == holder && (e->written == version || e->offered == version || e->used == version))
                         return true;
         return false;
 }
@@ -158,7 +159,7 @@ static bool is_kept_by_any(const struct render_wants *w, const struct want *want
         return is_kept(want, version, holder);
 }
 
-/* place: written or used of e. The new one is held before the old one is let go. */
+/* place: written, offered or used of e. The new one is held before the old one is let go. */
 static void hold(const struct render_wants *w, struct render_edge *e, uint64_t *place, uint64_t version)
 {
         struct store_secret *s = e->want->secret;
@@ -275,6 +276,7 @@ static void edge_free(struct render_wants *w, struct render_edge *e)
         struct want *want = e->want;
 
         hold(w, e, &e->written, 0);
+        hold(w, e, &e->offered, 0);
         hold(w, e, &e->used, 0);
         *e->at_want = e->next_of_want;
         if (e->next_of_want)
@@ -351,6 +353,21 @@ void render_wants_written(const struct render_wants *w, struct render_edge *edge
                 hold(w, e, &e->written, e->pass > 0 ? e->given : 0);
 }
 
+void render_wants_offer(const struct render_wants *w, struct render_edge *edges)
+{
+        for (struct render_edge *e = edges; e; e = e->next)
+                hold(w, e, &e->offered, e->written);
+}
+
+void render_wants_end_offer(const struct render_wants *w, struct render_edge *edges, bool is_taken)
+{
+        for (struct render_edge *e = edges; e; e = e->next) {
+                if (is_taken)
+                        hold(w, e, &e->used, e->offered);
+                hold(w, e, &e->offered, 0);
+        }
+}
+
 bool render_wants_settle(struct render_wants *w, struct render_edge **edges, bool is_told)
 {
         for (struct render_edge *e = *edges; e; e = e->next)
@@ -367,6 +384,7 @@ void render_wants_inherit(struct render *heir, struct render_edge **edges, const
                 if (!e)
                         continue;
                 e->written = old->written;
+                e->offered = old->offered;
                 e->used = old->used;
         }
 }
@@ -434,7 +452,7 @@ static bool is_needed(const struct render_wants *w, const struct want *want)
 
         for (const struct render_edge *e = want->edges; e; e = e->next_of_want)
                 if (!s || (e->pass > 0 && !want->is_past) || control->lives(s, e->written, arg) ||
-                    control->lives(s, e->used, arg))
+                    control->lives(s, e->offered, arg) || control->lives(s, e->used, arg))
                         return true;
         return false;
 }

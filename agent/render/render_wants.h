@@ -33,6 +33,8 @@ void render_wants_reconfigure(struct render_wants *w, void (*changed)(struct ren
  * of the last pass, until of_child is dropped.
  */
 void render_wants_written(const struct render_wants *w, struct render_edge *edges);
+void render_wants_offer(const struct render_wants *w, struct render_edge *edges); /* a command begins, and may read the file */
+void render_wants_end_offer(const struct render_wants *w, struct render_edge *edges, bool is_taken); /* by the program */
 bool render_wants_settle(struct render_wants *w, struct render_edge **edges, bool is_told);
 void render_wants_inherit(struct render *heir, struct render_edge **edges, const struct render_edge *old);
 void render_wants_hand_over(struct render_wants *w, const struct render_edge *edges, struct render_edge **of_child);

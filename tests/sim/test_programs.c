@@ -219,6 +219,24 @@ static void rule_3_lease_in_a_file_lives_while_its_command_fails(void **state)
         (void)state;
 }
 
+/* The command reads the second login, and the file has the third before it ends. */
+static void rule_3_lease_that_a_command_found_lives_while_the_next_run_fails(void **state)
+{
+        apply_template(USER(DB) COMMAND, "");
+        programs['a'].takes_s = 20;
+        rotate(DB);
+        apply_template(USER(ADMIN) COMMAND, "");
+        world_run_for(20);
+        programs['a'].exit_code = 1;
+        world_run_for(600);
+        assert_false(lives(0));
+        assert_true(lives(1));
+        programs['a'].exit_code = 0;
+        world_run_for(150);
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
 #define VARIABLE(name, path) "env_template \"" name "\" {\n" USER(path) "}\n"
 #define EXEC(name, restarts) "exec {\n command = [\"" name "\"]\n restart_on_secret_changes = \"" restarts "\"\n}\n"
 
@@ -579,6 +597,7 @@ int main(void)
                 test(rule_3_secret_that_a_block_replaces_lives_until_the_command_succeeds),
                 test(secret_that_a_block_replaced_for_a_while_is_taken_again),
                 test(rule_3_lease_in_a_file_lives_while_its_command_fails),
+                test(rule_3_lease_that_a_command_found_lives_while_the_next_run_fails),
                 test(rule_3_program_keeps_a_secret_that_is_named_no_more),
                 test(rule_3_program_keeps_a_secret_that_a_block_replaces),
                 test(secret_that_is_named_no_more_goes_when_what_the_program_has_has_ended),
