@@ -49,6 +49,9 @@ void keeper_leave(struct keeper *k)
         keeper_drop_unpublished(k); /* its lease is the current one of its life */
         k->life.leaving = true;
         set_unclaimed(k);
+        for (size_t i = 0; i < k->life.replaced_len; i++) /* what was kept has not had its g yet */
+                if (k->life.replaced[i].held && !k->life.replaced[i].revoke_refused)
+                        lease_replaced(&k->life.replaced[i], keeper_now(), k->life.config.grace_usec);
         if (k->life.has_current) {
                 current = k->life.current;
                 k->life.has_current = false;

@@ -345,6 +345,20 @@ static void rule_14_block_that_is_removed_while_the_agent_is_down_is_revoked_too
         (void)state;
 }
 
+static void rule_14_version_that_was_kept_has_its_g_when_its_block_is_removed(void **state)
+{
+        apply_template(USER(DB) COMMAND, DB_BLOCK);
+        programs['a'].exit_code = 1;
+        rotate("db");
+        world_run_for(600);
+        apply_template(USER(DB) COMMAND, "");
+        world_run_for(20);
+        assert_true(lives(0));
+        world_run_for(20);
+        assert_false(lives(0));
+        (void)state;
+}
+
 /* --- a template that fails before it asks --- */
 
 static void apply_behind_a_file(const char *path, const char *more)
@@ -606,6 +620,7 @@ int main(void)
                 test(variables_that_are_too_long_together_are_not_waited_for),
                 test(rule_14_block_that_is_removed_is_revoked_though_a_file_has_it),
                 test(rule_14_block_that_is_removed_while_the_agent_is_down_is_revoked_too),
+                test(rule_14_version_that_was_kept_has_its_g_when_its_block_is_removed),
                 test(rule_3_saved_lease_is_adopted_by_a_template_that_asks_late),
                 test(rule_3_saved_lease_is_renewed_until_its_template_is_written),
                 test(rule_10_saved_lease_goes_once_all_templates_are_written_without_it),
