@@ -93,12 +93,12 @@ $(UNIT_BIN): $(BUILD)/%: $(BUILD)/%.o $(BUILD)/libsupport.a $(BUILD)/libagent.a 
 	$(Q)$(CC) $(LDFLAGS) -o $@ $(filter %.o,$^) -Wl,--start-group $(filter %.a,$^) -Wl,--end-group $(call libs_of,$(PKGS_ALL) cmocka)
 
 # The whole agent in a simulated world: these stand in for clock, loop and HTTP client.
-WORLD_BIN := $(patsubst %,$(BUILD)/tests/sim/test_%,agent cluster logins made moments mounts parameters programs queue templates versions)
+WORLD_BIN := $(patsubst %,$(BUILD)/tests/sim/test_%,agent cluster histories logins made moments mounts parameters programs queue templates versions)
 WORLD_BIN += $(BUILD)/tests/fuzz/fuzz_state
 $(WORLD_BIN): $(BUILD)/tests/sim/world.o $(BUILD)/tests/sim/world_vault.o
 $(WORLD_BIN): LDFLAGS += -Wl,--wrap=store_new -Wl,--wrap=keypair_csr
 $(BUILD)/tests/sim/test_logins: LDFLAGS += -Wl,--wrap=auth_file_read
-RUNNER_BIN := $(patsubst %,$(BUILD)/tests/sim/test_%,programs)
+RUNNER_BIN := $(patsubst %,$(BUILD)/tests/sim/test_%,histories programs)
 $(RUNNER_BIN): $(BUILD)/tests/sim/world_runner.o
 $(RUNNER_BIN): LDFLAGS += $(patsubst %,-Wl$(,)--wrap=runner_%,attach drop run signal)
 # Their clock moves when they move it: tests/unit/support_clock.h.

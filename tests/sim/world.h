@@ -61,6 +61,7 @@ struct world {
         unsigned paths;
         struct world_lease lease[1024];
         unsigned leases;
+        void (*on_revoke)(unsigned lease); /* one that lives is about to be; may be NULL */
         struct world_token token[256];
         unsigned tokens;
         unsigned content; /* of the KV secrets */

@@ -200,9 +200,9 @@ static struct answer mint(const char *path, unsigned token)
         snprintf(id, sizeof(id), "lease/%u", ++world.leases);
         snprintf(user, sizeof(user), "u%u", world.leases);
         return (struct answer){.status = 200,
-                               .body = json_pack("{s:s, s:I, s:b, s:{s:s, s:s}}", "lease_id", id, "lease_duration",
-                                                 (json_int_t)(l->end_s - world.now_s + 1e-6), "renewable", 1, "data",
-                                                 "username", user, "password", "p")};
+                               .body = json_pack("{s:s, s:s, s:I, s:b, s:{s:s, s:s}}", "request_id", "r", "lease_id",
+                                                 id, "lease_duration", (json_int_t)(l->end_s - world.now_s + 1e-6),
+                                                 "renewable", 1, "data", "username", user, "password", "p")};
 }
 
 static struct answer lease_call(const char *path, const json_t *body)
@@ -216,6 +216,8 @@ static struct answer lease_call(const char *path, const json_t *body)
         if (!id || *id == '\0')
                 return refuse(400, "lease_id must be specified");
         if (strcmp(path, "sys/leases/revoke") == 0) {
+                if (l && world.on_revoke && world_lease_lives(l))
+                        world.on_revoke(number - 1);
                 if (l && l->revoked_s < 0)
                         l->revoked_s = world.now_s;
                 return (struct answer){.status = 204};
