@@ -48,12 +48,6 @@ static void on_held(struct store_secret *s, uint64_t version, enum store_holder 
         keepers_held(a->keepers, s, version, holder, held);
 }
 
-static void on_let_go(struct store_secret *s, enum store_holder holder, void *arg)
-{
-        (void)arg;
-        keepers_let_go(s, holder);
-}
-
 static int on_rotate(const char *name, json_t **ret_body, uint64_t *ret_retry_after_usec, void *arg)
 {
         struct agent *a = arg;
@@ -192,11 +186,11 @@ static bool on_lives(const struct store_secret *s, uint64_t version, void *arg)
         return keepers_lives(s, version);
 }
 
-static void on_all_wanted(void *arg)
+static void on_keep_saved(json_t *names, void *arg)
 {
         struct agent *a = arg;
 
-        keepers_all_wanted(a->keepers);
+        keepers_keep_saved(a->keepers, names);
 }
 
 static void on_refresh_wanted(uint64_t refresh_usec, void *arg)
@@ -257,7 +251,6 @@ void agent_control_set(struct agent *a)
                 .acked = on_acked,
                 .rejected = on_rejected,
                 .held = on_held,
-                .let_go = on_let_go,
                 .rotate = on_rotate,
                 .reload = on_reload,
                 .status = on_status,
@@ -266,7 +259,7 @@ void agent_control_set(struct agent *a)
                 .want = on_want,
                 .unwant = on_unwant,
                 .lives = on_lives,
-                .all_wanted = on_all_wanted,
+                .keep_saved = on_keep_saved,
                 .refresh_wanted = on_refresh_wanted,
                 .trouble = on_trouble,
                 .give_up = on_give_up,

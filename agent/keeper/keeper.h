@@ -63,9 +63,9 @@ struct keepers {
         struct keymaker *keymaker;
         const struct config *config;   /* the one in use */
         struct spec_index *configured; /* keepers_wanted.c; NULL: nobody has asked yet */
+        json_t *kept_saved;            /* of keepers_keep_saved(); NULL: not told yet, so it holds for all */
         uint64_t wanted_refresh_usec;
         bool begun;   /* all that the state holds is known */
-        bool all_wanted; /* no template has a lease of an earlier life that it does not hold */
         bool can_ask; /* the gate is open and there is a token */
         bool save_failing;
         bool said_no_look_up, said_no_revoke; /* of the current token: once for all secrets */

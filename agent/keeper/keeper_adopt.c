@@ -22,9 +22,12 @@ static void take_over(const struct keeper *heir)
 }
 
 /* Rule 3. A block that is gone is revoked whoever has it (rule 14); what templates name has no name that a block could have. */
-static void set_unclaimed(struct keeper *k)
+bool keeper_judge_saved(struct keeper *k)
 {
-        k->life.unclaimed = k->life.leaving && !k->all->all_wanted && !parse_is_name(k->name, strlen(k->name));
+        bool is_kept = !k->all->kept_saved || json_object_get(k->all->kept_saved, k->name);
+
+        k->life.unclaimed = is_kept && k->life.leaving && !parse_is_name(k->name, strlen(k->name));
+        return !is_kept && life_let_go(&k->life, keeper_now(), STORE_TEMPLATE_SAVED);
 }
 
 /* What ended while nobody was there is not served; what was adopted for other parameters is replaced. */
@@ -34,7 +37,7 @@ struct keeper *keeper_adopt(struct keepers *all, const char *name, const struct 
 
         if (keeper_load(k) == 0 && all->begun)
                 take_over(k);
-        set_unclaimed(k);
+        (void)keeper_judge_saved(k);
         life_reconfigured(&k->life, keeper_now()); /* `verify` may have been changed while nobody was there */
         return k;
 }
@@ -48,7 +51,7 @@ void keeper_leave(struct keeper *k)
         keeper_free_wanted(k);
         keeper_drop_unpublished(k); /* its lease is the current one of its life */
         k->life.leaving = true;
-        set_unclaimed(k);
+        (void)keeper_judge_saved(k);
         for (size_t i = 0; i < k->life.replaced_len; i++) /* what was kept has not had its g yet */
                 if (k->life.replaced[i].held && !k->life.replaced[i].revoke_refused)
                         lease_replaced(&k->life.replaced[i], keeper_now(), k->life.config.grace_usec);

@@ -47,6 +47,7 @@ struct keepers *keepers_free(struct keepers *all)
         loop_timer_free(all->reaper);
         keymaker_free(all->keymaker);
         mem_free(all->farewell);
+        json_decref(all->kept_saved);
         keepers_forget_specs(all);
         mounts_done(&all->mounts);
         stray_tokens_done(&all->strays);
@@ -331,12 +332,4 @@ void keepers_held(struct keepers *all, struct store_secret *s, uint64_t version,
         if (is_news) /* the next life may be unable to write that file */
                 keeper_save(k);
         keeper_step(k);
-}
-
-void keepers_let_go(struct store_secret *s, uint8_t holder)
-{
-        struct keeper *k = store_tag(s);
-
-        if (life_let_go(&k->life, keeper_now(), holder))
-                keeper_step(k);
 }

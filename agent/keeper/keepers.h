@@ -74,7 +74,6 @@ void keepers_acked(struct keepers *all, struct store_secret *s);
 void keepers_rejected(struct keepers *all, struct store_secret *s, bool denied);
 void keepers_held(struct keepers *all, struct store_secret *s, uint64_t version, uint8_t holder,
                   bool held);                                                 /* as store_hold_version() */
-void keepers_let_go(struct store_secret *s, uint8_t holder); /* as store_let_go() */
 
 /* --- what outputs want that nobody configured (docs/LEASES.md) --- */
 
@@ -86,7 +85,7 @@ struct store_secret *keepers_want(struct keepers *all, const struct spec *spec, 
 void keepers_unwant(struct keepers *all,
                     struct store_secret *s); /* it leaves as a removed one does; a configured one stays */
 bool keepers_lives(const struct store_secret *s, uint64_t version); /* it is current, or its lease is held still */
-void keepers_all_wanted(struct keepers *all); /* saved leases that were in files, and that nobody wants, go after g */
+void keepers_keep_saved(struct keepers *all, json_t *names); /* as store_control.keep_saved */
 void keepers_refresh_wanted(struct keepers *all,
                             uint64_t refresh_usec); /* how often those without a lease are read again */
 /* Why there is nothing new of it, and how often that was tried; NULL: nothing fails. Borrowed until the loop's next turn. */

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "agent/keeper/keeper_adopt.h"
-#include "agent/keeper/keeper_state.h"
 #include "common/digest.h"
 #include "common/mem.h"
 #include "common/name_map.h"
@@ -152,17 +151,13 @@ bool keepers_lives(const struct store_secret *s, uint64_t version)
         return life_find(&k->life, version) != NULL;
 }
 
-void keepers_all_wanted(struct keepers *all)
+void keepers_keep_saved(struct keepers *all, json_t *names)
 {
-        all->all_wanted = true;
-        for (struct keeper *k = all->first; k; k = k->next) {
-                if (!k->life.unclaimed || k->finished)
-                        continue;
-                k->life.unclaimed = false;
-                if (life_let_go(&k->life, keeper_now(), STORE_TEMPLATE_SAVED))
-                        keeper_save(k);
-                loop_timer_in(k->timer, 0);
-        }
+        json_decref(all->kept_saved);
+        all->kept_saved = names;
+        for (struct keeper *k = all->first; k; k = k->next)
+                if (!k->finished && keeper_judge_saved(k))
+                        loop_timer_in(k->timer, 0);
 }
 
 void keepers_refresh_wanted(struct keepers *all, uint64_t refresh_usec)

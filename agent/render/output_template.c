@@ -1,8 +1,6 @@
 /* agent/render/output_template.c: template blocks as an output: which there are, from the start to the end. */
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "agent/output/hook.h"
 #include "agent/render/child.h"
@@ -62,6 +60,8 @@ static void render_free(struct render *r)
         target_free(r->command);
         render_hooks_free(r);
         secret_free(r->variable);
+        json_decref(r->saved);
+        json_decref(r->earlier);
         loop_timer_free(r->wait);
         file_watch_free(r->watch);
         for (char **file = r->files; file && *file; file++)
@@ -105,13 +105,6 @@ static bool render_some(struct renders *all)
         return all->due_len == 0;
 }
 
-static bool are_all_known(struct renders *all)
-{
-        while (all->known < all->len && !all->items[all->known]->is_unknown)
-                all->known++;
-        return all->known == all->len;
-}
-
 static void on_timer(void *arg)
 {
         struct renders *all = arg;
@@ -123,8 +116,7 @@ static void on_timer(void *arg)
                 return;
         }
         free_old(all);
-        if (are_all_known(all))
-                render_wants_all_known(all->wants);
+        render_owed_tell(all);
         render_wants_sweep(all->wants);
         render_command_next(all);
         child_look(all->child);
@@ -160,7 +152,7 @@ static void make_all(struct renders *all, const struct config *config)
                 name_map_put(last, all->config->items[i].destination, &all->config->items[i]);
         all->items = mem_array(all->config->len + 1, sizeof(struct render *));
         all->followed = mem_array(all->config->len + 1, sizeof(struct render *));
-        all->len = all->followed_len = all->known = 0;
+        all->len = all->followed_len = 0;
         for (size_t i = 0; i < all->config->len; i++) {
                 const struct render_config *cfg = &all->config->items[i];
 
@@ -199,17 +191,6 @@ static void sweep_folders(const struct renders *all)
                         place_sweep(all->swept, all->items[i]->cfg->destination);
 }
 
-/* One that was never written has no lease, and holds up the revocation of none. */
-static void find_unknown(const struct renders *all)
-{
-        for (size_t i = 0; i < all->len; i++) {
-                struct render *r = all->items[i];
-                bool has_file = !r->cfg->is_variable && (access(r->cfg->destination, F_OK) == 0 || errno != ENOENT);
-
-                r->is_unknown = has_file || r->cfg->writes_files || r->owes_command || r->hooks_due;
-        }
-}
-
 /* What an earlier life of the agent saved is there at once: each asks for what it needs before the rest of the state counts as gone. */
 static int start(const struct output_context *ctx, void **ret_self)
 {
@@ -225,7 +206,6 @@ static int start(const struct output_context *ctx, void **ret_self)
         sweep_folders(all);
         all->child = child_new(all);
         render_owed_load(all);
-        find_unknown(all);
         refresh_wanted(all);
         store_subscribe(ctx->store, on_store, all);
         metrics_add_rows(ctx->metrics, METRIC_GAUGE, "leasekeeper_template_up",
@@ -266,12 +246,11 @@ static void inherit(struct renders *all, const struct name_map *there)
 
                 if (!old)
                         continue;
-                r->saved_command_owed = old->saved_command_owed;
-                r->saved_hooks_owed = old->saved_hooks_owed;
-                old->saved_command_owed = old->saved_hooks_owed = false;
+                r->saved = old->saved;
+                r->earlier = old->earlier;
+                old->saved = old->earlier = NULL;
                 r->complete = old->complete;
                 r->was_written = old->was_written;
-                r->is_unknown = old->is_unknown;
                 render_wants_inherit(r, &r->edges, old->edges);
                 render_command_inherit(r, old);
                 render_hooks_inherit(r, old);
@@ -284,7 +263,7 @@ static void forget_old(struct renders *all, const struct renders_config *before,
         for (size_t i = 0; i < before->len; i++) {
                 struct render *old = name_map_get(there, before->items[i].destination);
 
-                if (old->saved_command_owed || old->saved_hooks_owed)
+                if (old->saved)
                         render_owed_forget(all, before->items[i].destination);
                 render_hooks_free(old);
                 old->cfg = NULL;
@@ -303,6 +282,7 @@ static void reconfigure(void *self, const struct config *config)
         child_configured(all->child, child);
         inherit(all, there);
         forget_old(all, before, there);
+        all->earlier_told = false;
         refresh_wanted(all);
         render_wants_reconfigure(all->wants, render_on_changed);
         for (size_t i = 0; i < all->len; i++)

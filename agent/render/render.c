@@ -96,7 +96,6 @@ static void write_output(struct render *r, const struct secret *output)
                 render_command_due(r);
                 render_hooks_due(r);
         }
-        render_owed_save(r, false);
         r->was_written = true;
         render_wants_written(r->all->wants, r->edges);
         render_settle(r);

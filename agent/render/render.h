@@ -31,6 +31,8 @@ struct render {
         struct hooks *hooks;         /* on_change, on_failure; NULL: none */
         struct render_listener *listener; /* whom they tell */
         struct secret *variable;     /* of an env_template: as the program of exec gets it; NULL: none yet */
+        json_t *saved;               /* its file in the state; NULL: there is none */
+        json_t *earlier;             /* keys: secrets whose leases its file or a program has from an earlier life; NULL: none */
         uint64_t version;            /* of the file, for the hooks */
         uint64_t retry;              /* the place of its command among those that are tried again; 0: its first try */
         bool required;               /* the agent is not ready, and -exit-after-auth no success, without it */
@@ -38,12 +40,10 @@ struct render {
         bool due;                    /* it stands in the list of those to be rendered */
         bool complete;               /* the file has what was there at the last pass */
         bool was_written;            /* at some time since the start */
-        bool is_unknown;             /* its file, or a program, may have any lease of an earlier life of the agent */
         bool owes_command;           /* the file changed, and its command has not succeeded since */
         bool command_due;            /* it is to be run now; else it is tried again later */
         bool in_run;                 /* the command that runs now is for this change, too */
         bool is_offered;             /* the command that runs now began for this file, or for one before it */
-        bool saved_command_owed, saved_hooks_owed; /* as the state has it */
 };
 
 struct renders {
@@ -52,7 +52,6 @@ struct renders {
         struct render_wants *wants;
         struct render **items; /* in the order of the configuration */
         size_t len;
-        size_t known; /* so many of the first of them, at least */
         struct render **followed; /* those with a command or hooks, in the same order */
         size_t followed_len;
         struct render **old; /* of the configuration before */
@@ -64,6 +63,7 @@ struct renders {
         struct child *child;
         json_t *swept;          /* for place_sweep() */
         uint64_t patience_usec; /* CLOCK_BOOTTIME: until then commands wait for all files */
+        bool earlier_told; /* the keepers know `earlier` of all */
         bool is_ending; /* the secrets leave the store, and none is asked for any more */
         unsigned passes;
         uint64_t retries;
@@ -93,11 +93,12 @@ void render_hooks_run(const struct renders *all);       /* of all whose files ar
 void render_on_failing(struct render *r);
 
 /* --- render_owed.c --- */
-void render_settle(struct render *r); /* its command, or a hook, may have succeeded: what programs had before is let go then */
+void render_settle(struct render *r); /* its command, or a hook, may have succeeded: what programs had before is let go then. Saves */
 bool render_hooks_are_done(const struct render *r);
 /* Where it is not what was saved. is_written: its file is about to be another one; a kill right after that must not lose them */
 void render_owed_save(struct render *r, bool is_written);
 void render_owed_load(struct renders *all);
+void render_owed_tell(struct renders *all); /* which leases of an earlier life are still to be kept, where that has changed */
 void render_owed_forget(struct renders *all, const char *destination); /* of a template that left the configuration */
 
 /* --- render_judge.c: when the process is to give up --- */

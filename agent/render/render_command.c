@@ -133,7 +133,6 @@ static void on_end(const struct runner_end *end, void *arg)
                         continue;
                 }
                 r->owes_command = false;
-                render_owed_save(r, false);
                 render_settle(r);
                 if (target_succeed(r->command, 1))
                         log_info("template %s: its command succeeds again", r->cfg->destination);

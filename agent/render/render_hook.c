@@ -10,10 +10,7 @@ struct render_listener { /* hooks outlive a reload, and a struct render and its 
 
 static void on_done(void *arg)
 {
-        struct render *r = ((struct render_listener *)arg)->render;
-
-        render_settle(r);
-        render_owed_save(r, false);
+        render_settle(((struct render_listener *)arg)->render);
 }
 
 static void configure(struct render *r)

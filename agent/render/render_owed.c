@@ -1,4 +1,7 @@
-/* agent/render/render_owed.c: commands and hooks that have not succeeded since their file changed: a restart runs them. One file a template. */
+/*
+ * agent/render/render_owed.c: what a restart must know of a template: commands and hooks that have not succeeded since its file changed,
+ * and the secrets whose leases the file or a program has. One file for each template that has any.
+ */
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -6,6 +9,7 @@
 #include "agent/config/config.h"
 #include "agent/output/hook.h"
 #include "agent/render/render.h"
+#include "agent/store/store.h"
 #include "common/digest.h"
 #include "common/fs.h"
 #include "common/json.h"
@@ -16,7 +20,7 @@
 
 #define PREFIX   "owed-"
 #define SUFFIX   ".json"
-#define FILE_MAX ((size_t)64 << 10)
+#define FILE_MAX ((size_t)4 << 20)
 
 bool render_hooks_are_done(const struct render *r)
 {
@@ -26,12 +30,32 @@ bool render_hooks_are_done(const struct render *r)
 void render_settle(struct render *r)
 {
         bool is_told = !r->owes_command && render_hooks_are_done(r);
-        bool is_news = r->is_unknown && r->was_written && is_told;
+        bool is_news = r->earlier && r->was_written && is_told;
 
-        if (is_news)
-                r->is_unknown = false;
+        if (is_news) {
+                json_decref(r->earlier);
+                r->earlier = NULL;
+                r->all->earlier_told = false;
+        }
         if (render_wants_settle(r->all->wants, &r->edges, is_told) || is_news)
                 loop_timer_in(r->all->timer, 0);
+        render_owed_save(r, false);
+}
+
+void render_owed_tell(struct renders *all)
+{
+        void *arg;
+        const struct store_control *control = store_control(all->ctx.store, &arg);
+        json_t *names;
+
+        if (all->earlier_told || !control->keep_saved)
+                return;
+        all->earlier_told = true;
+        names = json_object();
+        for (size_t i = 0; i < all->len; i++)
+                if (all->items[i]->earlier)
+                        json_object_update(names, all->items[i]->earlier);
+        control->keep_saved(names, arg);
 }
 
 /* new */
@@ -40,52 +64,66 @@ static char *path_of(const struct renders *all, const char *key)
         return mem_printf("%s/" PREFIX "%s" SUFFIX, all->ctx.config->state_dir, key);
 }
 
-/* {"destination","command","hooks"} */
-static int write_owed(const struct render *r, const char *path, bool command, bool hooks)
+/* New: {"destination","command","hooks","leases"}; NULL: there is nothing to know. */
+static json_t *pack(const struct render *r, bool is_written)
+{
+        bool command = r->owes_command || (is_written && r->command);
+        bool hooks = !render_hooks_are_done(r) || (is_written && r->hooks);
+        cleanup_json json_t *leases = r->earlier ? json_copy(r->earlier) : json_object();
+
+        render_wants_name_leased(r->edges, is_written, leases);
+        if (!command && !hooks && json_object_size(leases) == 0)
+                return NULL;
+        return json_pack("{s:s, s:b, s:b, s:O}", "destination", r->cfg->destination, "command", command, "hooks", hooks,
+                         "leases", leases);
+}
+
+/* top NULL: the file is removed. */
+static int write_owed(const char *path, const json_t *top)
 {
         const struct fs_owner owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = 0600};
-        cleanup_json json_t *top =
-                json_pack("{s:s, s:b, s:b}", "destination", r->cfg->destination, "command", command, "hooks", hooks);
-        cleanup_free char *text = json_write(top, false);
+        cleanup_free char *text = top ? json_write(top, false) : NULL;
 
+        if (!text)
+                return unlink(path) < 0 && errno != ENOENT ? -errno : 0;
         return fs_write_whole(path, text, strlen(text), &owner);
 }
 
 void render_owed_save(struct render *r, bool is_written)
 {
-        bool command = r->owes_command || (is_written && r->command);
-        bool hooks = !render_hooks_are_done(r) || (is_written && r->hooks);
+        cleanup_json json_t *top = NULL;
         cleanup_free char *path = NULL;
         char key[DIGEST_HEX_LEN + 1];
-        int err = 0;
+        int err;
 
-        if (!r->cfg || !r->all->ctx.config->state_dir ||
-            (command == r->saved_command_owed && hooks == r->saved_hooks_owed))
+        if (!r->cfg || !r->all->ctx.config->state_dir)
+                return;
+        top = pack(r, is_written);
+        if (top == r->saved || json_equal(top, r->saved))
                 return;
         digest_hex(r->cfg->destination, key);
         path = path_of(r->all, key);
-        if (command || hooks)
-                err = write_owed(r, path, command, hooks);
-        else if (unlink(path) < 0 && errno != ENOENT)
-                err = -errno;
+        err = write_owed(path, top);
         if (err < 0) {
-                log_warn("%s: %s; after a restart a template's command may be missing", path, strerror(-err));
+                log_warn("%s: %s; after a restart a template's command may be missing, or its lease be revoked early",
+                         path, strerror(-err));
                 return;
         }
-        r->saved_command_owed = command;
-        r->saved_hooks_owed = hooks;
+        json_decref(r->saved);
+        r->saved = json_incref(top);
 }
 
-/* r: NULL where it left the configuration. */
-static void owe(struct render *r, const json_t *saved)
+static void owe(struct render *r, json_t *saved)
 {
-        if (!r)
-                return;
-        r->saved_command_owed = json_flag(saved, "command");
-        r->saved_hooks_owed = json_flag(saved, "hooks");
-        if (r->saved_command_owed)
+        json_t *leases = json_object_get(saved, "leases");
+
+        json_decref(r->saved); /* of a copy under another name */
+        json_decref(r->earlier);
+        r->saved = json_incref(saved);
+        r->earlier = json_object_size(leases) > 0 ? json_incref(leases) : NULL;
+        if (json_flag(saved, "command"))
                 r->owes_command = r->command_due = r->command != NULL;
-        if (r->saved_hooks_owed)
+        if (json_flag(saved, "hooks"))
                 r->hooks_due = r->hooks != NULL;
 }
 
@@ -102,19 +140,20 @@ static void load_one(const struct name_map *by_destination, const char *path)
                 top = json_read(text, len, unused, 0);
         destination = json_str(top, "destination");
         r = destination ? name_map_get(by_destination, destination) : NULL;
-        owe(r, top);
-        if (!r)
+        if (r)
+                owe(r, top);
+        else
                 (void)unlink(path);
 }
 
 void render_owed_load(struct renders *all)
 {
-        cleanup_name_map struct name_map *by_destination = name_map_new(all->followed_len);
+        cleanup_name_map struct name_map *by_destination = name_map_new(all->len);
         const char *dir = all->ctx.config->state_dir;
         char **keys = dir ? fs_list_names(dir, PREFIX, SUFFIX) : NULL;
 
-        for (size_t i = 0; i < all->followed_len; i++)
-                name_map_put(by_destination, all->followed[i]->cfg->destination, all->followed[i]);
+        for (size_t i = 0; i < all->len; i++)
+                name_map_put(by_destination, all->items[i]->cfg->destination, all->items[i]);
         for (size_t i = 0; keys && keys[i]; i++) {
                 cleanup_free char *path = path_of(all, keys[i]);
 

@@ -44,7 +44,6 @@ struct render_wants {
         size_t len, cap;
         size_t heirs; /* how many have one */
         size_t past;  /* how many are */
-        bool all_known; /* what an earlier life of the agent had in files was let go, since the start or the last reload */
         bool is_ending;
 };
 
@@ -398,6 +397,17 @@ void render_wants_hand_over(struct render_wants *w, const struct render_edge *ed
         }
 }
 
+void render_wants_name_leased(const struct render_edge *edges, bool with_given, json_t *names)
+{
+        for (const struct render_edge *e = edges; e; e = e->next) {
+                const struct store_secret *s = e->want->secret;
+                bool has = keeps_any(e) || (with_given && e->pass > 0);
+
+                if (s && has && (store_kind(s) != KIND_STATIC || e->want->is_past))
+                        json_object_set_new(names, store_name(s), json_true());
+        }
+}
+
 void render_wants_stop(struct render_wants *w)
 {
         w->is_ending = true;
@@ -414,20 +424,6 @@ static void forget(struct render_wants *w, struct want *want)
         else
                 name_map_remove(w->by_identity, want->identity);
         want_free(want);
-}
-
-void render_wants_all_known(struct render_wants *w)
-{
-        void *arg;
-        const struct store_control *control = store_control(w->store, &arg);
-
-        if (w->all_known)
-                return;
-        w->all_known = true;
-        for (struct store_secret *s = store_next(w->store, NULL); s; s = store_next(w->store, s))
-                store_let_go(w->store, s, STORE_TEMPLATE_SAVED);
-        if (control->all_wanted)
-                control->all_wanted(arg);
 }
 
 static void look_at_required(const struct render_wants *w, struct want *want)
@@ -500,7 +496,6 @@ static void set_past_if_moved(struct render_wants *w, struct want *want)
 
 void render_wants_reconfigure(struct render_wants *w, void (*changed)(struct render *render))
 {
-        w->all_known = false; /* a block that is back has adopted what was saved */
         for (size_t i = 0; i < w->len; i++)
                 set_past_if_moved(w, w->all[i]);
         for (size_t i = 0; i < w->len; i++)

@@ -3,6 +3,7 @@
 #define AGENT_RENDER_WANTS_H
 
 #include "agent/template/template.h"
+#include "common/json.h"
 
 struct render;
 struct render_edge;
@@ -38,7 +39,8 @@ void render_wants_end_offer(const struct render_wants *w, struct render_edge *ed
 bool render_wants_settle(struct render_wants *w, struct render_edge **edges, bool is_told);
 void render_wants_inherit(struct render *heir, struct render_edge **edges, const struct render_edge *old);
 void render_wants_hand_over(struct render_wants *w, const struct render_edge *edges, struct render_edge **of_child);
-void render_wants_all_known(struct render_wants *w); /* no file or program has anything but these: what was saved is let go */
+/* Makes a key of `names` of each secret whose lease may be kept by these; with_given: or will be, once the last pass is written. */
+void render_wants_name_leased(const struct render_edge *edges, bool with_given, json_t *names);
 void render_wants_stop(struct render_wants *w); /* the agent ends, and lets nothing go any more */
 
 /* It is another one, or left the store: tells each template that needs it. */

@@ -57,7 +57,7 @@ enum store_holder { /* what keeps a version for a program that uses it: one bit 
         STORE_HOOK = 1,     /* it is told of new ones by a hook */
         STORE_TEMPLATE = 2, /* it reads a file that a template wrote */
         STORE_CHILD = 4,    /* it is the agent's own child, and has it in its environment */
-        STORE_TEMPLATE_SAVED = 8, /* STORE_TEMPLATE in an earlier life of the agent: of which template is not known */
+        STORE_TEMPLATE_SAVED = 8, /* STORE_TEMPLATE in an earlier life of the agent */
 };
 #define STORE_TEMPLATES (STORE_TEMPLATE | STORE_TEMPLATE_SAVED)
 
@@ -118,7 +118,6 @@ struct store_control {
         void (*acked)(struct store_secret *s, void *arg);
         void (*rejected)(struct store_secret *s, bool denied, void *arg);
         void (*held)(struct store_secret *s, uint64_t version, enum store_holder holder, bool held, void *arg);
-        void (*let_go)(struct store_secret *s, enum store_holder holder, void *arg);
         /* name NULL: all. HTTP status 202, 404, 429, 503. */
         int (*rotate)(const char *name, json_t **ret_body, uint64_t *ret_retry_after_usec, void *arg);
         int (*reload)(json_t **ret_body, void *arg); /* HTTP status 200, 400, 503 */
@@ -133,7 +132,7 @@ struct store_control {
         struct store_secret *(*want)(const struct spec *spec, bool required, void *arg);
         void (*unwant)(struct store_secret *s, void *arg);
         bool (*lives)(const struct store_secret *s, uint64_t version, void *arg); /* it is current, or its lease is held still */
-        void (*all_wanted)(void *arg); /* no file or program has a lease of an earlier life that its template does not hold */
+        void (*keep_saved)(json_t *names, void *arg); /* STORE_TEMPLATE_SAVED holds only for the secrets that are keys of it. Steals */
         void (*refresh_wanted)(uint64_t refresh_usec, void *arg); /* how often those without a lease are read again */
         /* Why there is nothing new of it, and how often that was tried. Borrowed, for this moment; NULL: nothing fails */
         const char *(*trouble)(const struct store_secret *s, unsigned *ret_tries, void *arg);
@@ -181,8 +180,6 @@ int store_reject(struct store *st, struct store_secret *s, uid_t uid, const char
  * Not to be called while a change is told.
  */
 void store_hold_version(struct store *st, struct store_secret *s, uint64_t version, enum store_holder holder, bool held);
-/* No program behind holder uses any version any more. */
-void store_let_go(struct store *st, struct store_secret *s, enum store_holder holder);
 size_t store_consumers(const struct store *st); /* all that are known, for the metric */
 /* An open stream's place among the 64; -ENOSPC. */
 int store_hold_consumer(struct store *st, uid_t uid, const char *consumer, struct consumer **ret_holder);

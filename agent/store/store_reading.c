@@ -94,12 +94,6 @@ void store_hold_version(struct store *st, struct store_secret *s, uint64_t versi
                 st->control.held(s, version, holder, held, st->control_arg);
 }
 
-void store_let_go(struct store *st, struct store_secret *s, enum store_holder holder)
-{
-        if (st->control.let_go)
-                st->control.let_go(s, holder, st->control_arg);
-}
-
 size_t store_consumers(const struct store *st)
 {
         return consumers_len(st->consumers);

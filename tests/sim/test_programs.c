@@ -511,6 +511,21 @@ static void rule_3_template_that_was_never_written_keeps_no_saved_lease(void **s
         (void)state;
 }
 
+static void rule_3_template_that_fails_keeps_no_saved_lease_of_another(void **state)
+{
+        cleanup_free char *other = block("other", USER(ADMIN));
+
+        restart_without_the_file(other);
+        rotate(ADMIN);
+        world_run_for(60);
+        assert_int_equal(world_live(), 2); /* the one in its file, and the new one of the other */
+        world_kill();
+        apply_behind_a_file(DB, "");
+        world_run_for(60);
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
 static void template_that_fails_keeps_only_what_it_asked_for_last(void **state)
 {
         apply_template("contents = \"{{ with secret `ssh/creds/a` (printf `at=%s` (timestamp)) }}{{ end }}{{ file "
@@ -630,6 +645,7 @@ int main(void)
                 test(rule_3_saved_lease_is_kept_though_another_template_has_moved_on),
                 test(rule_3_saved_lease_that_is_named_no_more_lives_until_the_command_succeeds),
                 test(rule_3_template_that_was_never_written_keeps_no_saved_lease),
+                test(rule_3_template_that_fails_keeps_no_saved_lease_of_another),
                 test(template_that_fails_keeps_only_what_it_asked_for_last),
                 test(program_is_not_restarted_with_a_login_that_has_ended),
                 test(exit_on_retry_failure_counts_a_secret_that_is_lost),
