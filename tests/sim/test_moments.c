@@ -232,23 +232,40 @@ static void removed_while_its_version_cannot_be_saved_leaves_no_lease(void **sta
         (void)state;
 }
 
+/*
+ * For a token of 600 s at most. Return: the second of the world from which it may be replaced, at 60 % of its last life. At 70 %, 24 s
+ * later or sooner, it is.
+ */
+static double first_moment_of_login(void)
+{
+        double renewed_s = 0;
+
+        while (world_asked("auth/token/renew-self") == 0 && renewed_s < 600)
+                world_run_to(++renewed_s);
+        assert_in_range(renewed_s, 360, 421);
+        return renewed_s + 0.6 * (600 - renewed_s);
+}
+
 /* Rule 6: a lease that was on its way when another token came is replaced under that one, as all others of the old one. */
 static void lease_made_under_the_old_token_is_replaced_under_the_new_one(void **state)
 {
+        double login_s;
+
         world.token_s = world.token_max_s = 600;
         world_at(DB)->status = 500;
         start_with("db", DB);
-        world_run_to(495); /* a mint is tried every 15 s or sooner */
+        login_s = first_moment_of_login();
+        world_run_to(login_s - 32); /* a mint is tried every 15 s or sooner */
         world_at(DB)->status = 0;
-        world_at(DB)->back_s = 50;
-        world_run_to(511);
+        world_at(DB)->back_s = 57;
+        world_run_to(login_s - 4);
         assert_int_equal(world.leases, 1);
         assert_int_equal(world.logins, 1);
-        world_run_to(541); /* 2/3 of the token's last life are over at some time from 520 on */
+        world_run_to(login_s + 26);
         world_at(DB)->back_s = 0;
         assert_int_equal(world.logins, 2);
         assert_false(world.token[0].revoked); /* it would take the lease along that nobody has yet */
-        world_run_to(598);
+        world_run_to(login_s + 71);           /* the answer, and g */
         assert_true(file_says("db.json", "\"u2\""));
         assert_int_equal(world.lease[1].token, 2);
         assert_true(world.token[0].revoked); /* with the last of its leases */
@@ -261,6 +278,7 @@ static void late_verdict_on_the_old_token_does_not_hit_the_new_one(void **state)
 {
         cleanup_free char *text = NULL;
         unsigned leases;
+        double login_s;
 
         text = mem_printf("secret \"db\" { path = \"" DB "\"  grace = \"5s\"  file \"%s/db.json\" { } }\n"
                           "secret \"info\" { path = \"" KV "\"  refresh = \"10s\" }\n",
@@ -268,14 +286,15 @@ static void late_verdict_on_the_old_token_does_not_hit_the_new_one(void **state)
         configure(text);
         world.token_s = world.token_max_s = 600;
         world_start();
-        world_run_to(507); /* 2/3 of the token's last life are over at some time from 520 to 540 */
+        login_s = first_moment_of_login();
+        world_run_to(login_s - 14);
         world_at("auth/token/lookup-self")->there_s = 50;
         world_at(KV)->status = 403;
-        world_run_to(519);
+        world_run_to(login_s - 2);
         world_at("auth/token/lookup-self")->there_s = 0;
         world_at(KV)->status = 0;
         assert_int_equal(world.logins, 1);
-        world_run_to(556);
+        world_run_to(login_s + 35);
         assert_int_equal(world.logins, 2);
         assert_true(world.token[0].revoked);
         leases = world.leases;

@@ -550,8 +550,11 @@ void world_config(const char *more)
 
 int world_setup(void **state)
 {
+        const char *chance = getenv("SIM_CHANCE"); /* other draws: a test must hold for any */
+
         memset(&world, 0, sizeof(world));
         world = (struct world){.now_s = START_S,
+                               .random = chance ? strtoull(chance, NULL, 10) : 0,
                                .wall_off_s = 1.7e9,
                                .secret_id = "right",
                                .lease_s = 3600,
