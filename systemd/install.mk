@@ -1,0 +1,43 @@
+# Installation and packaging. Included by the Makefile.
+SYSCONF_DIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),/etc,$(PREFIX)/etc)
+UNIT_DIR    ?= $(PREFIX)/lib/systemd/system
+LIB_DIR     ?= $(PREFIX)/lib
+UNITS       := leasekeeperd.service leasekeeperd.socket leasekeeperd-credential.socket notesd.service notesd.socket run-leasekeeper.mount
+MAN_PAGES   := $(wildcard docs/*.[1358])
+COMPLETIONS := $(PREFIX)/share/bash-completion/completions
+DOC_DIR     := $(PREFIX)/share/doc/leasekeeper
+install: $(BIN) $(LIB)
+	install -D -m 0755 $(BUILD)/leasekeeperd $(DESTDIR)$(PREFIX)/sbin/leasekeeperd
+	install -D -m 0755 $(BUILD)/notesd $(DESTDIR)$(PREFIX)/sbin/notesd
+	install -D -m 0755 $(BUILD)/leasekeeper $(DESTDIR)$(PREFIX)/bin/leasekeeper
+	install -D -m 0644 $(LIB) $(DESTDIR)$(LIB_DIR)/$(notdir $(LIB))
+	ln -sfn $(notdir $(LIB)) $(DESTDIR)$(LIB_DIR)/libleasekeeper.so
+	install -D -m 0644 common/client/leasekeeper.h $(DESTDIR)$(PREFIX)/include/leasekeeper.h
+	install -d $(DESTDIR)$(LIB_DIR)/pkgconfig
+	sed 's,@prefix@,$(PREFIX),; s,@libdir@,$(LIB_DIR),; s,@version@,$(VERSION),' common/client/leasekeeper.pc.in \
+	        >$(DESTDIR)$(LIB_DIR)/pkgconfig/leasekeeper.pc
+	install -D -m 0644 -t $(DESTDIR)$(DOC_DIR)/examples docs/examples/minimal.c docs/examples/consumer.py
+	install -d $(DESTDIR)$(UNIT_DIR)
+	for u in $(UNITS); do f=systemd/$$u; [ -e $$f ] || f=$$f.in; \
+	        sed 's,@sbindir@,$(PREFIX)/sbin,; s,@sysconfdir@,$(SYSCONF_DIR),' $$f >$(DESTDIR)$(UNIT_DIR)/$$u && \
+	        chmod 0644 $(DESTDIR)$(UNIT_DIR)/$$u || exit 1; done
+	install -D -m 0644 systemd/leasekeeper.sysusers.conf $(DESTDIR)$(PREFIX)/lib/sysusers.d/leasekeeper.conf
+	install -D -m 0644 systemd/leasekeeper.tmpfiles.conf $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/leasekeeper.conf
+	[ -e $(DESTDIR)$(SYSCONF_DIR)/default/notesd ] || \
+	        install -D -m 0644 systemd/notesd.default $(DESTDIR)$(SYSCONF_DIR)/default/notesd
+	install -D -m 0644 systemd/leasekeeperd.hcl.example $(DESTDIR)$(DOC_DIR)/examples/agent.hcl
+	install -D -m 0644 agent/ctl/completion.bash $(DESTDIR)$(COMPLETIONS)/leasekeeper
+	ln -sfn leasekeeper $(DESTDIR)$(COMPLETIONS)/leasekeeperd
+	install -D -m 0644 app/schema.sql $(DESTDIR)$(DOC_DIR)/examples/schema.sql
+	install -D -m 0644 -t $(DESTDIR)$(DOC_DIR)/examples systemd/leasekeeper-hooks.rules systemd/leasekeeperd-hooks.conf
+	for p in $(MAN_PAGES); do install -D -m 0644 $$p $(DESTDIR)$(PREFIX)/share/man/man$${p##*.}/$${p##*/} || exit 1; done
+# What an operator wrote under /etc stays.
+uninstall:
+	rm -f $(addprefix $(DESTDIR)$(PREFIX)/,sbin/leasekeeperd sbin/notesd bin/leasekeeper lib/sysusers.d/leasekeeper.conf \
+	        lib/tmpfiles.d/leasekeeper.conf include/leasekeeper.h) \
+	        $(addprefix $(DESTDIR)$(LIB_DIR)/,$(notdir $(LIB)) libleasekeeper.so pkgconfig/leasekeeper.pc) $(addprefix $(DESTDIR)$(UNIT_DIR)/,$(UNITS))
+	rm -f $(foreach p,$(MAN_PAGES),$(DESTDIR)$(PREFIX)/share/man/man$(subst .,,$(suffix $(p)))/$(notdir $(p)))
+	rm -f $(addprefix $(DESTDIR)$(COMPLETIONS)/,leasekeeper leasekeeperd)
+	rm -rf $(DESTDIR)$(DOC_DIR)
+deb:
+	$(Q)systemd/make-deb.sh $(VERSION)
