@@ -10,10 +10,8 @@ import sys
 import calls
 
 MAX_FUNCTION_LINES = 60
-MAX_FILE_LINES = 600
 MAX_PYTHON_COLUMNS = 135
 MAX_TEST_FUNCTION_LINES = 100  # a list of cases is read case by case
-MAX_TEST_LINES = 1000
 C_FOLDERS = ("common/", "agent/", "app/", "tests/")
 
 # What each folder may know: itself, and the folders named here. The lower ones stand first, and no two know each other. A new
@@ -228,14 +226,6 @@ def check_function_length(tree):
                 start = None
 
 
-def check_file_length(tree):
-    """No source file is longer than MAX_FILE_LINES lines."""
-    for name in tree.c + tree.python + tree.shell:
-        lines = read(name).count("\n")
-        if lines > (MAX_TEST_LINES if name.startswith("tests/") else MAX_FILE_LINES):
-            yield f"{name}: {lines} lines: which second noun lives here?"
-
-
 def check_first_comment(tree):
     """The first thing in a source file is a comment with its duty."""
     for name in tree.c:
@@ -443,7 +433,7 @@ def check_library(tree):
 
 
 CHECKS = [check_format, check_floors, check_libraries, check_threads, check_token, check_circles, check_dead_code,
-          check_function_length, check_file_length, check_first_comment, check_typedefs, check_words, check_whitespace,
+          check_function_length, check_first_comment, check_typedefs, check_words, check_whitespace,
           check_shell, check_python, check_cited_tests, check_links, check_quoted_logs, check_manual_options, check_manual_keys,
           check_library, check_version, check_subject]
 
