@@ -23,8 +23,15 @@ PKGS_ALL    := $(PKGS_AGENT) mysqlclient
 CPPFLAGS += -I. -D_GNU_SOURCE -DLEASEKEEPER_VERSION='"$(VERSION)"'
 CFLAGS   += -std=gnu17 -g $(OPT) $(WARN) $(HARD) $(SANF)
 LDFLAGS  += -pie -Wl,-z,relro,-z,now,-z,noexecstack -Wl,--as-needed -pthread $(SANF)
-cflags_of = $(shell pkg-config --cflags $(1) 2>/dev/null)
-libs_of   = $(shell pkg-config --libs $(1) 2>/dev/null)
+# `make oracle` sets MYSQL_PREFIX and BASE: the client library comes from that prefix, and what does not use it from that build.
+ifneq ($(origin MYSQL_PREFIX),command line)
+MYSQL_PREFIX :=
+endif
+BASE := $(BUILD)
+from_pkg  = $(shell pkg-config $(1) $(filter-out $(if $(MYSQL_PREFIX),mysqlclient),$(2)) 2>/dev/null)
+if_oracle = $(and $(MYSQL_PREFIX),$(filter mysqlclient,$(1)),$(2))
+cflags_of = $(call from_pkg,--cflags,$(1)) $(call if_oracle,$(1),-isystem $(MYSQL_PREFIX)/include/mysql -idirafter $(MYSQL_PREFIX)/include)
+libs_of   = $(call from_pkg,--libs,$(1)) $(call if_oracle,$(1),$(BUILD)/libmysqlclient.so.* -Wl$(,)-rpath$(,)'$$ORIGIN:$$ORIGIN/../..')
 , := ,
 Q := $(if $(V),,@)
 say = $(if $(V),,@printf '  %-5s %s\n' $(1) $(2))
@@ -69,7 +76,7 @@ $(BUILD)/leasekeeperd: $(BUILD)/agent/main.o $(BUILD)/libagent.a $(BUILD)/libcom
 $(BUILD)/leasekeeper: $(BUILD)/agent/ctl/ctl_main.o $(BUILD)/libctl.a $(BUILD)/libcommon.a
 	$(call say,LD,$@)
 	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(call libs_of,$(PKGS_COMMON))
-$(BUILD)/notesd: $(BUILD)/app/main.o $(BUILD)/libapp.a $(BUILD)/libcommon.a
+$(BUILD)/notesd: $(BUILD)/app/main.o $(BUILD)/libapp.a $(BASE)/libcommon.a
 	$(call say,LD,$@)
 	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(call libs_of,$(PKGS_APP))
 
@@ -87,8 +94,20 @@ $(EXAMPLES): $(BUILD)/%: %.c $(LIB) common/client/leasekeeper.h
 	$(Q)mkdir -p $(@D) && $(CC) -std=c99 -g -Wall -Wextra $(WERROR) $(SANF) -Icommon/client $(call cflags_of,mysqlclient) -o $@ $< $(LIB) \
 	        -Wl,-rpath,'$$ORIGIN/../..' $(call libs_of,mysqlclient)
 
+# notesd and the examples with Oracle's libmysqlclient, for BIN_DIR=build/oracle. ORACLE_TESTS names unit tests to build with it.
+# Only the library is copied from the prefix, so that OpenSSL remains the system's.
+.PHONY: oracle
+oracle: all
+	$(Q)prefix=$$($(PYTHON) -B compose/local/programs.py mysql-prefix) && mkdir -p build/oracle && \
+	library=$$(find "$$prefix"/lib* -maxdepth 2 -name 'libmysqlclient.so.[0-9][0-9]' | head -n 1) && \
+	{ [ -n "$$library" ] || { echo "oracle: $$prefix has no libmysqlclient; install MySQL's development files" >&2; exit 1; }; } && \
+	{ cmp -s "$$library" build/oracle/"$${library##*/}" || { rm -rf build/oracle/* && cp "$$library" build/oracle/; }; } && \
+	ln -sf ../leasekeeperd ../leasekeeper build/oracle/ && \
+	$(MAKE) --no-print-directory BUILD=build/oracle BASE=$(BUILD) MYSQL_PREFIX="$$prefix" \
+	        $(patsubst $(BUILD)/%,build/oracle/%,$(BUILD)/notesd $(EXAMPLES)) $(ORACLE_TESTS:%=build/oracle/tests/unit/%)
+
 # A unit test links what it uses from the three libraries; the daemons' own main.o is never among it.
-$(UNIT_BIN): $(BUILD)/%: $(BUILD)/%.o $(BUILD)/libsupport.a $(BUILD)/libagent.a $(BUILD)/libctl.a $(BUILD)/libapp.a $(BUILD)/libcommon.a
+$(UNIT_BIN): $(BUILD)/%: $(BUILD)/%.o $(BUILD)/libsupport.a $(BASE)/libagent.a $(BASE)/libctl.a $(BUILD)/libapp.a $(BASE)/libcommon.a
 	$(call say,LD,$@)
 	$(Q)$(CC) $(LDFLAGS) -o $@ $(filter %.o,$^) -Wl,--start-group $(filter %.a,$^) -Wl,--end-group $(call libs_of,$(PKGS_ALL) cmocka)
 
@@ -170,7 +189,8 @@ bench: deps all
 scale: deps all $(BUILD)/tests/sim/test_fleet
 	$(Q)exec $(PYTHON) -B tests/sim/scale.py $(BUILD)/tests/sim/test_fleet
 demo: deps-demo
-	$(Q)$(MAKE) --no-print-directory all && exec $(PYTHON) compose/local/demo.py
+	$(Q)$(MAKE) --no-print-directory all
+	$(Q)exec $(PYTHON) -B compose/local/demo.py
 # Containers. The last four: against the demo or the stack, whichever is up.
 up down images base-image logs db-users db-query-logs vault-revoke rotate:
 	$(Q)exec $(PYTHON) -B compose/stack.py $@

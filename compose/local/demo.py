@@ -2,6 +2,7 @@
 
 demo.py               starts everything, prints the URLs, follows what happens. DEMO_SECONDS=N ends by itself and fails
                       on any failed request; DEMO_PORT and DEMO_TLS_PORT move the two ports.
+                      VAULT=vault|PATH runs HashiCorp Vault instead of OpenBao, DB=mysql|PATH MySQL instead of MariaDB.
 demo.py db-users      the database's users: root, Vault's own, and the short-lived ones
 demo.py db-query-logs follows the statements that the database gets, until Ctrl-C
 demo.py rotate        replaces all credentials now, as an operator would
@@ -23,8 +24,9 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 # servers.py makes provision importable: it stands first.
-from servers import TOP, Failed, MariaDb, OpenBao, Scratch, tmpfs_folders, write_private  # noqa: E402
+from servers import TOP, Failed, OpenBao, Scratch, new_database, tmpfs_folders, write_private  # noqa: E402
 from daemons import Agent, AgentConfig, App, ask, bin_dir, policy_of, schema  # noqa: E402
+from programs import is_mysql, is_vault  # noqa: E402
 import provision  # noqa: E402
 
 NAME = "leasekeeper-demo"
@@ -88,17 +90,17 @@ class Demo:
         self.scratch = Scratch(NAME)
         if not self.scratch.ids.enforced:
             say("note: not root, so all runs under your own user id: the boundary is shown, not enforced")
-        say("starting MariaDB ...")
-        self.mariadb = MariaDb(self.scratch)
+        say("starting MySQL ..." if is_mysql() else "starting MariaDB ...")
+        self.mariadb = new_database(self.scratch)
         self.started.append(self.mariadb)
         self.mariadb.start()
-        say("starting OpenBao ...")
+        say("starting Vault ..." if is_vault() else "starting OpenBao ...")
         self.bao = OpenBao(self.scratch)
         self.started.append(self.bao)
         self.bao.start()
         say("provisioning ...")
         vault = self.bao.vault()
-        settings = provision.Settings(connection=self.mariadb.connection, **SETTINGS, dbinfo={
+        settings = provision.Settings(connection=self.mariadb.connection, database_kind=self.mariadb.kind, **SETTINGS, dbinfo={
             "socket": self.mariadb.socket, "database": self.names.database})
         self.agent = Agent(self.scratch, self.bao, self.names, AgentConfig(**CONFIG))
         self.agent.write_config()
@@ -119,6 +121,7 @@ class Demo:
         """By this the other commands find us."""
         write_private(os.path.join(self.scratch.top, "demo.json"), json.dumps({
             "pid": os.getpid(), "clone": os.path.realpath(TOP), "agent_socket": self.agent.socket, "agent_pid": self.agent.process.pid,
+            "database_kind": self.mariadb.kind, "client_program": self.mariadb.client_program,
             "client_config": self.mariadb.client_config, "general_log": self.mariadb.general_log,
             "bao_address": self.bao.address, "bao_ca": self.bao.ca_file,
             "root_token": os.path.join(self.bao.keys, "root-token"), "creds_path": self.names.creds_path}))
@@ -294,8 +297,8 @@ def running_demo():
 
 def db_users(record):
     sql = ("SELECT u.User, u.Host, COUNT(p.ID) AS Sessions FROM mysql.user u LEFT JOIN information_schema.PROCESSLIST p"
-           " ON p.USER = u.User WHERE u.User <> 'mariadb.sys' GROUP BY u.User, u.Host ORDER BY u.User")
-    return subprocess.run(["mariadb", f"--defaults-file={record['client_config']}", "--table", "-e", sql],
+           " ON p.USER = u.User WHERE u.User NOT RLIKE '^(mariadb|mysql)[.]' GROUP BY u.User, u.Host ORDER BY u.User")
+    return subprocess.run([record["client_program"], f"--defaults-file={record['client_config']}", "--table", "-e", sql],
                           check=False).returncode
 
 
@@ -326,7 +329,8 @@ def vault_revoke(record):
     with open(record["root_token"], encoding="utf-8") as f:
         vault = provision.Vault(record["bao_address"], record["bao_ca"], f.read().strip())
     vault.write("sys/leases/revoke-prefix/" + record["creds_path"], {"sync": True})
-    say(f"all leases of {record['creds_path']} are revoked: their users are dropped, their sessions killed")
+    sessions = "can no longer use the table" if record["database_kind"] == "mysql" else "killed"
+    say(f"all leases of {record['creds_path']} are revoked: their users are dropped, their sessions {sessions}")
     return 0
 
 

@@ -1,9 +1,11 @@
-"""Starts a real OpenBao and a real MariaDB in a scratch folder, each under a user id of its own, and ends them.
+"""Starts real servers in a scratch directory, each under its own user ID, and stops them.
 
+programs.py selects OpenBao or HashiCorp Vault, and MariaDB or Oracle MySQL.
 Used by the demo and by the tests. The secrets of a run (socket, state, root token, unseal key) lie on tmpfs only.
 """
 
 import contextlib
+import glob
 import json
 import os
 import random
@@ -15,6 +17,8 @@ import sys
 import tempfile
 import time
 
+from programs import Failed, bao_program, is_mysql, is_vault, mysqld_program
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 TOP = os.path.dirname(os.path.dirname(HERE))
 sys.path.insert(0, os.path.join(TOP, "compose", "vault"))
@@ -24,10 +28,6 @@ import provision  # noqa: E402  (its folder is known only now)
 _given_ports = set()
 port_range = range(20000, 32000)  # below those that the kernel gives to connections
 ROOMY = 1 << 30  # bytes that must be free on tmpfs before the servers' data goes there
-
-
-class Failed(Exception):
-    """Something did not come up; the text says what and where to look."""
 
 
 class Ids:
@@ -90,27 +90,52 @@ class Scratch:
         self.ids.give(path, uid, mode, gid)
         return path
 
-    def program(self, path, uid):
-        """Return: a path by which uid can run the program: the same, or a copy where a folder above is closed to it."""
-        path = os.path.realpath(path)
+    def _can_run(self, path, uid):
         probe = [*self.ids.prefix(uid), "test", "-x", path]
-        if subprocess.run(probe, stderr=subprocess.DEVNULL, check=False).returncode == 0:
-            return path
+        return subprocess.run(probe, stderr=subprocess.DEVNULL, check=False).returncode == 0
+
+    def _copy_path(self, name):
         if not self._bin:
             self._bin = tempfile.mkdtemp(prefix="leasekeeper-bin.")
             os.chmod(self._bin, 0o711)
-        copy = os.path.join(self._bin, os.path.basename(path))
+        return os.path.join(self._bin, name)
+
+    def program(self, path, uid):
+        """Return: a path by which uid can run the program: the same, or a copy where a folder above is closed to it."""
+        path = os.path.realpath(path)
+        if self._can_run(path, uid):
+            return path
+        copy = self._copy_path(os.path.basename(path))
         if not os.path.exists(copy):
-            try:
-                os.link(path, copy)
-            except OSError:
-                shutil.copy2(path, copy)
+            for library in glob.glob(os.path.join(glob.escape(os.path.dirname(path)), "libmysqlclient.so.*")):
+                link_or_copy(library, self._copy_path(os.path.basename(library)))  # make oracle puts it beside notesd
+            link_or_copy(path, copy)
+        return copy
+
+    def installation(self, prefix, uid):
+        """Like program(), for a whole installation prefix: its programs find their libraries by relative paths."""
+        if self._can_run(prefix, uid):
+            return str(prefix)
+        copy = self._copy_path(os.path.basename(prefix) + ".prefix")
+        if not os.path.exists(copy):
+            shutil.copytree(prefix, copy, symlinks=True, copy_function=link_or_copy,
+                            ignore=shutil.ignore_patterns("include", "man", "terminfo", "*.a"))
+            os.chmod(copy, 0o755)
         return copy
 
     def remove(self):
         for path in (self.top, self._data, self._bin):
             if path:
                 remove_tree(path)
+
+
+def link_or_copy(source, target):
+    try:
+        os.link(source, target)
+    except FileExistsError:
+        pass
+    except OSError:
+        shutil.copy2(source, target)
 
 
 def remove_tree(path):
@@ -224,13 +249,6 @@ class Process:
             return self.popen.wait()
 
 
-def bao_program():
-    path = os.environ.get("BAO") or os.path.join(TOP, "build", "bao")
-    if not os.access(path, os.X_OK):
-        raise Failed(f"{path} is missing; run: make deps")
-    return path
-
-
 def openssl(*words):
     run = subprocess.run(["openssl", *words], capture_output=True, text=True, check=False)
     if run.returncode:
@@ -238,10 +256,11 @@ def openssl(*words):
 
 
 class OpenBao:
-    """One real server: TLS, raft on one node, audit file, initialised and unsealed. Not the -dev mode."""
+    """One OpenBao or HashiCorp Vault server: TLS, raft on one node, audit file, initialised and unsealed. Not the -dev mode."""
 
     def __init__(self, scratch, name="openbao"):
         self.ids, self.name = scratch.ids, name
+        self.title = "Vault" if is_vault() else "OpenBao"
         self.uid = self.ids.openbao
         self.folder = scratch.folder(name, self.uid, 0o700, data=True)
         self.keys = os.path.join(scratch.root, name)
@@ -290,31 +309,37 @@ listener "tcp" {{
   tls_cert_file = "{self.folder}/tls.pem"
   tls_key_file = "{self.folder}/tls.key"
 }}
-audit "file" "file" {{
-  options {{
-    file_path = "{self.audit_log}"
-    mode = "0600"
-  }}
-}}
+{self._product_config(self.audit_log)}
 """)
         self.ids.give(path, self.uid, 0o600)
+
+    @staticmethod
+    def _product_config(audit_log):
+        """Vault requires a decision about mlock. OpenBao takes audit devices only from its file, Vault only by its API."""
+        if is_vault():
+            return "disable_mlock = true"
+        return f'audit "file" "file" {{\n  options {{\n    file_path = "{audit_log}"\n    mode = "0600"\n  }}\n}}'
 
     def start(self):
         """Starts the server; the first time it is initialised too. Unsealed when this returns."""
         self.launch()
         vault = provision.Vault(self.address, self.ca_file)
         self._wait_for_answer(vault)
-        if not vault.read("sys/init")["initialized"]:
+        is_new = not vault.read("sys/init")["initialized"]
+        if is_new:
             keys = vault.write("sys/init", {"secret_shares": 1, "secret_threshold": 1})
             write_private(os.path.join(self.keys, "unseal-key"), keys["keys_base64"][0])
             write_private(os.path.join(self.keys, "root-token"), keys["root_token"])
         self.unseal()
+        if is_new and is_vault():
+            self.process.wait_for("Vault to be active", lambda: vault.raw("GET", "sys/health")[0] == 200)
+            self.vault().write("sys/audit/file", {"type": "file", "options": {"file_path": self.audit_log, "mode": "0600"}})
 
     def launch(self):
         """Starts the process alone: it comes up sealed."""
         if not os.path.exists(self.log):
             write_private(self.log, "")
-        env = {"PATH": "/usr/bin:/bin", "HOME": self.folder, "GOMAXPROCS": "2"}
+        env = {"PATH": "/usr/bin:/bin", "HOME": self.folder, "GOMAXPROCS": "2", "CHECKPOINT_DISABLE": "1"}
         command = [*self.ids.prefix(self.uid), self.program, "server", f"-config={self.folder}/server.hcl"]
         self.process = Process(self.name, command, self.log, env)
 
@@ -324,7 +349,7 @@ audit "file" "file" {{
                 return vault.raw("GET", "sys/seal-status")[0] == 200
             except OSError:
                 return False
-        self.process.wait_for("OpenBao to answer", answers)
+        self.process.wait_for(f"{self.title} to answer", answers)
 
     def _key(self, name):
         with open(os.path.join(self.keys, name), encoding="utf-8") as f:
@@ -337,7 +362,7 @@ audit "file" "file" {{
     def unseal(self):
         vault = provision.Vault(self.address, self.ca_file)
         vault.write("sys/unseal", {"key": self._key("unseal-key")})
-        self.process.wait_for("OpenBao to be active", lambda: vault.raw("GET", "sys/health")[0] == 200)
+        self.process.wait_for(f"{self.title} to be active", lambda: vault.raw("GET", "sys/health")[0] == 200)
 
     def seal(self):
         self.vault().write("sys/seal")
@@ -353,11 +378,15 @@ audit "file" "file" {{
             self.process = None
 
 
-class MariaDb:
-    """One real server with its general log on, a data folder of its own, TCP on 127.0.0.1 and a socket."""
+class Database:
+    """One real server with its general log on, a data folder of its own, TCP on 127.0.0.1 and a socket.
 
-    def __init__(self, scratch, name="mariadb"):
-        self.ids, self.name = scratch.ids, name
+    A subclass has kind (as in provision.Settings), title, client_program, _install(), _command() and _init_sql().
+    """
+
+    def __init__(self, scratch, name=None):
+        name = name or self.kind
+        self.scratch, self.ids, self.name = scratch, scratch.ids, name
         self.uid = self.ids.mariadb
         self.folder = scratch.folder(name, self.uid, 0o711, data=True)
         self.data = os.path.join(self.folder, "data")
@@ -365,7 +394,7 @@ class MariaDb:
         self.tmp = os.path.join(self.folder, "tmp")
         os.mkdir(self.tmp)
         self.ids.give(self.tmp, self.uid, 0o700)
-        self.socket = os.path.join(self.folder, "mariadb.sock")
+        self.socket = os.path.join(self.folder, f"{self.kind}.sock")
         self.general_log = os.path.join(self.folder, "general.log")
         self.log = os.path.join(self.folder, "server.log")
         self.port = free_port()
@@ -380,31 +409,26 @@ class MariaDb:
         self.ids.give(self.general_log, self.uid, 0o600)
         self._install()
 
-    def _install(self):
-        run = subprocess.run(
-            [*self.ids.prefix(self.uid), "mariadb-install-db", "--no-defaults", f"--datadir={self.data}",
-             f"--tmpdir={self.tmp}", "--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve",
-             "--innodb-log-file-size=8M"],
-            capture_output=True, text=True, check=False, cwd="/", env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"})
-        if run.returncode:
-            raise Failed(f"mariadb-install-db: {run.stdout[-1000:]}{run.stderr[-1000:]}")
-
     def start(self):
         # What may connect before root has a password: nobody. The server reads this file before it listens.
         init = os.path.join(self.folder, "init.sql")
-        write_private(init, f"ALTER USER root@localhost IDENTIFIED BY '{self._password}';\n"
-                            "DELETE FROM mysql.global_priv WHERE User = '' OR (User = 'root' AND Host <> 'localhost');\n"
-                            "FLUSH PRIVILEGES;\n")
+        write_private(init, self._init_sql())
         self.ids.give(init, self.uid, 0o600)
         self.process = Process(self.name, [
-            *self.ids.prefix(self.uid), "/usr/sbin/mariadbd", "--no-defaults", f"--datadir={self.data}", f"--tmpdir={self.tmp}",
+            *self.ids.prefix(self.uid), *self._command(), f"--datadir={self.data}", f"--tmpdir={self.tmp}",
             f"--socket={self.socket}", f"--port={self.port}", "--bind-address=127.0.0.1", "--skip-name-resolve",
-            f"--pid-file={self.folder}/mariadb.pid", f"--init-file={init}", "--general-log=1",
-            f"--general-log-file={self.general_log}", "--innodb-log-file-size=8M", "--innodb-buffer-pool-size=32M",
-            "--performance-schema=OFF", "--max-connections=300", "--character-set-server=utf8mb4", *self.options],
+            f"--pid-file={self.folder}/{self.kind}.pid", f"--init-file={init}", "--general-log=1",
+            f"--general-log-file={self.general_log}", "--innodb-buffer-pool-size=32M",
+            "--max-connections=300", "--character-set-server=utf8mb4", *self.options],
             self.log, {"PATH": self.path})
-        self.process.wait_for("MariaDB to answer", self._answers)
+        self.process.wait_for(f"{self.title} to answer", self._answers, 90)
         os.unlink(init)
+
+    def _run_installer(self, *command):
+        run = subprocess.run([*self.ids.prefix(self.uid), *command], capture_output=True, text=True, check=False, cwd="/",
+                             env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"})
+        if run.returncode:
+            raise Failed(f"{command[0]}: {run.stdout[-1000:]}{run.stderr[-1000:]}")
 
     def _answers(self):
         if not os.path.exists(self.socket):
@@ -412,7 +436,7 @@ class MariaDb:
         return self._client("SELECT 1").returncode == 0
 
     def _client(self, text):
-        return subprocess.run(["mariadb", f"--defaults-file={self.client_config}", "--batch", "--skip-column-names",
+        return subprocess.run([self.client_program, f"--defaults-file={self.client_config}", "--batch", "--skip-column-names",
                                "--default-character-set=utf8mb4"],
                               input=text, capture_output=True, text=True, check=False)
 
@@ -420,19 +444,84 @@ class MariaDb:
         """Runs statements as root. Return: the rows, each a list of texts."""
         run = self._client(text)
         if run.returncode:
-            raise Failed(f"MariaDB: {run.stderr.strip()}")
+            raise Failed(f"{self.title}: {run.stderr.strip()}")
         return [line.split("\t") for line in run.stdout.splitlines()]
 
     def users(self, role="%"):
         """Return: the names of the database users that Vault made for that role and that are still there."""
-        return {row[0] for row in self.sql(f"SELECT User FROM mysql.global_priv WHERE User LIKE 'v-approle-{role}-%'")}
+        return {row[0] for row in self.sql(f"SELECT User FROM mysql.user WHERE User LIKE 'v-approle-{role}-%'")}
+
+    def kill_user(self, user):
+        """Ends all sessions of a user. MySQL has no KILL USER, and a session may end by itself in the meantime."""
+        for (session,) in self.sql(f"SELECT ID FROM information_schema.PROCESSLIST WHERE USER = '{user}'"):
+            run = self._client(f"KILL {session}")
+            if run.returncode and "Unknown thread id" not in run.stderr:
+                raise Failed(f"{self.title}: {run.stderr.strip()}")
 
     @property
     def connection(self):
-        """How OpenBao dials it."""
+        """The address that Vault connects to."""
         return f"unix({self.socket})"
 
     def stop(self, number=signal.SIGTERM):
         if self.process:
             self.process.stop(number, seconds=30)
             self.process = None
+
+
+class MariaDb(Database):
+    """Debian's MariaDB."""
+
+    kind, title, client_program = "mariadb", "MariaDB", "mariadb"
+
+    def _install(self):
+        self._run_installer("mariadb-install-db", "--no-defaults", f"--datadir={self.data}", f"--tmpdir={self.tmp}",
+                            "--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve",
+                            "--innodb-log-file-size=8M")
+
+    def _command(self):
+        return ["/usr/sbin/mariadbd", "--no-defaults", "--innodb-log-file-size=8M", "--performance-schema=OFF"]
+
+    def _init_sql(self):
+        return (f"ALTER USER root@localhost IDENTIFIED BY '{self._password}';\n"
+                "DELETE FROM mysql.global_priv WHERE User = '' OR (User = 'root' AND Host <> 'localhost');\n"
+                "FLUSH PRIVILEGES;\n")
+
+
+class MySql(Database):
+    """Oracle MySQL. It offers TLS with the certificates that it generates in its data directory, as it does by default."""
+
+    kind, title = "mysql", "MySQL"
+
+    @property
+    def client_program(self):
+        own = mysqld_program().parents[1] / "bin" / "mysql"
+        return str(own) if own.exists() else "mariadb"
+
+    def _command(self):
+        program = mysqld_program()
+        prefix = self.scratch.installation(program.parents[1], self.uid)
+        # --log-raw keeps passwords in the general log, as MariaDB does: the tests look for them in the daemons' output.
+        return [os.path.join(prefix, program.parent.name, program.name), "--no-defaults", f"--basedir={prefix}", "--mysqlx=OFF",
+                "--innodb-redo-log-capacity=8M", "--innodb-use-native-aio=OFF", "--secure-file-priv=NULL", "--log-raw"]
+
+    def _install(self):
+        """Initialising takes several seconds, so the servers of one run copy the same empty data directory."""
+        seed = os.path.join(os.path.dirname(self.folder), "mysql-seed")
+        if not os.path.exists(seed):
+            self._run_installer(*self._command(), "--initialize-insecure", f"--datadir={self.data}", f"--tmpdir={self.tmp}",
+                                "--innodb-buffer-pool-size=32M")
+            os.unlink(os.path.join(self.data, "auto.cnf"))  # holds the server's UUID
+            with contextlib.suppress(OSError):  # another thread was faster
+                os.rename(self.data, seed)
+        if not os.path.exists(self.data):
+            subprocess.run(["cp", "-a", seed, self.data], check=True)
+
+    def _init_sql(self):
+        # Not logged, so that the members of a replication group start with the same history.
+        return f"SET sql_log_bin = 0;\nALTER USER root@localhost IDENTIFIED BY '{self._password}';\n"
+
+
+def new_database(scratch, name=None):
+    """Return: a server of the kind that DB selects, not yet started."""
+    return (MySql if is_mysql() else MariaDb)(scratch, name)

@@ -11,6 +11,7 @@ import http.client
 import json
 import secrets
 import shlex
+import shutil
 import ssl
 import string
 import subprocess
@@ -296,31 +297,43 @@ def main():
     parser.add_argument("--default-ttl", default="1h")
     parser.add_argument("--max-ttl", default="24h")
     parser.add_argument("--certificate-max-ttl", default="24h")
-    parser.add_argument("--connection", default="tcp(127.0.0.1:3306)", help="the database, as OpenBao dials it")
+    parser.add_argument("--connection", default="tcp(127.0.0.1:3306)", help="the database's address, as Vault connects to it")
+    parser.add_argument("--database-kind", choices=("mariadb", "mysql"), help="default: ask the server for its version")
     parser.add_argument("--dbinfo", required=True, help='JSON for the app: {"host", "port", "database", ...}')
     parser.add_argument("--schema", required=True, help="app/schema.sql")
     parser.add_argument("--policy", required=True, help="file with what `leasekeeperd policy -config PATH` prints")
-    parser.add_argument("--sql-command", default="mariadb --no-auto-rehash", help="a command that runs the SQL on its input"
-                        " as the database's administrator")
+    parser.add_argument("--sql-command", default=f"{'mariadb' if shutil.which('mariadb') else 'mysql'} --no-auto-rehash",
+                        help="a command that runs the SQL on its input as the database's administrator (default: %(default)s)")
     parser.add_argument("--no-quota", action="store_true")
     args = parser.parse_args()
+    try:
+        dbinfo = json.loads(args.dbinfo)
+    except ValueError as e:
+        parser.error(f"--dbinfo is not valid JSON: {e}")
+    try:
+        provision_from_arguments(args, dbinfo)
+    except subprocess.CalledProcessError as e:
+        sys.exit(f"{parser.prog}: --sql-command ({e.cmd[0]}) failed with exit status {e.returncode}")
+    except (OSError, VaultError, http.client.HTTPException) as e:
+        sys.exit(f"{parser.prog}: {e}")
+    return 0
 
-    with open(args.token_file, encoding="utf-8") as f:
-        vault = Vault(args.address, args.ca_cert, f.read().strip())
-    names = Names(args.prefix)
-    settings = Settings(default_ttl=args.default_ttl, max_ttl=args.max_ttl, connection=args.connection,
-                        certificate_max_ttl=args.certificate_max_ttl, quota=not args.no_quota,
-                        dbinfo=json.loads(args.dbinfo))
-    with open(args.schema, encoding="utf-8") as f:
-        schema = f.read()
-    with open(args.policy, encoding="utf-8") as f:
-        policy = f.read()
+
+def provision_from_arguments(args, dbinfo):
+    def read(path):
+        with open(path, encoding="utf-8") as f:
+            return f.read()
 
     def run_sql(text):
-        subprocess.run(shlex.split(args.sql_command), input=text, text=True, check=True)
+        return subprocess.run(shlex.split(args.sql_command), input=text, stdout=subprocess.PIPE, text=True, check=True).stdout
 
-    provision(vault, names, settings, run_sql, schema, policy)
-    return 0
+    vault = Vault(args.address, args.ca_cert, read(args.token_file).strip())
+    schema, policy = read(args.schema), read(args.policy)
+    kind = args.database_kind or ("mariadb" if "MariaDB" in run_sql("SELECT VERSION();") else "mysql")
+    settings = Settings(default_ttl=args.default_ttl, max_ttl=args.max_ttl, connection=args.connection, database_kind=kind,
+                        certificate_max_ttl=args.certificate_max_ttl, certificate_key_type="any", certificate_key_bits=0,
+                        quota=not args.no_quota, dbinfo=dbinfo)
+    provision(vault, Names(args.prefix), settings, run_sql, schema, policy)
 
 
 if __name__ == "__main__":

@@ -10,6 +10,11 @@ from servers import Scratch
 LOG_DIR = os.path.join(TOP, "build", "test-logs")
 
 
+def pytest_configure(config):
+    config.addinivalue_line("markers", "vault: is meant for HashiCorp Vault too (VAULT=vault)")
+    config.addinivalue_line("markers", "mysql: is meant for Oracle MySQL too (DB=mysql)")
+
+
 @pytest.fixture(scope="session")
 def scratch():
     scratch = Scratch("leasekeeper-cluster")

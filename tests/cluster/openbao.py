@@ -1,4 +1,4 @@
-"""An OpenBao cluster of three real nodes with raft storage on loopback, and what a test does to one of them."""
+"""An OpenBao or Vault cluster of three real nodes with raft storage on loopback, and what a test does to one of them."""
 
 import os
 import shutil
@@ -10,7 +10,7 @@ sys.path.insert(0, os.path.join(TOP, "tests", "integration"))
 
 # stand.py makes the modules of compose/ importable: it stands first.
 import stand  # noqa: E402,F401
-from servers import OpenBao, Process, free_port, wait_until, write_private  # noqa: E402
+from servers import OpenBao, Process, free_port, is_vault, wait_until, write_private  # noqa: E402
 import provision  # noqa: E402
 
 class Node(OpenBao):
@@ -55,12 +55,7 @@ listener "tcp" {{
   tls_cert_file = "{self.folder}/tls.pem"
   tls_key_file = "{self.folder}/tls.key"
 }}
-audit "file" "file" {{
-  options {{
-    file_path = "{(self.first or self).audit_log}"
-    mode = "0600"
-  }}
-}}
+{self._product_config((self.first or self).audit_log)}
 """)
         self.ids.give(path, self.uid, 0o600)
 
@@ -79,6 +74,15 @@ audit "file" "file" {{
             except (OSError, provision.VaultError):
                 return False
         self.process.wait_for(f"{self.name} to be unsealed", is_unsealed)
+
+    def seal(self):
+        """Vault refuses to seal a standby. Restarting the standby has the same effect."""
+        if is_vault() and not self.is_leader():
+            self.stop()
+            self.launch()
+            self._wait_for_answer(self._anybody())
+        else:
+            super().seal()
 
     def _anybody(self):
         return provision.Vault(self.address, self.ca_file)

@@ -1,4 +1,4 @@
-"""The agent over three OpenBao nodes: one is killed, hangs, is sealed, or all are restarted, and nobody sees it."""
+"""The agent over three OpenBao or Vault nodes: one is killed, hangs, is sealed, or all are restarted, and nobody sees it."""
 
 import http.client
 import re
@@ -11,7 +11,7 @@ import pytest
 from openbao import HaProxy, Raft, Way
 from daemons import ask
 from load import Load
-from servers import MariaDb, wait_until
+from servers import new_database, wait_until
 from stand import Stand, TOP
 import provision
 
@@ -29,7 +29,7 @@ def raft(scratch):
 
 @pytest.fixture(scope="module")
 def mariadb(scratch):
-    mariadb = MariaDb(scratch, "mariadb-raft")
+    mariadb = new_database(scratch, "mariadb-raft")
     mariadb.start()
     yield mariadb
     mariadb.stop()

@@ -22,6 +22,8 @@ LONGEST = ("test_http_tools", "test_rotation", "scenes", "test_fault_vault", "te
 def pytest_configure(config):
     config.addinivalue_line("markers", "smoke: part of the named set that also runs under the sanitizers")
     config.addinivalue_line("markers", "root: proves a boundary between user ids; skipped unless started by root")
+    config.addinivalue_line("markers", "vault: CI runs it on HashiCorp Vault too (make test-vault)")
+    config.addinivalue_line("markers", "mysql: CI runs it on Oracle MySQL too, with both client libraries (make test-mysql)")
     config.option.loadscopereorder = False  # newer releases of xdist would begin with the files of most tests
     if hasattr(config, "workerinput"):  # ports of its own: one worker's may be free for a moment, and are not another's
         number, count = int(config.workerinput["workerid"][2:]), config.workerinput["workercount"]

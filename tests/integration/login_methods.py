@@ -10,7 +10,7 @@ import threading
 import time
 
 from lease_support import put_file
-from servers import openssl
+from servers import is_vault, openssl
 
 
 class Method:
@@ -183,7 +183,8 @@ class Cert(Method):
     """A client certificate of the PKI engine. Its key follows it in the credential, and has a file of its own."""
 
     kind = "cert"
-    refusal = "refused or failed: invalid certificate or no client certificate supplied"
+    refusal = "refused or failed: " + ("failed to match all constraints" if is_vault() else
+                                       "invalid certificate or no client certificate supplied")
 
     def set_up(self, vault):
         vault.write(f"auth/{self.mount}/certs/notes", {"certificate": self.stand.pair.root_ca, **self.token})

@@ -12,7 +12,7 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(TOP, "compose", "local"))
 
 # servers.py makes provision importable: it stands first.
-from servers import MariaDb, OpenBao, wait_until  # noqa: E402
+from servers import OpenBao, new_database, wait_until  # noqa: E402
 from daemons import Agent, AgentConfig, Answer, App, policy_text, schema  # noqa: E402
 import provision  # noqa: E402
 
@@ -21,10 +21,10 @@ with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "peer.py"), e
 
 
 class Pair:
-    """One OpenBao and one MariaDB."""
+    """One secrets server and one database, of the kinds that VAULT and DB select. The attributes keep their names for all."""
 
     def __init__(self, scratch, name=""):
-        self.mariadb = MariaDb(scratch, f"mariadb{name}")
+        self.mariadb = new_database(scratch, f"mariadb{name}")
         self.mariadb.start()
         self.bao = OpenBao(scratch, f"openbao{name}")
         self.bao.start()
@@ -136,7 +136,7 @@ class Stand:
 
     def provision(self, **settings):
         settings.setdefault("dbinfo", self.dbinfo())
-        self.settings = provision.Settings(connection=self.mariadb.connection, **settings)
+        self.settings = provision.Settings(connection=self.mariadb.connection, database_kind=self.mariadb.kind, **settings)
         provision.provision(self.vault, self.names, self.settings, self.mariadb.sql, schema(), policy_text(self.names))
         return self
 

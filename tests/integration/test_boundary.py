@@ -48,7 +48,7 @@ def helper_of(agent):
 
 def agents_token(stand):
     """The token's bytes, found where they must be: in the agent."""
-    found = {t.decode() for t in re.findall(rb"\bs\.[A-Za-z0-9]{24}\b", memory(stand.agent.process.pid))}
+    found = {t.decode() for t in re.findall(rb"\bs\.[A-Za-z0-9]{24}\b|hvs\.[\w-]{24,}", memory(stand.agent.process.pid))}
     alive = [t for t in found if stand.vault.with_token(t).raw("GET", "auth/token/lookup-self")[0] == 200]
     assert alive, "the agent's memory was not read well enough to find its own token"
     return alive
@@ -286,6 +286,8 @@ def test_what_was_replaced_is_gone_from_the_memory(stand):
     pem, der, reckoned = private_number(stand.secret("tls")["data"]["private_key"])
     old = {"password": stand.secret("db")["data"]["password"].encode(), "pem": pem, "der": der, "reckoned": reckoned,
            "secret-id": saved_secret_id(stand).encode(), "token": agents_token(stand)[0].encode()}
+    if old["token"].startswith(b"hvs."):  # Vault's tokens have their beginning and their end in common
+        old["token"] = old["token"][10:50]
     versions = agent.versions()
     assert what_is_left(pids["agent"], old) >= {"password", "pem", "secret-id", "token"}
     assert what_is_left(pids["app"], old) >= {"password", "reckoned"}

@@ -12,7 +12,7 @@ import pytest
 from daemons import base_env, bin_dir
 from lease_support import (CALM, NAMES, Made, block, daemon_command, status_of, version_of, versions,
                            wait_for_other_version)
-from servers import TOP, bao_program, free_port, wait_until
+from servers import TOP, bao_program, free_port, is_vault, wait_until
 
 
 @pytest.fixture
@@ -204,6 +204,8 @@ def test_exit_codes_of_wrong_use_and_of_an_agent_that_is_not_there(stand, agent)
 def bao(stand, *words, **env):
     """The real client as the app's user; it finds the agent by env alone."""
     ids = stand.ids
+    if is_vault():  # its client ignores BAO_* and would connect to its default address
+        env = {name.replace("BAO_", "VAULT_"): value for name, value in env.items()}
     return run([*ids.prefix(ids.app), stand.scratch.program(bao_program(), ids.app), *words],
                {"HOME": "/nonexistent", **env})
 
@@ -259,7 +261,7 @@ def test_bao_reads_through_a_loopback_port(stand, port_agent):
         assert json.loads(read.stdout)["data"] == stand.secret("db")["data"]
         for uid in (stand.ids.stranger, 0):
             denied = run([*stand.ids.prefix(uid), stand.scratch.program(bao_program(), stand.ids.app), "read",
-                          stand.names.creds_path], {"HOME": "/nonexistent", "BAO_ADDR": url})
+                          stand.names.creds_path], {"HOME": "/nonexistent", "VAULT_ADDR": url})
             assert denied.returncode != 0 and "permission denied" in denied.stderr, denied.stderr
     assert not made.asked()
 

@@ -51,7 +51,8 @@ def test_a_database_user_dropped_by_hand(stand):
     stand.start(CALM)
     user, before, made = user_of(stand), versions(stand), Made(stand)
     with under_load(stand, "dropped"):
-        stand.mariadb.sql(f"DROP USER '{user}'@'%'; KILL USER '{user}'")
+        stand.mariadb.sql(f"DROP USER '{user}'@'%'")
+        stand.mariadb.kill_user(user)
         wait_for_fresh(stand, user, before["db"])
     assert (made.logins(), made.leases()) == (0, 1)
 

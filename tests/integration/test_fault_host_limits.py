@@ -189,10 +189,13 @@ def test_errors_say_no_password(stand):
     asked = []
     # A refused user is replaced and then dropped by Vault, at a time of its own: hence IF EXISTS.
     for wrong, right in ((f"RENAME TABLE {table} TO {table}_away", f"RENAME TABLE {table}_away TO {table}"),
-                         ("ALTER USER IF EXISTS {0} ACCOUNT LOCK; KILL USER {0}", "ALTER USER IF EXISTS {0} ACCOUNT UNLOCK"),
-                         ("DROP USER IF EXISTS {0}; KILL USER {0}", "SELECT 1")):
-        user = f"'{user_of(stand)}'@'%'"
+                         ("ALTER USER IF EXISTS {0} ACCOUNT LOCK", "ALTER USER IF EXISTS {0} ACCOUNT UNLOCK"),
+                         ("DROP USER IF EXISTS {0}", "SELECT 1")):
+        name = user_of(stand)
+        user = f"'{name}'@'%'"
         stand.mariadb.sql(wrong.format(user))
+        if "USER" in wrong:
+            stand.mariadb.kill_user(name)
         asked += [app.ask("POST", "/api/v1/notes", {"text": "a note"}), app.ask("GET", "/api/v1/notes")]
         stand.mariadb.sql(right.format(user))
     token = accessor(stand)

@@ -14,7 +14,7 @@ from conftest import LOG_DIR  # noqa: E402
 from lease_support import (CALM, Made, accessor, put_file, run_together, set_role, side_by_side,  # noqa: E402
                            under_load, user_of, version_of, versions, wait_for_log, wait_for_other_version)
 from proxy import DOWN, UP, Proxy, Way  # noqa: E402
-from servers import wait_until  # noqa: E402
+from servers import is_vault, wait_until  # noqa: E402
 from test_rotation import unix_time  # noqa: E402
 
 
@@ -102,7 +102,11 @@ def test_a_secret_id_that_ended_costs_nothing_until_the_token_does(stand):
     stand.start_app()
     version, made = version_of(stand), Made(stand)
     with under_load(stand, "ended"):
-        wait_until("the refusal", lambda: stand.agent.status()["token"]["login_refusals"], 30, 0.1)
+        def is_refused():
+            if is_vault():  # it accepts an expired secret ID until it has tidied up
+                stand.vault.write("auth/approle/tidy/secret-id")
+            return stand.agent.status()["token"]["login_refusals"]
+        wait_until("the refusal", is_refused, 30, 0.5)
         assert "secret" in stand.agent.status()["token"]["error"]
         assert version_of(stand) == version and made.logins() == 0
         set_role(stand, secret_id_ttl="1h")

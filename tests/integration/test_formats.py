@@ -14,7 +14,7 @@ import threading
 
 import pytest
 from daemons import policy_of, policy_text
-from servers import wait_until
+from servers import is_vault, wait_until
 
 CALM = {"default_ttl": "1h", "max_ttl": "24h"}
 PRINTABLE = "".join(map(chr, range(0x20, 0x7f))) + " $HOME `id` \\n \\\\ '' \"\" ä€🔑"
@@ -225,6 +225,7 @@ def make_database(stand, namespace):
     return f"db/creds/{stand.tag}in", f"{stand.tag}in"
 
 
+@pytest.mark.skipif(is_vault(), reason="namespaces need Vault Enterprise")
 def test_a_secret_has_a_namespace_of_its_own(stand):
     """With the one login: KV there, and a lease that is renewed and revoked there."""
     stand.provision(**CALM)

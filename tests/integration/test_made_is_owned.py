@@ -22,7 +22,7 @@ def put_token(stand, **fields):
 def users(stand):
     """Of tokens that no AppRole login made: Vault puts where a token comes from into the user's name."""
     pattern = f"v-token-{stand.names.database_role}-%"
-    return {row[0] for row in stand.mariadb.sql(f"SELECT User FROM mysql.global_priv WHERE User LIKE '{pattern}'")}
+    return {row[0] for row in stand.mariadb.sql(f"SELECT User FROM mysql.user WHERE User LIKE '{pattern}'")}
 
 
 def token_file(stand, top_extra=""):

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 import provision
-from servers import wait_until
+from servers import is_mysql, wait_until
 
 
 @pytest.fixture
@@ -27,6 +27,7 @@ def session(stand, data, sql):
         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
 
+@pytest.mark.skipif(is_mysql(), reason="MySQL has no KILL USER")
 def test_a_living_session_ends_at_revocation(stand, token):
     creds = token.read(stand.names.creds_path)
     living = session(stand, creds["data"], "")
@@ -56,7 +57,8 @@ def test_the_dynamic_user_may_read_and_insert_notes_and_nothing_else(stand, toke
 def test_vaults_own_user_may_make_users_and_hand_out_that_table(stand, token):
     user = stand.names.database_user
     grants = [row[0].split(" IDENTIFIED")[0] for row in stand.mariadb.sql(f"SHOW GRANTS FOR '{user}'@'%'")]
-    assert grants == [f"GRANT CREATE USER, CONNECTION ADMIN ON *.* TO `{user}`@`%`",
+    privileges = "CREATE USER" if is_mysql() else "CREATE USER, CONNECTION ADMIN"
+    assert grants == [f"GRANT {privileges} ON *.* TO `{user}`@`%`",
                       f"GRANT SELECT, INSERT ON `{stand.names.database}`.`notes` TO `{user}`@`%` WITH GRANT OPTION"]
 
 

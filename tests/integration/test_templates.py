@@ -12,7 +12,7 @@ import time
 import pytest
 
 from stand import TOP
-from servers import Failed, MariaDb, OpenBao, wait_until
+from servers import Failed, OpenBao, is_vault, new_database, wait_until
 from daemons import bin_dir
 
 sys.path.insert(0, os.path.join(TOP, "tests", "compat"))
@@ -23,7 +23,7 @@ import cases  # noqa: E402  (its folder is known only now)
 @pytest.fixture(scope="module")
 def servers(scratch):
     """A pair with the mounts that the cases name."""
-    mariadb, bao = MariaDb(scratch, "mariadb-cases"), OpenBao(scratch, "openbao-cases")
+    mariadb, bao = new_database(scratch, "mariadb-cases"), OpenBao(scratch, "openbao-cases")
     mariadb.start()
     bao.start()
     cases.provision(bao.vault(), mariadb)
@@ -134,7 +134,7 @@ def test_a_restart_keeps_the_database_user_of_a_template(run, servers):
         agent.start()
     wait_until("the agent to be ready", lambda: agent.log().count("ready:") == 4)
     assert agent.read("user") == first
-    assert first in {row[0] for row in servers[1].sql("SELECT User FROM mysql.global_priv")}
+    assert first in {row[0] for row in servers[1].sql("SELECT User FROM mysql.user")}
 
 
 def test_a_changed_secret_runs_the_command_of_its_template_alone(run, servers):
@@ -310,7 +310,7 @@ def test_the_example_of_a_migration_runs_as_it_is(run, servers):
                .replace('action = "restart"', 'exec = ["/bin/cp", "@DIR@/out/db.env", "@DIR@/out/ran"]'))
     ours.wait_for("ran")
     assert len(login) == len(ours.read("db.env").splitlines()) == 2
-    assert login["DB_USER"] in {row[0] for row in servers[1].sql("SELECT User FROM mysql.global_priv")}
+    assert login["DB_USER"] in {row[0] for row in servers[1].sql("SELECT User FROM mysql.user")}
 
 
 def test_the_way_back_and_forth_takes_the_same_file(run, servers):
@@ -322,7 +322,7 @@ def test_the_way_back_and_forth_takes_the_same_file(run, servers):
         agent.start().ended()
     first, theirs, last = re.fullmatch(r"DB_USER=(\S+)\nDB_PASSWORD=\S+\n" * 3, agent.read("ran")).groups()
     assert first == last != theirs
-    assert {first, theirs} <= {row[0] for row in servers[1].sql("SELECT User FROM mysql.global_priv")}
+    assert {first, theirs} <= {row[0] for row in servers[1].sql("SELECT User FROM mysql.user")}
 
 
 def test_what_no_try_heals_ends_the_process_within_20_seconds(run):
@@ -372,6 +372,7 @@ def test_the_top_of_a_mount_is_listed(run, path):
     assert agent.wait_for("a") == "true"
 
 
+@pytest.mark.skipif(is_vault(), reason="namespaces need Vault Enterprise")
 def test_no_spelling_of_a_path_gives_or_revokes_the_agents_token(run, servers):
     servers[0].vault().write("sys/namespaces/below", {})
     asks = [f'"{mount}/lookup-self"' for mount in ("auth//token", "kv1/../auth/token", "below/auth/token")]
