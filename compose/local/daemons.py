@@ -275,6 +275,7 @@ class App:
         self.scratch, self.ids, self.agent = scratch, scratch.ids, agent
         self.uid = self.ids.app
         self.hosts = hosts
+        self.allowed_hosts = ["localhost"]
         self.port, self.tls_port = port or free_port(), tls_port or free_port()
         self.log = os.path.join(scratch.root, f"{name}.log")
         self.log_level = "info"
@@ -287,6 +288,8 @@ class App:
         words = []
         for host in self.hosts:
             words += ["--listen", f"http://{host}:{self.port}", "--listen", f"https://{host}:{self.tls_port}"]
+        for name in self.allowed_hosts:
+            words += ["--allowed-host", name]
         return words
 
     def start(self, ready=True, words=(), env=None):

@@ -18,6 +18,13 @@ STANDS = ("stand", "own_stand", "short")  # fixtures
 LONGEST = ("test_http_tools", "test_rotation", "scenes", "test_fault_vault", "test_http_fuzz", "test_http_page",
            "test_engine_outage", "test_policy")  # begin first
 
+# Files whose tests, except the slow ones, get the marker vault or mysql.
+MARKED_FILES = {
+    "vault": ("test_logins", "test_engine_tokens", "test_rotation", "test_fault_leases", "test_made_is_owned", "test_static_role",
+              "test_templates", "test_policy", "test_provisioning", "test_engine_restart", "test_engine_outage"),
+    "mysql": ("test_app", "test_database", "test_fault_app_database", "test_fault_app_rotation", "test_provisioning"),
+}
+
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "smoke: part of the named set that also runs under the sanitizers")
@@ -41,10 +48,13 @@ def is_alone(item):
     return item.get_closest_marker("slow") and not hasattr(item.function, "scenario")
 
 
-@pytest.hookimpl(tryfirst=True)  # xdist reads the groups in its own
+@pytest.hookimpl(tryfirst=True)  # xdist reads the groups, and -m the markers, in later hooks
 def pytest_collection_modifyitems(items):
     for item in items:
         item.add_marker(pytest.mark.xdist_group(group_of(item)))
+        for marker, files in MARKED_FILES.items():
+            if item.path.stem in files and not item.get_closest_marker("slow"):
+                item.add_marker(marker)
     items.sort(key=lambda item: not is_alone(item) and group_of(item) not in LONGEST)
     if os.geteuid() != 0:
         skip = pytest.mark.skip(reason="needs root: without it all runs under one user id and there is no boundary")
