@@ -8,6 +8,7 @@
 #include "agent/rules/instant.h"
 #include "agent/vault/vault_api.h"
 #include "common/backoff.h"
+#include "common/digest.h"
 
 struct secret;
 
@@ -28,6 +29,8 @@ struct token {
         bool unwanted;       /* of no use from the first: the next login waits until it was tried to revoke it */
         bool refused_lookup; /* lookup-self is forbidden to it: a 403 never judges it dead (rule 7) */
         bool failing;        /* the last renewal failed */
+        bool is_new_identity; /* It replaced a token of another role or user, so its permissions may differ. */
+        char fingerprint[DIGEST_HEX_LEN + 1]; /* The identity that logged in (auth_identity.h); "" if unknown. */
         struct backoff backoff;
         unsigned leases; /* leases held that it made */
 };
