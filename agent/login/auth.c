@@ -577,6 +577,11 @@ void auth_revoke_all(struct auth *a, void (*done)(void *arg), void *arg)
         auth_old_revoke_all(a->old, done, arg);
 }
 
+unsigned auth_unrevoked(const struct auth *a)
+{
+        return auth_old_unrevoked(a->old);
+}
+
 bool auth_want_new(struct auth *a, uint64_t wanted_usec)
 {
         struct instant now = auth_now();

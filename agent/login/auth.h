@@ -46,6 +46,8 @@ json_t *auth_status(const struct auth *a);    /* new: for status; no secret in i
 bool auth_can_revoke(const struct auth *a, const struct token *t); /* is it ours, and of a kind that can be revoked? */
 /* Every living token, and with each its leases (rule 16). Nothing else is done any more. done may be called at once. */
 void auth_revoke_all(struct auth *a, void (*done)(void *arg), void *arg);
+/* Number of live tokens that we can revoke and have not revoked, during or after auth_revoke_all(). */
+unsigned auth_unrevoked(const struct auth *a);
 /*
  * The current token ends too soon for a lease that would live wanted_usec (rule 6): a login begins, if it is past half of its life.
  * Return: is one under way, so that it is better to wait for its token?

@@ -8,6 +8,12 @@
 #include "common/log.h"
 #include "common/mem.h"
 
+/* The revocation of one token at shutdown. */
+struct final_revocation {
+        struct auth_old *old;
+        struct token *token; /* referenced */
+};
+
 struct auth_old {
         struct vault_link *link;
         struct auth_record *record;
@@ -18,6 +24,8 @@ struct auth_old {
         uint64_t retry_usec; /* the next revocation: not before */
         struct backoff backoff;
         unsigned left; /* revoke_all: tokens still on their way */
+        struct final_revocation final[AUTH_OLD_MAX + 2];
+        size_t final_len;
         void (*done)(void *arg);
         void *done_arg;
 };
@@ -41,6 +49,8 @@ struct auth_old *auth_old_free(struct auth_old *o)
                 return NULL;
         vault_link_cancel(o->call);
         token_unref(o->revoking);
+        for (size_t i = 0; i < o->final_len; i++)
+                token_unref(o->final[i].token);
         return mem_free(o);
 }
 
@@ -119,24 +129,47 @@ void auth_old_tend(struct auth_old *o)
 
 static void on_farewell(const struct vault_reply *reply, void *arg)
 {
-        struct auth_old *o = arg;
+        struct final_revocation *f = arg;
+        struct auth_old *o = f->old;
 
-        if (reply->outcome != VAULT_OK)
-                log_warn("revoking a Vault token at the end failed: %s (%ld); it and its leases live to their own end",
+        if (reply->outcome == VAULT_OK) {
+                f->token->dead = true;
+                auth_record_save(o->record);
+        } else {
+                log_warn("revoking the Vault token (accessor %s) at shutdown failed: %s (%ld)", f->token->accessor,
                          reply->error, reply->status);
+        }
         if (--o->left == 0)
                 o->done(o->done_arg);
+}
+
+static bool is_revocable(const struct auth_record *r, const struct token *t)
+{
+        return t && auth_record_can_revoke(r, t) && token_alive(t, auth_now());
 }
 
 static void say_farewell(struct auth_old *o, struct token *t)
 {
         struct vault_request request;
+        struct final_revocation *f;
 
-        if (!t || !auth_record_can_revoke(o->record, t) || !token_alive(t, auth_now()))
+        if (!is_revocable(o->record, t) || o->final_len == sizeof(o->final) / sizeof(o->final[0]))
                 return;
+        f = &o->final[o->final_len++];
+        *f = (struct final_revocation){.old = o, .token = token_ref(t)};
         o->left++;
         vault_request_simple(&request, VAULT_TOKEN_REVOKE);
-        vault_link_send(o->link, LINK_TOKEN, &request, t, 0, on_farewell, o);
+        vault_link_send(o->link, LINK_TOKEN, &request, t, 0, on_farewell, f);
+}
+
+unsigned auth_old_unrevoked(const struct auth_old *o)
+{
+        const struct auth_record *r = o->record;
+        unsigned count = (unsigned)is_revocable(r, r->token) + (unsigned)is_revocable(r, r->candidate);
+
+        for (size_t i = 0; i < r->old_len; i++)
+                count += is_revocable(r, r->old[i]);
+        return count;
 }
 
 void auth_old_revoke_all(struct auth_old *o, void (*done)(void *arg), void *arg)

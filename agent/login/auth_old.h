@@ -20,5 +20,6 @@ uint64_t auth_old_retry_usec(const struct auth_old *o); /* when to tend again af
 bool auth_old_holds_login(const struct auth_old *o);
 /* Every living token, the current one too; does nothing else any more. done may be called at once */
 void auth_old_revoke_all(struct auth_old *o, void (*done)(void *arg), void *arg);
+unsigned auth_old_unrevoked(const struct auth_old *o); /* Live tokens that can be revoked. */
 
 #endif

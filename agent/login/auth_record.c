@@ -74,12 +74,13 @@ static struct token *unpack_token(const json_t *j)
 int auth_record_save(struct auth_record *r)
 {
         /* A restart takes it for current, and logs in no second time. One from a file is read again there. */
-        const struct token *candidate = r->method->login ? r->candidate : NULL;
+        const struct token *candidate = r->method->login && r->candidate && !r->candidate->dead ? r->candidate : NULL;
         bool has_token = r->token && !r->token->dead;
         json_t *tokens = json_array(), *top;
 
         for (size_t i = 0; i < r->old_len; i++)
-                json_array_append_new(tokens, pack_token(r->old[i]));
+                if (!r->old[i]->dead)
+                        json_array_append_new(tokens, pack_token(r->old[i]));
         if (has_token)
                 json_array_append_new(tokens, pack_token(r->token));
         if (candidate)
