@@ -143,7 +143,7 @@ deps:
 deps-demo:
 	$(Q)tests/deps.sh demo
 lint:
-	$(Q)PYTHON=$(PYTHON) tests/lint/run.sh
+	$(Q)PYTHON=$(PYTHON) tests/lint/run.sh -std=gnu17 $(CPPFLAGS) -Icommon/client $(call cflags_of,$(PKGS_ALL) cmocka)
 unit: $(UNIT_BIN) $(FUZZ_BIN)
 	$(Q)tests/run-unit.sh $(UNIT_BIN) $(FUZZ_BIN)
 mutants:

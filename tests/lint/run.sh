@@ -1,7 +1,14 @@
 #!/bin/sh
-# make lint: formatting, include rules, sizes, words that must not stand in the tree, and that the include rules refuse what
-# they should. Ends in "N passed, N failed".
+# make lint: the project's own rules (lint.py), their self-test, and clang-tidy, ruff and mypy (linters.py). The arguments are
+# the compiler flags for clang-tidy. Ends in "N passed, N failed".
 set -eu
 cd "$(dirname "$0")/../.."
-"${PYTHON:-/usr/bin/python3}" -B tests/lint/test_fences.py
-exec "${PYTHON:-/usr/bin/python3}" -B tests/lint/lint.py
+python=${PYTHON:-/usr/bin/python3}
+
+"$python" -B tests/lint/test_fences.py
+# A script that crashes prints no count, and counts as one failure.
+{
+        "$python" -B tests/lint/lint.py || true
+        "$python" -B tests/lint/linters.py "$@" || true
+} | awk '/^[0-9]+ passed, [0-9]+ failed$/ { passed += $1; failed += $3; scripts++; next } { print }
+        END { failed += 2 - scripts; printf "%d passed, %d failed\n", passed, failed; exit failed > 0 }'
