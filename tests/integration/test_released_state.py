@@ -1,0 +1,72 @@
+"""State directories written by released versions open whole. frozen_state.py describes the samples."""
+
+import pytest
+from frozen_state import thaw
+from plain_agent import PlainAgent, servers
+from vault import FakeVault
+
+PENDING = ["pending-command", "pending-secret-hook", "pending-template-hook"]
+
+
+@pytest.fixture
+def vault():
+    with FakeVault(tls=False) as fake:
+        yield fake
+
+
+@pytest.fixture
+def agent(scratch, vault):
+    agent = PlainAgent(scratch, vault.address)
+    yield agent
+    assert agent.stop() == 0
+
+
+def assert_adopted(agent, vault, world):
+    for name, saved in world["secrets"].items():
+        served = agent.ask("GET", f"secrets/{name}?consumer=app").json()
+        assert (served["version"], served["data"]) == (saved["version"], saved["data"])
+    assert (vault.model.counts["login"], vault.model.counts["mint"]) == (0, 0)
+    assert not list(agent.state.glob("*.aside"))
+
+
+@pytest.mark.parametrize("version", ["0.1.0", "0.2.0"])
+def test_released_state_needs_no_login_and_no_new_lease(agent, vault, version):
+    world = thaw(version, agent, vault)
+    for _ in ("upgrade", "restart on the converted state"):
+        vault.forget_requests()
+        agent.start()
+        vault.wait_for("sys/leases/lookup")
+        vault.wait_for("kv/notes/dbinfo")
+        assert_adopted(agent, vault, world)
+        assert agent.stop() == 0
+
+
+def test_only_the_pending_actions_of_0_2_0_run(agent, vault):
+    world = thaw("0.2.0", agent, vault)
+    agent.start().wait_file("ran", len(PENDING))
+    servers.wait_until("the replaced lease to be revoked", lambda: len(vault.model.leases) == len(world["leases"]) - 1)
+    assert_adopted(agent, vault, world)
+    assert agent.stop() == 0
+    assert sorted(agent.read("ran").split()) == PENDING
+
+
+def test_lease_held_by_failing_actions_of_0_2_0_is_kept(agent, vault):
+    world = thaw("0.2.0", agent, vault)
+    (agent.dir / "broken").touch()
+    agent.launch()
+    vault.wait_for("sys/leases/lookup")
+    # "db" and "stuck" have the same grace period: once the old "db" is revoked, an unheld "stuck" would be gone too.
+    assert agent.ask("POST", "rotate/db").status == 202
+    (old_db,) = (lease for lease in world["leases"] if lease.startswith("database/creds/db/"))
+    servers.wait_until("the replaced db lease to be revoked", lambda: old_db not in vault.model.leases)
+    assert set(world["leases"]) - set(vault.model.leases) == {old_db}
+
+
+def test_file_recorded_by_0_2_0_is_removed_with_its_block(agent, vault):
+    thaw("0.2.0", agent, vault)
+    block = f'file "{agent.dir}/dbinfo.json" {{}}'
+    assert block in agent.config.read_text()
+    agent.config.write_text(agent.config.read_text().replace(block, ""))
+    agent.start()
+    servers.wait_until("the file to be removed", lambda: not (agent.dir / "dbinfo.json").exists())
+    assert agent.read("db.json")
