@@ -41,6 +41,18 @@ __attribute__((format(printf, 4, 0))) static void add_finding(struct config_read
         add_line(r, is_warning, mem_printf("%s: %s", where, r->findings->len == FINDINGS_MAX ? too_many : text));
 }
 
+/* An unknown key or a bad value may look correct on the screen. */
+static void add_hint(struct config_findings *f, size_t index, const struct hcl_node *at)
+{
+        char *text;
+
+        if (!at->hint || index >= f->len)
+                return;
+        text = mem_printf("%s (the line has %s)", f->items[index].text, at->hint);
+        mem_free(f->items[index].text);
+        f->items[index].text = text;
+}
+
 char *config_where(const struct hcl_node *at)
 {
         return mem_printf("%s:%u", at->file, at->line);
@@ -57,21 +69,25 @@ const struct hcl_node *config_member(const struct hcl_node *body, const char *ke
 void config_error(struct config_reader *r, const struct hcl_node *at, const char *fmt, ...)
 {
         cleanup_free char *where = config_where(at);
+        size_t index = r->findings->len;
         va_list args;
 
         va_start(args, fmt);
         add_finding(r, false, where, fmt, args);
         va_end(args);
+        add_hint(r->findings, index, at);
 }
 
 void config_warn(struct config_reader *r, const struct hcl_node *at, const char *fmt, ...)
 {
         cleanup_free char *where = config_where(at);
+        size_t index = r->findings->len;
         va_list args;
 
         va_start(args, fmt);
         add_finding(r, true, where, fmt, args);
         va_end(args);
+        add_hint(r->findings, index, at);
 }
 
 void config_error_at(struct config_reader *r, const char *where, const char *fmt, ...)

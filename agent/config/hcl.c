@@ -12,6 +12,7 @@
 #include "common/parse.h"
 
 #define LABELS_MAX 4
+#define HINTS_MAX  200                 /* finding a column reads the whole line, which may be the whole file */
 #define CHUNK_ROOM ((size_t)256 << 10) /* large enough for the C library to give it back to the kernel whole */
 
 /*
@@ -27,11 +28,26 @@ struct hcl_chunk {
 struct parser {
         struct hcl_lexer lx;
         struct hcl_file *tree; /* borrowed */
-        unsigned depth;
+        unsigned depth, hints;
         char *error; /* new; the first one */
 };
 
 static int parse_value(struct parser *p, struct hcl_node *node);
+
+/* A curly quote that was meant to close a string, or a CR-only line end, causes an error further along the line. */
+static void add_line_hint(const struct hcl_lexer *lx, unsigned line, struct buf *b)
+{
+        char hint[LOOKALIKE_TEXT_LEN];
+        const char *from;
+
+        if (!lx->start || lx->error == lx->error_text || line != lx->line)
+                return;
+        from = memrchr(lx->start, '\n', (size_t)(lx->pos - lx->start));
+        from = from ? from + 1 : lx->start;
+        if (hcl_lexer_describe_cr(lx, memchr(from, '\r', (size_t)(lx->pos - from)), hint) ||
+            lookalike_describe(lx->start, lookalike_find_quote(from, lx->pos), lx->end, hint))
+                buf_printf(b, " (the line has %s)", hint);
+}
 
 __attribute__((format(printf, 3, 4))) static int fail(struct parser *p, unsigned line, const char *fmt, ...)
 {
@@ -43,6 +59,7 @@ __attribute__((format(printf, 3, 4))) static int fail(struct parser *p, unsigned
         vsnprintf(text, sizeof(text), fmt, args);
         va_end(args);
         buf_printf(&b, "%s:%u: %s", p->tree->name, line, text);
+        add_line_hint(&p->lx, line, &b);
         p->error = buf_take(&b);
         return -EBADMSG;
 }
@@ -74,7 +91,20 @@ static char *take_text(struct hcl_file *f, const char *text)
         return memcpy(take(f, size), text, size);
 }
 
-static struct hcl_node *node_new(const struct parser *p, unsigned line, const char *key)
+/* Remember a pasted character in the current token, in case the node turns out to be an unknown key or a bad value. */
+static void note_hint(struct parser *p, struct hcl_node *n)
+{
+        const struct hcl_lexer *lx = &p->lx;
+        char hint[LOOKALIKE_TEXT_LEN];
+
+        if (n->hint || p->hints == HINTS_MAX || lx->token != HCL_TOKEN_STRING || lx->line != n->line ||
+            !lookalike_describe(lx->start, lookalike_find(lx->token_start, lx->pos), lx->end, hint))
+                return;
+        n->hint = take_text(p->tree, hint);
+        p->hints++;
+}
+
+static struct hcl_node *node_new(struct parser *p, unsigned line, const char *key)
 {
         struct hcl_node *n = take(p->tree, sizeof(*n));
 
@@ -82,6 +112,8 @@ static struct hcl_node *node_new(const struct parser *p, unsigned line, const ch
         n->file = p->tree->name;
         n->line = line;
         n->key = key ? take_text(p->tree, key) : NULL;
+        if (key)
+                note_hint(p, n);
         return n;
 }
 
@@ -249,6 +281,7 @@ static int parse_scalar(struct parser *p, struct hcl_node *node, enum hcl_type t
 {
         node->type = type;
         node->text = take_text(p->tree, buf_text(&p->lx.text));
+        note_hint(p, node);
         return next(p);
 }
 
@@ -289,10 +322,20 @@ static int parse_root(struct parser *p, struct hcl_node *root)
 
 static int check_text(struct parser *p, const char *text, size_t len)
 {
+        const char *encoding = lookalike_wide_encoding(text, len);
+        unsigned line = 1;
+
         if (len > HCL_SIZE_MAX)
                 return fail(p, 1, "more than %zu bytes; split it over several files", HCL_SIZE_MAX);
-        if (memchr(text, '\0', len) || !parse_is_utf8(text, len))
-                return fail(p, 1, "not UTF-8 text; is this the right file?");
+        if (encoding)
+                return fail(p, 1, "the file is encoded as %s, starting in column 1; save it as UTF-8", encoding);
+        for (size_t i = 0, size; i < len; i += size) {
+                size = text[i] ? parse_utf8_one(text + i, len - i) : 0;
+                if (size == 0)
+                        return fail(p, line, "byte 0x%02X in column %u is not UTF-8 text; save the file as UTF-8",
+                                    (unsigned char)text[i], lookalike_column(text, text + i));
+                line += text[i] == '\n';
+        }
         return 0;
 }
 

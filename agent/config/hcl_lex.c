@@ -2,6 +2,7 @@
 #include "agent/config/hcl_lex.h"
 
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "common/parse.h"
@@ -34,6 +35,27 @@ static void wrong(struct hcl_lexer *lx, const char *error)
         lx->error = error;
 }
 
+bool hcl_lexer_describe_cr(const struct hcl_lexer *lx, const char *at, char ret_text[LOOKALIKE_TEXT_LEN])
+{
+        if (!at || lx->end - at < 2 || at[0] != '\r' || at[1] == '\n' || at[1] == '\r')
+                return false;
+        snprintf(ret_text, LOOKALIKE_TEXT_LEN,
+                 "a CR-only line end (carriage return without line feed) in column %u; save the file with LF or CRLF "
+                 "line ends",
+                 lookalike_column(lx->start, at));
+        return true;
+}
+
+/* If the character at `at` is a pasted lookalike or a CR-only line end, make that the error and return true. */
+static bool blame(struct hcl_lexer *lx, const char *at)
+{
+        if (!lookalike_describe(lx->start, at, lx->end, lx->error_text) &&
+            !hcl_lexer_describe_cr(lx, at, lx->error_text))
+                return false;
+        wrong(lx, lx->error_text);
+        return true;
+}
+
 /**
  * hcl_lexer_start() - begins at the first token of a text
  * @lx: filled; hcl_lexer_done() it
@@ -46,7 +68,7 @@ void hcl_lexer_start(struct hcl_lexer *lx, const char *text, size_t len)
 {
         const char *first;
 
-        *lx = (struct hcl_lexer){.pos = text, .end = text + len, .line = 1, .token_line = 1};
+        *lx = (struct hcl_lexer){.start = text, .pos = text, .end = text + len, .line = 1, .token_line = 1};
         if (has(lx, "\xef\xbb\xbf"))
                 lx->pos += 3;
         for (first = lx->pos; first < lx->end && strchr(" \t\r\n", *first); first++)
@@ -63,10 +85,13 @@ void hcl_lexer_done(struct hcl_lexer *lx)
         buf_done(&lx->text);
 }
 
-static void skip_line(struct hcl_lexer *lx)
+/* Return false at a CR-only line end: the comment would silently swallow the lines after it. */
+static bool skip_line(struct hcl_lexer *lx)
 {
-        while (lx->pos < lx->end && *lx->pos != '\n')
-                lx->pos++;
+        for (; lx->pos < lx->end && *lx->pos != '\n'; lx->pos++)
+                if (*lx->pos == '\r' && blame(lx, lx->pos))
+                        return false;
+        return true;
 }
 
 static bool skip_block_comment(struct hcl_lexer *lx)
@@ -79,10 +104,11 @@ static bool skip_block_comment(struct hcl_lexer *lx)
                 if (*lx->pos == '\n')
                         lx->line++;
         }
+        wrong(lx, "a comment without its end; close it with */");
         return false;
 }
 
-/* false: a comment without end. */
+/* false: the token is HCL_TOKEN_WRONG. */
 static bool skip_blank(struct hcl_lexer *lx)
 {
         while (lx->pos < lx->end) {
@@ -92,7 +118,8 @@ static bool skip_blank(struct hcl_lexer *lx)
                 } else if (*lx->pos == ' ' || *lx->pos == '\t' || *lx->pos == '\r') {
                         lx->pos++;
                 } else if (!lx->is_json && (*lx->pos == '#' || has(lx, "//"))) {
-                        skip_line(lx);
+                        if (!skip_line(lx))
+                                return false;
                 } else if (!lx->is_json && has(lx, "/*")) {
                         if (!skip_block_comment(lx))
                                 return false;
@@ -233,7 +260,8 @@ static void read_string(struct hcl_lexer *lx)
                         lx->pos++;
                 }
         }
-        wrong(lx, "a string without its end; close it with \" on the same line");
+        if (lx->line != lx->token_line || !blame(lx, lookalike_find_quote(lx->token_start, lx->pos)))
+                wrong(lx, "a string without its end; close it with \" on the same line");
 }
 
 static size_t indent_of(const char *line, const char *end)
@@ -288,6 +316,45 @@ static size_t shared_indent(const char *first, const char *last, const char *eol
         return indent;
 }
 
+/* Explain why no line end follows <<WORD. */
+static void wrong_heredoc_start(struct hcl_lexer *lx, const char *anchor, size_t anchor_len)
+{
+        const char *at = anchor + anchor_len;
+
+        if (blame(lx, at))
+                return;
+        if (anchor_len == 0 || at == lx->end) {
+                wrong(lx, "<< without a word and a line end after it; write <<EOF");
+                return;
+        }
+        snprintf(lx->error_text, sizeof(lx->error_text),
+                 "%s after <<%.*s in column %u; the line must end right after the heredoc marker",
+                 *at == ' '    ? "a space"
+                 : *at == '\t' ? "a tab"
+                               : "text",
+                 (int)(anchor_len < 40 ? anchor_len : 40), anchor, lookalike_column(lx->start, at));
+        wrong(lx, lx->error_text);
+}
+
+/* Blame a line that would close the heredoc if it had no pasted character. `line` is the first line of the heredoc. */
+static bool blame_heredoc_end(struct hcl_lexer *lx, const char *line, const char *anchor, size_t anchor_len)
+{
+        for (unsigned number = lx->token_line + 1; line < lx->end; number++) {
+                const char *eol = line_end(line, lx->end);
+                size_t visible = 0;
+
+                for (const char *p = line; p < eol; p++)
+                        visible += *p > ' ' && *p <= '~';
+                if (visible == anchor_len && memmem(line, (size_t)(eol - line), anchor, anchor_len) &&
+                    blame(lx, lookalike_find(line, eol))) {
+                        lx->token_line = number;
+                        return true;
+                }
+                line = eol + 1;
+        }
+        return false;
+}
+
 /* <<WORD keeps its lines, and the blanks before the last WORD, as Vault Agent does; <<-WORD takes away that indent from all. */
 static void read_heredoc(struct hcl_lexer *lx)
 {
@@ -307,7 +374,7 @@ static void read_heredoc(struct hcl_lexer *lx)
         if (has(lx, "\r"))
                 lx->pos++;
         if (anchor_len == 0 || !has(lx, "\n")) {
-                wrong(lx, "<< without a word and a line end after it; write <<EOF");
+                wrong_heredoc_start(lx, anchor, anchor_len);
                 return;
         }
         first = lx->pos + 1;
@@ -325,7 +392,8 @@ static void read_heredoc(struct hcl_lexer *lx)
                 line = eol + 1;
         }
         lx->pos = lx->end;
-        wrong(lx, "a heredoc without its end; repeat its word on a line of its own");
+        if (!blame_heredoc_end(lx, first, anchor, anchor_len))
+                wrong(lx, "a heredoc without its end; repeat its word on a line of its own");
 }
 
 /* Numbers stay text: who reads them decides what a leading zero means. */
@@ -383,9 +451,9 @@ void hcl_lexer_next(struct hcl_lexer *lx)
         buf_reset(&lx->text);
         if (!skip_blank(lx)) {
                 lx->token_line = lx->line;
-                wrong(lx, "a comment without its end; close it with */");
                 return;
         }
+        lx->token_start = lx->pos;
         lx->token_line = lx->line;
         if (lx->pos == lx->end) {
                 lx->token = HCL_TOKEN_END;
@@ -402,7 +470,7 @@ void hcl_lexer_next(struct hcl_lexer *lx)
         } else if (strchr("=:,{}[]", *lx->pos)) {
                 lx->token = HCL_TOKEN_SIGN;
                 lx->sign = *lx->pos++;
-        } else {
+        } else if (!blame(lx, lx->pos)) {
                 wrong(lx, "a character that has no meaning here; remove it, or put the value into quotes");
         }
 }

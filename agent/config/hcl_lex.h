@@ -6,6 +6,7 @@
 #include <stddef.h>
 
 #include "common/buf.h"
+#include "common/lookalike.h"
 
 enum hcl_token {
         HCL_TOKEN_END,
@@ -17,19 +18,23 @@ enum hcl_token {
 };
 
 struct hcl_lexer { /* set up by hcl_lexer_start() */
-        const char *pos, *end;
+        const char *start, *pos, *end;
         unsigned line; /* of pos */
         bool is_json;
 
         enum hcl_token token;
         unsigned token_line;
+        const char *token_start;
         char sign;         /* of HCL_TOKEN_SIGN */
         struct buf text;   /* of the others; NUL-terminated, never with a NUL inside */
-        const char *error; /* static; of HCL_TOKEN_WRONG */
+        const char *error; /* of HCL_TOKEN_WRONG; static, or error_text */
+        char error_text[LOOKALIKE_TEXT_LEN];
 };
 
 void hcl_lexer_start(struct hcl_lexer *lx, const char *text, size_t len); /* text borrowed; valid UTF-8 without NUL */
 void hcl_lexer_next(struct hcl_lexer *lx);                                /* the next token into lx */
+/* If `at` is a carriage return that ends a line by itself, write an error message and return true. */
+bool hcl_lexer_describe_cr(const struct hcl_lexer *lx, const char *at, char ret_text[LOOKALIKE_TEXT_LEN]);
 void hcl_lexer_done(struct hcl_lexer *lx);
 
 #endif

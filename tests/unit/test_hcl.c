@@ -184,7 +184,7 @@ static void faults_name_their_line_and_what_to_do(void **state)
                 {"{\"a\": \"\\x41\"}", "f:1: a string with an unknown escape; write a backslash as \\\\"},
                 {"{\"a\": \"\t\"}", "f:1: a string with a bare control character; write it as \\u00XX"},
                 {"{ # no\n}", "f:1: a character that has no meaning here; remove it, or put the value into quotes"},
-                {"a = \"\xff\"", "f:1: not UTF-8 text; is this the right file?"},
+                {"a = \"\xff\"", "f:1: byte 0xFF in column 6 is not UTF-8 text; save the file as UTF-8"},
         };
 
         (void)state;
@@ -199,7 +199,7 @@ static void nul_bytes_are_no_text(void **state)
 
         (void)state;
         assert_int_equal(hcl_parse("f", "a = 1\0", 6, &f, &error), -EBADMSG);
-        assert_string_equal(error, "f:1: not UTF-8 text; is this the right file?");
+        assert_string_equal(error, "f:1: byte 0x00 in column 6 is not UTF-8 text; save the file as UTF-8");
         mem_free(error);
 }
 
