@@ -2,6 +2,7 @@
 #include "agent/render/render_config.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -11,6 +12,7 @@
 #include "common/mem.h"
 #include "common/name_map.h"
 #include "common/parse.h"
+#include "common/secret.h"
 
 #define DEFAULT_MODE 0644
 
@@ -104,6 +106,37 @@ static void parse(struct config_reader *r, struct render_config *c)
         if (t)
                 check_calls(r, c, t);
         template_free(t);
+}
+
+static const char *environment(void *context, const char *name)
+{
+        (void)context;
+        return getenv(name);
+}
+
+/* The world offers no secrets and no files, so the execution has no effect and stops before it would have to guess a value. */
+bool render_check_limits(const struct config *config, struct config_findings *findings)
+{
+        const struct template_world world = {.environment = environment, .address = template_address};
+        const struct renders_config *all = config_part(config, &render_part);
+        struct config_reader reader = {.findings = findings};
+        bool fits = true;
+
+        for (size_t i = 0; i < all->len; i++) {
+                struct template_findings none = {0};
+                struct template *t = all->items[i].text ? render_parse(&all->items[i], &none) : NULL;
+                cleanup_secret struct secret *output = NULL;
+                char *error = NULL;
+
+                if (t && template_execute(t, &world, NULL, &output, &error) == -EMSGSIZE) {
+                        config_error_line(&reader, mem_strdup(error));
+                        fits = false;
+                }
+                mem_free(error);
+                template_findings_done(&none);
+                template_free(t);
+        }
+        return fits;
 }
 
 /* --- the file --- */

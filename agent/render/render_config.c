@@ -3,10 +3,12 @@
 
 #include <string.h>
 
+#include "agent/template/template.h"
 #include "common/mem.h"
 #include "common/parse.h"
 
-#define QUIET_TIMES 4 /* wait without max: so many times min */
+#define DENYLIST_MAX 1000 /* Vault Agent has fewer functions than that */
+#define QUIET_TIMES  4    /* wait without max: so many times min */
 
 /* --- wait --- */
 
@@ -107,6 +109,38 @@ static void read_group(struct config_reader *r, const struct hcl_node *value, vo
                 config_read_group(r, value, field);
 }
 
+/* An entry may hold several names, separated by commas. function_denylist and function_blacklist add up. */
+static void read_denylist(struct config_reader *r, const struct hcl_node *value, void *field)
+{
+        char ***denied = field, **entries = NULL;
+        size_t len = 0;
+
+        config_read_list(r, value, &entries);
+        while (*denied && (*denied)[len])
+                len++;
+        for (char **entry = entries; entry && *entry; entry++) {
+                char *rest = NULL;
+
+                for (char *name = strtok_r(*entry, ", \t\r\n", &rest); name; name = strtok_r(NULL, ", \t\r\n", &rest)) {
+                        if (len == DENYLIST_MAX) {
+                                config_error(r, value, "function_denylist has more than %d entries; use globs",
+                                             DENYLIST_MAX);
+                                child_config_free_list(entries);
+                                return;
+                        }
+                        if (!template_denylist_entry_matches(name))
+                                config_warn(r, value,
+                                            "function_denylist: \"%.60s\" matches no template function and denies "
+                                            "nothing; check its spelling and case",
+                                            name);
+                        *denied = mem_resize(*denied, len + 2, sizeof(**denied));
+                        (*denied)[len++] = mem_strdup(name);
+                        (*denied)[len] = NULL;
+                }
+        }
+        child_config_free_list(entries);
+}
+
 static const struct config_key template_keys[] = {
         {"source", CONFIG_KEY_BUILT, config_read_string, AT(source), NULL},
         {"contents", CONFIG_KEY_BUILT, config_read_string, AT(contents), NULL},
@@ -123,8 +157,8 @@ static const struct config_key template_keys[] = {
         {"left_delimiter", CONFIG_KEY_BUILT, config_read_string, AT(left), NULL},
         {"right_delimiter", CONFIG_KEY_BUILT, config_read_string, AT(right), NULL},
         {"sandbox_path", CONFIG_KEY_BUILT, config_read_string, AT(sandbox), NULL},
-        {"function_denylist", CONFIG_KEY_BUILT, config_read_list, AT(denied), NULL},
-        {"function_blacklist", CONFIG_KEY_BUILT, config_read_list, AT(denied), NULL},
+        {"function_denylist", CONFIG_KEY_BUILT, read_denylist, AT(denied), NULL},
+        {"function_blacklist", CONFIG_KEY_BUILT, read_denylist, AT(denied), NULL},
         {"wait", CONFIG_KEY_REPEATS, read_wait, 0, NULL},
         {"required", CONFIG_KEY_BUILT, config_read_bool, AT(required), NULL},
         {"allow_disk", CONFIG_KEY_BUILT, config_read_bool, AT(allow_disk), NULL},
@@ -144,8 +178,8 @@ static const struct config_key variable_keys[] = {
         {"error_fatal", CONFIG_KEY_BUILT, config_read_bool, AT(error_is_fatal), NULL},
         {"left_delimiter", CONFIG_KEY_BUILT, config_read_string, AT(left), NULL},
         {"right_delimiter", CONFIG_KEY_BUILT, config_read_string, AT(right), NULL},
-        {"function_denylist", CONFIG_KEY_BUILT, config_read_list, AT(denied), NULL},
-        {"function_blacklist", CONFIG_KEY_BUILT, config_read_list, AT(denied), NULL},
+        {"function_denylist", CONFIG_KEY_BUILT, read_denylist, AT(denied), NULL},
+        {"function_blacklist", CONFIG_KEY_BUILT, read_denylist, AT(denied), NULL},
 };
 static const struct config_schema variable_schema = {variable_keys, array_len(variable_keys)};
 

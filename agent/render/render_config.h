@@ -60,6 +60,8 @@ struct template *render_parse(const struct render_config *c, struct template_fin
 /* Files that are open to more than their secrets should be, as they are now: one text for all of a kind. */
 void render_warnings(const struct renders_config *all, void (*warn)(const char *where, const char *text, void *arg), void *arg);
 void render_config_check(struct config_reader *r, struct renders_config *all); /* render_check.c */
+/* For -check: run each template up to its first secret or file, and add an error if it exceeds a limit. Return: true if none does. */
+bool render_check_limits(const struct config *config, struct config_findings *findings);
 
 /* --- child_config.c --- */
 /* field: char **, NULL at the end; a text is a list of one, an empty one none */

@@ -30,6 +30,18 @@ static void deeper(struct run *r)
                 run_fail_bound(r, "templates and blocks nest deeper than %d; does one call itself?", RUN_DEPTH_MAX);
 }
 
+/* Protect values from run_collect() until release(). */
+static void hold(struct run *r, struct run_hold *h, const struct value *values, size_t len)
+{
+        *h = (struct run_hold){r->holds, values, len};
+        r->holds = h;
+}
+
+static void release(struct run *r, const struct run_hold *h)
+{
+        r->holds = h->outer;
+}
+
 static void push(struct run *r, struct text name, struct value v)
 {
         if (r->variables_len == r->variables_room) {
@@ -46,6 +58,7 @@ static void push(struct run *r, struct text name, struct value v)
 
 static struct variable *variable(struct run *r, struct text name)
 {
+        run_check_time(r);
         for (size_t i = r->variables_len; i > r->frame; i--)
                 if (text_compare(r->variables[i - 1].name, name) == 0)
                         return &r->variables[i - 1];
@@ -188,8 +201,6 @@ static struct value fit(struct run *r, const struct function *f, char type, stru
                       {'L', VALUE_LIST, "a list ([]interface {})"}};
         const char *advice = v.type == VALUE_NUMBER ? "; `print` makes a text of it" : "";
 
-        if (v.type == VALUE_STRING) /* to read it costs: no function needs to count that itself */
-                run_read(r, v.text.len);
         if (type == 'a' || type == 'v')
                 return v;
         if (v.type == VALUE_NONE && type != 's' && type != 'i')
@@ -258,6 +269,7 @@ static struct value eval_call(struct run *r, struct value dot, const struct node
 {
         size_t len = c.len + (c.piped != NULL);
         struct value *args, made;
+        struct run_hold held;
 
         r->at = at;
         r->function = f->name;
@@ -271,13 +283,16 @@ static struct value eval_call(struct run *r, struct value dot, const struct node
                 made = eval_logic(r, dot, f, c);
         } else {
                 args = run_take(r, (len + 1) * sizeof(*args));
+                hold(r, &held, args, len);
                 for (uint32_t i = 0; i < c.len; i++)
                         args[i] = eval_arg(r, dot, f, parameter(f, i), c.args[i]);
                 r->at = at;
                 if (c.piped)
                         args[c.len] = fit(r, f, parameter(f, c.len), *c.piped);
                 r->function = f->name;
+                run_check_time(r);
                 made = f->call(r, args, len);
+                release(r, &held);
                 r->function = NULL;
         }
         r->nesting--;
@@ -303,8 +318,11 @@ static struct value eval_pipe(struct run *r, struct value dot, const struct node
         deeper(r);
         for (uint32_t i = 0; i < pipe->len; i++) {
                 struct value before = v;
+                struct run_hold held;
 
+                hold(r, &held, &before, 1);
                 v = value_plain(eval_command(r, dot, pipe->items[i], i > 0 ? &before : NULL));
+                release(r, &held);
         }
         for (size_t i = 0; i < pipe->names_len; i++) {
                 if (pipe->assigns)
@@ -322,6 +340,11 @@ static enum flow walk_if(struct run *r, struct value dot, const struct node *n)
         struct value v = eval_pipe(r, dot, n->pipe);
         enum flow flow = FLOW_ON;
 
+        while (!value_truth(v) && tree_else_if(n)) {
+                n = tree_else_if(n);
+                run_step(r, 1);
+                v = eval_pipe(r, dot, n->pipe);
+        }
         if (value_truth(v))
                 flow = walk(r, n->kind == NODE_WITH ? v : dot, n->body);
         else if (n->otherwise)
@@ -401,10 +424,13 @@ static enum flow walk_range(struct run *r, struct value dot, const struct node *
         size_t variables = r->variables_len;
         struct value v = eval_pipe(r, dot, n->pipe);
         enum flow flow = FLOW_ON;
+        struct run_hold held;
 
         r->at = n->pipe;
+        hold(r, &held, &v, 1);
         if (!walk_all(r, n, v) && n->otherwise)
                 flow = walk(r, dot, n->otherwise);
+        release(r, &held);
         r->variables_len = variables;
         return flow;
 }
@@ -438,9 +464,13 @@ struct text eval_template(struct run *r, struct text name, struct value dot)
         struct build b = {.run = r}, *out = r->out;
         const char *function = r->function;
         const struct node *at = r->at;
+        const struct value written = value_text((struct text){out->p, out->len});
+        struct run_hold held;
 
+        hold(r, &held, &written, 1);
         r->out = &b;
         walk_body(r, name, dot);
+        release(r, &held);
         r->out = out;
         r->function = function;
         r->at = at;
@@ -450,9 +480,12 @@ struct text eval_template(struct run *r, struct text name, struct value dot)
 static enum flow walk(struct run *r, struct value dot, const struct node *n)
 {
         enum flow flow = FLOW_ON;
+        struct run_hold held;
         struct value v;
 
         run_step(r, 1);
+        hold(r, &held, &dot, 1);
+        run_collect(r);
         if (n->kind != NODE_LIST)
                 r->at = n;
         deeper(r);
@@ -475,6 +508,7 @@ static enum flow walk(struct run *r, struct value dot, const struct node *n)
         case NODE_BREAK: flow = FLOW_BREAK; break;
         default: flow = FLOW_CONTINUE; break;
         }
+        release(r, &held);
         r->nesting--;
         return flow;
 }

@@ -23,6 +23,7 @@ static bool may_heal(struct run *r)
         r->function = NULL;
         r->nesting = 0;
         r->frame = 0;
+        r->holds = NULL;
         return true;
 }
 
@@ -51,6 +52,7 @@ int template_execute(const struct template *t, const struct template_world *worl
         r->arena = arena_new(FIRST_BLOCK, RUN_MEMORY_MAX);
         r->last_write = &r->writes;
         r->execute = eval_template;
+        run_start_clock(r);
         result = run(r, &out);
         if (result == 0)
                 *ret_output = secret_new_from(build_done(&out).p, out.len);

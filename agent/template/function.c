@@ -1,6 +1,7 @@
 /* agent/template/function.c: the table of what a template may call, and advice on what it may not. */
 #include "agent/template/function.h"
 
+#include <fnmatch.h>
 #include <string.h>
 
 #include "common/mem.h"
@@ -144,6 +145,31 @@ static bool matches(struct text name, const char *pattern)
         return text_is(name, pattern);
 }
 
+size_t function_count(void)
+{
+        return array_len(functions);
+}
+
+const struct function *function_at(size_t i)
+{
+        return &functions[i];
+}
+
+/* As in Vault Agent, a glob leaves Go's built-in functions alone: "*" does not deny eq or printf. They precede "secret". */
+bool function_is_denied_by(const struct function *f, const char *entry)
+{
+        return strcmp(entry, f->name) == 0 || (fnmatch(entry, f->name, 0) == 0 && f >= function_find(TEXT("secret")));
+}
+
+bool function_matches_unsupported(const char *entry)
+{
+        for (size_t i = 0; i < array_len(missing); i++)
+                if (matches((struct text){entry, strlen(entry)}, missing[i].name) ||
+                    fnmatch(entry, missing[i].name, 0) == 0)
+                        return true;
+        return false;
+}
+
 /* "did you mean ...?" for each function there is: static texts, so that advice need not be freed. */
 static const char *nearest(struct text name)
 {
@@ -156,7 +182,7 @@ static const char *nearest(struct text name)
         near = parse_nearest(word, names, array_len(names));
         mem_free(word);
         if (!near)
-                return "leasekeeperd.hcl(5) lists those that there are";
+                return "TEMPLATES.md lists the supported functions";
         strcpy(stpcpy(stpcpy(advice, "did you mean "), near), "?");
         return advice;
 }

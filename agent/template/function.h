@@ -18,6 +18,11 @@ struct function {
 const struct function *function_find(struct text name); /* NULL: there is none */
 const char *function_advice(struct text name); /* what to do without one that others have, or that is near; static */
 
+size_t function_count(void);
+const struct function *function_at(size_t i);
+bool function_is_denied_by(const struct function *f, const char *entry); /* entry: a name or glob of function_denylist */
+bool function_matches_unsupported(const char *entry);                    /* a function that only Vault Agent has */
+
 /* Go's own that evaluate their arguments one by one: marked by no call. */
 bool function_is_and(const struct function *f);
 bool function_is_or(const struct function *f);

@@ -41,6 +41,7 @@ static struct value decode(struct run *r, struct text t, const char *letters)
         for (size_t i = 0; i < t.len; i++) {
                 const char *letter = t.p[i] ? strchr(letters, t.p[i]) : NULL;
 
+                run_check_time_at(r, i);
                 if (t.p[i] == '\r' || t.p[i] == '\n')
                         continue;
                 if (t.p[i] == '=' && count % 4 >= 2) {
@@ -178,7 +179,6 @@ struct value function_parse_float(struct run *r, struct value *a, size_t len)
         double f = 0;
 
         (void)len;
-        run_step(r, a[0].text.len / 4);
         if (a[0].text.len && !number_read_float(a[0].text, &f))
                 run_fail(r, "the text is no number that fits");
         return value_float(f);

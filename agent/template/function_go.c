@@ -58,6 +58,7 @@ static bool equal(struct run *r, struct value a, struct value b)
 {
         enum basic ka = basic_of(a), kb = basic_of(b);
 
+        run_check_time(r);
         if (are_mixed(ka, kb))
                 return compare_mixed(a, b) == 0;
         if (ka != kb && (is_nothing(a) || is_nothing(b)))
@@ -169,6 +170,7 @@ static struct value item_of(struct run *r, struct value of, struct value key)
         const struct value *found;
         size_t at;
 
+        run_check_time(r);
         if (is_map(of)) {
                 if (key.type != VALUE_STRING)
                         run_fail(r, "a key is a text, this is %s", value_type_name(key));
@@ -248,7 +250,6 @@ struct value function_html(struct run *r, struct value *a, size_t len)
         struct text t = print_text(r, a, len);
         struct build b = {.run = r};
 
-        run_read(r, t.len);
         for (size_t i = 0; i < t.len; i++) {
                 switch (t.p[i]) {
                 case '\0': build_str(&b, "\xEF\xBF\xBD"); break;
@@ -277,7 +278,6 @@ struct value function_js(struct run *r, struct value *a, size_t len)
         size_t size;
         uint32_t c;
 
-        run_read(r, t.len);
         for (size_t i = 0; i < t.len; i += size) {
                 size = unicode_next(t.p + i, t.len - i, &c);
                 if (c == '\\' || c == '\'' || c == '"') {
@@ -298,7 +298,6 @@ struct value function_urlquery(struct run *r, struct value *a, size_t len)
         struct text t = print_text(r, a, len);
         struct build b = {.run = r};
 
-        run_read(r, t.len);
         for (size_t i = 0; i < t.len; i++) {
                 char c = t.p[i];
 

@@ -38,14 +38,32 @@ static bool write_escape(struct json *j, uint32_t c, size_t size)
         return true;
 }
 
+/* The length of the leading run of ASCII characters that never need an escape. */
+static size_t plain_len(struct text t)
+{
+        size_t len = 0;
+
+        for (; len < t.len; len++) {
+                unsigned char c = (unsigned char)t.p[len];
+
+                if (c < ' ' || c > '~' || c == '"' || c == '\\' || c == '<' || c == '>' || c == '&')
+                        break;
+        }
+        return len;
+}
+
 static void write_string(struct json *j, struct text t)
 {
         size_t size;
         uint32_t c;
 
-        run_read(j->b.run, t.len);
         build_char(&j->b, '"');
         for (size_t i = 0; i < t.len; i += size) {
+                size = plain_len((struct text){t.p + i, t.len - i});
+                if (size > 0) {
+                        build_add(&j->b, t.p + i, size);
+                        continue;
+                }
                 size = unicode_next(t.p + i, t.len - i, &c);
                 if (!write_escape(j, c, size))
                         build_add(&j->b, t.p + i, size);

@@ -31,7 +31,7 @@ static bool search(struct run *r, struct value list, struct value v)
 {
         check_there(r, list, v);
         if (list.type == VALUE_STRING || list.type == VALUE_NUMBER) {
-                run_read(r, list.text.len);
+                run_check_time(r);
                 return v.type == list.type && text_find(list.text, v.text) != NULL;
         }
         if (list.type != VALUE_LIST && list.type != VALUE_STRINGS)
@@ -39,6 +39,8 @@ static bool search(struct run *r, struct value list, struct value v)
         run_step(r, list.list->len / 4 + 1);
         for (size_t i = 0; i < list.list->len; i++) {
                 check_there(r, list.list->items[i], v);
+                if (value_len(v) > 256 || i % 256 == 0)
+                        run_check_time(r);
                 if (is_same(list.list->items[i], v))
                         return true;
         }
@@ -130,6 +132,7 @@ struct value function_explode_map(struct run *r, struct value *a, size_t len)
                         struct text part = {key.p, (size_t)(slash - key.p)};
                         const struct value *inner = value_find(m, part);
 
+                        run_check_time(r);
                         if (inner && inner->type != VALUE_MAP)
                                 run_fail(r, "the part \"%.*s\" of a key is a key with a value of its own",
                                          (int)(part.len < 60 ? part.len : 60), part.p);

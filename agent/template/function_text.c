@@ -10,7 +10,6 @@ static struct value each_rune(struct run *r, struct text t, uint32_t (*change)(u
         size_t size;
         uint32_t c;
 
-        run_step(r, t.len / 4);
         for (size_t i = 0; i < t.len; i += size) {
                 size = unicode_next(t.p + i, t.len - i, &c);
                 build_rune(&b, change(c));
@@ -47,7 +46,6 @@ struct value function_to_title(struct run *r, struct value *a, size_t len)
         uint32_t c;
 
         (void)len;
-        run_step(r, t.len / 4);
         for (size_t i = 0; i < t.len; i += size) {
                 bool letter;
 
@@ -69,12 +67,13 @@ struct value function_to_title(struct run *r, struct value *a, size_t len)
         return value_text(build_done(&b));
 }
 
-static bool in_set(struct text set, uint32_t c)
+static bool in_set(struct run *r, struct text set, uint32_t c)
 {
         size_t size;
         uint32_t one;
 
         for (size_t i = 0; i < set.len; i += size) {
+                run_check_time_at(r, i + 4);
                 size = unicode_next(set.p + i, set.len - i, &one);
                 if (one == c)
                         return true;
@@ -83,18 +82,20 @@ static bool in_set(struct text set, uint32_t c)
 }
 
 /* set.p NULL: white space. */
-static struct text trimmed(struct text t, struct text set)
+static struct text trimmed(struct run *r, struct text t, struct text set)
 {
         size_t size;
         uint32_t c;
 
         while (t.len) {
+                run_check_time_at(r, t.len);
                 size = unicode_next(t.p, t.len, &c);
-                if (!(set.p ? in_set(set, c) : unicode_is_space(c)))
+                if (!(set.p ? in_set(r, set, c) : unicode_is_space(c)))
                         break;
                 t = (struct text){t.p + size, t.len - size};
         }
         while (t.len) {
+                run_check_time_at(r, t.len);
                 size = 1;
                 while (size < t.len && size < 4 && ((unsigned char)t.p[t.len - size] & 0xC0) == 0x80)
                         size++;
@@ -102,7 +103,7 @@ static struct text trimmed(struct text t, struct text set)
                         size = 1;
                         c = UNICODE_BAD;
                 }
-                if (!(set.p ? in_set(set, c) : unicode_is_space(c)))
+                if (!(set.p ? in_set(r, set, c) : unicode_is_space(c)))
                         break;
                 t.len -= size;
         }
@@ -112,15 +113,13 @@ static struct text trimmed(struct text t, struct text set)
 struct value function_trim(struct run *r, struct value *a, size_t len)
 {
         (void)len;
-        run_read(r, a[0].text.len * (a[1].text.len + 1));
-        return value_text(trimmed(a[1].text, a[0].text));
+        return value_text(trimmed(r, a[1].text, a[0].text));
 }
 
 struct value function_trim_space(struct run *r, struct value *a, size_t len)
 {
-        (void)r;
         (void)len;
-        return value_text(trimmed(a[0].text, (struct text){NULL, 0}));
+        return value_text(trimmed(r, a[0].text, (struct text){NULL, 0}));
 }
 
 struct value function_trim_prefix(struct run *r, struct value *a, size_t len)
@@ -199,7 +198,7 @@ struct value function_indent(struct run *r, struct value *a, size_t len)
 
 struct value function_split(struct run *r, struct value *a, size_t len)
 {
-        struct text t = trimmed(a[1].text, (struct text){NULL, 0});
+        struct text t = trimmed(r, a[1].text, (struct text){NULL, 0});
         struct value made = value_list(r, VALUE_STRINGS, 0);
 
         (void)len;
@@ -212,7 +211,7 @@ struct value function_split(struct run *r, struct value *a, size_t len)
 
 struct value function_split_to_map(struct run *r, struct value *a, size_t len)
 {
-        struct text t = trimmed(a[2].text, (struct text){NULL, 0});
+        struct text t = trimmed(r, a[2].text, (struct text){NULL, 0});
         struct value made = value_map(r, VALUE_STRING_MAP);
         bool any = t.len > 0;
 

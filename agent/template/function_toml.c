@@ -23,7 +23,6 @@ static void write_string(struct toml *t, struct text s)
         static const char named[] = "\b\t\n\f\r\"\\", letters[] = "btnfr\"\\";
         char text[8];
 
-        run_read(t->b.run, s.len);
         build_char(&t->b, '"');
         for (size_t i = 0; i < s.len; i++) {
                 const char *name = s.p[i] ? strchr(named, s.p[i]) : NULL;
@@ -60,10 +59,13 @@ static bool is_list(struct value v)
         return v.type == VALUE_LIST || v.type == VALUE_STRINGS;
 }
 
-static int kind_of(struct run *r, struct value v)
+static int nested_kind_of(struct run *r, struct value v, unsigned depth)
 {
         bool tables;
 
+        if (depth > RUN_NESTING_MAX)
+                run_fail_bound(r, "a value that is nested deeper than %d", RUN_NESTING_MAX);
+        run_check_time(r);
         if (v.type == VALUE_MAP || v.type == VALUE_STRING_MAP || v.type == VALUE_RECORD)
                 return value_is_nil(v) ? TOML_PLAIN : TOML_TABLE;
         if (!is_list(v) || v.list->len == 0)
@@ -72,9 +74,14 @@ static int kind_of(struct run *r, struct value v)
         for (size_t i = 0; i < v.list->len; i++) {
                 if (value_is_nil(v.list->items[i]))
                         run_fail(r, "TOML has no null, and one stands in a list");
-                tables = tables && kind_of(r, v.list->items[i]) == TOML_TABLE;
+                tables = tables && nested_kind_of(r, v.list->items[i], depth + 1) == TOML_TABLE;
         }
         return tables ? TOML_TABLES : TOML_PLAIN;
+}
+
+static int kind_of(struct run *r, struct value v)
+{
+        return nested_kind_of(r, v, 0);
 }
 
 static void write_float(struct toml *t, double f)

@@ -1,5 +1,6 @@
 /* agent/template/function_world.c: functions whose answers come from outside: secrets, files, the environment, the clock. */
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "agent/template/function.h"
@@ -126,6 +127,24 @@ static void read_address(struct run *r, struct text t, char name[ADDRESS_MAX], c
         argument[end - from - 1] = '\0';
 }
 
+/*
+ * regcomp() cannot be interrupted, and it copies a subexpression for each repetition, so its cost can be exponential in the length
+ * of the pattern. Estimate that cost from above.
+ */
+static void check_interface_pattern(struct run *r, const char *pattern)
+{
+        double cost = 1;
+
+        for (const char *p = pattern; *p; p++) {
+                if (strchr("(*+?", *p))
+                        cost *= 2;
+                if (*p == '{' || *p == ',')
+                        cost *= 1 + (double)strtoul(p + 1, NULL, 10);
+        }
+        if (cost > 1024)
+                run_fail_bound(r, "the interface pattern has too many groups and repetitions; simplify it");
+}
+
 struct value function_sockaddr(struct run *r, struct value *a, size_t len)
 {
         char name[ADDRESS_MAX], argument[ADDRESS_MAX], found[ADDRESS_MAX] = "";
@@ -136,6 +155,7 @@ struct value function_sockaddr(struct run *r, struct value *a, size_t len)
                 value_append(r, list, a[i]);
         all = function_join(r, joined, 2);
         read_address(r, function_trim_space(r, &all, 1).text, name, argument);
+        check_interface_pattern(r, argument);
         if (!r->world->address)
                 run_fail(r, "no address is looked up here");
         got = r->world->address(r->world->context, name, argument, found, sizeof(found));

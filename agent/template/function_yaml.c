@@ -84,7 +84,7 @@ static bool is_sign(uint32_t c, bool first, bool before_blank, bool behind_blank
         return c == '#' && behind_blank;
 }
 
-static struct looks look(struct text t)
+static struct looks look(struct run *r, struct text t)
 {
         struct looks l = {.plain = true, .single = true, .literal = t.len > 0};
         bool behind_blank = true, last_space = false, last_break = false;
@@ -96,6 +96,7 @@ static struct looks look(struct text t)
         for (size_t i = 0; i < t.len; i += size) {
                 bool before_blank, at_end;
 
+                run_check_time_at(r, i);
                 size = unicode_next(t.p + i, t.len - i, &c);
                 at_end = i + size == t.len;
                 before_blank = at_end || t.p[i + size] == ' ' || t.p[i + size] == '\t';
@@ -223,7 +224,7 @@ static const char *end_sign(struct text t)
 {
         uint32_t last = 0, before = 0;
 
-        for (size_t i = 0; i < t.len;) {
+        for (size_t i = t.len > 8 ? t.len - 8 : 0; i < t.len;) { /* the last two characters have at most 8 bytes */
                 before = last;
                 i += unicode_next(t.p + i, t.len - i, &last);
         }
@@ -266,10 +267,9 @@ static void write_literal(struct yaml *y, struct text t)
 
 static void write_scalar(struct yaml *y, struct text t, enum style style, bool is_key)
 {
-        struct looks l = look(t);
+        struct looks l = look(y->b.run, t);
         int indent = y->indent;
 
-        run_read(y->b.run, t.len * 2);
         if (is_key && l.many_lines)
                 style = STYLE_DOUBLE;
         if (style == STYLE_PLAIN && (!l.plain || (t.len == 0 && is_key)))
@@ -344,12 +344,14 @@ static void write_number(struct yaml *y, struct text number)
 static int compare_runes(const uint32_t *a, size_t a_len, const uint32_t *b, size_t b_len)
 {
         for (size_t i = 0; i < a_len && i < b_len; i++) {
-                bool al = unicode_is_letter(a[i]), bl = unicode_is_letter(b[i]);
+                bool al, bl;
                 uint64_t an = 0, bn = 0;
                 size_t ai = i, bi = i;
 
                 if (a[i] == b[i])
                         continue;
+                al = unicode_is_letter(a[i]);
+                bl = unicode_is_letter(b[i]);
                 if (al && bl)
                         return a[i] < b[i] ? -1 : 1;
                 if (al || bl)
@@ -376,11 +378,11 @@ struct sorted {
         size_t len;
 };
 
-static int compare(const void *a, const void *b)
+static int compare(const void *a, const void *b, void *run)
 {
         const struct sorted *x = a, *y = b;
 
-        return compare_runes(x->runes, x->len, y->runes, y->len);
+        return run_is_late(run) ? 0 : compare_runes(x->runes, x->len, y->runes, y->len);
 }
 
 static struct sorted *sort(struct run *r, const struct value_map *m)
@@ -394,14 +396,15 @@ static struct sorted *sort(struct run *r, const struct value_map *m)
                 for (size_t at = 0; at < key.len;)
                         at += unicode_next(key.p + at, key.len - at, &all[i].runes[all[i].len++]);
         }
-        qsort(all, m->len, sizeof(*all), compare);
+        qsort_r(all, m->len, sizeof(*all), compare, r);
+        run_check_time(r);
         return all;
 }
 
 /* A key that is too long, or has line ends, is written behind a question mark. */
 static void write_member(struct yaml *y, struct text key, struct value v)
 {
-        bool simple = key.len <= KEY_MAX && !look(key).many_lines;
+        bool simple = key.len <= KEY_MAX && !look(y->b.run, key).many_lines;
 
         new_line(y);
         if (!simple)

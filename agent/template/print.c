@@ -10,19 +10,19 @@
 
 static void print_value(struct build *b, struct print_options *f, struct value v, uint32_t verb, unsigned depth);
 
-static size_t rune_count(struct text t)
+static size_t rune_count(struct text t, size_t enough)
 {
         size_t n = 0;
         uint32_t c;
 
-        for (size_t i = 0; i < t.len; n++)
+        for (size_t i = 0; i < t.len && n < enough; n++)
                 i += unicode_next(t.p + i, t.len - i, &c);
         return n;
 }
 
 static void pad(struct build *b, const struct print_options *f, struct text t)
 {
-        size_t width = f->has_width ? (size_t)f->width : 0, len = width ? rune_count(t) : 0,
+        size_t width = f->has_width ? (size_t)f->width : 0, len = rune_count(t, width),
                missing = width > len ? width - len : 0;
 
         if (!f->minus)
@@ -299,7 +299,6 @@ static void print_string(struct build *b, struct print_options *f, struct value 
         struct build quoted = {.run = b->run};
         struct text t = v.text;
 
-        run_read(b->run, t.len);
         if (verb == 'x' || verb == 'X') {
                 print_hex(b, f, t, verb == 'X');
                 return;

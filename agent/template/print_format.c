@@ -141,6 +141,7 @@ static void print_verb(struct build *b, struct reader *r)
         struct print_options f = {.width = 0};
         uint32_t verb;
 
+        run_check_time(b->run);
         r->good = true;
         read_flags(r, &f);
         read_width(b, r, &f);

@@ -90,16 +90,45 @@ void run_refuse(struct run *r, int code, char *error)
         leave(r, code, what);
 }
 
+static uint64_t cpu_nsec(void)
+{
+        struct timespec now = {0};
+
+        (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
+        return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
+}
+
+void run_start_clock(struct run *r)
+{
+        r->cpu_deadline_nsec = cpu_nsec() + UINT64_C(1000000) * RUN_CPU_MSEC;
+}
+
+/* Reading the CPU clock is a system call, so it is read only once per tick of the coarse clock, which costs nanoseconds. */
+bool run_is_late(struct run *r)
+{
+        struct timespec tick = {0};
+
+        (void)clock_gettime(CLOCK_MONOTONIC_COARSE, &tick);
+        if (tick.tv_nsec != r->last_tick.tv_nsec || tick.tv_sec != r->last_tick.tv_sec) {
+                r->last_tick = tick;
+                r->is_late = cpu_nsec() > r->cpu_deadline_nsec;
+        }
+        return r->is_late;
+}
+
+void run_check_time(struct run *r)
+{
+        if (run_is_late(r))
+                run_fail_bound(r, "the template takes too long: more than %d ms of CPU time; simplify it or split it",
+                               RUN_CPU_MSEC);
+}
+
 void run_step(struct run *r, size_t count)
 {
         if (count > RUN_STEPS_MAX - r->steps)
                 run_fail_bound(r, "the template takes too long: more than %u steps", RUN_STEPS_MAX);
         r->steps += (uint32_t)count;
-}
-
-void run_read(struct run *r, size_t len)
-{
-        run_step(r, len / 64);
+        run_check_time(r);
 }
 
 void *run_take(struct run *r, size_t size)
@@ -108,6 +137,7 @@ void *run_take(struct run *r, size_t size)
 
         if (!p)
                 run_fail_bound(r, "the template needs more than %zu MiB of memory", RUN_MEMORY_MAX >> 20);
+        run_check_time(r);
         return p;
 }
 
@@ -147,10 +177,14 @@ static char *make_room(struct build *b, size_t more)
 
         if (more > TEMPLATE_OUTPUT_MAX - b->len)
                 run_fail_bound(b->run, "a text is longer than %zu MiB", TEMPLATE_OUTPUT_MAX >> 20);
+        if ((b->len + more) / 4096 != b->len / 4096)
+                run_check_time(b->run);
         if (b->len + more < b->room)
                 return b->p + b->len;
-        if (room < b->len + more + 1)
-                room = b->len + more + 1;
+        if (room < b->len + more + 1) /* the spare room saves copying a large value when a short suffix follows */
+                room = b->len + more + 1 + more / 64;
+        if (room > TEMPLATE_OUTPUT_MAX + 1)
+                room = TEMPLATE_OUTPUT_MAX + 1;
         if (room < 64)
                 room = 64;
         b->p = arena_grow(b->run->arena, b->p, b->room, room);

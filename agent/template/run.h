@@ -4,12 +4,14 @@
 
 #include <setjmp.h>
 #include <stdint.h>
+#include <time.h>
 
 #include "agent/template/template.h"
 #include "agent/template/value.h"
 
-#define RUN_MEMORY_MAX  ((size_t)96 * 1024 * 1024)
-#define RUN_STEPS_MAX   10000000U /* each node, each turn of a loop, each 64 bytes of text that a function reads */
+#define RUN_MEMORY_MAX  ((size_t)128 * 1024 * 1024)
+#define RUN_STEPS_MAX   10000000U /* each node, each loop iteration, each list item that a function visits */
+#define RUN_CPU_MSEC    700       /* leaves time to finish one library call and wipe the memory within a second */
 #define RUN_DEPTH_MAX   2500      /* of blocks, expressions and templates within each other: what the stack holds */
 #define RUN_NESTING_MAX 200       /* lists in lists, expressions in expressions */
 
@@ -26,7 +28,18 @@ struct variable {
         struct value value;
 };
 
-struct run_write;
+struct run_write { /* a writeToFile that waits for the end of the execution */
+        struct run_write *next;
+        struct template_write what;
+        const struct node *at;
+};
+
+/* Values that only a C function refers to while it evaluates further statements. Lives on that function's stack. */
+struct run_hold {
+        const struct run_hold *outer;
+        const struct value *values;
+        size_t len;
+};
 
 struct run {
         const struct template *t;
@@ -41,6 +54,12 @@ struct run {
         size_t variables_len, variables_room, frame; /* frame: the first one that the current template sees */
         uint32_t next_item; /* of those at the top of the text: an incomplete pass goes on with it after a failure */
         uint32_t steps;
+        uint64_t cpu_deadline_nsec; /* on the thread's CPU clock */
+        struct timespec last_tick;  /* when that clock was last read */
+        bool is_late;               /* the deadline has passed */
+        const struct run_hold *holds;
+        size_t live_size;     /* of the arena after the last collection */
+        uint32_t collections; /* how many there have been */
         unsigned nesting;
         bool incomplete;        /* something that was asked for is not there yet */
         bool refused;           /* something never will be */
@@ -57,8 +76,19 @@ _Noreturn void run_fail(struct run *r, const char *fmt, ...) __attribute__((form
 _Noreturn void run_refuse(struct run *r, int code, char *error); /* by the world; steals error */
 _Noreturn void run_fail_bound(struct run *r, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 void run_step(struct run *r, size_t count); /* fails past RUN_STEPS_MAX */
-void run_read(struct run *r, size_t len);   /* the steps for reading as many bytes */
 void *run_take(struct run *r, size_t size); /* zeroed; fails past RUN_MEMORY_MAX */
+void run_collect(struct run *r);            /* frees unreachable memory if enough has accumulated; only between statements */
+
+/* The CPU time limit. run_step(), run_take() and the build functions check it; a loop that calls none of them must do so itself. */
+void run_start_clock(struct run *r);
+bool run_is_late(struct run *r);    /* for code that must not be left by longjmp(), such as a qsort() comparison */
+void run_check_time(struct run *r); /* fails past RUN_CPU_MSEC */
+
+static inline void run_check_time_at(struct run *r, size_t offset) /* for loops over the bytes of a string */
+{
+        if (offset % 4096 < 4) /* a character has up to four bytes */
+                run_check_time(r);
+}
 
 struct text run_copy(struct run *r, struct text t);
 const char *run_cstr(struct run *r, struct text t); /* a copy that ends in NUL; fails where one stands in the text */

@@ -10,12 +10,6 @@
 #include "common/parse.h"
 #include "common/secret.h"
 
-struct run_write {
-        struct run_write *next;
-        struct template_write what;
-        const struct node *at;
-};
-
 /* "key=value"..., in the order of the keys; of a key that stands twice the last one. */
 static void read_parameters(struct run *r, struct template_ask *ask, struct value *args, size_t len)
 {
@@ -123,11 +117,11 @@ static struct value secret_of(struct run *r, const struct template_ask *ask, con
         return record(r, "*dependency.Secret", members, array_len(members));
 }
 
-static int compare_texts(const void *a, const void *b)
+static int compare_texts(const void *a, const void *b, void *run)
 {
         const struct value *x = a, *y = b;
 
-        return text_compare(x->text, y->text);
+        return run_is_late(run) ? 0 : text_compare(x->text, y->text);
 }
 
 static struct value texts_of(struct run *r, struct value list)
@@ -149,7 +143,8 @@ static struct value names_of(struct run *r, const struct template_reply *reply)
                 return nil_list(r, VALUE_STRINGS);
         list = texts_of(r, list);
         if (list.list->len)
-                qsort(list.list->items, list.list->len, sizeof(*list.list->items), compare_texts);
+                qsort_r(list.list->items, list.list->len, sizeof(*list.list->items), compare_texts, r);
+        run_check_time(r);
         return list;
 }
 
@@ -310,6 +305,7 @@ void run_write_all(struct run *r)
 
                 r->at = w->at;
                 r->function = "writeToFile";
+                run_check_time(r);
                 if (!r->world->write)
                         run_fail(r, "no file is written here");
                 wrote = r->world->write(r->world->context, &w->what, &error);

@@ -10,34 +10,72 @@
 #include "agent/template/function.h"
 #include "agent/template/lexer.h"
 #include "agent/template/number.h"
+#include "common/lookalike.h"
 #include "common/mem.h"
+
+#define BUCKETS      256 /* of the hash tables for variables and defined templates */
+#define FINDINGS_MAX 100
+
+struct declared {
+        struct text name;
+        uint32_t collision; /* 1 + the index of the previous name with the same hash; 0: none */
+};
 
 struct parser {
         struct template *t;
         struct template_findings *findings;
         struct lexer lexer;
         struct token now; /* the next one to be taken */
-        struct text *variables;
-        size_t variables_len, variables_room, variables_from; /* from: the first that a definition sees */
+        struct declared *variables;
+        uint32_t last_variable[BUCKETS], last_define[BUCKETS]; /* by hash: 1 + an index; 0: none */
+        size_t variables_len, variables_room, variables_from;  /* from: the first that a definition sees */
         struct node **pile; /* the items of all lists that are still open, the innermost on top */
         size_t pile_len, pile_room;
         unsigned loops, nesting;
+        const char *string_quote; /* the last curly quote seen inside a string; NULL: none */
         jmp_buf escape;
 };
 
 static struct node *list(struct parser *p, struct token *ret_end);
 static struct node *pipeline(struct parser *p, const char *where, enum token_kind end);
 
+/* A pasted character is the cause if parsing stopped at it, or if it is a curly quote in a string that is not closed. */
+static const char *find_lookalike(const struct parser *p, size_t offset)
+{
+        const char *at = p->t->source.p + offset, *end = p->t->source.p + p->t->source.len;
+        const char *line_end = memchr(at, '\n', (size_t)(end - at));
+
+        if (p->lexer.error && at < end && *at == '"')
+                return lookalike_find_quote(at, line_end ? line_end : end);
+        return at;
+}
+
+/* A string that was meant to end at a curly quote ends at the next straight one, and the error shows after that. */
+static void add_hint(const struct parser *p, char *text, size_t cap)
+{
+        char hint[LOOKALIKE_TEXT_LEN];
+        size_t len = strlen(text);
+
+        if (lookalike_describe(p->t->source.p, p->string_quote, p->t->source.p + p->t->source.len, hint))
+                snprintf(text + len, cap - len, " (the line has %s)", hint);
+}
+
 /* The first error of syntax ends the reading: what follows could only be guessed. */
 _Noreturn static void fail(struct parser *p, size_t at, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 static void fail(struct parser *p, size_t at, const char *fmt, ...)
 {
+        struct text source = p->t->source;
+        const char *pasted = find_lookalike(p, at);
         char text[400];
         va_list args;
 
         va_start(args, fmt);
         vsnprintf(text, sizeof(text), fmt, args);
         va_end(args);
+        if (lookalike_describe(source.p, pasted, source.p + source.len, text))
+                at = (size_t)(pasted - source.p);
+        else if (p->string_quote && !memchr(p->string_quote, '\n', (size_t)(source.p + p->now.from - p->string_quote)))
+                add_hint(p, text, sizeof(text));
         tree_fault(p->findings, p->t, at, "%s", text);
         longjmp(p->escape, 1);
 }
@@ -60,6 +98,11 @@ static struct text shown(const struct parser *p, struct token t)
 
 static void advance(struct parser *p)
 {
+        if (p->now.kind == TOKEN_STRING) {
+                const char *quote = lookalike_find_quote(p->t->source.p + p->now.from, p->t->source.p + p->now.to);
+
+                p->string_quote = quote ? quote : p->string_quote;
+        }
         p->now = lexer_next(&p->lexer);
         if (p->now.kind == TOKEN_ERROR)
                 fail(p, p->now.from, "%s", p->lexer.error);
@@ -125,13 +168,33 @@ static void close_list(struct parser *p, struct node *n, size_t from)
         p->pile_len = from;
 }
 
+static size_t bucket(struct text name)
+{
+        uint32_t hash = 2166136261U; /* FNV-1a */
+
+        for (size_t i = 0; i < name.len; i++)
+                hash = (hash ^ (unsigned char)name.p[i]) * 16777619U;
+        return (hash ^ hash >> 16) % BUCKETS;
+}
+
+/* End the scope of all variables but the first `len`. */
+static void forget(struct parser *p, size_t len)
+{
+        while (p->variables_len > len) {
+                const struct declared *last = &p->variables[--p->variables_len];
+
+                p->last_variable[bucket(last->name)] = last->collision;
+        }
+}
+
 static void declare(struct parser *p, struct text name)
 {
         if (p->variables_len == p->variables_room) {
                 p->variables_room = p->variables_room ? p->variables_room * 2 : 8;
                 p->variables = mem_resize(p->variables, p->variables_room, sizeof(*p->variables));
         }
-        p->variables[p->variables_len++] = name;
+        p->variables[p->variables_len++] = (struct declared){name, p->last_variable[bucket(name)]};
+        p->last_variable[bucket(name)] = (uint32_t)p->variables_len;
 }
 
 static struct text token_text(const struct parser *p, struct token t)
@@ -155,8 +218,8 @@ static void check_variable(struct parser *p, struct token t, struct text name)
 {
         if (text_is(name, "$"))
                 return;
-        for (size_t i = p->variables_from; i < p->variables_len; i++)
-                if (text_compare(p->variables[i], name) == 0)
+        for (size_t i = p->last_variable[bucket(name)]; i > p->variables_from; i = p->variables[i - 1].collision)
+                if (text_compare(p->variables[i - 1].name, name) == 0)
                         return;
         fail(p, t.from,
              "the variable %.*s is not defined here; declare it with := before, outside of the block that ended",
@@ -204,6 +267,8 @@ static struct node *function(struct parser *p, struct token t)
         struct text name = token_text(p, t);
 
         n->function = function_find(name);
+        if (!n->function && p->findings->len == FINDINGS_MAX)
+                fail(p, t.from, "too many unknown functions; correct the ones above first");
         if (!n->function)
                 tree_fault(p->findings, p->t, t.from, "there is no function %.*s; %s",
                            (int)(name.len < 60 ? name.len : 60), name.p, function_advice(name));
@@ -357,36 +422,37 @@ static struct node *pipeline(struct parser *p, const char *where, enum token_kin
         return pipe;
 }
 
-/* if, with, range, whose word was taken. `else if` and `else with` hold one more of them, with which they end. */
+/* An if, with or range, after its keyword. The branches of an `else if` or `else with` chain do not count as nesting. */
 static struct node *control(struct parser *p, enum node_kind kind, struct token word)
 {
         static const char *const names[] = {[NODE_IF] = "if", [NODE_WITH] = "with", [NODE_RANGE] = "range"};
-        struct node *n = node(p, kind, word.from, word.to), *inner;
+        struct node *first = node(p, kind, word.from, word.to), *n = first;
         size_t variables = p->variables_len;
         enum token_kind again = kind == NODE_IF ? TOKEN_IF : TOKEN_WITH;
         struct token end;
 
         if (++p->nesting > SYNTAX_NESTING_MAX)
                 fail(p, word.from, "blocks nest deeper than %d", SYNTAX_NESTING_MAX);
-        n->pipe = pipeline(p, names[kind], TOKEN_RIGHT);
-        n->to = n->pipe->to;
-        p->loops += kind == NODE_RANGE;
-        n->body = list(p, &end);
-        p->loops -= kind == NODE_RANGE;
-        if (end.kind == TOKEN_ELSE && kind != NODE_RANGE && p->now.kind == again) {
-                inner = control(p, kind, next(p));
-                n->otherwise = node(p, NODE_LIST, inner->from, inner->to);
-                pile(p, inner);
-                close_list(p, n->otherwise, p->pile_len - 1);
-        } else if (end.kind == TOKEN_ELSE) {
+        for (;; n = n->otherwise) {
+                n->pipe = pipeline(p, names[kind], TOKEN_RIGHT);
+                n->to = n->pipe->to;
+                p->loops += kind == NODE_RANGE;
+                n->body = list(p, &end);
+                p->loops -= kind == NODE_RANGE;
+                if (end.kind != TOKEN_ELSE || kind == NODE_RANGE || p->now.kind != again)
+                        break;
+                word = next(p);
+                n->otherwise = node(p, kind, word.from, word.to);
+        }
+        if (end.kind == TOKEN_ELSE) {
                 expect(p, TOKEN_RIGHT, "else");
                 n->otherwise = list(p, &end);
                 if (end.kind != TOKEN_END_WORD)
                         fail(p, end.from, "a second else; one of them is too much");
         }
-        p->variables_len = variables;
+        forget(p, variables);
         p->nesting--;
-        return n;
+        return first;
 }
 
 static bool is_empty(const struct node *body)
@@ -403,11 +469,11 @@ static void define(struct parser *p, struct text name, struct node *body, size_t
 {
         struct template *t = p->t;
 
-        for (size_t i = 0; i < t->defines_len; i++) {
-                if (text_compare(t->defines[i].name, name) != 0)
+        for (size_t i = p->last_define[bucket(name)]; i > 0; i = t->defines[i - 1].collision) {
+                if (text_compare(t->defines[i - 1].name, name) != 0)
                         continue;
-                if (is_empty(t->defines[i].body))
-                        t->defines[i].body = body;
+                if (is_empty(t->defines[i - 1].body))
+                        t->defines[i - 1].body = body;
                 else if (!is_empty(body))
                         fail(p, at, "the template \"%.*s\" is defined twice", (int)(name.len < 60 ? name.len : 60),
                              name.p);
@@ -417,7 +483,8 @@ static void define(struct parser *p, struct text name, struct node *body, size_t
                 t->defines_room = t->defines_room ? t->defines_room * 2 : 4;
                 t->defines = mem_resize(t->defines, t->defines_room, sizeof(*t->defines));
         }
-        t->defines[t->defines_len++] = (struct tree_define){name, body};
+        t->defines[t->defines_len++] = (struct tree_define){name, body, p->last_define[bucket(name)]};
+        p->last_define[bucket(name)] = (uint32_t)t->defines_len;
 }
 
 /* The body of a define or a block: it sees no variable but $, and is in no loop. */
@@ -428,12 +495,15 @@ static void definition(struct parser *p, struct text name, struct token word)
         struct token end;
         struct node *body;
 
+        if (++p->nesting > SYNTAX_NESTING_MAX)
+                fail(p, word.from, "blocks nest deeper than %d", SYNTAX_NESTING_MAX);
         p->variables_from = p->variables_len;
         p->loops = 0;
         body = list(p, &end);
         if (end.kind != TOKEN_END_WORD)
                 fail(p, end.from, "an else without its if");
-        p->variables_len = p->variables_from;
+        forget(p, p->variables_from);
+        p->nesting--;
         p->variables_from = floor;
         p->loops = loops;
         define(p, name, body, word.from);
@@ -566,6 +636,24 @@ static void top(struct parser *p)
         p->t->root = made;
 }
 
+/* In UTF-16 no delimiter is recognized, so the template would be copied to its destination unrendered. */
+static void check_encoding(struct parser *p)
+{
+        struct text source = p->t->source;
+        const char *encoding = lookalike_wide_encoding(source.p, source.len);
+        cleanup_free char *narrow = NULL;
+        size_t len = 0;
+
+        if (!encoding || text_find(source, p->t->left))
+                return;
+        narrow = mem_new(source.len);
+        for (size_t i = 0; i < source.len; i++)
+                if (source.p[i] != '\0')
+                        narrow[len++] = source.p[i];
+        if (text_find((struct text){narrow, len}, p->t->left))
+                tree_fault(p->findings, p->t, 0, "the file is encoded as %s; save it as UTF-8", encoding);
+}
+
 bool syntax_parse(struct template *t, struct template_findings *findings)
 {
         size_t before = findings->len;
@@ -574,6 +662,7 @@ bool syntax_parse(struct template *t, struct template_findings *findings)
         p->t = t;
         p->findings = findings;
         p->lexer = (struct lexer){.source = t->source, .left = t->left, .right = t->right};
+        check_encoding(p);
         if (setjmp(p->escape) == 0) {
                 advance(p);
                 top(p);

@@ -20,23 +20,33 @@ void template_findings_done(struct template_findings *f)
         *f = (struct template_findings){NULL, 0};
 }
 
-/* There may be thousands of templates, most of them short: a tree takes some twelve times its text, up to where it is mostly text. */
-static size_t first_block(size_t len)
+#define FIRST_BLOCK ((size_t)2048) /* most templates are short */
+
+static const char *const *expand_denylist(struct arena *a, const char *const *entries)
 {
-        return len * 12 < len + 2048 ? len * 12 + 256 : len + 2304;
+        const char **names;
+        size_t len = 0;
+
+        if (!entries)
+                return NULL;
+        names = arena_take(a, (function_count() + 1) * sizeof(*names));
+        for (size_t i = 0; i < function_count(); i++) {
+                const char *const *entry = entries;
+
+                while (*entry && !function_is_denied_by(function_at(i), *entry))
+                        entry++;
+                if (*entry)
+                        names[len++] = function_at(i)->name;
+        }
+        return names;
 }
 
-static const char *const *copy_names(struct arena *a, const char *const *names)
+bool template_denylist_entry_matches(const char *entry)
 {
-        size_t len = 0;
-        const char **copy;
-
-        while (names && names[len])
-                len++;
-        copy = arena_take(a, (len + 1) * sizeof(*copy));
-        for (size_t i = 0; i < len; i++)
-                copy[i] = strcpy(arena_take(a, strlen(names[i]) + 1), names[i]);
-        return copy;
+        for (size_t i = 0; i < function_count(); i++)
+                if (function_is_denied_by(function_at(i), entry))
+                        return true;
+        return function_matches_unsupported(entry);
 }
 
 static struct text copy_text(struct arena *a, const char *text, size_t len)
@@ -66,7 +76,7 @@ static void note_call(struct template *t, const struct node *function, struct no
         *c = (struct template_call){
                 .function = function->function->name, .literals = literals, .all_literal = len == args_len && !piped};
         c->is_denied = tree_is_denied(t, c->function);
-        tree_place(t, function, &c->line, &c->column);
+        tree_seek(t, &t->calls_cursor, function->from, &c->line, &c->column);
 }
 
 static void note_calls(struct template *t, const struct node *n, bool piped)
@@ -78,8 +88,12 @@ static void note_calls(struct template *t, const struct node *n, bool piped)
         case NODE_IF:
         case NODE_WITH:
         case NODE_RANGE:
-                note_calls(t, n->pipe, false);
-                note_calls(t, n->body, false);
+                for (;; n = tree_else_if(n)) {
+                        note_calls(t, n->pipe, false);
+                        note_calls(t, n->body, false);
+                        if (!tree_else_if(n))
+                                break;
+                }
                 note_calls(t, n->otherwise, false);
                 break;
         case NODE_TEMPLATE: note_calls(t, n->called.pipe, false); break;
@@ -108,12 +122,12 @@ struct template *template_parse(const struct template_source *src, struct templa
         bool fits = src->len <= TEMPLATE_SOURCE_MAX;
 
         *ret_findings = (struct template_findings){NULL, 0};
-        t->arena = arena_new(first_block(fits ? src->len : 0), TREE_MAX);
+        t->arena = arena_new(FIRST_BLOCK, TREE_MAX);
         t->name = copy_text(t->arena, src->name, strlen(src->name)).p;
         t->source = copy_text(t->arena, src->text, fits ? src->len : 0);
         t->left = copy_text(t->arena, left, strlen(left));
         t->right = copy_text(t->arena, right, strlen(right));
-        t->denied = copy_names(t->arena, src->denied);
+        t->denied = expand_denylist(t->arena, src->denied);
         if (!fits)
                 tree_fault(ret_findings, t, 0, "the template is longer than %zu MiB; split it",
                            TEMPLATE_SOURCE_MAX >> 20);

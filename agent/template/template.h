@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#define TEMPLATE_OUTPUT_MAX ((size_t)16 * 1024 * 1024)
+#define TEMPLATE_OUTPUT_MAX ((size_t)48 * 1024 * 1024) /* holds the largest secret, 32 MiB, in base64 */
 #define TEMPLATE_SOURCE_MAX ((size_t)1024 * 1024)
 
 struct secret;
@@ -30,13 +30,16 @@ struct template_source {
         size_t len;
         const char *left, *right; /* delimiters; NULL or "": {{ and }} */
         const char *const
-                *denied; /* function_denylist: a call of one fails when it is reached. Ends in NULL; may be NULL */
+                *denied; /* function_denylist: names or globs. A call fails when it is reached. Ends in NULL; may be NULL */
 };
 
 /* Return: new; NULL with at least one finding. Nothing of src is kept but copies. template_findings_done() them either way. */
 struct template *template_parse(const struct template_source *src, struct template_findings *ret_findings);
 struct template *template_free(struct template *t); /* takes NULL, returns NULL */
 void template_findings_done(struct template_findings *f);
+
+/* Does an entry of function_denylist match a function, either ours or one that only Vault Agent has? */
+bool template_denylist_entry_matches(const char *entry);
 
 /* Each place in the text that calls a function, those within defines last. For -check, and for the policy that a text needs. */
 struct template_call {

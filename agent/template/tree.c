@@ -17,16 +17,29 @@ struct text tree_source(const struct template *t, const struct node *n)
         return (struct text){t->source.p + n->from, n->to - n->from};
 }
 
+void tree_seek(const struct template *t, struct tree_cursor *c, size_t at, unsigned *ret_line, unsigned *ret_column)
+{
+        const char *text = t->source.p, *next;
+
+        for (; at < c->line_start; c->lines--) {
+                next = memrchr(text, '\n', c->line_start - 1);
+                c->at = c->line_start = next ? (size_t)(next - text) + 1 : 0;
+        }
+        for (; c->at < at && (next = memchr(text + c->at, '\n', at - c->at)) != NULL; c->lines++)
+                c->at = c->line_start = (size_t)(next - text) + 1;
+        c->at = at;
+        *ret_line = c->lines + 1;
+        *ret_column = (unsigned)(at - c->line_start) + 1;
+}
+
 static void place_of(const struct template *t, size_t at, unsigned *ret_line, unsigned *ret_column)
 {
-        const char *line = t->source.p, *next;
+        tree_seek(t, &(struct tree_cursor){0}, at, ret_line, ret_column);
+}
 
-        *ret_line = 1;
-        while ((next = memchr(line, '\n', at - (size_t)(line - t->source.p))) != NULL) {
-                ++*ret_line;
-                line = next + 1;
-        }
-        *ret_column = (unsigned)(at - (size_t)(line - t->source.p)) + 1;
+const struct node *tree_else_if(const struct node *n)
+{
+        return n->otherwise && n->otherwise->kind != NODE_LIST ? n->otherwise : NULL;
 }
 
 void tree_place(const struct template *t, const struct node *n, unsigned *ret_line, unsigned *ret_column)

@@ -15,7 +15,7 @@ enum node_kind {
         NODE_ACTION, /* pipe: its value is printed, unless it declares */
         NODE_IF,
         NODE_WITH,
-        NODE_RANGE,    /* pipe, body, otherwise */
+        NODE_RANGE,    /* pipe, body, otherwise: a list, or the next if or with of an `else if` chain */
         NODE_TEMPLATE, /* called.name with called.pipe, which may be NULL */
         NODE_BREAK,
         NODE_CONTINUE,
@@ -62,6 +62,12 @@ struct node {
 struct tree_define {
         struct text name;
         struct node *body;
+        uint32_t collision; /* for the parser: 1 + the index of the previous name with the same hash */
+};
+
+struct tree_cursor { /* finds the line and column of many nearby nodes without reading the text from its start; zero at first */
+        size_t at, line_start;
+        unsigned lines;
 };
 
 struct template
@@ -70,14 +76,17 @@ struct template
         const char *name;
         struct text source;
         struct text left, right;
-        const char *const *denied;
+        const char *const *denied; /* names of functions, with globs expanded; ends in NULL */
         struct node *root;
         struct tree_define *defines;
         size_t defines_len, defines_room;
         struct template_call *calls;
         size_t calls_len, calls_room;
+        struct tree_cursor calls_cursor;
 };
 
+void tree_seek(const struct template *t, struct tree_cursor *c, size_t at, unsigned *ret_line, unsigned *ret_column);
+const struct node *tree_else_if(const struct node *n); /* the next branch of an `else if` or `else with` chain; NULL: none */
 void tree_fault(struct template_findings *f, const struct template *t, size_t at, const char *fmt, ...)
         __attribute__((format(printf, 4, 5)));
 const struct node *tree_defined(const struct template *t, struct text name); /* NULL: not defined */

@@ -253,7 +253,6 @@ static struct value from_json(struct run *r, struct json_text v, bool numbers_st
 
         if (depth > RUN_NESTING_MAX)
                 run_fail_bound(r, "JSON that is nested deeper than %d", RUN_NESTING_MAX);
-        run_read(r, v.len); /* once for each level that it stands in */
         run_step(r, 1);
         switch (v.kind) {
         case JSON_TEXT_OBJECT:
@@ -280,7 +279,6 @@ struct value value_from_json(struct run *r, struct text json, bool numbers_stay,
         struct json_text v;
         char error[200];
 
-        run_read(r, json.len);
         if (json_text_read(json.p, json.len, &v, error, sizeof(error)) < 0)
                 run_fail(r, "%s", error);
         return from_json(r, v, numbers_stay, origin, 0);

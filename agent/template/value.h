@@ -52,6 +52,7 @@ struct value_list {
         struct value *items;
         size_t len, room;
         bool is_nil; /* none was made: `null` in JSON */
+        uint32_t collection; /* the last one that reached this list; see run_collect.c */
 };
 
 struct value_entry {
@@ -63,6 +64,7 @@ struct value_map { /* sorted by the bytes of its keys */
         struct value_entry *entries;
         size_t len, room;
         bool is_nil;
+        uint32_t collection; /* as in struct value_list */
         const char *origin; /* the secret's path, for errors; NULL: none */
 };
 
