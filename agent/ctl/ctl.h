@@ -15,6 +15,8 @@ struct secret;
 #define CTL_FAILED 1
 #define CTL_MISUSE 2
 
+#define CTL_BODY_MAX ((size_t)256 << 20) /* of a response or an event; nothing is reserved in advance */
+
 /* --- ctl_http.c --- */
 
 struct ctl_reply {
@@ -30,12 +32,17 @@ typedef bool (*ctl_line_fn)(const char *line, size_t len, void *arg);
 int ctl_stream(const char *socket, const char *path, ctl_line_fn fn, void *arg, struct ctl_reply *ret_refusal);
 
 /* --- what the commands share: ctl_say.c --- */
+/* Names and errors can derive from secrets, so control characters are escaped as in the agent's log: \n, \x1b. */
+char *ctl_escape(const char *text);                                         /* new */
+void ctl_print(const char *fmt, ...) __attribute__((format(printf, 1, 2))); /* one escaped line on stdout; adds the newline */
 void ctl_note(const char *fmt, ...) __attribute__((format(printf, 1, 2))); /* on stderr */
 int ctl_fail(const char *fmt, ...) __attribute__((format(printf, 1, 2))); /* says it on stderr. Return: CTL_FAILED */
 int ctl_unreachable(const char *socket, int err);                         /* the same for what ctl_call() returned */
 int ctl_refused(const struct ctl_reply *r);                               /* the same for an answer that is an error */
 int ctl_misuse(const char *what, const char *detail);                     /* the same. Return: CTL_MISUSE */
 int ctl_write(const void *bytes, size_t len); /* to stdout, past stdio, which does not wipe. 0, -errno */
+int ctl_write_json(const char *json, size_t len);  /* the same; DEL and C1 controls become \u escapes, so the value is unchanged */
+int ctl_write_lines(const char *text, size_t len); /* the same; control characters other than newline and tab are escaped */
 
 /* --- ctl_when.c --- */
 void ctl_add_duration(struct buf *b, uint64_t usec);       /* two units say enough: "1 h 5 min" */

@@ -61,10 +61,10 @@ static void print_next(const json_t *secret)
 
         if (at)
                 ctl_add_when(&when, at);
-        printf("  next: %s%s%s%s%s\n", action ? action : "?", at ? " " : "", buf_text(&when), why ? ": " : "",
-               why ? why : "");
+        ctl_print("  next: %s%s%s%s%s", action ? action : "?", at ? " " : "", buf_text(&when), why ? ": " : "",
+                  why ? why : "");
         if (error && *error)
-                printf("  last error: %s\n", error);
+                ctl_print("  last error: %s", error);
 }
 
 /* --- who may read --- */
@@ -112,7 +112,7 @@ static void print_rules(const json_t *secret, const struct ctl_who *who, const c
         size_t i;
 
         if (who)
-                printf("  %s %s read it\n", who->label, json_flag(secret, "may_read") ? "may" : "may not");
+                ctl_print("  %s %s read it", who->label, json_flag(secret, "may_read") ? "may" : "may not");
         if (who && json_flag(secret, "may_read") && !json_flag(secret, "has_version"))
                 puts("  but there is no version for it now");
         if (json_array_size(rules) == 0)
@@ -122,11 +122,11 @@ static void print_rules(const json_t *secret, const struct ctl_who *who, const c
 
                 add_rule(&text, rule);
                 if (!who)
-                        printf("  may read: %s\n", buf_text(&text));
+                        ctl_print("  may read: %s", buf_text(&text));
                 else if (json_flag(rule, "holds"))
-                        printf("    by the rule: %s\n", buf_text(&text));
+                        ctl_print("    by the rule: %s", buf_text(&text));
                 else
-                        printf("    not by the rule: %s: %s\n", buf_text(&text), failure_text(rule, who, unit));
+                        ctl_print("    not by the rule: %s: %s", buf_text(&text), failure_text(rule, who, unit));
         }
 }
 
@@ -138,8 +138,8 @@ static void print_files(const json_t *secret)
         json_array_foreach (json_object_get(secret, "files"), i, file) {
                 cleanup_free char *user = id_text(file, "user"), *group = id_text(file, "group");
 
-                printf("  written to %s, mode %s, user %s, group %s\n", json_str(file, "path"), json_str(file, "mode"),
-                       user ? user : "of the agent", group ? group : "of the agent");
+                ctl_print("  written to %s, mode %s, user %s, group %s", json_str(file, "path"), json_str(file, "mode"),
+                          user ? user : "of the agent", group ? group : "of the agent");
         }
 }
 
@@ -151,8 +151,8 @@ static void print_credentials(const json_t *secret)
         json_array_foreach (json_object_get(secret, "credentials"), i, credential) {
                 const char *field = json_str(credential, "field");
 
-                printf("  credential %s of %s: %s%s\n", json_str(credential, "id"), json_str(credential, "unit"),
-                       field ? "its field " : "all of it, as JSON", field ? field : "");
+                ctl_print("  credential %s of %s: %s%s", json_str(credential, "id"), json_str(credential, "unit"),
+                          field ? "its field " : "all of it, as JSON", field ? field : "");
         }
 }
 
@@ -163,8 +163,8 @@ static void print_secret(const json_t *secret, const struct ctl_who *who, const 
 
         if (expires)
                 ctl_add_when(&when, expires);
-        printf("%s: %s, %s%s%s; from %s\n", json_str(secret, "name"), json_str(secret, "kind"),
-               json_str(secret, "state"), expires ? ", ends " : "", buf_text(&when), json_str(secret, "path"));
+        ctl_print("%s: %s, %s%s%s; from %s", json_str(secret, "name"), json_str(secret, "kind"),
+                  json_str(secret, "state"), expires ? ", ends " : "", buf_text(&when), json_str(secret, "path"));
         print_next(secret);
         print_rules(secret, who, unit);
         print_files(secret);
@@ -178,11 +178,12 @@ static void print_who(const char *socket, const struct ctl_who *who, const json_
         struct stat st;
 
         if (unit)
-                printf("%s runs in %s\n", who->label, unit);
+                ctl_print("%s runs in %s", who->label, unit);
         if (json_flag(told, "operator"))
-                printf("%s is an operator: status, rotate and reload are allowed, reading takes a rule\n", who->label);
+                ctl_print("%s is an operator: status, rotate and reload are allowed, reading takes a rule", who->label);
         if (stat(socket, &st) == 0 && !ctl_who_may_connect(who, &st))
-                printf("%s cannot connect to %s: its mode is %04o\n", who->label, socket, (unsigned)st.st_mode & 07777);
+                ctl_print("%s cannot connect to %s: its mode is %04o", who->label, socket,
+                          (unsigned)st.st_mode & 07777);
 }
 
 static void print_all(const char *socket, const json_t *told, const struct ctl_who *who)

@@ -12,8 +12,6 @@
 #include "common/parse.h"
 #include "common/secret.h"
 
-#define BODY_MAX         ((size_t)8 << 20)
-#define LINE_MAX_LEN     ((size_t)4 << 20) /* one event */
 #define CALL_TIMEOUT_S   20
 #define STREAM_TIMEOUT_S 45 /* the agent says something every 15 s */
 #define CONNECT_TRIES    50
@@ -78,7 +76,7 @@ static int keep(const char *bytes, size_t len, void *arg)
 /* What follows the head, whole. */
 static int read_reply(struct lk_conn *c, struct ctl_reply *ret_reply)
 {
-        struct secret *body = secret_new(BODY_MAX);
+        struct secret *body = secret_new(CTL_BODY_MAX);
         bool enough;
         int r = go_on(c, CALL_TIMEOUT_S, keep, body, &enough);
 
@@ -186,7 +184,7 @@ static int cut_lines(const char *bytes, size_t len, void *arg)
  */
 int ctl_stream(const char *socket, const char *path, ctl_line_fn fn, void *arg, struct ctl_reply *ret_refusal)
 {
-        cleanup_secret struct secret *line = secret_new(LINE_MAX_LEN);
+        cleanup_secret struct secret *line = secret_new(CTL_BODY_MAX);
         struct lines lines = {line, fn, arg};
         struct lk_conn c = LK_CONN_CLOSED;
         bool enough = false;

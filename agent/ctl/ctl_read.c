@@ -10,8 +10,6 @@
 #include "common/mem.h"
 #include "common/secret.h"
 
-#define VALUE_MAX ((size_t)8 << 20)
-
 static json_t *read_json(const struct ctl_reply *r)
 {
         char error[128];
@@ -22,6 +20,13 @@ static json_t *read_json(const struct ctl_reply *r)
 static int written(int err)
 {
         return err < 0 ? ctl_fail("writing to stdout failed: %s", strerror(-err)) : CTL_DONE;
+}
+
+static int write_json(const struct secret *json)
+{
+        if (isatty(STDOUT_FILENO))
+                return ctl_write_json(secret_bytes(json), secret_len(json));
+        return ctl_write(secret_bytes(json), secret_len(json));
 }
 
 static int no_such_field(const char *name, const char *field, struct json_text data)
@@ -41,7 +46,7 @@ static int no_such_field(const char *name, const char *field, struct json_text d
 
 static int write_field(const struct ctl_reply *r, const char *name, const char *field)
 {
-        cleanup_secret struct secret *text = secret_new(VALUE_MAX);
+        cleanup_secret struct secret *text = secret_new(CTL_BODY_MAX);
         struct json_text body, data = {0}, value;
         char unused[1];
 
@@ -53,9 +58,11 @@ static int write_field(const struct ctl_reply *r, const char *name, const char *
                 (void)json_text_string(value, text);
         else
                 (void)json_text_compact(value, text);
-        /* Byte for byte for a program; a line end for a person. */
-        if (isatty(STDOUT_FILENO))
+        /* A program gets the exact bytes. A terminal gets a line end, and no control characters to obey. */
+        if (isatty(STDOUT_FILENO)) {
                 (void)secret_append(text, "\n", 1);
+                return written(ctl_write_lines(secret_bytes(text), secret_len(text)));
+        }
         return secret_len(text) ? written(ctl_write(secret_bytes(text), secret_len(text))) : CTL_DONE;
 }
 
@@ -84,7 +91,7 @@ int ctl_get(const char *socket, const char *name, const char *field)
                 err = write_field(&r, name, field);
         } else {
                 (void)secret_append(r.body, "\n", 1);
-                err = written(ctl_write(secret_bytes(r.body), secret_len(r.body)));
+                err = written(write_json(r.body));
         }
         ctl_reply_done(&r);
         return err;
@@ -112,7 +119,7 @@ static bool on_line(const char *line, size_t len, void *arg)
         (void)secret_append(out, " ", 1);
         (void)secret_append(out, line + 6, len - 6);
         (void)secret_append(out, "\n", 1);
-        e->err = ctl_write(secret_bytes(out), secret_len(out));
+        e->err = write_json(out);
         return e->err == 0;
 }
 
@@ -165,10 +172,10 @@ int ctl_health(const char *socket)
                 return ctl_unreachable(socket, err);
         body = read_json(&r);
         status = json_str(body, "status");
-        printf("%s\n", status ? status : "unknown");
+        ctl_print("%s", status ? status : "unknown");
         json_array_foreach (json_object_get(body, "reasons"), i, item) {
                 if (json_is_string(item))
-                        printf("  %s\n", json_string_value(item));
+                        ctl_print("  %s", json_string_value(item));
         }
         err = r.status == 200 ? CTL_DONE : CTL_FAILED;
         json_decref(body);
@@ -183,10 +190,10 @@ static void say_in_force(const struct ctl_reply *r)
         const json_t *warnings = json_object_get(body, "warnings"), *item;
         size_t i;
 
-        printf("the configuration is read and in force%s\n", json_array_size(warnings) > 0 ? ", but for this:" : "");
+        ctl_print("the configuration is read and in force%s", json_array_size(warnings) > 0 ? ", but for this:" : "");
         json_array_foreach (warnings, i, item) {
                 if (json_is_string(item))
-                        printf("  %s\n", json_string_value(item));
+                        ctl_print("  %s", json_string_value(item));
         }
 }
 

@@ -73,7 +73,7 @@ static void print_done(const json_t *now, const char *name)
         uint64_t version = 0;
 
         if (json_u64(json_object_get(now, name), "version", &version))
-                printf("%s: version %" PRIu64 "\n", name, version);
+                ctl_print("%s: version %" PRIu64, name, version);
         fflush(stdout);
 }
 
@@ -167,8 +167,9 @@ static void print_waiting(const char *socket, const json_t *waiting)
                 char until[CLOCK_TEXT_LEN];
 
                 (void)json_u64(item, "retry_after", &seconds);
-                printf("%s: waits for %s, until %s (%" PRIu64 " s); then it is replaced by itself\n", name ? name : "?",
-                       what, clock_rfc3339(clock_realtime_usec() + seconds * USEC_PER_SEC, until), seconds);
+                ctl_print("%s: waits for %s, until %s (%" PRIu64 " s); then it is replaced by itself",
+                          name ? name : "?", what, clock_rfc3339(clock_realtime_usec() + seconds * USEC_PER_SEC, until),
+                          seconds);
         }
         fflush(stdout);
 }

@@ -4,18 +4,77 @@
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "common/buf.h"
+#include "common/mem.h"
+#include "common/parse.h"
 #include "common/secret.h"
 
-static void say(const char *fmt, va_list args) __attribute__((format(printf, 1, 0)));
+#define ESCAPE_LEN 8
 
-static void say(const char *fmt, va_list args)
+/* Return the length of the leading text that is valid UTF-8 and has no control characters except those in `allowed`. */
+static size_t harmless_len(const char *text, size_t len, const char *allowed)
 {
-        fputs("leasekeeper: ", stderr);
-        vfprintf(stderr, fmt, args);
-        fputc('\n', stderr);
+        size_t at = 0;
+
+        while (at < len) {
+                unsigned char c = (unsigned char)text[at];
+                size_t size = parse_utf8_one(text + at, len - at);
+
+                if (size == 0 || c == 0x7f || (c == 0xc2 && (unsigned char)text[at + 1] < 0xa0) ||
+                    (c < ' ' && (c == 0 || !strchr(allowed, c))))
+                        break;
+                at += size;
+        }
+        return at;
+}
+
+static size_t escape_byte(char c, char out[ESCAPE_LEN])
+{
+        if (c == '\n' || c == '\r' || c == '\t')
+                return (size_t)snprintf(out, ESCAPE_LEN, "\\%c", c == '\n' ? 'n' : c == '\r' ? 'r' : 't');
+        return (size_t)snprintf(out, ESCAPE_LEN, "\\x%02x", (unsigned char)c);
+}
+
+char *ctl_escape(const char *text)
+{
+        struct buf b = BUF_INIT;
+        char escape[ESCAPE_LEN];
+
+        for (size_t at = 0, len = strlen(text); at < len; at++) {
+                size_t plain = harmless_len(text + at, len - at, "");
+
+                buf_add(&b, text + at, plain);
+                at += plain;
+                if (at < len)
+                        buf_add(&b, escape, escape_byte(text[at], escape));
+        }
+        return buf_take(&b);
+}
+
+__attribute__((format(printf, 3, 0))) static void print_line(FILE *to, const char *prefix, const char *fmt,
+                                                             va_list args)
+{
+        cleanup_free char *escaped = NULL;
+        char *line;
+
+        if (vasprintf(&line, fmt, args) < 0)
+                mem_exhausted();
+        escaped = ctl_escape(line);
+        free(line);
+        fprintf(to, "%s%s\n", prefix, escaped);
+}
+
+void ctl_print(const char *fmt, ...)
+{
+        va_list args;
+
+        va_start(args, fmt);
+        print_line(stdout, "", fmt, args);
+        va_end(args);
 }
 
 /**
@@ -27,7 +86,7 @@ void ctl_note(const char *fmt, ...)
         va_list args;
 
         va_start(args, fmt);
-        say(fmt, args);
+        print_line(stderr, "leasekeeper: ", fmt, args);
         va_end(args);
 }
 
@@ -42,7 +101,7 @@ int ctl_fail(const char *fmt, ...)
         va_list args;
 
         va_start(args, fmt);
-        say(fmt, args);
+        print_line(stderr, "leasekeeper: ", fmt, args);
         va_end(args);
         return CTL_FAILED;
 }
@@ -132,4 +191,36 @@ int ctl_write(const void *bytes, size_t len)
                 len -= (size_t)n;
         }
         return 0;
+}
+
+static int write_escaped(const char *text, size_t len, bool is_json)
+{
+        int err = 0;
+
+        for (size_t at = 0; err == 0 && at < len;) {
+                size_t plain = harmless_len(text + at, len - at, is_json ? "\n\t\r" : "\n\t"), escape_len;
+                char escape[ESCAPE_LEN];
+
+                if (plain > 0) {
+                        err = ctl_write(text + at, plain);
+                        at += plain;
+                        continue;
+                }
+                if (is_json)
+                        at += buf_json_escape(text + at, len - at, escape, &escape_len);
+                else
+                        escape_len = escape_byte(text[at++], escape);
+                err = ctl_write(escape, escape_len);
+        }
+        return err;
+}
+
+int ctl_write_json(const char *json, size_t len)
+{
+        return write_escaped(json, len, true);
+}
+
+int ctl_write_lines(const char *text, size_t len)
+{
+        return write_escaped(text, len, false);
 }

@@ -96,8 +96,11 @@ static void print_table(const json_t *secrets)
                 fill_row(&rows[i + 1], json_array_get(secrets, i));
         for (size_t i = 0; i <= len; i++) {
                 for (int c = 0; c < COLUMNS; c++) {
-                        size_t width = strlen(rows[i].cells[c]);
+                        char *escaped = ctl_escape(rows[i].cells[c]);
+                        size_t width = strlen(escaped);
 
+                        mem_free(rows[i].cells[c]);
+                        rows[i].cells[c] = escaped;
                         widths[c] = width > widths[c] ? width : widths[c];
                 }
         }
@@ -112,11 +115,11 @@ static void print_table(const json_t *secrets)
 static void print_values(const char *title, json_t *values)
 {
         const char *separator = ": ", *key;
+        cleanup_buf struct buf line = BUF_INIT;
         json_t *value;
 
         if (json_object_size(values) == 0)
                 return;
-        fputs(title, stdout);
         json_object_foreach (values, key, value) {
                 const char *text = json_string_value(value);
                 cleanup_free char *other = NULL;
@@ -124,10 +127,10 @@ static void print_values(const char *title, json_t *values)
                 if (json_is_null(value) || json_is_object(value) || json_is_array(value) || (text && !*text))
                         continue;
                 other = text ? NULL : json_write(value, false);
-                printf("%s%s %s", separator, key, text ? text : other);
+                buf_printf(&line, "%s%s %s", separator, key, text ? text : other);
                 separator = ", ";
         }
-        putchar('\n');
+        ctl_print("%s%s", title, buf_text(&line));
 }
 
 static void print_troubles(const json_t *status)
@@ -139,11 +142,11 @@ static void print_troubles(const json_t *status)
                 const char *error = json_str(item, "last_error");
 
                 if (error && *error)
-                        printf("%s: %s\n", or_dash(json_str(item, "name")), error);
+                        ctl_print("%s: %s", or_dash(json_str(item, "name")), error);
         }
         json_array_foreach (json_object_get(status, "warnings"), i, item) {
                 if (json_is_string(item))
-                        printf("! %s\n", json_string_value(item));
+                        ctl_print("! %s", json_string_value(item));
         }
 }
 
@@ -152,9 +155,9 @@ static void print_health(const json_t *health)
         json_t *item;
         size_t i;
 
-        printf("health: %s\n", or_dash(json_str(health, "status")));
+        ctl_print("health: %s", or_dash(json_str(health, "status")));
         json_array_foreach (json_object_get(health, "reasons"), i, item) {
-                printf("  %s\n", or_dash(json_string_value(item)));
+                ctl_print("  %s", or_dash(json_string_value(item)));
         }
 }
 
@@ -165,7 +168,7 @@ static void print_status(const json_t *status)
 
         (void)json_u64(status, "uptime_s", &uptime_s);
         ctl_add_duration(&up, uptime_s * USEC_PER_SEC);
-        printf("leasekeeperd %s, up %s\n", or_dash(json_str(status, "version")), buf_text(&up));
+        ctl_print("leasekeeperd %s, up %s", or_dash(json_str(status, "version")), buf_text(&up));
         buf_done(&up);
         print_health(json_object_get(status, "health"));
         print_values("vault", json_object_get(status, "vault"));
@@ -195,7 +198,7 @@ int ctl_status(const char *socket, bool as_json)
                 code = ctl_refused(&r);
         } else if (as_json) {
                 (void)secret_append(r.body, "\n", 1);
-                err = ctl_write(secret_bytes(r.body), secret_len(r.body));
+                err = ctl_write_json(secret_bytes(r.body), secret_len(r.body));
                 if (err < 0)
                         code = ctl_fail("writing to stdout failed: %s", strerror(-err));
         } else {
