@@ -19,7 +19,7 @@ import provision
 from conftest import LOG_DIR, finish
 from daemons import ask
 from load import Load
-from servers import wait_until
+from servers import is_mysql, wait_until
 from stand import Pair, Stand
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
@@ -50,8 +50,8 @@ class Session:
 
     def __init__(self, stand):
         self._popen = subprocess.Popen(
-            ["mariadb", f"--defaults-file={stand.mariadb.client_config}", "--batch", "--skip-column-names", "--unbuffered", "--force",
-             stand.names.database],
+            [stand.mariadb.client_program, f"--defaults-file={stand.mariadb.client_config}", "--batch", "--skip-column-names",
+             "--unbuffered", "--force", stand.names.database],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
 
     def tell(self, sql):
@@ -131,7 +131,8 @@ def test_a_dropped_user_costs_no_request(stand):
         stand.vault.write("sys/leases/revoke-prefix/" + stand.names.creds_path, {"sync": True})
 
     def by_hand(user):
-        stand.mariadb.sql(f"DROP USER '{user}'@'%'; KILL USER '{user}'")
+        stand.mariadb.sql(f"DROP USER '{user}'@'%'")
+        stand.mariadb.kill_user(user)
     with Load(stand.app, each=1, name="dropped") as load:
         for drop in (by_vault, by_hand):
             time.sleep(0.5)
@@ -156,7 +157,7 @@ def test_a_credential_that_the_database_rejects_is_not_used(stand):
         stand.vault.write(role, {**good, "creation_statements": locked})
         stand.agent.ask("POST", "/agent/v1/rotate/db")
         wait_until("a refusal", lambda: metric(stand.app, denied) >= 1, 20, 0.1)
-        assert any("db: 1045" in r or "db: 4151" in r for r in stand.app.ask("GET", "/readyz").json()["reasons"])
+        assert any(re.search("db: (1045|4151|3118)", r) for r in stand.app.ask("GET", "/readyz").json()["reasons"])
         provision.provision_database_role(stand.vault, stand.names, stand.settings)
         wait_until("one that works", lambda: stand.app.ask("GET", "/readyz").json()["reasons"] == [], 30, 0.1)
         load.wait_enough()
@@ -301,7 +302,7 @@ def test_no_session_is_left_for_the_app(refusing):
         def use_up():
             admin.do(f"{alter} 2; FLUSH PRIVILEGES")
             wait_until("his sessions to be used up",
-                       lambda: admin.do(f"KILL USER '{user}'") or post(stand.app, "one more").status == 503, 20)
+                       lambda: stand.mariadb.kill_user(user) or post(stand.app, "one more").status == 503, 20)
         refused_then_written(stand, use_up, lambda: admin.do(f"{alter} 0; FLUSH PRIVILEGES"), "1226", reads=False)
 
 
@@ -336,7 +337,8 @@ def test_a_lock_a_deadlock_and_a_read_only_server(refusing):
         heavy.do(insert + ", ".join(f"('heavy', 'heavy {i}')" for i in range(100)))
         heavy.tell(insert + "('heavier', 'deadlock')")
         # Asked in a session that is open: the app waits only 2 s for a lock.
-        waiting = "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'INNODB_ROW_LOCK_CURRENT_WAITS'"
+        waiting = (f"SELECT VARIABLE_VALUE FROM {'performance_schema' if is_mysql() else 'information_schema'}.global_status "
+                   "WHERE VARIABLE_NAME = 'INNODB_ROW_LOCK_CURRENT_WAITS'")
         wait_until("the heavy one to wait", lambda: first.do(waiting) == ["1"], 5)
         note = Later(post, stand.app, "the light one", "deadlock")
         wait_until("the app to wait", lambda: first.do(waiting) == ["2"], 5)
@@ -353,7 +355,8 @@ def test_a_text_that_is_more_than_a_packet(own_stand):
     stand = own_stand
     stand.start(CALM)
     user = stand.secret("db")["data"]["username"]
-    stand.mariadb.sql(f"SET GLOBAL max_allowed_packet = 4096; KILL USER '{user}'")
+    stand.mariadb.sql("SET GLOBAL max_allowed_packet = 4096")
+    stand.mariadb.kill_user(user)
     answers = [Later(post, stand.app, LONGEST), Later(post, stand.app, "short")]
     long, short = (a.result() for a in answers)
     assert short.status == 201, short.text
@@ -361,7 +364,8 @@ def test_a_text_that_is_more_than_a_packet(own_stand):
     assert int(long.headers["retry-after"]) >= 1
     assert stand.table() == ["short"]
     assert stand.app.ask("GET", "/api/v1/notes").status == 200
-    stand.mariadb.sql(f"SET GLOBAL max_allowed_packet = 16777216; KILL USER '{user}'")
+    stand.mariadb.sql("SET GLOBAL max_allowed_packet = 16777216")
+    stand.mariadb.kill_user(user)
     wait_until("the long one", lambda: post(stand.app, LONGEST).status == 201, 10)
 
 
@@ -408,7 +412,8 @@ def test_sessions_that_time_out_are_not_noticed(own_stand):
     own_stand.mariadb.sql("SET GLOBAL wait_timeout = 1")
     app = own_stand.start(CALM)
     user = own_stand.secret("db")["data"]["username"]
-    none = f"SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = '{user}' AND TIME_MS > 900"
+    idle = "TIME > 0" if is_mysql() else "TIME_MS > 900"
+    none = f"SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = '{user}' AND {idle}"
     for turn in range(4):
         time.sleep(1.2)
         wait_until("the idle sessions to end", lambda: own_stand.mariadb.sql(none) == [["0"]], 5)
