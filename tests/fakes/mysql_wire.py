@@ -50,6 +50,7 @@ class Connection:
         self._cutter = cutter
         self._packets = {True: Packets(), False: Packets()}
         self._inserts, self._prepares, self._runs, self._rows = set(), None, False, False
+        self._answered = False
 
     def watch(self, direction, data):
         is_answer = direction == DOWN
@@ -62,7 +63,7 @@ class Connection:
         return self._cutter.word if ended and self._cutter.wants() else None
 
     def _command(self, packet):
-        self._runs = self._rows = False
+        self._runs = self._rows = self._answered = False
         self._prepares = None
         if packet[:1] == bytes([PREPARE]):
             self._prepares = packet[1:].startswith(b"INSERT")
@@ -71,6 +72,10 @@ class Connection:
 
     def _answer(self, packet):
         """Return: was that the end of an INSERT's rows? The server sends it once it has committed."""
+        is_first, self._answered = not self._answered, True
+        if self._runs and is_first and packet[:1] == b"\0":  # MySQL has no RETURNING: the answer is one OK packet
+            self._runs = False
+            return True
         if self._prepares is not None and packet[:1] == b"\0":
             if self._prepares:
                 self._inserts.add(packet[1:5])

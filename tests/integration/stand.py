@@ -23,8 +23,9 @@ with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "peer.py"), e
 class Pair:
     """One secrets server and one database, of the kinds that VAULT and DB select. The attributes keep their names for all."""
 
-    def __init__(self, scratch, name=""):
+    def __init__(self, scratch, name="", database_options=()):
         self.mariadb = new_database(scratch, f"mariadb{name}")
+        self.mariadb.options += database_options
         self.mariadb.start()
         self.bao = OpenBao(scratch, f"openbao{name}")
         self.bao.start()
@@ -136,6 +137,9 @@ class Stand:
 
     def provision(self, **settings):
         settings.setdefault("dbinfo", self.dbinfo())
+        # A lease is renewed by 70 % of its TTL and replaced at 90 %. A test that relies on a renewal therefore needs a TTL of
+        # about 10 s to survive a stall of 2 s. Shorter leases belong in the simulation (tests/sim).
+        settings = {"default_ttl": "1h", "max_ttl": "24h", **settings}
         self.settings = provision.Settings(connection=self.mariadb.connection, database_kind=self.mariadb.kind, **settings)
         provision.provision(self.vault, self.names, self.settings, self.mariadb.sql, schema(), policy_text(self.names))
         return self

@@ -80,12 +80,12 @@ def test_a_wrapped_secret_id_that_somebody_unwrapped_first_is_told(stand):
 
 
 def test_the_token_is_renewed(stand):
-    """A token of 6 s that may live on is renewed, not replaced by a login."""
+    """A token of 10 s that may live on is renewed, not replaced by a login."""
     made = Made(stand)
-    stand.provision(**CALM, token_ttl="6s", token_max_ttl="1h").start_agent()
+    stand.provision(**CALM, token_ttl="10s", token_max_ttl="1h").start_agent()
     version = stand.secret("db")["version"]
     wait_until("two renewals", lambda: sum(e["type"] == "response" and e["request"]["path"] == "auth/token/renew-self"
-                                           for e in made.entries()) >= 2, 20)
+                                           for e in made.entries()) >= 2, 30)
     assert stand.secret("db")["version"] == version
     assert stand.agent.health() == 200
 

@@ -54,24 +54,23 @@ def test_one_of_two_apps_is_stopped_during_a_replacement(stand):
 
 @side_by_side
 def test_one_forbidden_secret_among_ten(stand):
-    """Nine are untouched for two lease lives; the tenth is tried slowly, and the token is asked once in 10 s."""
-    stand.provision(default_ttl="4s", max_ttl="1h", quota=False)
+    """Nine are untouched for longer than their TTL; the tenth is tried slowly, and the token is asked once in 10 s."""
+    stand.provision(default_ttl="10s", max_ttl="1h", quota=False)
     forbidden_path = f"{stand.names.kv1_mount}/notes/other"
     blocks = "".join(block(stand, f"db{i}", stand.names.creds_path, "mint_burst = 12") for i in range(6))
     blocks += block(stand, "forbidden", forbidden_path, "required = false", 'refresh = "1s"')
-    made = Made(stand)
+    made, began = Made(stand), time.monotonic()
     stand.start_agent(mint_burst=12, secrets=blocks, refresh="1s")
     before = versions(stand)
     assert len(before) == 10 and before.pop("forbidden") == 0
     renewals = len(made.asked("sys/leases/renew"))
-    # Seven leases of 4 s are renewed at 60-70 %: in two lives each at least twice.
-    wait_until("two lease lives", lambda: len(made.asked("sys/leases/renew")) >= renewals + 7 * 3, 20, 0.1)
+    wait_until("two renewals of each lease", lambda: len(made.asked("sys/leases/renew")) >= renewals + 7 * 2, 30, 0.1)
     after = versions(stand)
     after.pop("forbidden")
     assert after == before
     assert (made.logins(), made.leases()) == (1, 7)
     assert len(made.asked(forbidden_path)) <= 4
-    assert len(made.asked("auth/token/lookup-self")) <= 3
+    assert len(made.asked("auth/token/lookup-self")) <= 3 + (time.monotonic() - began) // 10
     forbidden = status_of(stand.agent, "forbidden")
     assert "permission denied" in forbidden["last_error"] and "403" in forbidden["last_error"]
     assert stand.agent.health() == 200
@@ -145,13 +144,13 @@ def test_ten_thousand_rejects_cause_at_most_the_budget(stand):
 @side_by_side
 def test_rate_limit_holds_and_renewals_go_first(stand):
     """60 secrets that all want to be read each second, 20 requests a second: never more, and the lease is kept."""
-    stand.provision(default_ttl="4s", max_ttl="1h", quota=False)
+    stand.provision(default_ttl="10s", max_ttl="1h", quota=False)
     blocks = "".join(block(stand, f"kv{i}", stand.names.kv1_path, 'refresh = "1s"') for i in range(60))
     agent, made = stand.make_agent(secrets=blocks), Made(stand)
     began = time.time()
     agent.start(env={"VAULT_RATE_LIMIT": "20:20"})
     version = version_of(stand)
-    wait_until("three renewals", lambda: len(made.asked("sys/leases/renew")) >= 3, 20, 0.1)
+    wait_until("two renewals", lambda: len(made.asked("sys/leases/renew")) >= 2, 30, 0.1)
     assert version_of(stand) == version
     assert made.leases() == 1
     times = sorted(audit_time(e) for e in made.requests())
@@ -214,14 +213,14 @@ def skewed(bao, seconds):
 @side_by_side
 def test_a_vault_with_another_clock_is_told_and_harms_nothing(stand):
     """An hour ahead: leases are counted by our own clock, status and metrics name the difference."""
-    stand.provision(default_ttl="6s", max_ttl="1h", quota=False)
+    stand.provision(default_ttl="10s", max_ttl="1h", quota=False)
     agent = stand.make_agent()
     with skewed(stand.bao, 3600) as address:
         text = agent.config_text().replace(stand.bao.address, address)
         agent.config_text = lambda: text
         agent.start()
         version, made = version_of(stand), Made(stand)
-        wait_until("two renewals", lambda: len(made.asked("sys/leases/renew")) >= 2, 20, 0.1)
+        wait_until("two renewals", lambda: len(made.asked("sys/leases/renew")) >= 2, 30, 0.1)
         assert version_of(stand) == version
         assert 3590 < agent.status()["vault"]["clock_skew_seconds"] < 3610
         metrics = ask(http.client.HTTPConnection("127.0.0.1", agent.metrics_port, timeout=5), "GET", "/metrics").text

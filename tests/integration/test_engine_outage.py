@@ -33,7 +33,7 @@ def stand(request, scratch, servers):
 @pytest.fixture
 def short(request, scratch, servers):
     """A second stand, whose lease does not outlive the outage."""
-    stand = Stand(scratch, servers, LOG_DIR).provision(default_ttl="4s", max_ttl="1h", quota=False)
+    stand = Stand(scratch, servers, LOG_DIR).provision(default_ttl="8s", max_ttl="1h", quota=False)
     stand.start_agent(grace="1s")
     yield stand
     finish(request, stand)
@@ -46,7 +46,7 @@ def asked(stand, name="db"):
 @pytest.mark.fault(2)
 def test_sealed_for_longer_than_half_a_lease_and_beyond_the_end_of_another(stand, short):
     """
-    20 s: renewed after the unseal, nothing minted, no failed request. 4 s: not served after its end, with the reason;
+    20 s: renewed after the unseal, nothing minted, no failed request. 8 s: not served after its end, with the reason;
     again within 2 s of the unseal and what Vault takes, with one lease. Neither logs in.
     An agent killed meanwhile serves what it saved.
     """
@@ -56,7 +56,7 @@ def test_sealed_for_longer_than_half_a_lease_and_beyond_the_end_of_another(stand
     with under_load(stand, "sealed"):
         stand.bao.seal()
         began = time.monotonic()
-        gone = wait_until("the end of the short one", lambda: a if (a := asked(short)).status == 503 else None, 10, 0.1)
+        gone = wait_until("the end of the short one", lambda: a if (a := asked(short)).status == 503 else None, 15, 0.1)
         assert "sealed" in gone.text, gone.text
         assert "retry-after" in gone.headers
         assert short.agent.health() == 503

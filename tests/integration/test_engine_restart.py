@@ -89,10 +89,10 @@ def test_stop_and_start_adopts_everything(stand):
 @side_by_side
 def test_what_ended_while_nobody_was_there_is_not_served(stand):
     """Down for longer than the lease: one new lease under the saved token, and no login."""
-    stand.provision(default_ttl="3s", max_ttl="6s", quota=False).start_agent()
+    stand.provision(default_ttl="10s", max_ttl="10s", quota=False).start_agent()
     first, made = stand.secret("db"), Made(stand)
     stand.agent.stop(signal.SIGKILL)
-    wait_until("the database user's end", lambda: first["data"]["username"] not in stand.users(), 15)
+    wait_until("the database user's end", lambda: first["data"]["username"] not in stand.users(), 30)
     relaunch(stand.agent)
     second = stand.secret("db")
     assert second["version"] > first["version"]
@@ -283,7 +283,7 @@ def test_a_wrapped_secret_id_that_comes_early_is_unwrapped_at_once_and_kept(stan
     token, made = accessor(stand), Made(stand)
     old = [key for key in stand.vault.call("LIST", stand.names.secret_id_path)["data"]["keys"]]
     before = saved_secret_id(stand.agent)
-    put_file(stand.agent, "secret-id", provision.wrapped_secret_id(stand.vault, stand.names, ttl="5s"))
+    put_file(stand.agent, "secret-id", provision.wrapped_secret_id(stand.vault, stand.names, ttl="30s"))
     wait_for_log(stand.agent, "new login credentials were read")
     wait_until("the unwrapped secret-id in the state", lambda: saved_secret_id(stand.agent) not in (None, before), 5)
     assert made.logins() == 0

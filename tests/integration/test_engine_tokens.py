@@ -100,7 +100,7 @@ def test_a_renewed_token_moves_the_end_that_readers_are_told(stand):
 @side_by_side
 def test_the_token_at_its_max_ttl(stand):
     """It is replaced before it ends: one login, one lease a dynamic secret; the old one is revoked."""
-    stand.provision(**CALM, token_ttl="7s", token_max_ttl="14s")  # the second renewal leaves a last life of 4 s or more
+    stand.provision(**CALM, token_ttl="10s", token_max_ttl="15s")  # the first renewal is capped, and leaves 8 s or more
     stand.start_agent(grace="1s")
     stand.start_app()
     before, old, made = versions(stand), accessor(stand), Made(stand)
@@ -135,11 +135,11 @@ def test_a_batch_token(stand):
 @side_by_side
 def test_a_periodic_token_is_renewed_for_ever(stand):
     """Its max_ttl does not bind it, its leases stay."""
-    stand.provision(**CALM, token_ttl="3s", token_max_ttl="5s")
-    set_role(stand, token_period="3s")
+    stand.provision(**CALM, token_ttl="10s", token_max_ttl="11s")
+    set_role(stand, token_period="10s")
     stand.start_agent()
     before, made = versions(stand), Made(stand)
-    wait_until("five renewals", lambda: len(made.asked("auth/token/renew-self")) >= 5, 30, step=0.1)
+    wait_until("a renewal after max_ttl", lambda: len(made.asked("auth/token/renew-self")) >= 2, 30, step=0.1)
     assert (made.logins(), made.leases()) == (0, 0)
     assert versions(stand) == before
     assert user_of(stand) in stand.users()
@@ -219,15 +219,15 @@ def test_a_token_that_may_not_renew_itself_is_replaced_before_it_ends(stand):
 @side_by_side
 def test_a_token_that_may_not_look_itself_up(stand):
     """Rule 7: said once; a 403 does not condemn it, a failed renewal leads to one login."""
-    stand.provision(**CALM, token_ttl="6s", token_max_ttl="1h")
+    stand.provision(**CALM, token_ttl="10s", token_max_ttl="1h")
     set_policy(stand, without="auth/token/lookup-self")
     stand.start_agent(grace="1s")
     wait_for_log(stand.agent, 'path "auth/token/lookup-self"')
     user, made = user_of(stand), Made(stand)
-    wait_until("a renewal", lambda: made.asked("auth/token/renew-self"), 10, 0.1)
+    wait_until("a renewal", lambda: made.asked("auth/token/renew-self"), 20, 0.1)
     assert (made.logins(), made.leases()) == (0, 0)
     stand.vault.write("auth/token/revoke-accessor", {"accessor": accessor(stand)})
-    wait_until("another user", lambda: stand.agent.health() == 200 and user_of(stand) != user, 15, 0.1)
+    wait_until("another user", lambda: stand.agent.health() == 200 and user_of(stand) != user, 25, 0.1)
     wait_until("a user that lives", lambda: user_of(stand) in stand.users(), 10)
     assert (made.logins(), made.leases()) == (1, 1)
 

@@ -312,13 +312,13 @@ def test_what_the_policy_forbids_to_all_is_said_once_a_token(scene):
 @scene_of
 def test_one_path_that_always_resets_is_no_outage(scene):
     """Its own back-off counts and nobody else is touched; sys/health is asked no more often than it fails."""
-    scene.model.lease_ttl = 5
+    scene.model.lease_ttl = 10
     scene.vault.script("kv/notes/dbinfo", forever({"reset": "request"}))
     scene.start(secret("db"), secret("odd", "kv/notes/dbinfo", "required = false", 'refresh = "1s"'))
     scene.vault.wait_for("kv/notes/dbinfo", 1)
     began, renewed = time.monotonic(), scene.count("sys/leases/renew")
     with scene.calm():
-        wait_until("two renewals", lambda: scene.count("sys/leases/renew") >= renewed + 2, 15, 0.1)
+        wait_until("a renewal", lambda: scene.count("sys/leases/renew") > renewed, 20, 0.1)
     # 1 s x2 with full jitter: at the very least 0.1, 0.2, 0.4, 0.8, 1.5 s apart.
     tries = scene.agent.process.log_text().count("odd: reading failed")
     assert 2 <= tries <= 6 + (time.monotonic() - began) / 1.5
@@ -376,11 +376,11 @@ def test_a_clock_that_is_far_off_is_told_once(scene):
     """A Date an hour ahead: a warning and a gauge, and nothing else comes of it."""
     ahead = time.strftime("%a, %d %b %Y %H:%M:%S GMT", time.gmtime(time.time() + 3600))
     scene.vault.script("*", forever({"usual": True, "headers": {"Date": ahead}}))
-    scene.model.lease_ttl = 5
+    scene.model.lease_ttl = 10
     before, _ = start_with(scene, ["db"])
-    scene.vault.wait_for("sys/leases/renew", 1, 10)
+    scene.vault.wait_for("sys/leases/renew", 1, 20)
     assert 3500 < scene.metric("leasekeeper_vault_clock_skew_seconds") < 3700
     assert scene.agent.process.log_text().count("Vault's clock is") == 1
     assert scene.versions() == before
     scene.vault.script("*", [])
-    wait_until("the gauge to be back", lambda: scene.metric("leasekeeper_vault_clock_skew_seconds") == 0, 10, 0.1)
+    wait_until("the gauge to be back", lambda: scene.metric("leasekeeper_vault_clock_skew_seconds") == 0, 20, 0.1)

@@ -153,15 +153,15 @@ def test_what_hangs_holds_up_nobody_else(scene):
     """Mints and readings that never come back: the others are fetched all the same, they and the token renewed in time."""
     scene.vault.script("database/creds/stuck*", forever({"half_open": True}))
     scene.vault.script("kv/stuck*", forever({"half_open": True}))
-    scene.model.lease_ttl, scene.model.token_ttl = 6, 6
+    scene.model.lease_ttl, scene.model.token_ttl = 10, 10
     stuck = [secret(f"stuck{i}", None, "required = false") for i in range(6)]
     stuck += [secret(f"stuck-kv{i}", f"kv/stuck{i}", "required = false") for i in range(6)]
     began = time.monotonic()
     scene.start(secret("db"), secret("other"), *stuck)
     assert time.monotonic() - began < 12
     before = scene.versions()
-    scene.vault.wait_for("sys/leases/renew", 6, 20)
-    scene.vault.wait_for("auth/token/renew-self", 2, 20)
+    scene.vault.wait_for("sys/leases/renew", 4, 30)
+    scene.vault.wait_for("auth/token/renew-self", 2, 30)
     after = scene.versions()
     assert after == before and after["db"] and not after["stuck0"]
     assert {scene.status_of(name)["state"] for name in ("db", "other")} == {"valid"}

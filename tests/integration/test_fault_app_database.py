@@ -32,7 +32,8 @@ LONGEST = "\N{PILE OF POO}" * 4096  # 16 KiB
 
 @pytest.fixture(scope="module")
 def own_pair(scratch):
-    pair = Pair(scratch, name="-refusing")
+    # Without TLS, which MySQL offers by default, so that a proxy can read the protocol.
+    pair = Pair(scratch, name="-refusing", database_options=["--tls-version="] if is_mysql() else [])
     yield pair
     pair.stop()
 

@@ -74,7 +74,7 @@ def test_a_storm_of_interrupted_calls(stand):
     """A thousand signals a second in both daemons, while credentials are renewed and replaced under load: as if nothing were."""
     def storm_in(name):
         return {"LD_PRELOAD": preload("storm"), "STORM_IN": name}
-    stand.provision(default_ttl="5s", max_ttl="1h", quota=False)
+    stand.provision(default_ttl="10s", max_ttl="1h", quota=False)
     stand.make_agent(grace="1s").start(env=storm_in("leasekeeperd"))
     app = stand.start_app()
     assert app.stop() == 0
@@ -85,7 +85,7 @@ def test_a_storm_of_interrupted_calls(stand):
             assert stand.agent.ask("POST", f"/agent/v1/rotate/{name}").status in (200, 202)
             wait_for_other_version(stand, before[name], name)
         made = Made(stand)
-        wait_until("two renewals", lambda: len(made.asked("sys/leases/renew")) >= 2, 20, 0.1)
+        wait_until("a renewal", lambda: made.asked("sys/leases/renew"), 20, 0.1)
 
 
 @pytest.mark.fault(27)

@@ -220,7 +220,7 @@ def make_database(stand, namespace):
         "plugin_name": "mysql-database-plugin", "allowed_roles": "*", "username": admin, "password": "admin",
         "connection_url": "{{username}}:{{password}}@" + stand.mariadb.connection + "/"})
     stand.vault.write(f"{namespace}/db/roles/{stand.tag}in", {
-        "db_name": "x", "default_ttl": "4s", "max_ttl": "1h",
+        "db_name": "x", "default_ttl": "10s", "max_ttl": "1h",
         "creation_statements": ["CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}'"]})
     return f"db/creds/{stand.tag}in", f"{stand.tag}in"
 

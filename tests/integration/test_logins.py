@@ -56,7 +56,7 @@ def lives_on(stand, kind):
     assert time.monotonic() - began < 4
     assert logins(made, method) == 1
     first = accessor(stand)
-    wait_until("a renewal", lambda: made.asked("auth/token/renew-self"), 10, 0.1)
+    wait_until("a renewal", lambda: made.asked("auth/token/renew-self"), 20, 0.1)
     assert accessor(stand) == first
     method.put(agent, method.good())
     wait_until("another token", lambda: accessor(stand) != first, 20, 0.05)
@@ -232,12 +232,12 @@ def test_another_user_after_a_refusal_is_tried_at_once(stand):
 def test_cert_of_the_vault_block_after_a_restart(stand):
     """The pair is the one that all requests show; a token that was adopted is still renewed over the one that it was made with."""
     method, agent, made = make(stand, Cert)
-    stand.vault.write(f"auth/{method.mount}/certs/notes", {"token_ttl": "4s", "token_max_ttl": "24h"})
+    stand.vault.write(f"auth/{method.mount}/certs/notes", {"token_ttl": "10s", "token_max_ttl": "24h"})
     agent.config.method = f'method "cert" {{ mount_path = "auth/{method.mount}" }}'
     agent.write_config()
     path = os.path.join(agent.conf, "credential")
     env = {"VAULT_CLIENT_CERT": path, "VAULT_CLIENT_KEY": f"{path}-key"}
-    other = method.good()  # not while the token's 4 s run
+    other = method.good()  # not while the token's 10 s run
     method.put(agent, method.good())
     agent.launch(env)
     agent.wait_ready(10)
@@ -247,7 +247,7 @@ def test_cert_of_the_vault_block_after_a_restart(stand):
     agent.launch(env)
     agent.wait_ready(10)
     renewals = len(made.asked("auth/token/renew-self"))
-    wait_until("two renewals", lambda: len(made.asked("auth/token/renew-self")) >= renewals + 2, 15, 0.1)
+    wait_until("two renewals", lambda: len(made.asked("auth/token/renew-self")) >= renewals + 2, 30, 0.1)
     assert accessor(stand) == first and logins(made, method) == 1
     assert "renewing the Vault token failed" not in agent.process.log_text()
 
