@@ -40,6 +40,8 @@ struct world_node { /* of a cluster: the one at http://127.0.0.1:NUMBER */
         double lag_s;   /* a secret-id that is younger is unknown to it, and after one such refusal it takes none */
         bool locked;
         bool behind;    /* it has seen no lease yet, and answers look-ups itself unless it is told what it must have seen */
+        bool dr_secondary; /* A demoted disaster recovery secondary: health is 472, everything else 400. */
+        bool cut_off;      /* A standby of HashiCorp Vault without a leader: health is 474, everything else 503. */
         unsigned asked, probed;
 };
 
@@ -55,6 +57,9 @@ struct world {
         struct world_node node[4];  /* by number */
         bool leaderless;            /* no standby can hand anything on */
         double secret_id_s;         /* when the secret-id was made */
+        bool hashicorp;             /* Behave like HashiCorp Vault: 400 for X-Vault-Inconsistent and for unclean paths. */
+        unsigned refused_headers;   /* Requests that were refused because of X-Vault-Inconsistent. */
+        const char *other_role_id;  /* A second role that accepts the same secret-id; may be NULL. */
         bool token_batch; /* logins give batch tokens */
         bool token_file; /* method "token_file", of a file "token"; else approle */
         struct world_path path[64];

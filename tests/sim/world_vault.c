@@ -139,7 +139,8 @@ static struct answer log_in(const json_t *body)
                 return refuse(500, "missing role_id");
         if (!secret_id || *secret_id == '\0')
                 return refuse(400, "missing secret_id");
-        if (strcmp(role_id, "role") != 0 || strcmp(secret_id, world.secret_id) != 0) {
+        if ((strcmp(role_id, "role") != 0 && !(world.other_role_id && strcmp(role_id, world.other_role_id) == 0)) ||
+            strcmp(secret_id, world.secret_id) != 0) {
                 world.refused_logins++;
                 return refuse(400, "invalid role or secret ID");
         }
@@ -322,15 +323,42 @@ static bool is_read(const char *path)
         return strncmp(path, "kv/", strlen("kv/")) == 0 || strcmp(path, "sys/health") == 0;
 }
 
+/* Responses that only HashiCorp Vault gives. Status 0 means that the request is handled as usual. */
+static struct answer hashicorp_answer(const struct http_call *c)
+{
+        const struct world_node *n = c->client->node;
+
+        if (strcmp(c->path, "sys/health") == 0 && (n->dr_secondary || n->cut_off))
+                return (struct answer){
+                        .status = n->dr_secondary ? 472 : 474,
+                        .body = json_pack("{s:b, s:b, s:b}", "initialized", 1, "sealed", 0, "standby", n->cut_off)};
+        if (world.hashicorp && c->forwards) {
+                world.refused_headers++;
+                return refuse(400, "forwarding via header X-Vault-Inconsistent=forward-active-node disabled in "
+                                   "configuration");
+        }
+        if (world.hashicorp && (strstr(c->path, "//") || strstr(c->path, "/./") || strstr(c->path, "/../")))
+                return refuse(400, "");
+        if (n->dr_secondary)
+                return refuse(400, "path disabled in replication DR secondary mode");
+        if (n->cut_off)
+                return refuse(503, "no active Vault instance found");
+        return (struct answer){0};
+}
+
 /* What a node of a cluster answers otherwise than Vault alone. Status 0: nothing. */
 static struct answer node_answer(struct http_call *c)
 {
         struct world_node *n = c->client->node;
         bool is_login = strcmp(c->path, "auth/approle/login") == 0;
+        struct answer of_hashicorp;
 
         n->asked++;
         if (n->away)
                 return (struct answer){.status = -1};
+        of_hashicorp = hashicorp_answer(c);
+        if (of_hashicorp.status != 0)
+                return of_hashicorp;
         if (n->standby && world.leaderless && !is_read(c->path))
                 return (struct answer){.status = 307, .location = "http://127.0.0.1:9/v1/x"};
         if (n->standby && strcmp(c->path, "sys/health") == 0)
@@ -365,7 +393,8 @@ static struct answer answer_of(struct http_call *c)
         if (strcmp(c->path, "sys/health") == 0) {
                 world.probes++;
                 return (struct answer){.status = world.sealed ? 503 : 200,
-                                       .body = json_pack("{s:b, s:b}", "initialized", true, "sealed", world.sealed)};
+                                       .body = json_pack("{s:b, s:b, s:s*}", "initialized", true, "sealed",
+                                                         world.sealed, "cluster_id", world.hashicorp ? "ab-1" : NULL)};
         }
         if (world.sealed)
                 return refuse(503, "Vault is sealed");
