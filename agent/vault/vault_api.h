@@ -61,7 +61,7 @@ void vault_request_done(struct vault_request *r);
 
 enum vault_outcome {
         VAULT_OK,          /* 200, 202, 204 and what this operation needs is there and sane */
-        VAULT_UNREACHABLE, /* no answer: transport, TLS, timeout; or one that is not Vault's own, whatever its status. (An answer over 1 MiB is VAULT_MALFORMED, a request that cannot be
+        VAULT_UNREACHABLE, /* no answer: transport, TLS, timeout; or one that is not Vault's own, whatever its status. (An answer over 32 MiB is VAULT_MALFORMED, a request that cannot be
                               sent as it stands VAULT_REFUSED: they concern one path, not Vault.) */
         VAULT_UNAVAILABLE, /* 412, 472, 473, 5xx but 501: try again */
         VAULT_SEALED,      /* 503 with "sealed"; 503 of sys/health; 501 */
@@ -131,6 +131,7 @@ struct vault_reply {
         bool looks_kv2;             /* READ: has all that an answer of KV version 2 has. The mount says what it is, not its content */
         struct vault_auth auth;     /* LOGIN, TOKEN_RENEW (the token only after LOGIN, and where a WRITE gave one; also where the answer cannot be used, to be revoked) */
         struct vault_token_info token; /* TOKEN_LOOKUP */
+        json_t *token_meta;         /* TOKEN_LOOKUP: data.meta (role, username, cert_name); NULL if absent */
         char *creation_path;        /* WRAP_LOOKUP */
 };
 

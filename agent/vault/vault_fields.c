@@ -230,6 +230,8 @@ static const char *read_token(const json_t *body, struct vault_reply *r)
                 return "renewable is neither true nor false";
         if (!count(data, "num_uses", &t->num_uses))
                 return "num_uses is no number";
+        if (json_is_object(json_object_get(data, "meta")))
+                r->token_meta = json_incref(json_object_get(data, "meta"));
         t->is_batch = type && strcmp(type, "batch") == 0;
         json_array_foreach (policies, i, policy)
                 t->is_root = t->is_root || (json_is_string(policy) && strcmp(json_string_value(policy), "root") == 0);

@@ -331,7 +331,7 @@ static void read_answer(enum vault_op op, const struct http_client_reply *http, 
         bool is_own;
 
         r->outcome = VAULT_UNREACHABLE;
-        r->node_word = op == VAULT_HEALTH ? VAULT_NODE_UNKNOWN : vault_error_node(http, body);
+        r->node_word = op == VAULT_HEALTH && http->status != 474 ? VAULT_NODE_UNKNOWN : vault_error_node(http, body);
         is_own = is_vaults_own(op, http, body);
         if (is_own || has_content(op, http->status, body)) {
                 r->outcome = outcome_of(op, http->status, body);
@@ -383,6 +383,7 @@ void vault_reply_done(struct vault_reply *r)
         json_decref(r->data);
         secret_free(r->data_text);
         json_decref(r->inner);
+        json_decref(r->token_meta);
         secret_free(r->inner_text);
         *r = (struct vault_reply){0};
 }
