@@ -10,6 +10,7 @@
 #include "agent/keeper/keepers_wanted.h"
 #include "agent/pki/keymaker.h"
 #include "agent/login/auth.h"
+#include "agent/rules/token.h"
 #include "agent/state/state.h"
 #include "common/mem.h"
 #include "common/name_map.h"
