@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <malloc.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -45,6 +46,31 @@ void harden_launcher(void)
 {
         open_standard_descriptors();
         stop_dumping();
+}
+
+/* A handler that is already installed, such as a profiler's, stays. */
+static void ignore_if_default(int signo)
+{
+        struct sigaction now;
+
+        if (sigaction(signo, NULL, &now) == 0 && now.sa_handler == SIG_DFL)
+                (void)signal(signo, SIG_IGN);
+}
+
+/* See harden.h. */
+void harden_signals(void)
+{
+        static const int stray[] = {SIGUSR1,  SIGUSR2, SIGALRM, SIGVTALRM, SIGPROF,
+                                    SIGIO,    SIGPWR,  SIGPIPE, SIGXCPU,   SIGXFSZ,
+#ifdef SIGSTKFLT
+                                    SIGSTKFLT
+#endif
+        };
+
+        for (size_t i = 0; i < array_len(stray); i++)
+                ignore_if_default(stray[i]);
+        for (int signo = SIGRTMIN; signo <= SIGRTMAX; signo++)
+                ignore_if_default(signo);
 }
 
 /* See harden.h. */

@@ -14,6 +14,8 @@ void harden_process(void);
  * too, and descriptors 0-2 open.
  */
 void harden_launcher(void);
+/* For a daemon: ignore the signals that would kill it although they neither ask it to stop nor report a crash. */
+void harden_signals(void);
 
 /*
  * Allocators that wipe on free and on a moving realloc, for the libraries that take hooks (curl, jansson, OpenSSL, libevent). Without

@@ -47,6 +47,10 @@ int log_level_parse(const char *text, enum log_level *ret_level)
 {
         if (strcasecmp(text, "err") == 0)
                 text = "error";
+        else if (strcasecmp(text, "warning") == 0)
+                text = "warn";
+        else if (strcasecmp(text, "notice") == 0)
+                text = "info";
         for (size_t i = 0; i < array_len(level_names); i++) {
                 if (strcasecmp(text, level_names[i]) == 0) {
                         *ret_level = (enum log_level)i;

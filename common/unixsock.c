@@ -55,6 +55,18 @@ static int check_folder(const char *path)
         return (st.st_mode & S_IWOTH) && !(st.st_mode & S_ISVTX) ? -EPERM : 0;
 }
 
+/* Neither follows a symlink that somebody put in the socket's place. */
+static int set_owner_and_mode(const char *path, mode_t mode, gid_t gid)
+{
+        if (gid != (gid_t)-1 && fchownat(AT_FDCWD, path, (uid_t)-1, gid, AT_SYMLINK_NOFOLLOW) < 0)
+                return -errno;
+        if (fchmodat(AT_FDCWD, path, mode, AT_SYMLINK_NOFOLLOW) == 0)
+                return 0;
+        if (errno != EOPNOTSUPP) /* the C library needs /proc for it; without, the folder's rights must do */
+                return -errno;
+        return chmod(path, mode) < 0 ? -errno : 0;
+}
+
 /* Return: 0 where the path is free now, -errno. */
 static int remove_dead_socket(const char *path)
 {
@@ -66,6 +78,11 @@ static int remove_dead_socket(const char *path)
         if (!S_ISSOCK(st.st_mode))
                 return -EEXIST;
         r = unixsock_connect(path, &fd);
+        if (r == -EACCES && st.st_uid == geteuid() && set_owner_and_mode(path, st.st_mode | S_IWUSR, (gid_t)-1) == 0) {
+                /* A process that was killed between bind() and chmod() leaves mode 0, which refuses its owner too. */
+                r = unixsock_connect(path, &fd);
+                (void)set_owner_and_mode(path, st.st_mode, (gid_t)-1);
+        }
         if (r == 0) {
                 close(fd);
                 return -EADDRINUSE;
@@ -75,18 +92,6 @@ static int remove_dead_socket(const char *path)
         if (r != -ECONNREFUSED && r != -ENOENT)
                 return r;
         return unlink(path) < 0 && errno != ENOENT ? -errno : 0;
-}
-
-/* Neither follows a symlink that somebody put in the socket's place. */
-static int set_owner_and_mode(const char *path, mode_t mode, gid_t gid)
-{
-        if (gid != (gid_t)-1 && fchownat(AT_FDCWD, path, (uid_t)-1, gid, AT_SYMLINK_NOFOLLOW) < 0)
-                return -errno;
-        if (fchmodat(AT_FDCWD, path, mode, AT_SYMLINK_NOFOLLOW) == 0)
-                return 0;
-        if (errno != EOPNOTSUPP) /* the C library needs /proc for it; without, the folder's rights must do */
-                return -errno;
-        return chmod(path, mode) < 0 ? -errno : 0;
 }
 
 int unixsock_listen(const char *path, mode_t mode, gid_t gid, int backlog, int *ret_fd)

@@ -15,8 +15,10 @@ static void claim_paths(struct config_reader *r)
 
         config_claim(r, CLAIM_FOLDER, c->state_dir, "state_dir", r->state_dir_where ? r->state_dir_where : r->top);
         for (size_t i = 0; i < config_auth_settings(&c->auth); i++)
-                config_claim(r, CLAIM_INPUT, config_auth_file(&c->auth, i), c->auth.method->settings[i].name,
-                             auth_where);
+                if (!(c->auth.method->settings[i].what &
+                      SETTING_PEM)) /* one file may hold both, and a template may renew it */
+                        config_claim(r, CLAIM_INPUT, config_auth_file(&c->auth, i), c->auth.method->settings[i].name,
+                                     auth_where);
 }
 
 static int compare_names(const void *a, const void *b)
