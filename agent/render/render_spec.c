@@ -20,7 +20,8 @@ static struct secret *parameters_of(const struct template_ask *ask)
 
 struct spec render_spec_of(const struct template_ask *ask)
 {
-        struct spec spec = {.path = mem_strdup(ask->path), .list = ask->kind == TEMPLATE_LIST};
+        bool decode = ask->kind == TEMPLATE_READ || ask->kind == TEMPLATE_PKI;
+        struct spec spec = {.path = spec_clean_path(ask->path, decode), .list = ask->kind == TEMPLATE_LIST};
 
         if (ask->kind == TEMPLATE_WRITE || ask->kind == TEMPLATE_PKI)
                 spec.parameters = parameters_of(ask);

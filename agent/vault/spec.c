@@ -7,7 +7,10 @@
 #include "common/buf.h"
 #include "common/json_text.h"
 #include "common/mem.h"
+#include "common/parse.h"
 #include "common/secret.h"
+
+#define BLANKS " \t\r\n\v\f"
 
 const char *const key_type_texts[KEY_TYPES] = {
         [KEY_EC_P256] = "ec-p256",   [KEY_EC_P384] = "ec-p384",   [KEY_RSA_2048] = "rsa-2048",
@@ -248,4 +251,48 @@ bool spec_verb_is(const struct spec *s, const char *verb)
                 }
         }
         return word && strcspn(word, "/") == strlen(verb) && strncmp(word, verb, strlen(verb)) == 0;
+}
+
+/* Return: new. Text that is not valid percent-encoding of a printable name is meant literally, as in "100%". */
+static char *decoded(const char *text, size_t len)
+{
+        char *plain = NULL;
+        size_t plain_len;
+        bool valid = parse_percent(text, len, false, &plain, &plain_len) == 0 && parse_is_utf8(plain, plain_len);
+
+        for (size_t i = 0; valid && i < plain_len; i++)
+                valid = (unsigned char)plain[i] >= 0x20 && plain[i] != 0x7f;
+        if (valid)
+                return plain;
+        mem_free(plain);
+        return mem_strndup(text, len);
+}
+
+char *spec_clean_path(const char *written, bool decode)
+{
+        const char *begin = written + strspn(written, BLANKS), *end = begin + strlen(begin), *query;
+        cleanup_free char *path = NULL;
+        size_t len = 0;
+
+        while (end > begin && strchr(BLANKS, end[-1]))
+                end--;
+        query = strstr(begin, "?version=");
+        if (!query)
+                query = end;
+        path = decode ? decoded(begin, (size_t)(query - begin)) : mem_strndup(begin, (size_t)(query - begin));
+        for (const char *part = path; *(part += strspn(part, "/"));) {
+                size_t part_len = strcspn(part, "/");
+
+                if (part_len == 2 && strncmp(part, "..", 2) == 0) {
+                        while (len > 0 && path[--len] != '/')
+                                ;
+                } else if (part_len > 1 || *part != '.') {
+                        if (len > 0)
+                                path[len++] = '/';
+                        memmove(path + len, part, part_len);
+                        len += part_len;
+                }
+                part += part_len;
+        }
+        return mem_printf("%.*s%.*s", (int)len, path, (int)(end - query), query);
 }

@@ -46,4 +46,10 @@ bool spec_is_read(const struct spec *s);                  /* a GET of its path i
 bool spec_gives_token(const struct spec *s);              /* auth/MOUNT/login, and what makes tokens: nobody gets any */
 bool spec_verb_is(const struct spec *s, const char *verb); /* MOUNT/.../VERB/ROLE */
 
+/*
+ * Return: new: a template's path as Vault expects it, without surrounding white space and without empty, "." or ".." segments.
+ * decode: undo percent-encoding first, as Vault Agent does for reads and pkiCert, but not for writes and lists.
+ */
+char *spec_clean_path(const char *written, bool decode);
+
 #endif
