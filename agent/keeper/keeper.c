@@ -153,6 +153,7 @@ void keeper_drop_unpublished(struct keeper *k)
         if (k->unpublished)
                 store_version_done(k->unpublished);
         k->unpublished = mem_free(k->unpublished);
+        k->unconfirmed = false;
 }
 
 void keeper_mint_over(struct keeper *k)

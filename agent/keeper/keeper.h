@@ -48,6 +48,9 @@ struct keeper { /* by size, not by sense, at its end: ten thousand of them are t
         bool waits_for_mount;     /* somebody else asks about what may be its mount */
         bool kind_known;          /* an answer told, of what is configured */
         bool said_budget;         /* the wait for the budget was told */
+        bool unconfirmed;         /* `unpublished` is a saved version that Vault has yet to confirm */
+        bool in_template;         /* a template has asked for it */
+        uint8_t refusals;         /* consecutive reads that Vault denied */
         bool stopped;             /* the agent ends: no step any more */
         bool has_heir;            /* another one has its name, and its place in the state */
         bool finished;            /* nothing is left to do; freed in the loop's next turn */
@@ -68,6 +71,7 @@ struct keepers {
         bool begun;   /* all that the state holds is known */
         bool can_ask; /* the gate is open and there is a token */
         bool save_failing;
+        bool drops_refused; /* see keepers_drop_refused() */
         bool said_no_look_up, said_no_revoke; /* of the current token: once for all secrets */
         struct farewell *farewell;            /* keepers_farewell.c; NULL before the end */
         void (*on_finished)(void *arg);       /* the same: not NULL: nothing new is asked for, and it waits for mints */

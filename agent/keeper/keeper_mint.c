@@ -117,6 +117,7 @@ static void begin_life(struct keeper *k, const struct source_content *c)
 
 static void take_content(struct keeper *k, const struct vault_reply *reply, const struct source_content *c)
 {
+        keeper_drop_unpublished(k); /* a saved version that was withheld */
         begin_life(k, c);
         k->unpublished_usec = clock_boottime_usec();
         k->unpublished = mem_new(sizeof(*k->unpublished));

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "agent/login/auth.h"
+#include "agent/keeper/keeper_confirm.h"
 #include "agent/keeper/keeper_publish.h"
 #include "agent/store/rights.h"
 #include "agent/state/state.h"
@@ -211,7 +212,10 @@ static void publish_saved(struct keeper *k, const json_t *top, struct secret *da
                 v.made_for = spec_free(v.made_for);
         else
                 v.before = rights_load(json_object_get(top, "rights"));
-        keeper_publish(k, &v);
+        if (k->all->ctx.confirms_saved)
+                keeper_withhold(k, &v);
+        else
+                keeper_publish(k, &v);
 }
 
 /* The saved current version: served at once, to its saved end. */

@@ -1,6 +1,7 @@
 /* agent/keeper/keeper_step.c: asks life_next(), does what it says, and goes on when the answer is there. */
 #include "agent/keeper/keeper_step.h"
 
+#include "agent/keeper/keeper_confirm.h"
 #include "agent/keeper/keeper_lease.h"
 #include "agent/keeper/keeper_mint.h"
 #include "agent/keeper/keeper_publish.h"
@@ -33,6 +34,7 @@ static void lose(struct keeper *k, enum life_why why)
         cleanup_free char *text =
                 k->error && why != LIFE_WHY_GONE ? mem_printf("%s; %s", reason, k->error) : mem_strdup(reason);
 
+        keeper_drop_unpublished(k); /* a saved version that was withheld */
         stop_serving(k, number, text);
         life_lost(&k->life, why);
         store_forget_version(k->secret, number);
@@ -74,7 +76,7 @@ static bool publish(struct keeper *k)
         struct store_version v;
         uint64_t end;
 
-        if (!k->unpublished)
+        if (!k->unpublished || k->unconfirmed)
                 return true;
         expect_outputs(k);
         if (keeper_save(k) < 0) {
@@ -102,7 +104,7 @@ static void on_answer(const struct vault_reply *reply, void *arg)
 {
         struct keeper *k = arg;
 
-        k->answered(k, reply);
+        keeper_confirm_answer(k, reply);
         keeper_step(k);
         keepers_look_finished(k->all);
 }
@@ -145,7 +147,7 @@ static void begin(struct keeper *k, struct instant now, const struct life_action
         life_begin(&k->life, now, action);
         if (action->step == LIFE_MINT)
                 next = keeper_mint_begin(k, now, action, &ask);
-        else
+        else if (!keeper_confirm_ask(k, action, &ask))
                 keeper_lease_ask(k, action, &ask);
         if (next == KEEPER_MINT_KEY)
                 next = make_key(k, now, &ask);
@@ -227,6 +229,7 @@ void keeper_step(struct keeper *k)
 {
         if (k->stopped || k->finished || !publish(k))
                 return;
+        keeper_confirm_step(k);
         life_match(&k->life, keeper_is_outdated(k));
         for (unsigned i = 0; i < STEPS_MAX; i++) {
                 if (is_finished(k))

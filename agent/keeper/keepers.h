@@ -28,6 +28,7 @@ struct keepers_context { /* borrowed for the keepers' life */
         struct store *store;
         struct state *state;
         struct metrics *metrics;
+        bool confirms_saved; /* saved values are published only after Vault has confirmed them */
 };
 
 struct keepers *keepers_new(const struct keepers_context *ctx);
@@ -39,6 +40,10 @@ void keepers_load(struct keepers *all, const struct config *config);
 void keepers_begin(struct keepers *all);
 /* Another config: the difference alone (rule 14). The old config may be freed when it returns. */
 void keepers_reconfigure(struct keepers *all, const struct config *config);
+
+/* exit_on_retry_failure: a template's secret expires when Vault denies it or no longer has it. */
+void keepers_drop_refused(struct keepers *all, bool drop);
+bool keepers_await_confirmation(const struct keepers *all); /* is a saved value still being checked with Vault? */
 
 /* --- what happens above --- */
 
@@ -66,6 +71,8 @@ void keepers_stop(struct keepers *all,
 void keepers_leave(struct keepers *all); /* no secret is in the store any more, and its outputs are gone */
 /* Each lease by itself that does not go with its token. done: once all were answered, at once where there is none. */
 void keepers_revoke_rest(struct keepers *all, void (*done)(void *arg), void *arg);
+/* After the revocations: remove the state of each secret whose leases are all gone. Return: the number of leases left. */
+unsigned keepers_forget_revoked(struct keepers *all);
 
 /* --- what happens below, of the store's current version --- */
 

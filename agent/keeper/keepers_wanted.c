@@ -112,8 +112,13 @@ struct store_secret *keepers_want(struct keepers *all, const struct spec *spec, 
         struct keeper *k;
         char *name;
 
-        if (configured)
-                return store_find(all->ctx.store, configured);
+        if (configured) {
+                there = store_find(all->ctx.store, configured);
+                k = there ? store_tag(there) : NULL;
+                if (k)
+                        k->in_template = true;
+                return there;
+        }
         name = name_of(all, spec, identity, &there);
         if (there) {
                 k = store_tag(there);
@@ -128,6 +133,7 @@ struct store_secret *keepers_want(struct keepers *all, const struct spec *spec, 
         cfg->required = required;
         k = keeper_adopt(all, cfg->name, cfg);
         k->wanted = cfg;
+        k->in_template = true;
         if (!all->begun) /* keepers_begin() takes the first step */
                 return k->secret;
         loop_timer_in(k->timer, 0);
