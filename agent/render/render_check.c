@@ -70,7 +70,7 @@ static void check_calls(struct config_reader *r, struct render_config *c, struct
                 c->asks_secrets = true;
                 if (!path)
                         continue;
-                spec.path = mem_strdup(path + strspn(path, " /"));
+                spec.path = spec_clean_path(path, true);
                 if (spec_gives_token(&spec))
                         config_error_at(
                                 r, c->where,

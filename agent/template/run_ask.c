@@ -92,6 +92,19 @@ static struct value record(struct run *r, const char *type, const struct value_e
         return (struct value){.type = VALUE_RECORD, .record = made};
 }
 
+static struct value warnings_of(struct run *r, const char *json)
+{
+        struct value list;
+
+        if (!json)
+                return nil_list(r, VALUE_STRINGS);
+        list = value_from_json(r, (struct text){json, strlen(json)}, true, NULL);
+        if (list.type != VALUE_LIST)
+                return nil_list(r, VALUE_STRINGS);
+        list.type = VALUE_STRINGS;
+        return list;
+}
+
 static struct value secret_of(struct run *r, const struct template_ask *ask, const struct template_reply *reply)
 {
         struct value nothing = {.type = VALUE_NIL_POINTER}, data;
@@ -109,7 +122,7 @@ static struct value secret_of(struct run *r, const struct template_ask *ask, con
                 {TEXT("LeaseDuration"), value_int((int64_t)reply->lease_duration)},
                 {TEXT("Renewable"), value_bool(reply->renewable)},
                 {TEXT("Data"), data},
-                {TEXT("Warnings"), nil_list(r, VALUE_STRINGS)},
+                {TEXT("Warnings"), warnings_of(r, reply->warnings)},
                 {TEXT("Auth"), nothing},
                 {TEXT("WrapInfo"), nothing},
         };

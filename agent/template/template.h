@@ -80,6 +80,7 @@ struct template_reply {
         const char *data;
         size_t data_len;
         const char *request_id, *lease_id; /* NULL: "" */
+        const char *warnings;              /* a JSON list of strings; NULL: none */
         uint64_t lease_duration;           /* seconds */
         bool renewable;
 };
