@@ -181,7 +181,7 @@ static int parse_list(struct parser *p, struct hcl_node *node)
                         return expected(p, "\",\" or \"]\"");
                 r = next(p);
                 if (r == 0 && p->lx.is_json && at_sign(p, ']'))
-                        return expected(p, "a value");
+                        return fail(p, p->lx.token_line, "JSON does not allow a comma before \"]\"; remove it");
         }
         p->depth--;
         return r < 0 ? r : next(p);
@@ -203,6 +203,8 @@ static int parse_hcl_member(struct parser *p, struct hcl_node *parent)
                 if (r < 0)
                         return r;
         }
+        if (keys == 0 && at_sign(p, '{') && parent == p->tree->root && parent->items_len == 0)
+                return fail(p, p->lx.token_line, "JSON does not allow comments; remove the comment before \"{\"");
         if (keys == 0)
                 return expected(p, "a key");
         if (at_sign(p, '=')) {
@@ -258,7 +260,7 @@ static int parse_members(struct parser *p, struct hcl_node *node, bool is_root)
                         if (r < 0)
                                 return r;
                         if (p->lx.is_json && at_sign(p, '}'))
-                                return expected(p, "a key in quotes");
+                                return fail(p, p->lx.token_line, "JSON does not allow a comma before \"}\"; remove it");
                 } else if (p->lx.is_json && !at_sign(p, '}')) {
                         return expected(p, "\",\" or \"}\"");
                 }

@@ -470,6 +470,10 @@ void hcl_lexer_next(struct hcl_lexer *lx)
         } else if (strchr("=:,{}[]", *lx->pos)) {
                 lx->token = HCL_TOKEN_SIGN;
                 lx->sign = *lx->pos++;
+        } else if (has(lx, "```")) {
+                wrong(lx, "a Markdown code fence (```); remove this line");
+        } else if (lx->is_json && (has(lx, "#") || has(lx, "//") || has(lx, "/*"))) {
+                wrong(lx, "JSON does not allow comments; remove the comment");
         } else if (!blame(lx, lx->pos)) {
                 wrong(lx, "a character that has no meaning here; remove it, or put the value into quotes");
         }
