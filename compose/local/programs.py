@@ -73,6 +73,11 @@ def is_vault() -> bool:
     return vault_version().startswith("Vault")
 
 
+def reference_agent() -> str:
+    """Return the name of the agent that comes with the selected server."""
+    return "vault agent" if is_vault() else "bao agent"
+
+
 def is_mysql() -> bool:
     """Return whether the selected database is Oracle MySQL rather than MariaDB."""
     return os.environ.get("DB", "") not in ("", "mariadb")

@@ -1,4 +1,4 @@
-"""leasekeeperd beside `bao agent` with templates: start, CPU, memory, rest, and reads of what is cached."""
+"""leasekeeperd beside `bao agent` or `vault agent` with templates: start, CPU, memory, rest, and reads of what is cached."""
 
 import http.client
 import json
@@ -14,7 +14,8 @@ import ceilings
 import measure
 import report
 from measure import Cost, Results, load
-from servers import Failed, MariaDb, OpenBao, Process, Scratch, wait_until, write_private
+from programs import reference_agent
+from servers import Failed, OpenBao, Process, Scratch, new_database, wait_until, write_private
 from daemons import UnixConnection, ask, bin_dir, policy_text, schema
 import provision
 
@@ -22,7 +23,7 @@ IDLE_SECONDS = 10
 PATIENCE_SECONDS = 300
 FILE_BLOCKS = 2000  # secrets in one configuration file: leasekeeperd takes no file over 1 MiB
 POLICY = 'path "kvs/*" { capabilities = ["read"] } path "database/creds/*" { capabilities = ["read"] }'
-OURS, THEIRS, FLOOR = "leasekeeperd", "bao agent", "floor.c"
+OURS, THEIRS, FLOOR = "leasekeeperd", reference_agent(), "floor.c"
 
 
 def say(text):
@@ -34,7 +35,7 @@ class Ground:
 
     def __init__(self, kv_count, lease_count, kv_version=1):
         self.scratch = Scratch("leasekeeper-bench")
-        self.mariadb = MariaDb(self.scratch)
+        self.mariadb = new_database(self.scratch)
         self.mariadb.start()
         self.mariadb.sql("SET GLOBAL general_log = 0")
         self.bao = OpenBao(self.scratch)
@@ -42,7 +43,7 @@ class Ground:
         self.names = provision.Names()
         vault = self.bao.vault()
         settings = provision.Settings(connection=self.mariadb.connection, default_ttl="12h", max_ttl="24h", quota=False,
-                                      dbinfo={"database": self.names.database})
+                                      database_kind=self.mariadb.kind, dbinfo={"database": self.names.database})
         provision.provision(vault, self.names, settings, self.mariadb.sql, schema(), policy_text(self.names))
         provision.mount(vault, "kvs", "kv", {"version": str(kv_version)})
 
@@ -83,7 +84,7 @@ class Ground:
 
     def drop_users(self):
         """Each user that a run leaves behind makes MariaDB slower at making the next."""
-        users = self.mariadb.sql("SELECT user, host FROM mysql.global_priv WHERE user LIKE 'v-%'")
+        users = self.mariadb.sql("SELECT user, host FROM mysql.user WHERE user LIKE 'v-%'")
         if users:
             self.mariadb.sql("DROP USER " + ", ".join(f"'{user}'@'{host}'" for user, host in users))
 
@@ -268,7 +269,7 @@ class OursOnSocket(Ours):
 
 
 class Theirs(Candidate):
-    """bao agent: a template for each secret, its cache on for what is leased."""
+    """The reference agent: a template for each secret, its cache on for what is leased."""
 
     def head(self):
         return self.login() + f"""
@@ -311,9 +312,9 @@ class Bench:
 
     def run(self):
         self.tools.build()
-        say("starting OpenBao and MariaDB, writing the secrets ...")
+        say("starting the servers, writing the secrets ...")
         self.ground = Ground(max(j.kv for j in self.jobs), max(j.leases for j in self.jobs), self.kv_version)
-        self.versions["OpenBao"] = self.ground.bao.vault().read("sys/health")["version"]
+        self.versions[self.ground.bao.title] = self.ground.bao.vault().read("sys/health")["version"]
         try:
             self.noise = measure.noise()
             for job in self.jobs:
@@ -427,14 +428,14 @@ class Bench:
         largest, leases = (max(self.jobs, key=key).label for key in (lambda j: j.kv, lambda j: j.leases))
         read = "cached lease, our own call, 8"
         p99_us = self.results.value(read, socket, "p99_us")
-        return [report.Goal(f"{largest}: start, of bao agent's", "<= 0.2", self.ratio(largest, "start_s"), 3),
-                report.Goal(f"{largest}: CPU until then, of bao agent's", "<= 0.08", self.ratio(largest, "start_cpu_s"), 3),
+        return [report.Goal(f"{largest}: start, of {THEIRS}'s", "<= 0.2", self.ratio(largest, "start_s"), 3),
+                report.Goal(f"{largest}: CPU until then, of {THEIRS}'s", "<= 0.08", self.ratio(largest, "start_cpu_s"), 3),
                 report.Goal(f"{largest}: resident MB", "<= 16", self.resident_mb(largest, OURS), 1),
                 report.Goal(f"{largest}: CPU s of a reload", "<= 0.2", self.results.value(largest, OURS, "reload_cpu_s")),
                 report.Goal(f"{largest}: longest turn of the loop until all is published, ms", "<= 10",
                             self.results.value(largest, OURS, "turn_ms"), 0),
-                report.Goal(f"{leases}: start, of bao agent's", "<= 0.2", self.ratio(leases, "start_s"), 3),
-                report.Goal(f"{leases}: CPU until then, of bao agent's", "<= 0.125", self.ratio(leases, "start_cpu_s"), 3),
+                report.Goal(f"{leases}: start, of {THEIRS}'s", "<= 0.2", self.ratio(leases, "start_s"), 3),
+                report.Goal(f"{leases}: CPU until then, of {THEIRS}'s", "<= 0.125", self.ratio(leases, "start_cpu_s"), 3),
                 report.Goal(f"{smallest}: resident MB", "<= 13", self.resident_mb(smallest, socket), 1),
                 report.Goal(f"{smallest}: private MB", "<= 3", self.resident_mb(smallest, socket, "private_mib"), 1),
                 report.Goal("wake-ups at rest a second, all sizes", "0",

@@ -95,7 +95,7 @@ class Bench:
         self._start_ceilings()
 
     def _ground(self):
-        say("starting MariaDB, OpenBao and leasekeeperd ...")
+        say("starting the servers and leasekeeperd ...")
         self.mariadb = MariaDb(self.scratch)
         self.mariadb.start()
         self.started.append(self.mariadb)

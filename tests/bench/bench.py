@@ -3,6 +3,8 @@
 bench.py [app] [agent] [templates]     all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
 BENCH_ROUNDS=5 BENCH_SECONDS=3 BENCH_ONLY=go,axum    what they say
+VAULT=vault|PATH           runs Vault, with `vault agent` as the reference
+DB=mysql|PATH              runs MySQL; without the app part, whose peers use MariaDB's INSERT ... RETURNING
 
 Prints the tables and writes them to build/bench: app.md, app.json, app.svg, agent.md, agent.json,
 templates.md, templates.json. At the end it names each goal that got worse by more than a tenth since the last release
@@ -21,6 +23,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "compose", "local"))
 
 from servers import TOP, Failed  # noqa: E402  (its folder is known only now)
+from programs import is_mysql, is_vault  # noqa: E402
 import agent_bench  # noqa: E402
 import app_bench  # noqa: E402
 import peers  # noqa: E402
@@ -66,8 +69,8 @@ def version():
 
 
 def compare(a_plan, goals):
-    """Return: a line for each goal that got worse since the last release. A quick run tells nothing about that."""
-    if a_plan.quick:
+    """Return: a line for each goal that got worse since the last release. That was a full run on the default servers."""
+    if a_plan.quick or is_vault() or is_mysql():
         return []
     report.keep_goals(FOLDER, goals, version())
     return report.worse(goals, report.load_release())
@@ -105,6 +108,11 @@ def main():
     if not set(wanted) <= set(PARTS):
         print(__doc__, file=sys.stderr)
         return 2
+    if is_mysql() and "app" in wanted:
+        print("bench: the app part needs MariaDB, because the peers use INSERT ... RETURNING; it is left out", file=sys.stderr)
+        wanted.remove("app")
+        if not wanted:
+            return 2
     os.makedirs(FOLDER, exist_ok=True)
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))

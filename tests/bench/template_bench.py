@@ -1,4 +1,4 @@
-"""leasekeeperd beside `bao agent` on the same templates: start, CPU, memory, and one secret that changes."""
+"""leasekeeperd beside `bao agent` or `vault agent` on the same templates: start, CPU, memory, and one secret that changes."""
 
 import os
 import time
@@ -59,7 +59,7 @@ class Ours(Candidate):
 
 
 class Theirs(Candidate):
-    """bao agent."""
+    """The reference agent."""
 
     def command(self):
         return [self.ground.bao.program, "agent", f"-config={self.config}", "-log-level=warn"]
@@ -91,8 +91,8 @@ class Bench(agent_bench.Bench):
 
     def targets(self):
         label = self.jobs[-1].label
-        return [report.Goal(f"{label}: start, of bao agent's", "<= 0.2", self.ratio(label, "start_s"), 3),
-                report.Goal(f"{label}: CPU until then, of bao agent's", "<= 0.1", self.ratio(label, "start_cpu_s"), 3),
+        return [report.Goal(f"{label}: start, of {THEIRS}'s", "<= 0.2", self.ratio(label, "start_s"), 3),
+                report.Goal(f"{label}: CPU until then, of {THEIRS}'s", "<= 0.1", self.ratio(label, "start_cpu_s"), 3),
                 report.Goal(f"{label}: resident MB", "<= 30", self.resident_mb(label, OURS), 1),
                 report.Goal(f"{label}: files written for one change", "<= 1", self.results.value(label, OURS, "rewritten"), 0)]
 

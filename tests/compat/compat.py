@@ -1,5 +1,6 @@
-"""`make compat`: each template case and each configuration by Leasekeeper and by the real `bao agent`, side by side.
+"""`make compat`: each template case and each configuration by Leasekeeper and by a reference agent, side by side.
 
+The reference is `bao agent`, or `vault agent` with VAULT=vault. DB selects the database.
 Words are names of cases or files, with * and ?; none: all.
 """
 
@@ -9,7 +10,8 @@ import sys
 
 import cases
 import configs
-from servers import MariaDb, OpenBao, Scratch
+from programs import reference_agent
+from servers import OpenBao, Scratch, new_database
 
 
 def chosen(names, words):
@@ -23,8 +25,9 @@ def compare_configs(which):
         ours, theirs = list(configs.check_ours(name)), list(configs.check_theirs(name))
         want = configs.expected(name)
         failed += bool(ours or theirs)
-        print(f"{name:34} leasekeeperd: {'differs' if ours else want['leasekeeperd']}; bao agent: "
-              f"{'differs' if theirs else want['bao agent']}")
+        verdict = configs.their_verdict(name) if configs.is_safe_to_start(name) else "not started: its login is not local"
+        print(f"{name:34} leasekeeperd: {'differs' if ours else want['leasekeeperd']}; {reference_agent()}: "
+              f"{'differs' if theirs else verdict}")
         for line in ours + theirs:
             print("    " + line.replace("\n", "\n    "))
     return failed
@@ -33,7 +36,7 @@ def compare_configs(which):
 def main(words):
     which = chosen(cases.names(), words)
     scratch = Scratch("leasekeeper-compat")
-    mariadb, bao = MariaDb(scratch), OpenBao(scratch)
+    mariadb, bao = new_database(scratch), OpenBao(scratch)
     try:
         mariadb.start()
         bao.start()
@@ -49,7 +52,7 @@ def main(words):
         ours, theirs = results["leasekeeperd"][name], results["bao"][name]
         by_contract = cases.load(name + ".json").get("by") == "contract"
         failed += bool(ours) or (bool(theirs) and not by_contract)
-        print(f"{name:34} leasekeeperd: {'differs' if ours else 'as expected':12} bao agent: "
+        print(f"{name:34} leasekeeperd: {'differs' if ours else 'as expected':12} {reference_agent()}: "
               f"{'differs, on purpose of ours' if theirs and by_contract else 'differs' if theirs else 'as expected'}")
         for line in ours + ([] if by_contract else theirs):
             print("    " + line.replace("\n", "\n    "))

@@ -1,4 +1,4 @@
-"""What leasekeeperd and the real `bao agent` say of the files in tests/corpus/configs, by their own first lines.
+"""What leasekeeperd and the reference agent say of the files in tests/corpus/configs, by their own first lines.
 
 They are the kinds of files with which OpenBao's agent is tested, in words of our own. Where the two judge differently,
 docs/MIGRATING.md says why.
@@ -6,13 +6,18 @@ docs/MIGRATING.md says why.
 
 import os
 import re
+import socket
 import subprocess
 import tempfile
+import threading
 
 from cases import TOP, bao_program, bin_dir
+from programs import reference_agent
+from servers import free_port
 
 FOLDER = os.path.join(TOP, "tests", "corpus", "configs")
 REFUSED = ("error loading configuration", "error validating configuration")
+LOCAL_METHODS = {"approle"}  # a cloud login would probe its provider's metadata address
 
 
 def names():
@@ -21,7 +26,7 @@ def names():
 
 def expected(name):
     """Return: {"bao agent": "starts" or "refuses", "leasekeeperd": "works, without KEY, KEY" or "refuses, WHY",
-    "MIGRATING.md": words that stand there}."""
+    "MIGRATING.md": words that stand there}, and "vault agent" if it differs from "bao agent"."""
     path = os.path.join(FOLDER, name)
     with open(os.path.join(path, "1.hcl") if os.path.isdir(path) else path, encoding="utf-8") as f:
         return dict(re.findall(r"^# ([^:\n]+): (.*)$", f.read(), re.M))
@@ -34,7 +39,7 @@ def check_ours(name):
     want = expected(name)
     verdict, _, more = want["leasekeeperd"].partition(", ")
     last = run.stdout.strip()
-    if run.returncode != (verdict == "refuses") or last.startswith("It works: ") != (verdict == "works"):
+    if run.returncode != (verdict == "refuses") or last.startswith(("Valid: ", "It works: ")) != (verdict == "works"):
         yield f"exit code {run.returncode}, not as {verdict!r} wants it: {run.stderr}{last}"
     ignored = set(last.partition(" Ignored: ")[2].rstrip(".").split(", ")) - {""}
     if verdict == "works" and ignored != set(more.removeprefix("without ").split(", ")) - {""}:
@@ -47,17 +52,68 @@ def check_ours(name):
         yield "the two judge differently, and docs/MIGRATING.md does not say why"
 
 
+def their_verdict(name):
+    want = expected(name)
+    return want.get(reference_agent(), want["bao agent"])
+
+
+def texts_of(name):
+    """Return: {file name: text} of a configuration, which is one file or a directory."""
+    path = os.path.join(FOLDER, name)
+    texts = {}
+    for file in [os.path.join(path, f) for f in sorted(os.listdir(path))] if os.path.isdir(path) else [path]:
+        with open(file, encoding="utf-8") as f:
+            texts[os.path.basename(file)] = re.sub(r"^#.*\n", "", f.read(), flags=re.M)
+    return texts
+
+
+def is_safe_to_start(name):
+    """Return: whether each auth method in the configuration is known to contact nothing but Vault."""
+    text = "".join(texts_of(name).values())
+    kinds = re.findall(r'\bmethod\s*(?:"([^"]*)"|=?\s*\{\s*type\s*=\s*"([^"]*)")?', text)
+    return all((label or key) in LOCAL_METHODS for label, key in kinds)
+
+
+def confined(name, folder, address):
+    """Return: texts_of(name) with an explicit Vault address, with free ports, and with its files inside folder."""
+    texts = {}
+    for file, text in texts_of(name).items():
+        text = re.sub(r'\baddress\s*=\s*"127\.0\.0\.1:\d+"', lambda _: f'address = "127.0.0.1:{free_port()}"', text)
+        text = re.sub(r'\baddress\s*=\s*"https?://[^"]*"', f'address = "{address}"', text)
+        texts[file] = re.sub(r'"/(?:etc|run)/app\b', f'"{folder}', text)
+    whole = "".join(texts.values())
+    if not re.search(r"^vault\b", whole, re.M):
+        texts[min(texts)] += f'vault {{ address = "{address}" }}\n'
+    elif f'"{address}"' not in whole:
+        raise ValueError(f"{name}: its vault block needs an address, or the reference agent would use its default")
+    return texts
+
+
 def check_theirs(name):
-    """The same of the real one, which has no -check: a file that it takes is seen to start."""
-    with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
-        command = [bao_program(), "agent", "-config", os.path.join(FOLDER, name)]
+    """The same of the reference agent, which has no -check: it is started on a confined copy, and stopped once it runs."""
+    if not is_safe_to_start(name):
+        return
+    # The socket is bound but does not listen: the port is ours, and every connection to it is refused.
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as folder, socket.socket() as nobody:
+        nobody.bind(("127.0.0.1", 0))
+        config = os.path.join(folder, "config")
+        os.mkdir(config)
+        for file, text in confined(name, folder, f"http://127.0.0.1:{nobody.getsockname()[1]}").items():
+            with open(os.path.join(config, file), "w", encoding="utf-8") as f:
+                f.write(text)
+        command = [bao_program(), "agent", "-config", config if os.path.isdir(os.path.join(FOLDER, name)) else f"{config}/{name}"]
         with subprocess.Popen(command, cwd=folder, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              env={"PATH": os.environ["PATH"], "HOME": folder}) as run:
+                              env={"PATH": os.environ["PATH"], "HOME": folder, "CHECKPOINT_DISABLE": "1"}) as run:
+            timeout = threading.Timer(60, run.kill)
+            timeout.start()
             said = ""
             for line in run.stdout:
                 said += line
                 if "agent started" in line.lower():
                     run.kill()
+            if timeout.finished.is_set():
+                yield f"it neither started nor exited within 60 s: {said}"
+            timeout.cancel()
     verdict = "refuses" if any(text in said for text in REFUSED) else "starts"
-    if verdict != expected(name)["bao agent"]:
+    if verdict != their_verdict(name):
         yield f"it {verdict}: {said}"
