@@ -1,4 +1,4 @@
-# Leasekeeper. `make` builds, `make demo` shows, `make test` proves; README.md names the rest.
+# Leasekeeper. `make` builds, and `make help` lists the other targets.
 CC      ?= cc
 PREFIX  ?= /usr/local
 SAN     ?=
@@ -98,6 +98,7 @@ $(EXAMPLES): $(BUILD)/%: %.c $(LIB) common/client/leasekeeper.h
 # Only the library is copied from the prefix, so that OpenSSL remains the system's.
 .PHONY: oracle
 oracle: all
+	$(Q)[ '$(DB)' != mysql ] || tests/deps.sh demo
 	$(Q)prefix=$$($(PYTHON) -B compose/local/programs.py mysql-prefix) && mkdir -p build/oracle && \
 	library=$$(find "$$prefix"/lib* -maxdepth 2 -name 'libmysqlclient.so.[0-9][0-9]' | head -n 1) && \
 	{ [ -n "$$library" ] || { echo "oracle: $$prefix has no libmysqlclient; install MySQL's development files" >&2; exit 1; }; } && \
@@ -198,6 +199,10 @@ up down images base-image logs db-users db-query-logs vault-revoke rotate:
 # The container images are built without systemd/.
 -include systemd/install.mk
 
+# The tests marked `vault` or `mysql`, on the pinned builds unless VAULT or DB names another.
+.PHONY: test-vault test-mysql help
+test-vault test-mysql:
+	$(Q)tests/run-real.sh $(@:test-%=%) $(PYTEST_ARGS)
 test-deploy: deps
 	$(Q)tests/run-deploy.sh $(PYTEST_ARGS)
 test-debian13: deps
@@ -207,6 +212,68 @@ test-cluster: deps all
 test-vm: deps
 	$(Q)tests/run-vm.sh $(PYTEST_ARGS)
 
+define HELP
+Main targets
+  all               build leasekeeperd, leasekeeper and notesd in build/ (the default)
+  demo              run a secrets server, a database, the agent and the app locally (DEMO_SECONDS=60 ends it)
+  test              run the linters, the unit tests and the integration tests
+  install           install under PREFIX (/usr/local); uninstall removes the files again
+  deb               build the Debian package
+  deps              install the packages and tools that the build and the tests need
+  clean             remove build/
+
+Servers for demo, integration, faults, compat, test-cluster and bench (default: OpenBao and MariaDB)
+  VAULT=vault|PATH  HashiCorp Vault: the pinned build (needs micromamba), or your program or prefix
+  DB=mysql|PATH     Oracle MySQL: the pinned build (needs micromamba), or your mysqld or prefix
+  BAO=PATH          your own OpenBao or Vault program
+
+While the demo or the containers are running
+  db-users          list the database users and their sessions
+  db-query-logs     follow the database's query log
+  rotate            replace all credentials now
+  vault-revoke      revoke the database leases in Vault without telling the agent
+
+Containers
+  up, down          start or stop the Compose stack (down VOLUMES=1 deletes its data)
+  images            build the images; base-image builds their base without a registry
+  logs              follow the containers' logs
+
+Parts of make test (PYTEST_ARGS='-k NAME' selects tests in any pytest suite)
+  lint              check formatting and the project's rules; run shellcheck, clang-tidy, ruff and mypy
+  unit              run the unit tests and simulations, and replay the fuzzing corpus
+  integration       run the integration and browser tests
+
+More tests (.ci/run runs test and the first four)
+  sanitize          run the unit tests and a smoke set under ASan and UBSan; sanitize-all runs everything
+  test-vault        test logins, leases, templates, policy and restarts on HashiCorp Vault
+  test-mysql        test the app on MySQL, with MariaDB's and with Oracle's client library
+  test-deploy       test the package under systemd, and the containers (needs root)
+  test-cluster      test failover on three-node clusters
+  test-debian13     run make test on Debian 13, in a container
+  test-vm           test the package in a virtual machine
+  compat            compare templates and configurations with bao agent, or with vault agent (VAULT=vault)
+  faults            inject each numbered fault (FAULTS=17,18 selects some)
+  history           check the clients' history for linearizability while faults are injected
+  soak              simulate a day of leases in ten minutes and look for leaks
+  fuzz              fuzz every parser (FUZZ_SECONDS, FUZZ_TARGETS)
+  sanitize-threads  run the daemons under ThreadSanitizer
+  mutants           check that the tests notice deliberately broken rules
+  model             check the rotation protocol with Spin
+  proof             prove the lease rules free of undefined behaviour with Frama-C
+  analyze           run the static analyzers and valgrind
+  coverage          measure line and branch coverage
+
+Development
+  oracle            build notesd and the examples with Oracle's libmysqlclient in build/oracle (DB=mysql|PATH)
+  bench             run the benchmarks (BENCH_QUICK=1 for a trial run)
+  scale             regenerate the figures of docs/SCALE.md
+  screenshots       regenerate the screenshots in docs/
+  format            format the C sources
+  map               print the purpose of each header
+  help              print this list
+endef
+help:
+	$(info $(HELP))@:
 format:
 	clang-format -i $(call below,common agent app tests,*.c)
 map:

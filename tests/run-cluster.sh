@@ -1,6 +1,6 @@
 #!/bin/sh
-# make test-cluster: runs tests/cluster/ against clusters of real servers, all on this machine's loopback. Arguments go to
-# pytest. Ends in "N passed, N failed".
+# make test-cluster: runs tests/cluster/ against clusters of real servers, all on this machine's loopback. VAULT and DB select
+# the servers. Arguments go to pytest. Ends in "N passed, N failed".
 set -u
 cd "$(dirname "$0")/.." || exit 1
 
