@@ -6,6 +6,14 @@ UNITS       := leasekeeperd.service leasekeeperd.socket leasekeeperd-credential.
 MAN_PAGES   := $(wildcard docs/*.[1358])
 COMPLETIONS := $(PREFIX)/share/bash-completion/completions
 DOC_DIR     := $(PREFIX)/share/doc/leasekeeper
+DOC_PAGES   := README.md $(wildcard docs/*.md)
+DOC_EXAMPLES := $(wildcard docs/examples/*.*) app/schema.sql compose/vault/provision.py compose/stack.yaml \
+        $(wildcard compose/orchestrators/*.* compose/prometheus/rules/*.yml compose/grafana/dashboards/*.json) \
+        systemd/leasekeeper-hooks.rules systemd/leasekeeperd-hooks.conf
+# The pages are installed side by side. A link to a shipped example follows it; any other link into the source tree becomes text.
+DOC_LINKS   := s,\]\(docs/,](,g; $(foreach f,$(DOC_EXAMPLES),s,\]\((\.\./)?$(f)\),](examples/$(notdir $(f))),g;) \
+        s,\]\(\.\./README,](README,g; s,\[([^]]*)\]\(\.\./[^)]*\),\1,g
+DOC_PATHS   := s,/usr/share/doc/leasekeeper,$(DOC_DIR),g
 install: $(BIN) $(LIB)
 	install -D -m 0755 $(BUILD)/leasekeeperd $(DESTDIR)$(PREFIX)/sbin/leasekeeperd
 	install -D -m 0755 $(BUILD)/notesd $(DESTDIR)$(PREFIX)/sbin/notesd
@@ -16,7 +24,10 @@ install: $(BIN) $(LIB)
 	install -d $(DESTDIR)$(LIB_DIR)/pkgconfig
 	sed 's,@prefix@,$(PREFIX),; s,@libdir@,$(LIB_DIR),; s,@version@,$(VERSION),' common/client/leasekeeper.pc.in \
 	        >$(DESTDIR)$(LIB_DIR)/pkgconfig/leasekeeper.pc
-	install -D -m 0644 -t $(DESTDIR)$(DOC_DIR)/examples docs/examples/minimal.c docs/examples/consumer.py
+	install -D -m 0644 -t $(DESTDIR)$(DOC_DIR)/examples $(DOC_EXAMPLES)
+	install -m 0644 -t $(DESTDIR)$(DOC_DIR) $(wildcard docs/*.svg docs/*.png)
+	for p in $(DOC_PAGES); do to=$(DESTDIR)$(DOC_DIR)/$${p##*/}; \
+	        sed -E '$(DOC_LINKS); $(DOC_PATHS)' $$p >$$to && chmod 0644 $$to || exit 1; done
 	install -d $(DESTDIR)$(UNIT_DIR)
 	for u in $(UNITS); do f=systemd/$$u; [ -e $$f ] || f=$$f.in; \
 	        sed 's,@sbindir@,$(PREFIX)/sbin,; s,@sysconfdir@,$(SYSCONF_DIR),' $$f >$(DESTDIR)$(UNIT_DIR)/$$u && \
@@ -28,9 +39,8 @@ install: $(BIN) $(LIB)
 	install -D -m 0644 systemd/leasekeeperd.hcl.example $(DESTDIR)$(DOC_DIR)/examples/agent.hcl
 	install -D -m 0644 agent/ctl/completion.bash $(DESTDIR)$(COMPLETIONS)/leasekeeper
 	ln -sfn leasekeeper $(DESTDIR)$(COMPLETIONS)/leasekeeperd
-	install -D -m 0644 app/schema.sql $(DESTDIR)$(DOC_DIR)/examples/schema.sql
-	install -D -m 0644 -t $(DESTDIR)$(DOC_DIR)/examples systemd/leasekeeper-hooks.rules systemd/leasekeeperd-hooks.conf
-	for p in $(MAN_PAGES); do install -D -m 0644 $$p $(DESTDIR)$(PREFIX)/share/man/man$${p##*.}/$${p##*/} || exit 1; done
+	for p in $(MAN_PAGES); do to=$(DESTDIR)$(PREFIX)/share/man/man$${p##*.}/$${p##*/}; \
+	        install -d $${to%/*} && sed '$(DOC_PATHS)' $$p >$$to && chmod 0644 $$to || exit 1; done
 # What an operator wrote under /etc stays.
 uninstall:
 	rm -f $(addprefix $(DESTDIR)$(PREFIX)/,sbin/leasekeeperd sbin/notesd bin/leasekeeper lib/sysusers.d/leasekeeper.conf \

@@ -1,0 +1,53 @@
+"""Runs the commands of a manual page, for the integration tests and the deployment tests."""
+
+import contextlib
+import re
+
+from stand import OpenBao, provision
+
+
+def shell_steps(text):
+    """Return [(script, expected output)]. An sh block must succeed; each command of a console block must print what is shown."""
+    steps = []
+    for language, body in re.findall(r"^```(\w*)\n(.*?)^```$", text, re.M | re.S):
+        assert language in ("sh", "console"), f"no test would run this {language} block"
+        steps += [(body, None)] if language == "sh" else re.findall(r"^\$ (.*)\n((?:(?!\$ ).*\n)*)", body, re.M)
+    return steps
+
+
+def getting_started(page, route):
+    """Return the steps of GETTING-STARTED.md: either the numbered ones, or the shortcut followed by the last numbered one."""
+    numbered, shortcut = page.split("\n## Shortcut")
+    if route == "steps":
+        return shell_steps(numbered)
+    return shell_steps(shortcut) + shell_steps(numbered[numbered.rindex("\n## "):])
+
+
+def check_step(script, expected, done):
+    seen = done.stdout + done.stderr
+    if expected is None:
+        assert done.returncode == 0, f"{script}\n{seen}"
+    else:
+        pattern = ".*".join(map(re.escape, expected.strip().split("...")))
+        assert re.fullmatch(pattern, seen.strip(), re.S), f"$ {script}\n{seen}"
+
+
+def replace_all(text, replacements):
+    return re.sub("|".join(map(re.escape, replacements)), lambda found: str(replacements[found[0]]), text)
+
+
+@contextlib.contextmanager
+def empty_servers(scratch, database, name):
+    """Start a Vault without mounts. Yield it, the variables that the pages ask for, and an option file for the mysql command."""
+    server = OpenBao(scratch, name)
+    password = provision.random_password()
+    database.sql(f"CREATE USER manual IDENTIFIED BY '{password}'; GRANT ALL ON *.* TO manual WITH GRANT OPTION")
+    try:
+        server.start()
+        variables = {"VAULT_ADDR": server.address, "VAULT_CACERT": server.ca_file, "VAULT_TOKEN": server.vault().token,
+                     "DB_HOST": "127.0.0.1", "DB_PORT": str(database.port)}
+        yield server, variables, f"[client]\nhost=127.0.0.1\nport={database.port}\nuser=manual\npassword={password}\n"
+    finally:
+        server.stop()
+        users = ", ".join(f"'{user}'" for user in ["manual", "vault", *database.users("notes")])
+        database.sql(f"DROP DATABASE IF EXISTS notes; DROP USER IF EXISTS {users}")

@@ -1,0 +1,132 @@
+"""README.md and the installed GETTING-STARTED.md, followed on an empty Vault. tests/deploy follows the latter under systemd."""
+
+import os
+import pathlib
+import pwd
+import re
+import shutil
+import subprocess
+
+import pytest
+
+from manual import check_step, empty_servers, getting_started, replace_all, shell_steps
+from servers import Process, free_port
+from stand import TOP
+
+# There is no service manager and only one user here. Reader.systemctl() starts the daemons.
+WITHOUT_SYSTEMD = """
+systemd-creds() { cat >"$HOME/secret-id"; }
+runuser() { shift 3; "$@"; }
+"""
+
+
+@pytest.fixture(scope="module")
+def prefix(tmp_path_factory):
+    path = tmp_path_factory.mktemp("prefix")
+    subprocess.run(["make", "install", f"PREFIX={path}"], cwd=TOP, check=True, stdout=subprocess.DEVNULL)
+    return path
+
+
+class Reader:
+    """A shell that has only the installed files, the vault command and the mysql command."""
+
+    def __init__(self, home, prefix, variables):
+        self.home, self.prefix, self.daemons = home, prefix, {}
+        self.ports = {port: free_port() for port in ("5000", "5443", "8201")}
+        self.env = {**variables, "HOME": str(home), "USER": pwd.getpwuid(os.geteuid()).pw_name,
+                    "RUNTIME_DIRECTORY": f"{home}/run", "PATH": f"{prefix}/bin:{prefix}/sbin:{home}/bin:/usr/bin:/bin",
+                    "LEASEKEEPER_SOCKET": f"{home}/run/agent.sock"}
+        for directory in ("bin", "etc", "run"):
+            (home / directory).mkdir()
+
+    def localize(self, text):
+        return replace_all(text, {
+            "/etc/leasekeeper": self.home / "etc", "/etc/credstore": self.home / "credstore",
+            "/run/leasekeeper": self.home / "run", "/run/credentials/leasekeeperd.service": self.home,
+            'user = "notes"': f'user = "{os.geteuid()}"', 'group = "notes"': f'group = "{os.getegid()}"',
+            **{f":{usual}": f":{ours}" for usual, ours in self.ports.items()}})
+
+    def run(self, script):
+        return subprocess.run(["bash", "-euo", "pipefail", "-c", WITHOUT_SYSTEMD + script], cwd=self.home, env=self.env,
+                              capture_output=True, text=True, check=False, timeout=120)
+
+    def systemctl(self, unit):
+        """Start or restart a daemon, and wait until it is ready."""
+        if unit in self.daemons:
+            assert self.daemons[unit].stop() == 0
+        arguments, ready = {
+            "leasekeeperd": ("-config /etc/leasekeeper/agent.hcl", "leasekeeper health"),
+            "notesd": ("--agent /run/leasekeeper/agent.sock --listen http://127.0.0.1:5000 --listen https://127.0.0.1:5443",
+                       "curl -sfk https://127.0.0.1:5443/readyz")}[unit]
+        self.daemons[unit] = Process(unit, [f"{self.prefix}/sbin/{unit}", *self.localize(arguments).split()],
+                                     self.home / f"{unit}.log", {"RUNTIME_DIRECTORY": self.env["RUNTIME_DIRECTORY"]})
+        self.daemons[unit].wait_for(f"{unit} to be ready", lambda: self.run(self.localize(ready)).returncode == 0, 60)
+
+    def follow(self, steps):
+        for script, expected in steps:
+            if expected and "permission denied" in expected:
+                expected = "Hello from Vault"  # the same user as before; the deployment test has two
+            commands, _, systemctl = self.localize(script).partition("systemctl ")
+            assert "\n" not in systemctl.strip(), "systemctl must be the last command of its block"
+            check_step(commands, expected, self.run(commands))
+            if systemctl:
+                self.systemctl(systemctl.split()[-1])
+
+
+@pytest.fixture
+def reader(request, scratch, pair, prefix):
+    name = "manual-" + re.sub(r"\W", "", request.node.name)[-12:]
+    with empty_servers(scratch, pair.mariadb, name) as (server, variables, option_file):
+        reader = Reader(pathlib.Path(scratch.folder(name + "-home", os.geteuid(), 0o755)), prefix, variables)
+        (reader.home / "bin/vault").symlink_to(server.program)
+        (reader.home / "bin/mysql").symlink_to(shutil.which(pair.mariadb.client_program))
+        (reader.home / ".my.cnf").write_text(option_file)
+        yield reader
+        for daemon in reader.daemons.values():
+            daemon.stop()
+
+
+@pytest.mark.vault
+@pytest.mark.mysql
+@pytest.mark.parametrize("route", ["steps", "shortcut"])
+def test_getting_started_leads_to_a_running_agent_and_app(reader, route):
+    doc = reader.prefix / "share/doc/leasekeeper"
+    example = reader.home / "example.hcl"
+    example.write_text(reader.localize((doc / "examples/agent.hcl").read_text()))
+    page = (doc / "GETTING-STARTED.md").read_text().replace("$examples/agent.hcl", str(example))
+
+    reader.follow(getting_started(page, route))
+    assert set(reader.daemons) == {"leasekeeperd", "notesd"}
+
+    if route == "steps":  # which leave Vault's defaults alone; the example configuration must work there too
+        reader.daemons["leasekeeperd"].stop()
+        reader.follow([(f'sed "s,https://vault.example.org:8200,$VAULT_ADDR," {example} >/etc/leasekeeper/agent.hcl\n'
+                        "rm -r /run/leasekeeper/state*\nsystemctl start leasekeeperd", None),
+                       ("leasekeeper get tls certificate", "-----BEGIN CERTIFICATE-----...")])
+
+
+@pytest.mark.vault
+def test_readme_reads_a_secret_from_an_existing_vault(reader):
+    readme = re.sub(r"^```text\n.*?^```$", "", pathlib.Path(TOP, "README.md").read_text(), flags=re.M | re.S)
+    (make, _), (script, _) = shell_steps(readme)
+    # test_demo.py runs the first, and this test is a part of the second.
+    assert re.findall(r"^(make \S+) +#", make, re.M) == ["make demo", "make test"] and make.count("\n") == 2
+
+    (reader.home / ".vault-token").write_text(reader.env.pop("VAULT_TOKEN"))
+    assert reader.run("vault secrets enable -path=secret kv && vault kv put secret/app password=hunter2").returncode == 0
+    (reader.home / "build").mkdir()
+    for program in ("sbin/leasekeeperd", "bin/leasekeeper"):
+        (reader.home / "build" / os.path.basename(program)).symlink_to(reader.prefix / program)
+    done = reader.run("trap 'kill $!; wait' EXIT\n" + script)
+    assert (done.returncode, done.stdout) == (0, "hunter2\n"), done.stderr
+
+
+def test_installed_pages_refer_only_to_installed_files(prefix):
+    doc = prefix / "share/doc/leasekeeper"
+    links = [(page.name, target) for page in doc.glob("*.md") for target in re.findall(r"\]\(([^)#:]+)[)#]", page.read_text())]
+    for page in [*doc.glob("*.md"), *prefix.glob("share/man/*/*")]:
+        text = page.read_text().replace("\\-", "-")
+        links += [(page.name, path) for path in re.findall(rf"{doc}[\w/.-]*\w", text)]
+        links += [(page.name, name) for name in re.findall(r"\b[A-Z][A-Z-]+\.md", text) if page.suffix != ".md"]
+    assert len(links) > 50
+    assert [link for link in links if not (doc / link[1]).exists()] == []
