@@ -108,7 +108,7 @@ tests:
         eval_time: 170s
         exp_alerts:
           - exp_labels: {severity: critical, job: vault, instance: v}
-            exp_annotations: {summary: "v: Vault does not answer", runbook: "docs/OPERATIONS.md#vaultdown"}
+            exp_annotations: {summary: "v: Vault does not answer", runbook: "docs/MONITORING.md#vaultdown"}
       - {alertname: LeaseNotRenewed, eval_time: 395s, exp_alerts: []}
       - alertname: LeaseNotRenewed
         eval_time: 415s
@@ -116,7 +116,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, secret: db, kind: dynamic}
             exp_annotations:
               summary: "db: in its last third, and its renewals fail"
-              runbook: docs/OPERATIONS.md#leasenotrenewed
+              runbook: docs/MONITORING.md#leasenotrenewed
       - {alertname: SecretAboutToEnd, eval_time: 535s, exp_alerts: []}
       - alertname: SecretAboutToEnd
         eval_time: 560s
@@ -124,7 +124,7 @@ tests:
           - exp_labels: {severity: critical, instance: a, secret: db, kind: dynamic}
             exp_annotations:
               summary: "db: its end is near and nothing has followed"
-              runbook: docs/OPERATIONS.md#secretabouttoend
+              runbook: docs/MONITORING.md#secretabouttoend
       - {alertname: CertificateNotRenewed, eval_time: 570s, exp_alerts: []}
       - alertname: CertificateNotRenewed
         eval_time: 650s
@@ -132,7 +132,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, secret: web, kind: certificate}
             exp_annotations:
               summary: "web: the certificate is well inside its last third and was not replaced"
-              runbook: docs/OPERATIONS.md#certificatenotrenewed
+              runbook: docs/MONITORING.md#certificatenotrenewed
       - {alertname: AgentDegraded, eval_time: 400s, exp_alerts: []}
       - alertname: AgentDegraded
         eval_time: 470s
@@ -140,7 +140,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, state: degraded}
             exp_annotations:
               summary: "a: something fails at the agent; what is good is still served"
-              runbook: docs/OPERATIONS.md#agentdegraded
+              runbook: docs/MONITORING.md#agentdegraded
       - {alertname: AgentFailing, eval_time: 600s, exp_alerts: []}
       - alertname: AgentFailing
         eval_time: 670s
@@ -148,7 +148,7 @@ tests:
           - exp_labels: {severity: critical, instance: a, state: failing}
             exp_annotations:
               summary: "a: the agent is failing: a required secret has nothing valid to give"
-              runbook: docs/OPERATIONS.md#agentfailing
+              runbook: docs/MONITORING.md#agentfailing
 
   # Each of the rest, from 60 s on.
   - interval: 5s
@@ -192,64 +192,64 @@ tests:
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, job: leasekeeperd, instance: a}
-            exp_annotations: {summary: "a: the agent does not answer", runbook: "docs/OPERATIONS.md#agentdown"}
+            exp_annotations: {summary: "a: the agent does not answer", runbook: "docs/MONITORING.md#agentdown"}
       - alertname: NotesDown
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, job: notesd, instance: n}
-            exp_annotations: {summary: "n: notesd does not answer", runbook: "docs/OPERATIONS.md#notesdown"}
+            exp_annotations: {summary: "n: notesd does not answer", runbook: "docs/MONITORING.md#notesdown"}
       - alertname: VaultSealed
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, instance: v}
-            exp_annotations: {summary: "v: Vault is sealed", runbook: "docs/OPERATIONS.md#vaultsealed"}
+            exp_annotations: {summary: "v: Vault is sealed", runbook: "docs/MONITORING.md#vaultsealed"}
       - alertname: LoginFailures
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, outcome: refused}
-            exp_annotations: {summary: "a: logins to Vault fail (refused)", runbook: "docs/OPERATIONS.md#loginfailures"}
+            exp_annotations: {summary: "a: logins to Vault fail (refused)", runbook: "docs/MONITORING.md#loginfailures"}
       - alertname: MintBudgetReached
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, secret: db}
             exp_annotations:
               summary: "db: a replacement had to wait for the mint budget"
-              runbook: docs/OPERATIONS.md#mintbudgetreached
+              runbook: docs/MONITORING.md#mintbudgetreached
       - alertname: CredentialRefused
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: warning, instance: n, secret: db, outcome: denied}
             exp_annotations:
               summary: "n: a new db could not be put to use (denied)"
-              runbook: docs/OPERATIONS.md#credentialrefused
+              runbook: docs/MONITORING.md#credentialrefused
       - alertname: VaultRateLimit
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: warning, name: database-creds}
             exp_annotations:
               summary: "somebody ran into Vault's rate limit database-creds"
-              runbook: docs/OPERATIONS.md#vaultratelimit
+              runbook: docs/MONITORING.md#vaultratelimit
       - alertname: NotesNoDatabase
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, instance: n}
             exp_annotations:
               summary: "n: notesd has no session at the database"
-              runbook: docs/OPERATIONS.md#notesnodatabase
+              runbook: docs/MONITORING.md#notesnodatabase
       - alertname: NotesReadOnly
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, instance: r}
             exp_annotations:
               summary: "r: notes can be read and not written"
-              runbook: docs/OPERATIONS.md#notesreadonly
+              runbook: docs/MONITORING.md#notesreadonly
       - alertname: ServedCertificateAboutToEnd
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, instance: n}
             exp_annotations:
               summary: "n: the certificate that notesd serves ends within the hour"
-              runbook: docs/OPERATIONS.md#servedcertificateabouttoend
+              runbook: docs/MONITORING.md#servedcertificateabouttoend
 
   # What an agent and a notesd have counted by their first scrape is heard of while they are young, also where the process before
   # them had counted as much. A Prometheus that meets old ones learns of no rise.
@@ -278,21 +278,21 @@ tests:
         eval_time: 70s
         exp_alerts:
           - exp_labels: {severity: critical, instance: young, outcome: refused}
-            exp_annotations: {summary: "young: logins to Vault fail (refused)", runbook: "docs/OPERATIONS.md#loginfailures"}
+            exp_annotations: {summary: "young: logins to Vault fail (refused)", runbook: "docs/MONITORING.md#loginfailures"}
       - alertname: MintBudgetReached
         eval_time: 70s
         exp_alerts:
           - exp_labels: {severity: warning, instance: young, secret: db}
             exp_annotations:
               summary: "db: a replacement had to wait for the mint budget"
-              runbook: docs/OPERATIONS.md#mintbudgetreached
+              runbook: docs/MONITORING.md#mintbudgetreached
       - alertname: CredentialRefused
         eval_time: 70s
         exp_alerts:
           - exp_labels: {severity: warning, instance: n, secret: db, outcome: denied}
             exp_annotations:
               summary: "n: a new db could not be put to use (denied)"
-              runbook: docs/OPERATIONS.md#credentialrefused
+              runbook: docs/MONITORING.md#credentialrefused
 
   # Two requests in a hundred fail, and three in a hundred are slow. What asks for readiness does not count.
   - interval: 5s
@@ -317,11 +317,11 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: {severity: critical, instance: n}
-            exp_annotations: {summary: "n: 2% of the requests fail", runbook: "docs/OPERATIONS.md#noteserrors"}
+            exp_annotations: {summary: "n: 2% of the requests fail", runbook: "docs/MONITORING.md#noteserrors"}
       - alertname: NotesSlow
         eval_time: 10m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n}
             exp_annotations:
               summary: "n: one request in a hundred takes longer than 2s"
-              runbook: docs/OPERATIONS.md#notesslow
+              runbook: docs/MONITORING.md#notesslow

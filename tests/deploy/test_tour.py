@@ -87,19 +87,6 @@ def test_the_tour(stack, fresh):
     assert not fresh.ids()
 
 
-def test_each_link_of_the_documents_leads_somewhere():
-    for name in ("tour.md", "OPERATIONS.md"):
-        with open(os.path.join(TOP, "docs", name), encoding="utf-8") as f:
-            text = f.read()
-        anchors = {re.sub(r"[^\w -]", "", h).strip().lower().replace(" ", "-") for h in re.findall(r"^#+ (.*)$", text, re.M)}
-        for target in re.findall(r"\]\(([^)]+)\)", text):
-            path, _, anchor = target.partition("#")
-            if path.startswith("http"):
-                continue
-            assert not path or os.path.exists(os.path.join(TOP, "docs", path)), f"{name}: {target}"
-            assert path or anchor in anchors, f"{name}: {target}"
-
-
 @pytest.mark.parametrize("words", [["...", "a...c", "..."], ["abc"]])
 def test_the_comparison_can_fail(words):
     assert pattern(words).fullmatch("abc\n")

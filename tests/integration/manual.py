@@ -41,13 +41,13 @@ def empty_servers(scratch, database, name):
     """Start a Vault without mounts. Yield it, the variables that the pages ask for, and an option file for the mysql command."""
     server = OpenBao(scratch, name)
     password = provision.random_password()
-    database.sql(f"CREATE USER manual IDENTIFIED BY '{password}'; GRANT ALL ON *.* TO manual WITH GRANT OPTION")
+    database.sql(f"CREATE USER reader IDENTIFIED BY '{password}'; GRANT ALL ON *.* TO reader WITH GRANT OPTION")
     try:
         server.start()
         variables = {"VAULT_ADDR": server.address, "VAULT_CACERT": server.ca_file, "VAULT_TOKEN": server.vault().token,
                      "DB_HOST": "127.0.0.1", "DB_PORT": str(database.port)}
-        yield server, variables, f"[client]\nhost=127.0.0.1\nport={database.port}\nuser=manual\npassword={password}\n"
+        yield server, variables, f"[client]\nhost=127.0.0.1\nport={database.port}\nuser=reader\npassword={password}\n"
     finally:
         server.stop()
-        users = ", ".join(f"'{user}'" for user in ["manual", "vault", *database.users("notes")])
+        users = ", ".join(f"'{user}'" for user in ["reader", "vault", *database.users("notes")])
         database.sql(f"DROP DATABASE IF EXISTS notes; DROP USER IF EXISTS {users}")

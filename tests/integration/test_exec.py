@@ -126,7 +126,7 @@ def test_a_sqlalchemy_program_lives_through_rotations_under_exec(shell):
 
 
 def test_a_signalled_program_reads_its_login_again(shell):
-    process, old, new = follow(shell, "A program that reads its login again")
+    process, old, new = follow(shell, "A program that rereads its credentials")
     assert shell.stand.users() == old | new, "nobody has said that the old user is not used any more"
     assert process.stop() == 128 + signal.SIGTERM
     assert not lines(process, "Error") and not lines(process, "restarting"), process.tail()

@@ -19,13 +19,13 @@ PAGE, PLOT = (os.path.join(TOP, "docs", name) for name in ("SCALE.md", "scale.sv
 # scene, title, from when on its peak counts: what a deploy itself asks for is no echo
 SCENES = [
     ("steady", "Steady state", 0),
-    ("outage", "Vault away for 10 minutes", 600),
-    ("deploy", "Deploy of all within 1 minute", 120),
-    ("slow-deploy", "Deploy of all over 20 minutes", 0),
-    ("revoked", "All leases revoked by hand", 0),
-    ("lease-max", "Leases of one minute reach max_ttl", 0),
-    ("token-max", "Tokens of one minute reach max_ttl", 0),
-    ("batch", "Batch tokens of one minute", 0),
+    ("outage", "After a 10-minute outage", 600),
+    ("deploy", "After a 1-minute deployment", 120),
+    ("slow-deploy", "20-minute deployment", 0),
+    ("revoked", "All leases revoked", 0),
+    ("lease-max", "Leases reach max_ttl together", 0),
+    ("token-max", "Tokens reach max_ttl together", 0),
+    ("batch", "Batch tokens expire together", 0),
 ]
 WIDTH, HEIGHT, LEFT, TOP_GAP, COLUMNS = 450, 170, 44, 30, 2
 LOW, HIGH = 10, 10000  # requests a second, on a logarithmic scale
@@ -73,7 +73,7 @@ def svg(results, steady):
     rows = -(-len(SCENES) // COLUMNS)
     width, full = WIDTH * COLUMNS, HEIGHT * rows + 30
     out = [f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {full}" width="{width}" height="{full}" role="img" '
-           'aria-labelledby="t"><title id="t">Requests a second at Vault, with and without chance in the rules</title><style>'
+           'aria-labelledby="t"><title id="t">Requests a second at Vault, with and without jitter</title><style>'
            'text{font:11px sans-serif;fill:#333}.h{font-weight:bold;font-size:13px}.b{fill:#fff}polyline{fill:none}'
            '.j{stroke:#1f6feb;stroke-width:1.8}.n{stroke:#d1701f;stroke-width:1}.g{stroke:#8884}'
            '.t{stroke:#2e7d32;stroke-dasharray:4 3}@media(prefers-color-scheme:dark){text{fill:#ddd}.b{fill:#16181d}}</style>'
@@ -82,14 +82,14 @@ def svg(results, steady):
         x, y = i % COLUMNS * WIDTH, i // COLUMNS * HEIGHT
         out.append(f'<g transform="translate({x} {y})">{panel(title, *results[scene], 2 * steady)}</g>')
     out.append(f'<text x="{LEFT}" y="{full - 10}">Requests a second, the highest over 10 s of each minute. Blue: the rules. '
-               'Orange: the same without chance. Dashed: twice the steady rate.</text></svg>\n')
+               'Orange: the same without jitter. Dashed: twice the steady rate.</text></svg>\n')
     return "\n".join(out)
 
 
 # --- tables ---
 
 def simulated(results, steady):
-    rows = ["| | highest rate, requests a second | in steady rates | without chance |", "|---|---|---|---|"]
+    rows = ["| scenario | peak requests/s | times the steady rate | peak without jitter |", "|---|---|---|---|"]
     for scene, title, since in SCENES:
         spread, plain = (max(rate for at, _, rate, _ in points if at >= since) for points in results[scene])
         rows.append(f"| {title} | {number(spread)} | {spread / steady:.1f} | {number(plain)} |")
@@ -111,10 +111,10 @@ def measured():
         lease = json.dumps({"lease_id": vault.read("database/creds/r0")["lease_id"]})
         # Of a server that is gone in a minute: it may stand on a command line.
         header = f"X-Vault-Token: {vault.token}"
-        asked = [("`sys/health`, the probe", "sys/health", None), ("Look-up of a lease", "sys/leases/lookup", lease),
-                 ("Renewal of a lease", "sys/leases/renew", lease), ("Login (AppRole)", "auth/approle/login", json.dumps(login)),
-                 ("Database user made", "database/creds/r0", None)]
-        rows = ["| one OpenBao, raft on one node, audit file | requests a second | 99 % within |", "|---|---|---|"]
+        asked = [("`sys/health`, the probe", "sys/health", None), ("Lease lookup", "sys/leases/lookup", lease),
+                 ("Lease renewal", "sys/leases/renew", lease), ("Login (AppRole)", "auth/approle/login", json.dumps(login)),
+                 ("New database user", "database/creds/r0", None)]
+        rows = ["| one OpenBao, raft on one node, audit file | requests/s | p99 |", "|---|---|---|"]
         for what, path, body in asked:
             post = ["--post", "--body", body] if body else []
             done = measure.load(tools.load, "--port", ground.bao.port, "--tls", "--path", "/v1/" + path, "--header", header,
@@ -122,7 +122,7 @@ def measured():
             if done["bad_status"] or done["errors"]:
                 raise SystemExit(f"{path}: {done}")
             rows.append(f"| {what} | {number(done['per_second'])} | {done['p99_us'] / 1000:.0f} ms |")
-        rows.append(f"\n{os.cpu_count()} cores, shared with the client and all else: load average {measure.load_average():.0f}.")
+        rows.append(f"\n{os.cpu_count()} cores, shared with the client and other work: load average {measure.load_average():.0f}.")
         return "\n".join(rows)
     finally:
         ground.stop()

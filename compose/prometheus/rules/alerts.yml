@@ -1,4 +1,4 @@
-# What somebody should hear of. docs/OPERATIONS.md says for each what it means and what to do.
+# What somebody should hear of. docs/MONITORING.md says for each what it means and what to do.
 #
 # To Prometheus a counter that begins above 0 has not risen. What a process has counted that is younger than the span counts as
 # risen in it; and of counters that do not begin at 0, what was not there a span ago.
@@ -10,7 +10,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.secret }}: in its last third, and its renewals fail"
-          runbook: docs/OPERATIONS.md#leasenotrenewed
+          runbook: docs/MONITORING.md#leasenotrenewed
       # Nothing is planned later than at a tenth of the life (leases) or about a third (certificates).
       - alert: SecretAboutToEnd
         expr: leasekeeper:secret_remaining:ratio < 0.1
@@ -18,7 +18,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.secret }}: its end is near and nothing has followed"
-          runbook: docs/OPERATIONS.md#secretabouttoend
+          runbook: docs/MONITORING.md#secretabouttoend
       # A certificate is asked for anew at two thirds of its life, give or take 5 %.
       - alert: CertificateNotRenewed
         expr: leasekeeper:secret_remaining:ratio{kind="certificate"} < 0.28
@@ -26,7 +26,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.secret }}: the certificate is well inside its last third and was not replaced"
-          runbook: docs/OPERATIONS.md#certificatenotrenewed
+          runbook: docs/MONITORING.md#certificatenotrenewed
       # Certificates that live for less than three hours need a smaller number.
       - alert: ServedCertificateAboutToEnd
         expr: notesd_tls_certificate_expiry_timestamp_seconds - time() < 3600
@@ -34,28 +34,28 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: the certificate that notesd serves ends within the hour"
-          runbook: docs/OPERATIONS.md#servedcertificateabouttoend
+          runbook: docs/MONITORING.md#servedcertificateabouttoend
       - alert: AgentDown
         expr: up{job="leasekeeperd"} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: the agent does not answer"
-          runbook: docs/OPERATIONS.md#agentdown
+          runbook: docs/MONITORING.md#agentdown
       - alert: AgentDegraded
         expr: leasekeeper_health{state="degraded"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: something fails at the agent; what is good is still served"
-          runbook: docs/OPERATIONS.md#agentdegraded
+          runbook: docs/MONITORING.md#agentdegraded
       - alert: AgentFailing
         expr: leasekeeper_health{state=~"starting|failing"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: the agent is {{ $labels.state }}: a required secret has nothing valid to give"
-          runbook: docs/OPERATIONS.md#agentfailing
+          runbook: docs/MONITORING.md#agentfailing
       - alert: LoginFailures
         expr: >
           sum by (instance, outcome) (increase(leasekeeper_logins_total{outcome!="ok"}[10m])) > 0
@@ -64,7 +64,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: logins to Vault fail ({{ $labels.outcome }})"
-          runbook: docs/OPERATIONS.md#loginfailures
+          runbook: docs/MONITORING.md#loginfailures
       - alert: MintBudgetReached
         expr: >
           sum by (instance, secret) (increase(leasekeeper_mint_budget_waits_total[10m])) > 0
@@ -73,7 +73,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.secret }}: a replacement had to wait for the mint budget"
-          runbook: docs/OPERATIONS.md#mintbudgetreached
+          runbook: docs/MONITORING.md#mintbudgetreached
       - alert: CredentialRefused
         expr: >
           sum by (instance, secret, outcome) (increase(notesd_credential_swaps_total{outcome!="ok"}[10m])) > 0
@@ -84,7 +84,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: a new {{ $labels.secret }} could not be put to use ({{ $labels.outcome }})"
-          runbook: docs/OPERATIONS.md#credentialrefused
+          runbook: docs/MONITORING.md#credentialrefused
 
   - name: vault
     rules:
@@ -94,7 +94,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: Vault does not answer"
-          runbook: docs/OPERATIONS.md#vaultdown
+          runbook: docs/MONITORING.md#vaultdown
       - alert: VaultSealed
         # What was counted before Vault knew its cluster's name stays at 0 for an hour: the best one tells.
         expr: max by (instance) (vault_core_unsealed) == 0
@@ -102,7 +102,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: Vault is sealed"
-          runbook: docs/OPERATIONS.md#vaultsealed
+          runbook: docs/MONITORING.md#vaultsealed
       - alert: VaultRateLimit
         expr: >
           sum by (name) (increase(vault_quota_rate_limit_violation[10m])) > 0
@@ -110,7 +110,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "somebody ran into Vault's rate limit {{ $labels.name }}"
-          runbook: docs/OPERATIONS.md#vaultratelimit
+          runbook: docs/MONITORING.md#vaultratelimit
 
   - name: notesd
     rules:
@@ -120,32 +120,32 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: notesd does not answer"
-          runbook: docs/OPERATIONS.md#notesdown
+          runbook: docs/MONITORING.md#notesdown
       - alert: NotesNoDatabase
         expr: sum by (instance) (notesd_db_connections) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: notesd has no session at the database"
-          runbook: docs/OPERATIONS.md#notesnodatabase
+          runbook: docs/MONITORING.md#notesnodatabase
       - alert: NotesReadOnly
         expr: notesd_db_read_only == 1 and on (instance) sum by (instance) (notesd_db_connections) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: notes can be read and not written"
-          runbook: docs/OPERATIONS.md#notesreadonly
+          runbook: docs/MONITORING.md#notesreadonly
       - alert: NotesErrors
         expr: notesd:http_errors:ratio5m > 0.01
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the requests fail"
-          runbook: docs/OPERATIONS.md#noteserrors
+          runbook: docs/MONITORING.md#noteserrors
       - alert: NotesSlow
         expr: notesd:http_request_duration_seconds:p99_5m > 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: one request in a hundred takes longer than {{ $value | humanizeDuration }}"
-          runbook: docs/OPERATIONS.md#notesslow
+          runbook: docs/MONITORING.md#notesslow

@@ -1,6 +1,6 @@
 # bao agent: refuses
 # leasekeeperd: works, without sink, cache
-# MIGRATING.md: is not judged
+# MIGRATING.md: is not validated
 
 vault {
   address         = "http://127.0.0.1:8200"

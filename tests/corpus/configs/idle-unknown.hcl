@@ -1,6 +1,6 @@
 # bao agent: refuses
 # leasekeeperd: works, without disable_idle_connections, sink
-# MIGRATING.md: is not judged
+# MIGRATING.md: is not validated
 
 disable_idle_connections = ["foo"]
 vault { address = "http://127.0.0.1:8200" }

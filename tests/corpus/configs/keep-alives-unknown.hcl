@@ -1,6 +1,6 @@
 # bao agent: refuses
 # leasekeeperd: works, without disable_keep_alives, sink
-# MIGRATING.md: is not judged
+# MIGRATING.md: is not validated
 
 disable_keep_alives = ["foo"]
 vault { address = "http://127.0.0.1:8200" }

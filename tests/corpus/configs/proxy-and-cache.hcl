@@ -1,6 +1,6 @@
 # bao agent: refuses
 # leasekeeperd: works, without api_proxy, cache
-# MIGRATING.md: is not judged
+# MIGRATING.md: is not validated
 
 auto_auth {
   method "approle" {
