@@ -61,16 +61,16 @@ TOKEN_FOLDERS = ["agent/login", "agent/state", "agent/keeper", "agent/rules", "a
 UNCALLED = {}
 CIRCLES = {}
 
-# Where tests are cited; of some, each name in backquotes is a test's. What looks like one there and is none stands last.
-CITING_DOCUMENTS = ["README.md", "docs/*.md"]
-PROMISES = ["SECURITY.md", "LEASES.md"]
-OPERATIONS = "docs/OPERATIONS.md"
+# Where tests are cited; of some, each name in backquotes is a test's.
+CITING_DOCUMENTS = ["README.md", "docs/*.md", "tests/security-promises.md"]
+PROMISES = ["security-promises.md"]
+MONITORING = "docs/MONITORING.md"
+TROUBLESHOOTING = "docs/TROUBLESHOOTING.md"
+ALERTS = "compose/prometheus/rules/alerts.yml"
 MANUALS = {"docs/leasekeeperd.8": ["agent/main.c"], "docs/leasekeeper.1": ["agent/ctl/ctl_main.c", "agent/ctl/ctl_exec_options.c"],
            "docs/notesd.8": ["app/config.c"]}
 KEYS_PAGE = "docs/leasekeeperd.hcl.5"
 KEYS_SOURCES = ["agent/render/*.c", "agent/config/*.c", "agent/login/auth_*.c", "agent/output/*.c"]
-NO_TESTS = {"request_id", "allow_disk", "lease_duration", "lease_id", "max_backoff", "max_ttl", "min_backoff",
-            "mint_burst", "rate_limit", "state_dir", "token_num_uses"}
 
 # Written in two halves, so that this file does not break its own rule.
 FORBIDDEN_WORDS = [
@@ -314,24 +314,49 @@ def check_cited_tests(tree):
         # Of the documents that are tables of promises, all that looks like a name is one.
         all_of_them = os.path.basename(document) in PROMISES
         for number, line in enumerate(read(document).splitlines(), 1):
-            cited = re.findall(r"\btest_\w+\b(?!\*)", line)
+            cited = re.findall(r"\btest_\w+\b(?!\*)", line) + re.findall(r"`(rule_\d+_\w+)`", line)
             if all_of_them:
                 cited += re.findall(r"`([a-z][a-z0-9]*(?:_[a-z0-9]+)+)`", line)
             for part in re.findall(r"-k '?([a-z]\w*)", line):
                 if not any(part in name for name in names):
                     yield f"{document}:{number}: cites -k {part}: no test has that in its name"
             for name in cited:
-                if name not in names and name.removeprefix("test_") not in names and name not in NO_TESTS:
+                if name not in names and name.removeprefix("test_") not in names:
                     yield f"{document}:{number}: cites {name}: there is no such test"
 
 
+def anchors_of(document):
+    """Return the anchors of a page's headings, as GitHub derives them."""
+    text = re.sub(r"^```.*?^```", "", read(document), flags=re.M | re.S)
+    return {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in re.findall(r"^#+ (.*)", text, re.M)}
+
+
 def check_links(tree):
-    """Each file that a document links to is there."""
-    for document in (name for name in tree.all if name.endswith(".md")):
+    """Each link in a document, and each alert's runbook, leads to an existing file and heading."""
+    for document in (name for name in tree.all if name.endswith(".md") or name == ALERTS):
+        pattern, base = (r"runbook: (\S+)", "") if document == ALERTS else (r"\]\(([^):\s]+)\)", os.path.dirname(document))
         for number, line in enumerate(read(document).splitlines(), 1):
-            for target in re.findall(r"\]\(([^)#:\s]+)(?:#[^)]*)?\)", line):
-                if not os.path.exists(os.path.join(os.path.dirname(document), target)):
-                    yield f"{document}:{number}: links to {target}, which is not there"
+            for link in re.findall(pattern, line):
+                path, _, anchor = link.partition("#")
+                target = os.path.join(base, path) if path else document
+                if not os.path.exists(target):
+                    yield f"{document}:{number}: links to {path}, which does not exist"
+                elif anchor and anchor not in anchors_of(target):
+                    yield f"{document}:{number}: links to {link}, but there is no such heading"
+
+
+def check_monitoring(tree):
+    """docs/MONITORING.md describes every metric and alert, and no metric that does not exist."""
+    sources = "".join(read(name) for name in tree.c if not name.startswith("tests/"))
+    metrics = set(re.findall(r'(?:METRIC_(?:COUNTER|GAUGE|HISTOGRAM)|loop_stall_metric\([^"()]*),\s*"(\w+)"', sources))
+    page = read(MONITORING)
+    section = page.partition("\n## Metrics\n")[2].partition("\n## ")[0]
+    described = set(re.findall(r"`([a-z]+_\w+)[`{]", section))
+    yield from (f"{MONITORING}: the metric {name} is missing" for name in sorted(metrics - described))
+    yield from (f"{MONITORING}: there is no metric {name}" for name in sorted(described - metrics))
+    alerts, headings = re.findall(r"- alert: (\w+)", read(ALERTS)), re.findall(r"^### (\w+)$", page, re.M)
+    if alerts != headings:
+        yield f"{MONITORING}: needs one heading per alert of {ALERTS}, in order; {sorted(set(alerts) ^ set(headings))} differ"
 
 
 def options_of(source):
@@ -379,37 +404,21 @@ def code_texts(tree):
     return "\0".join(texts)
 
 
-def is_said(text, known):
-    """Can it be put together of what the code knows, in pieces of seven letters and more?"""
-    while len(text) > 2:
-        length = next((n for n in range(len(text), 6, -1) if text[:n] in known), 0)
-        if not length:
-            return text in known
-        text = text[length:]
-    return True
-
-
-def check_quoted_logs(tree):
-    """Each log line that docs/OPERATIONS.md quotes is one that the code can write."""
-    known, in_log = code_texts(tree), False
-    lines = read(OPERATIONS).splitlines() if os.path.exists(OPERATIONS) else []
-    table = next((n for n, line in enumerate(lines) if line.startswith("| line | meaning |")), len(lines))
-    for number, line in enumerate(lines, 1):
-        in_log = line.startswith("- Log") or (in_log and line.startswith("  "))
-        quoted = re.findall(r"`([^`]+)`", line) if in_log and "of Vault" not in line else []
-        if number > table + 2:
-            quoted = re.findall(r"^\| `([^`]+)`", line)
-        for text in (re.sub(r"(\w+)=", r"...\1...", text) for text in quoted):
-            for part in re.split(r"\.\.\.|\b[A-Z]{3,}\b|\bN\b|\b\d+\b|approle|^tls", text):
-                if not text.startswith("/") and not is_said(part.strip(" :;,()"), known):
-                    yield f"{OPERATIONS}:{number}: quotes `{text}`: nothing in the code says '{part.strip()}'"
+def check_quoted_messages(tree):
+    """Each message in the first column of a table in docs/TROUBLESHOOTING.md is in the code; "..." stands for any text."""
+    known = code_texts(tree)
+    for number, line in enumerate(read(TROUBLESHOOTING).splitlines(), 1):
+        for message in re.findall(r"`([^`]+)`", line.split("|")[1] if line.startswith("|") else ""):
+            for part in message.split("..."):
+                if part.strip() not in known:
+                    yield f"{TROUBLESHOOTING}:{number}: no message in the code contains '{part.strip()}'"
 
 
 def check_version(tree):
     """What names this version names the Makefile's."""
     version = re.search(r"^VERSION := (\S+)", read("Makefile"), re.M).group(1)
     places = {"compose/.env": r"^LEASEKEEPER_TAG=(.*)", "app/openapi.json": r'^  "version": "(.*)"', "docs/CHANGELOG.md": r"^## (.*)",
-              "systemd/debian/changelog": r"^leasekeeper \((.*)\)", "docs/HACKING.md": r"(?:leasekeeper_|\bv)(\d+\.\d+\.\d+)\b",
+              "systemd/debian/changelog": r"^leasekeeper \((.*)\)",
               **{name: r"leasekeeper\}?/[\w-]+:(?:\$\{LEASEKEEPER_TAG:-)?([\d.]+)" for name in tree.all
                  if name == "compose/stack.yaml" or name.startswith("compose/orchestrators/")}}
     for name, pattern in places.items():
@@ -434,8 +443,8 @@ def check_library(tree):
 
 CHECKS = [check_format, check_floors, check_libraries, check_threads, check_token, check_circles, check_dead_code,
           check_function_length, check_first_comment, check_typedefs, check_words, check_whitespace,
-          check_shell, check_python, check_cited_tests, check_links, check_quoted_logs, check_manual_options, check_manual_keys,
-          check_library, check_version, check_subject]
+          check_shell, check_python, check_cited_tests, check_links, check_monitoring, check_quoted_messages,
+          check_manual_options, check_manual_keys, check_library, check_version, check_subject]
 
 
 def main():

@@ -47,6 +47,22 @@ CODE = [  # the files, the check, is it refused?
     ({"app/main.c": MAIN, "app/a.c": FIRST, "app/db/b.c": BACK}, lint.check_circles, False),  # the floors judge folders
 ]
 
+METRIC = 'metrics_add(m, METRIC_GAUGE,\n "app_up", "Help.");\nlog_warn("%s: the disk is " "full", path);\n'
+DOCUMENTED = {"app/a.c": METRIC, lint.ALERTS: "- alert: Down\n  runbook: docs/MONITORING.md#down\n",
+              lint.MONITORING: "# M\n## Metrics\n`app_up{job}`\n## Alerts\n### Down\n",
+              lint.TROUBLESHOOTING: "| `...: the disk is full` | [See](MONITORING.md#down) |\n"}
+CODE += [({**DOCUMENTED, **changes}, check, bool(changes)) for check, changes in [
+    (lint.check_links, {}), (lint.check_monitoring, {}), (lint.check_quoted_messages, {}),
+    (lint.check_links, {"docs/a.md": "[x](b.md)"}),
+    (lint.check_links, {"docs/a.md": "[x](MONITORING.md#up)"}),
+    (lint.check_links, {"docs/a.md": "```\n# comment\n```\n[x](#comment)"}),
+    (lint.check_links, {lint.ALERTS: "runbook: docs/MONITORING.md#up\n"}),
+    (lint.check_monitoring, {"app/b.c": METRIC.replace("app_up", "app_other")}),
+    (lint.check_monitoring, {"app/a.c": ""}),
+    (lint.check_monitoring, {lint.ALERTS: "- alert: Down\n- alert: Slow\n"}),
+    (lint.check_quoted_messages, {lint.TROUBLESHOOTING: "| `the disk is empty` | x |\n"}),
+]]
+
 SUBJECTS = [  # of the newest commit, is it refused?
     ("loop: a turn's length is a metric", False),
     ("agent, app: one word for it", False),
