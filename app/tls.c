@@ -143,6 +143,18 @@ static EVP_PKEY *read_key(const char *pem)
         return key;
 }
 
+/* Equal names are not enough: a CA's rollover certificate is issued to the CA's own name, and signed with its previous key. */
+static bool is_self_signed(X509 *x)
+{
+        bool is_root;
+
+        ERR_set_mark();
+        is_root = X509_NAME_cmp(X509_get_subject_name(x), X509_get_issuer_name(x)) == 0 &&
+                  X509_verify(x, X509_get0_pubkey(x)) == 1;
+        ERR_pop_to_mark();
+        return is_root;
+}
+
 /* Adds each certificate of the text but roots, which a client has or does not trust (RFC 8446, 4.4.2). Return: 0, -EINVAL. */
 static int add_chain(SSL_CTX *ctx, const char *pem)
 {
@@ -154,9 +166,7 @@ static int add_chain(SSL_CTX *ctx, const char *pem)
         if (!bio)
                 return -EINVAL;
         while (r == 0 && (x = PEM_read_bio_X509(bio, NULL, no_passphrase, NULL))) {
-                bool is_root = X509_NAME_cmp(X509_get_subject_name(x), X509_get_issuer_name(x)) == 0;
-
-                if (!is_root && SSL_CTX_add1_chain_cert(ctx, x) != 1)
+                if (!is_self_signed(x) && SSL_CTX_add1_chain_cert(ctx, x) != 1)
                         r = -EINVAL;
                 X509_free(x);
                 is_empty = false;

@@ -426,6 +426,30 @@ static void the_chain_is_sent_without_its_root(void **state)
         issued_done(&leaf);
 }
 
+/* A client that trusts only the old root needs the certificate in which the old key signs the new one. */
+static void self_issued_rollover_certificate_is_sent(void **state)
+{
+        struct scene *s = *state;
+        struct issued root = issue("root", NULL, -HOUR, HOUR), rollover = issue("root", &root, -HOUR, HOUR);
+        struct issued leaf = issue("leaf", &rollover, -HOUR, HOUR);
+        json_t *data = data_of(leaf.cert_pem, leaf.key_pem);
+        char *error = NULL;
+        struct talk t;
+
+        json_array_append_new(json_object_get(data, "ca_chain"), json_string(rollover.cert_pem));
+        json_array_append_new(json_object_get(data, "ca_chain"), json_string(root.cert_pem));
+        assert_int_equal(tls_swap(s->tls, data, &error), 0);
+        talk_begin(s, &t);
+        assert_true(handshake(&t));
+        assert_int_equal(sk_X509_num(SSL_get_peer_cert_chain(t.client)), 2);
+        assert_int_equal(X509_cmp(sk_X509_value(SSL_get_peer_cert_chain(t.client), 1), rollover.cert), 0);
+        talk_end(&t);
+        json_decref(data);
+        issued_done(&root);
+        issued_done(&rollover);
+        issued_done(&leaf);
+}
+
 static void old_protocols_are_refused(void **state)
 {
         struct scene *s = *state;
@@ -776,6 +800,7 @@ int main(void)
                 TEST(what_cannot_be_used_leaves_the_old_certificate_in_place),
                 TEST(members_that_are_missing_are_named),
                 TEST(the_chain_is_sent_without_its_root),
+                TEST(self_issued_rollover_certificate_is_sent),
                 TEST(old_protocols_are_refused),
                 TEST(alpn_knows_http_1_1_alone),
                 TEST(the_end_of_the_certificate_is_known),
