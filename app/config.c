@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "app/config.h"
-#include "app/hosts.h"
+#include "common/http/host_name.h"
 #include "common/mem.h"
 #include "common/parse.h"
 
@@ -17,8 +17,8 @@ const char app_config_usage[] =
         "usage: notesd [options]\n"
         "  --listen URL            http://ADDRESS:PORT or https://ADDRESS:PORT; repeatable\n"
         "                          (default http://127.0.0.1:5000)\n"
-        "  --allowed-host NAME     a name that clients may call this server by; repeatable (default: on loopback the\n"
-        "                          machine's own names and the certificate's, elsewhere any)\n"
+        "  --allowed-host NAME     serve only this Host, and on loopback this machine's own names; repeatable\n"
+        "                          (default: any Host is served)\n"
         "  --agent PATH            the agent's socket (default /run/leasekeeper/agent.sock)\n"
         "  --db-secret NAME        secret with the database's username and password (default db)\n"
         "  --db-info-secret NAME   secret with the database's place (default dbinfo)\n"
@@ -70,9 +70,7 @@ static int add_listen(struct app_config *c, const char *url)
 
 static int add_allowed_host(struct app_config *c, const char *name)
 {
-        static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:[]";
-
-        if (!hosts_is_name(name) || strspn(name, letters) != strlen(name))
+        if (!host_name_is_valid(name))
                 return -EINVAL;
         c->allowed_hosts = mem_resize(c->allowed_hosts, c->allowed_hosts_len + 1, sizeof(*c->allowed_hosts));
         c->allowed_hosts[c->allowed_hosts_len++] = mem_strdup(name);

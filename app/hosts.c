@@ -41,16 +41,13 @@ bool hosts_allow(const struct hosts *h, const char *host, bool on_loopback)
 
         if (!host) /* HTTP/1.0: no browser */
                 return true;
-        if (!on_loopback && h->len == 0)
+        if (h->len == 0)
                 return true;
         if (!host_name_bare(host, name))
                 return false;
-        for (size_t i = 0; i < h->len; i++) {
-                char wanted[HOST_NAME_LEN];
-
-                if (host_name_bare(h->allowed[i], wanted) && strcasecmp(name, wanted) == 0)
+        for (size_t i = 0; i < h->len; i++)
+                if (host_name_matches(h->allowed[i], name))
                         return true;
-        }
         if (!on_loopback)
                 return false;
         return host_name_is_own(name) || (h->tls && tls_names(h->tls, name));
@@ -61,13 +58,6 @@ bool hosts_is_localhost(const char *host)
         char name[HOST_NAME_LEN];
 
         return host && host_name_bare(host, name) && host_name_is_localhost(name);
-}
-
-bool hosts_is_name(const char *host)
-{
-        char name[HOST_NAME_LEN];
-
-        return host_name_bare(host, name);
 }
 
 /* Does `text` end with the scheme's own port? Its length without it. */

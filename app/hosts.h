@@ -11,12 +11,11 @@ struct tls;
 struct hosts *hosts_new(char *const *allowed, size_t len, const struct tls *tls); /* copies; tls: borrowed, NULL: none */
 struct hosts *hosts_free(struct hosts *h);
 /*
- * host: a Host field, with or without a port. on_loopback: the listener's address is this machine's alone; the client there may
- * be a browser that a page sent (DNS rebinding). Return: false: 421 (RFC 9110, 15.5.20).
+ * Without configured names every Host is allowed. Otherwise only those are, and on a loopback listener also the names of this
+ * machine and of the certificate. host: a Host field, with or without a port. Return: false means 421 (RFC 9110, 15.5.20).
  */
 bool hosts_allow(const struct hosts *h, const char *host, bool on_loopback);
 bool hosts_is_localhost(const char *host); /* a Host field, NULL: none: "localhost" or a name below it (RFC 6761, 6.3) */
-bool hosts_is_name(const char *host);      /* is there a name in it that a Host field can carry? */
 /* Is an origin ("https://notes.example:8443") the host that was called, over the scheme that we see or better? */
 bool hosts_is_own_origin(const char *origin, const char *host, bool is_tls);
 

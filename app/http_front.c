@@ -102,7 +102,9 @@ static void on_request(struct http_request *req, void *arg)
 
         if (refuse(f, x, req))
                 return;
-        if (route == &no_route)
+        if (strcmp(http_request_path(req), "*") == 0) /* the parser accepts it only with OPTIONS */
+                exchange_not_allowed(x, "GET, HEAD, POST, OPTIONS");
+        else if (route == &no_route)
                 exchange_problem(x, 404, NULL, "There is nothing here; /openapi.json names what there is.");
         else if (route->get && (method == HTTP_GET || method == HTTP_HEAD))
                 route->get(x);

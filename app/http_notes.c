@@ -200,6 +200,14 @@ static int read_add(struct exchange *x, json_t **ret_body, char **ret_fault)
                 return 400;
         }
         bytes = http_request_body(req, &len);
+        /* Windows programs start UTF-8 files with a byte order mark, which a parser may ignore (RFC 8259, 8.1). */
+        if (len >= 3 && memcmp(bytes, "\xef\xbb\xbf", 3) == 0) {
+                bytes += 3;
+                len -= 3;
+        } else if (parse_is_marked(bytes, len) || (len >= 2 && (bytes[0] == '\0') != (bytes[1] == '\0'))) {
+                *ret_fault = mem_strdup("The body is encoded as UTF-16 or UTF-32; send it as UTF-8.");
+                return 400;
+        }
         *ret_body = json_read(bytes, len, error, sizeof(error));
         if (!*ret_body) {
                 *ret_fault = mem_printf("The body is not valid JSON: %s.", error);

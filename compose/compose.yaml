@@ -111,6 +111,9 @@ services:
       args: {VERSION: "${LEASEKEEPER_TAG}", BASE_IMAGE: "${BASE_IMAGE:-debian:bookworm-slim}", SID_IMAGE: "${SID_IMAGE:-debian:sid-slim}"}
     user: "64014:64014"
     command: [--listen, "http://0.0.0.0:5000", --listen, "https://0.0.0.0:5443", --consumer, app]
+    environment:
+      # Other Host names get 421, which stops DNS rebinding. NOTES_ALLOWED_HOSTS adds names, separated by spaces.
+      NOTESD_ALLOWED_HOST: "localhost notes.localhost app 127.0.0.1 [::1] ${BIND_ADDRESS:-} ${NOTES_ALLOWED_HOSTS:-}"
     networks: [data, front]
     ports:
       - "${BIND_ADDRESS:-127.0.0.1}:${NOTES_PORT:-5000}:5000"

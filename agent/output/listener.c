@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/buf.h"
+#include "common/http/host_name.h"
 #include "common/mem.h"
 
 static const struct listener_kind *const kinds[] = {&listener_unix, &listener_tcp, &listener_credential};
@@ -43,8 +44,32 @@ static bool apply_role(struct config_reader *r, const struct hcl_node *body, str
         return false;
 }
 
+static void check_allowed_hosts(struct config_reader *r, const struct hcl_node *body, const struct listener *l)
+{
+        const struct hcl_node *node = config_member(body, "allowed_hosts");
+
+        if (node == body)
+                return;
+        if (l->kind != &listener_tcp || !l->metrics_only)
+                config_error(
+                        r, node,
+                        "\"allowed_hosts\" applies only to listener \"tcp\" with role = \"metrics_only\"; remove it");
+        else if (!l->allowed_hosts)
+                config_error(r, node,
+                             "\"allowed_hosts\" names no host; add \"localhost\", or remove the key to serve any host");
+        for (char **host = l->allowed_hosts; host && *host; host++)
+                if (!host_name_is_valid(*host))
+                        config_error(r, node,
+                                     "\"%.100s\" in \"allowed_hosts\" is not a host name or address; write it like "
+                                     "\"metrics.example\" or \"[::1]\"",
+                                     *host);
+}
+
 static void listener_done(struct listener *l)
 {
+        for (char **host = l->allowed_hosts; host && *host; host++)
+                mem_free(*host);
+        mem_free(l->allowed_hosts);
         mem_free(l->address);
         mem_free(l->socket_user);
         mem_free(l->socket_group);
@@ -72,6 +97,7 @@ static void read_body(struct config_reader *r, const char *label, const struct h
         l->where = config_where(body);
         config_read_members(r, body, l->kind->keys, title, &block);
         if (apply_role(r, body, &block)) {
+                check_allowed_hosts(r, body, l);
                 if (l->address) {
                         l->kind->check(r, body, &block);
                         keep(listeners, l);
@@ -135,6 +161,8 @@ char *listeners_identity(const struct config *c)
 
                 buf_printf(&b, "%s %s %d %d %o %u %u, ", l->kind->name, l->address, l->metrics_only, l->wants_header,
                            (unsigned)l->socket_mode, (unsigned)l->socket_uid, (unsigned)l->socket_gid);
+                for (char **host = l->allowed_hosts; host && *host; host++)
+                        buf_printf(&b, "%s, ", *host);
         }
         return buf_take(&b);
 }

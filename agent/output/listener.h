@@ -16,6 +16,7 @@ struct listener {
         uid_t socket_uid; /* (uid_t)-1: leave */
         gid_t socket_gid; /* (gid_t)-1: leave */
         bool wants_header; /* tcp: no call without X-Vault-Request: true */
+        char **allowed_hosts; /* tcp with metrics_only; NULL-terminated. NULL: any Host is served */
         char *where;      /* "FILE:LINE", for messages */
 };
 

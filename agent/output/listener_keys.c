@@ -67,6 +67,7 @@ static const struct config_key keys[] = {
         {"type", CONFIG_KEY_BUILT, config_read_string, AT(type), NULL},
         {"address", CONFIG_KEY_BUILT, config_read_string, AT(l.address), NULL},
         {"role", CONFIG_KEY_BUILT, config_read_string, AT(role), NULL},
+        {"allowed_hosts", CONFIG_KEY_BUILT, config_read_list, AT(l.allowed_hosts), NULL},
         {"socket_mode", CONFIG_KEY_BUILT, config_read_mode, AT(l.socket_mode), NULL},
         {"socket_user", CONFIG_KEY_BUILT, read_socket_user, AT(l), NULL},
         {"socket_group", CONFIG_KEY_BUILT, read_socket_group, AT(l), NULL},

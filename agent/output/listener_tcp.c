@@ -115,7 +115,15 @@ static struct socket_port *serve(struct output_socket *o, const struct listener 
         struct socket_port *port = mem_new(sizeof(*port));
 
         port->wants_header = l->wants_header;
-        socket_serve_port(o, fd, port);
+        /* Copied, because the port outlives this configuration if the agent reloads. */
+        for (char **host = l->allowed_hosts; host && *host; host++) {
+                port->allowed_hosts = mem_resize(port->allowed_hosts, port->allowed_hosts_len + 1, sizeof(char *));
+                port->allowed_hosts[port->allowed_hosts_len++] = mem_strdup(*host);
+        }
+        if (l->metrics_only)
+                socket_serve_metrics_port(o, fd, port);
+        else
+                socket_serve_port(o, fd, port);
         return port;
 }
 
@@ -134,16 +142,20 @@ static int open_port(struct output_socket *o, const struct listener *l, void **r
                 log_error("%s: %s", l->where, error);
                 return err;
         }
-        if (l->metrics_only)
-                socket_serve(o, l, fd, false);
-        else
-                *ret_port = serve(o, l, fd);
+        *ret_port = serve(o, l, fd);
         log_info("%s on http://%s", l->metrics_only ? "metrics and health" : "listening", l->address);
         return 0;
 }
 
-static void close_port(void *port)
+static void close_port(void *self)
 {
+        struct socket_port *port = self;
+
+        if (!port)
+                return;
+        for (size_t i = 0; i < port->allowed_hosts_len; i++)
+                mem_free(port->allowed_hosts[i]);
+        mem_free(port->allowed_hosts);
         mem_free(port);
 }
 

@@ -50,14 +50,17 @@ struct socket_call {
         const char *name; /* the variable segment of the path, decoded, or all of it behind "/v1/"; borrowed; NULL */
 };
 
-struct socket_port { /* a TCP listener on a loopback address */
+struct socket_port { /* a TCP listener */
         bool wants_header; /* no call without X-Vault-Request: true */
+        char **allowed_hosts; /* of a metrics listener; none means that any Host is served */
+        size_t allowed_hosts_len;
 };
 
 /* --- socket_server.c --- */
 /* Steals fd, which listens. has_peers: the kernel names who connects, and whom it does not name is refused. */
 void socket_serve(struct output_socket *o, const struct listener *l, int fd, bool has_peers);
 void socket_serve_port(struct output_socket *o, int fd, struct socket_port *port); /* the same, and borrows port */
+void socket_serve_metrics_port(struct output_socket *o, int fd, const struct socket_port *port); /* likewise, without peers */
 
 /* --- socket_port.c --- */
 bool socket_port_is_local(const char *host); /* "localhost", 127.0.0.0/8 or [::1], with or without a port */

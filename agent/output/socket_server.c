@@ -116,6 +116,11 @@ static void dispatch(struct socket_call *call, const struct route *routes, size_
         cleanup_free char *name = NULL;
         size_t len = 0;
 
+        if (strcmp(path, "*") == 0) { /* the parser accepts it only with OPTIONS */
+                socket_metrics_count(call->o->metrics, ENDPOINT_NONE, 204);
+                http_reply(call->req, 204, NULL, NULL, 0);
+                return;
+        }
         for (size_t i = 0; i < routes_len && !route; i++) {
                 if (fits(routes[i].path, path, &segment, &len))
                         route = &routes[i];
@@ -155,23 +160,31 @@ static void on_unix_request(struct http_request *req, void *arg)
         dispatch(&call, unix_routes, array_len(unix_routes));
 }
 
-/* The port on a loopback address is for this machine: a web page that made up a name for it (DNS rebinding) reads nothing there. */
-static bool is_called_by_own_name(const struct http_request *req)
+/* allowed_hosts keeps a web page from reading the port under a name of its own (DNS rebinding). */
+static bool is_host_allowed(const struct http_request *req)
 {
+        const struct http_conn *conn = http_request_conn(req);
+        const struct socket_port *port = http_conn_data(conn);
         const char *host = http_request_host(req);
         char name[HOST_NAME_LEN];
 
-        if (!host || !http_conn_on_loopback(http_request_conn(req))) /* HTTP/1.0: no browser */
+        if (!port || port->allowed_hosts_len == 0 || !host) /* browsers always send a Host */
                 return true;
-        return host_name_bare(host, name) && host_name_is_own(name);
+        if (!host_name_bare(host, name))
+                return false;
+        for (size_t i = 0; i < port->allowed_hosts_len; i++)
+                if (host_name_matches(port->allowed_hosts[i], name))
+                        return true;
+        return http_conn_on_loopback(conn) && host_name_is_own(name);
 }
 
 static void on_metrics_request(struct http_request *req, void *arg)
 {
         struct socket_call call = {.o = arg, .req = req, .endpoint = ENDPOINT_NONE};
 
-        if (!is_called_by_own_name(req)) {
-                socket_reply_error(&call, 403, "this port goes by localhost, not by that name");
+        if (!is_host_allowed(req)) {
+                socket_reply_error(&call, 403,
+                                   "the request's Host is not allowed; add it to allowed_hosts of this listener");
                 return;
         }
         dispatch(&call, metrics_routes, array_len(metrics_routes));
@@ -231,4 +244,9 @@ void socket_serve(struct output_socket *o, const struct listener *l, int fd, boo
 void socket_serve_port(struct output_socket *o, int fd, struct socket_port *port)
 {
         http_server_add_local_listener(server_for_all(o), fd, port);
+}
+
+void socket_serve_metrics_port(struct output_socket *o, int fd, const struct socket_port *port)
+{
+        http_server_add_tcp_listener(server_for_metrics(o), fd, port);
 }

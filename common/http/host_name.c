@@ -64,3 +64,18 @@ bool host_name_is_own(const char *name)
 {
         return host_name_is_localhost(name) || is_loopback_literal(name) || is_machine(name);
 }
+
+bool host_name_is_valid(const char *host)
+{
+        static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:[]";
+        char name[HOST_NAME_LEN];
+
+        return host_name_bare(host, name) && strspn(host, letters) == strlen(host);
+}
+
+bool host_name_matches(const char *configured, const char *name)
+{
+        char bare[HOST_NAME_LEN];
+
+        return host_name_bare(configured, bare) && strcasecmp(name, bare) == 0;
+}

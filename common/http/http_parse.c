@@ -145,6 +145,12 @@ static bool check_target(const char *from, const char *to, struct http_fault *fa
         return true;
 }
 
+/* RFC 9112 3.2.4: "OPTIONS *" asks about the server as a whole. Its path is "*". */
+static bool is_asterisk_form(const char *bytes, const char *from, const char *to)
+{
+        return to - from == 1 && *from == '*' && from - bytes == 8 && memcmp(bytes, "OPTIONS ", 8) == 0;
+}
+
 /* RFC 9112 3.2.1 and 3.2.2: "/path?query", or a proxy's "http://host/path?query". */
 static bool split_target(const char *bytes, const char *from, const char *to, struct http_head *h,
                          struct http_fault *fault)
@@ -152,7 +158,7 @@ static bool split_target(const char *bytes, const char *from, const char *to, st
         const char *path = from, *question;
 
         h->authority = span(bytes, to, to);
-        if (*from != '/') {
+        if (*from != '/' && !is_asterisk_form(bytes, from, to)) {
                 size_t scheme = to - from > 7 && strncasecmp(from, "http://", 7) == 0    ? 7
                                 : to - from > 8 && strncasecmp(from, "https://", 8) == 0 ? 8
                                                                                          : 0;

@@ -329,6 +329,11 @@ void http_server_add_local_listener(struct http_server *s, int fd, const void *d
         l->data = data;
 }
 
+void http_server_add_tcp_listener(struct http_server *s, int fd, const void *data)
+{
+        add_listener(s, fd, NULL)->data = data;
+}
+
 void http_server_add_tls_listener(struct http_server *s, int fd, const struct http_tls *tls)
 {
         add_listener(s, fd, tls);

@@ -31,6 +31,7 @@ struct http_server *http_server_free(struct http_server *s);
 void http_server_add_listener(struct http_server *s, int fd, bool is_unix);
 /* TCP on a loopback address, where peers are looked up too (sockdiag_peer). data: borrowed, for http_conn_data() of its connections. */
 void http_server_add_local_listener(struct http_server *s, int fd, const void *data);
+void http_server_add_tcp_listener(struct http_server *s, int fd, const void *data); /* the same without peers, on any address */
 void http_server_add_tls_listener(struct http_server *s, int fd, const struct http_tls *tls); /* borrows tls */
 /*
  * Takes over the socket that a .socket unit made for the address; where there is none, binds and listens. address: numbers, no names:
@@ -54,7 +55,7 @@ unsigned http_server_conns(const struct http_server *s); /* those on their way o
 
 /* --- a connection --- */
 const struct peer *http_conn_peer(const struct http_conn *c); /* borrowed; NULL: it was not looked up */
-const void *http_conn_data(const struct http_conn *c);        /* NULL but for a local listener's */
+const void *http_conn_data(const struct http_conn *c);        /* of its listener; NULL if it has none */
 const char *http_conn_address(const struct http_conn *c);     /* borrowed; numeric, without the port; "" on a UNIX socket */
 bool http_conn_is_tls(const struct http_conn *c);
 bool http_conn_on_loopback(const struct http_conn *c); /* did it come by a TCP listener on 127.0.0.0/8 or ::1? */

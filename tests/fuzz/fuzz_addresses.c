@@ -65,7 +65,7 @@ static void read_host(const char *text)
         bool is_name = host_name_bare(text, name);
 
         must(!is_name || (*name && strlen(name) < HOST_NAME_LEN && strstr(text, name)));
-        must(is_name == hosts_is_name(text));
+        must(is_name || !host_name_is_valid(text));
         must(hosts_is_own_origin(origin, text, true));
         (void)hosts_is_own_origin(text, "notes.example", true);
         if (is_name && host_name_is_localhost(name))

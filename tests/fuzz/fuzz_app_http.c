@@ -125,7 +125,7 @@ static void start(void)
                                          .metrics = metrics,
                                          .csrf = csrf_new(),
                                          .stats = http_stats_new(metrics),
-                                         .hosts = hosts_new(NULL, 0, NULL)};
+                                         .hosts = hosts_new((char *[]){(char[]){"localhost"}}, 1, NULL)};
         app.front = front_new(&app.services, 64);
         snprintf(app.path, sizeof(app.path), "/dev/shm/leasekeeper-fuzz-%d.sock", getpid());
         must(unixsock_listen(app.path, 0600, (gid_t)-1, 8, &fd) == 0);

@@ -24,7 +24,7 @@ static void check_head(const char *bytes, size_t len, const struct http_head *h)
         check_span(h->target, len);
         check_span(h->path, len);
         check_span(h->query, len);
-        must(h->path.len > 0 && bytes[h->path.off] == '/');
+        must(h->path.len > 0 && (bytes[h->path.off] == '/' || memcmp(bytes, "OPTIONS * ", 10) == 0));
         must(h->fields_len <= HTTP_FIELDS_MAX);
         for (unsigned i = 0; i < h->fields_len; i++) {
                 const struct http_field *f = &h->fields[i];

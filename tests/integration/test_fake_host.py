@@ -3,7 +3,6 @@
 import contextlib
 import errno
 import glob
-import http.client
 import itertools
 import json
 import os
@@ -21,7 +20,6 @@ import pytest
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
 from scene import all_scenes, certificate, scene_of, secret  # noqa: E402
-from daemons import ask  # noqa: E402
 from oracle import SANITIZED  # noqa: E402
 from preload import preload  # noqa: E402
 from servers import wait_until  # noqa: E402
@@ -73,19 +71,6 @@ def test_no_descriptors_left(scene):
     assert scene.versions() == before
     log = scene.agent.process.log_text()
     assert "no longer served" not in log and log.count("no connection can be accepted") <= 2
-
-
-@scene_of
-def test_a_web_page_reads_no_names_from_the_metrics_port(scene):
-    """DNS rebinding: its own name leads to 127.0.0.1, and the browser takes the answer for its own site's."""
-    scene.start(secret("db"))
-    port = scene.agent.metrics_port
-    for host, status in (("evil.example", 403), (f"localhost.evil.example:{port}", 403), (f"localhost:{port}", 200),
-                         (f"127.0.0.1:{port}", 200), ("[::1]", 200), (socket.gethostname(), 200)):
-        for path in ("/metrics", "/agent/v1/health"):
-            answer = ask(http.client.HTTPConnection("127.0.0.1", port, timeout=5), "GET", path, headers={"Host": host})
-            assert answer.status == status, f"{host}{path}: {answer.status}"
-            assert status == 200 or "db" not in answer.text
 
 
 @pytest.mark.fault(41)

@@ -214,7 +214,7 @@ static inline int stand_set_up(enum http_transport transport)
                 .metrics = stand.metrics,
                 .csrf = csrf_new(),
                 .stats = http_stats_new(stand.metrics),
-                .hosts = hosts_new(NULL, 0, NULL),
+                .hosts = hosts_new((char *[]){(char[]){"localhost"}}, 1, NULL),
         };
         if (transport == OVER_TLS)
                 stand.services.tls = tls_new(); /* never swapped: its clients have another's certificate of the moment */

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "app/hosts.h"
+#include "common/http/host_name.h"
 #include "common/mem.h"
 
 static void on_loopback_only_our_own_names_are_taken(void **state)
@@ -28,7 +29,8 @@ static void on_loopback_only_our_own_names_are_taken(void **state)
                                           ":5000",
                                           "127.1",
                                           "[fe80::1]"};
-        struct hosts *h = hosts_new(NULL, 0, NULL);
+        char localhost[] = "localhost";
+        struct hosts *h = hosts_new((char *[]){localhost}, 1, NULL), *unrestricted = hosts_new(NULL, 0, NULL);
         char machine[256] = "";
 
         (void)state;
@@ -38,11 +40,13 @@ static void on_loopback_only_our_own_names_are_taken(void **state)
         for (size_t i = 0; i < array_len(bad); i++) {
                 if (hosts_allow(h, bad[i], true))
                         fail_msg("taken: %s", bad[i]);
-                assert_true(hosts_allow(h, bad[i], false)); /* a name of the world: whoever may connect may ask */
+                assert_true(hosts_allow(unrestricted, bad[i], true));
+                assert_true(hosts_allow(unrestricted, bad[i], false));
         }
         assert_true(hosts_allow(h, NULL, true)); /* HTTP/1.0 */
         if (gethostname(machine, sizeof(machine) - 1) == 0 && machine[0])
                 assert_true(hosts_allow(h, machine, true));
+        hosts_free(unrestricted);
         hosts_free(h);
 }
 
@@ -77,7 +81,7 @@ static void a_name_is_judged_without_its_port_and_dot(void **state)
 
         (void)state;
         for (size_t i = 0; i < array_len(rows); i++)
-                if (hosts_is_name(rows[i].host) != rows[i].is_name ||
+                if (host_name_is_valid(rows[i].host) != rows[i].is_name ||
                     hosts_is_localhost(rows[i].host) != rows[i].is_localhost)
                         fail_msg("%s", rows[i].host);
         assert_false(hosts_is_localhost(NULL));
