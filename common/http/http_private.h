@@ -103,6 +103,7 @@ struct http_conn {
         bool fresh;        /* no request has begun yet */
         bool said_continue;
         size_t lingered_len;
+        size_t oversized_len; /* the largest stream piece above unsent_max since the output was last empty */
 
         struct conn_in in;
         size_t scan_pos;

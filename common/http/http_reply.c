@@ -101,10 +101,15 @@ void http_stream_write(struct http_request *r, const void *bytes, size_t len)
 
         if (len == 0 || !may_answer(r, CONN_STREAM) || r->bodiless)
                 return;
-        if (io_unsent(&c->io) > c->server->limits.unsent_max) { /* one piece always fits, however long */
+        if (io_unsent(&c->io) == 0)
+                c->oversized_len = 0;
+        /* One piece always fits, however long, and does not count against the pieces that follow while it drains. */
+        if (io_unsent(&c->io) > c->server->limits.unsent_max + c->oversized_len) {
                 state_doom(c, "the peer does not read its stream");
                 return;
         }
+        if (len > c->server->limits.unsent_max && len > c->oversized_len)
+                c->oversized_len = len;
         answer_piece(c, bytes, len);
 }
 
