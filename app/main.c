@@ -255,6 +255,7 @@ int main(int argc, char **argv)
         int r;
 
         harden_process();
+        harden_signals();
         tls_setup();
         json_setup();
         log_setup("notesd", LOG_LEVEL_INFO, false);
