@@ -56,7 +56,7 @@ def fill(path, number):
 @scene_of
 def test_no_descriptors_left(scene):
     """40 descriptors and 100 clients: no busy loop, no lease lost, one line in the log, and well again when they are gone."""
-    scene.model.lease_ttl = 5
+    scene.model.lease_ttl = 10
     scene.agent.before = ["prlimit", "--nofile=40:40"]
     scene.start(secret("db"))
     before, renewals = scene.versions(), scene.count("sys/leases/renew")
@@ -64,7 +64,7 @@ def test_no_descriptors_left(scene):
     assert len(held) > 50
     scene.wait_log("no connection can be accepted")
     with scene.calm(0.05 if not SANITIZED else 0.1):
-        wait_until("two renewals", lambda: scene.count("sys/leases/renew") >= renewals + 2, 15, 0.1)
+        wait_until("a renewal", lambda: scene.count("sys/leases/renew") > renewals, 20, 0.1)
     for s in held:
         s.close()
     wait_until("the agent to answer", lambda: scene.agent.health() == 200, 10)

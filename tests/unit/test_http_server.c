@@ -550,8 +550,7 @@ static void one_long_piece_of_a_stream_arrives(void **state)
         raw_send(c, GET("/stream"));
         wait_for(s, s->held);
         http_stream_write(s->held, piece, len);
-        wait_for(s, c->received.len > len);
-        http_stream_write(s->held, "next", 4);
+        http_stream_write(s->held, "next", 4); /* while the long piece still drains */
         wait_for(s, ends_with(c, "\r\nnext\r\n"));
         assert_int_equal(s->gone, 0);
         raw_close(c);
