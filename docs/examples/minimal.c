@@ -6,22 +6,29 @@
  *
  * "db" is a login (database/creds/...), "dbinfo" says where the database is. The last word is the program's own name: it stays the
  * same after a restart, for what was given to it and not acknowledged is kept alive.
+ *
+ * "dbinfo" has one host and port, or a socket; a database; and optionally ca_cert. With ca_cert the connection requires TLS and a
+ * certificate that names the host. Without it, the connection may be unencrypted.
  */
+#define _POSIX_C_SOURCE 200809L
 #include <leasekeeper.h>
 #include <mysql.h>
-#include <mysqld_error.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
-#define TURN_MS 1 /* between two queries */
+#define TURN_MS  1    /* between two queries */
+#define RETRY_MS 1000 /* between two attempts to connect with the same secrets */
 
 static struct {
         const char *login, *place;                 /* the names of the two secrets */
         char user[256], password[256];             /* the newest login, until a session has it */
         char host[256], socket[256], database[256];
         unsigned port;
+        FILE *ca;                                  /* ca_cert, in a file without a name; NULL: none */
+        long long retry_ms;                        /* no attempt to connect before this time */
         uint64_t version;                          /* of the newest login; 0: none yet */
         MYSQL *session;
         uint64_t in_use;                           /* the version that the session was made with */
@@ -41,6 +48,69 @@ static void copy(char *to, size_t size, const char *text)
         snprintf(to, size, "%s", text ? text : "");
 }
 
+static long long now_ms(void)
+{
+        struct timespec now;
+
+        clock_gettime(CLOCK_MONOTONIC, &now);
+        return now.tv_sec * 1000LL + now.tv_nsec / 1000000;
+}
+
+/* The client library reads the CA only from a file. Return: 0, or -1 if there is a ca_cert that cannot be used. */
+static int save_ca(const struct lk_event *e)
+{
+        const char *pem = lk_text(e, "ca_cert");
+        FILE *ca = NULL;
+
+        if (!pem && strstr(e->data, "-----BEGIN CERTIFICATE-----")) { /* lk_text() returns no string that contains a NUL */
+                fprintf(stderr, "%s: ca_cert contains a NUL byte, as MySQL's own ca.pem does; remove it\n", e->name);
+                return -1;
+        }
+        if (pem && pem[0] && (!(ca = tmpfile()) || fputs(pem, ca) == EOF || fflush(ca) != 0)) {
+                perror("cannot save ca_cert");
+                if (ca)
+                        fclose(ca);
+                return -1;
+        }
+        if (app.ca)
+                fclose(app.ca);
+        app.ca = ca;
+        return 0;
+}
+
+static void set_tls(MYSQL *session)
+{
+        char path[32];
+#ifdef MARIADB_PACKAGE_VERSION_ID
+        my_bool verify = app.ca != NULL;
+
+        /* Not without verification: this library would then send the password in clear text to a MySQL that lacks TLS. */
+        mysql_options(session, MYSQL_OPT_SSL_ENFORCE, &verify);
+        mysql_options(session, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
+#else
+        unsigned mode = app.ca ? SSL_MODE_VERIFY_IDENTITY : SSL_MODE_PREFERRED;
+        bool yes = true;
+
+        mysql_options(session, MYSQL_OPT_SSL_MODE, &mode);
+        mysql_options(session, MYSQL_OPT_GET_SERVER_PUBLIC_KEY, &yes); /* for a server without TLS */
+#endif
+        if (app.ca) {
+                snprintf(path, sizeof(path), "/proc/self/fd/%d", fileno(app.ca));
+                mysql_options(session, MYSQL_OPT_SSL_CA, path);
+        }
+}
+
+/* A dropped user gets 1045, or 1130 if it was the last one, or 1524 at random from MySQL 8.4. The rest mean expired or locked. */
+static int is_denied(unsigned code)
+{
+        static const unsigned codes[] = {1045, 1130, 1524, 1698, 1820, 1862, 3118, 3955, 4150, 4151};
+
+        for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++)
+                if (code == codes[i])
+                        return 1;
+        return 0;
+}
+
 /* Return: a session with the newest login; NULL: *ret_denied says whether the server refused that login. */
 static MYSQL *dial(int *ret_denied)
 {
@@ -52,10 +122,11 @@ static MYSQL *dial(int *ret_denied)
                 return NULL;
         mysql_options(session, MYSQL_OPT_CONNECT_TIMEOUT, &seconds);
         mysql_options(session, MYSQL_OPT_READ_TIMEOUT, &seconds);
+        set_tls(session);
         if (mysql_real_connect(session, app.host[0] ? app.host : NULL, app.user, app.password, app.database, app.port,
                                app.socket[0] ? app.socket : NULL, 0))
                 return session;
-        *ret_denied = mysql_errno(session) == ER_ACCESS_DENIED_ERROR;
+        *ret_denied = is_denied(mysql_errno(session));
         fprintf(stderr, "version %llu: %s\n", (unsigned long long)app.version, mysql_error(session));
         mysql_close(session);
         return NULL;
@@ -67,10 +138,11 @@ static void swap(struct lk *lk)
         int denied;
         MYSQL *session, *old = app.session;
 
-        if (app.version == 0 || app.database[0] == '\0' || app.in_use == app.version)
+        if (app.version == 0 || app.database[0] == '\0' || app.in_use == app.version || now_ms() < app.retry_ms)
                 return;
         session = dial(&denied);
-        if (!session) { /* the old one goes on; the next turn tries again */
+        app.retry_ms = now_ms() + RETRY_MS; /* also after a success, in case the session fails at once */
+        if (!session) {                     /* the old one goes on */
                 if (denied)
                         lk_reject(lk, app.login, app.version, "denied");
                 return;
@@ -90,6 +162,8 @@ static void on_secret(struct lk *lk, const struct lk_event *e)
                 copy(app.password, sizeof(app.password), lk_text(e, "password"));
                 app.version = e->version;
         } else {
+                if (save_ca(e) < 0)
+                        return;
                 copy(app.host, sizeof(app.host), lk_text(e, "host"));
                 copy(app.socket, sizeof(app.socket), lk_text(e, "socket"));
                 copy(app.database, sizeof(app.database), lk_text(e, "database"));
@@ -97,6 +171,7 @@ static void on_secret(struct lk *lk, const struct lk_event *e)
                 app.in_use = 0; /* another place: dial anew, whatever the login */
                 lk_ack(lk, app.place, e->version);
         }
+        app.retry_ms = 0;
         swap(lk);
 }
 
