@@ -129,17 +129,40 @@ void db_checkout_wrote(struct db_checkout *c, int fault, const char *error)
         pthread_mutex_unlock(&c->shared->lock);
 }
 
-/* With several hosts the next write goes to another one: that alone tells whether there is one that takes it. */
-void db_checkout_probed(struct db_checkout *c, bool is_read_only)
+bool db_checkout_may_be_demoted(struct db_checkout *c)
+{
+        bool may;
+
+        pthread_mutex_lock(&c->shared->lock);
+        may = c->session.generation->place->hosts > 1 && !c->session.generation->is_fallback;
+        pthread_mutex_unlock(&c->shared->lock);
+        return may;
+}
+
+bool db_checkout_probed(struct db_checkout *c, bool is_read_only)
 {
         struct db_shared *s = c->shared;
+        struct db_session demoted = {0};
+        bool is_demoted = is_read_only && db_checkout_may_be_demoted(c);
 
         pthread_mutex_lock(&s->lock);
-        if (!is_read_only && s->write_fault == DB_READ_ONLY)
+        if (is_demoted) {
+                demoted = c->session;
+                c->session = (struct db_session){0};
+                pthread_cond_signal(&s->cond);
+        } else if (!is_read_only && s->write_fault == DB_READ_ONLY) {
                 set_write_fault(s, 0, "");
-        else if (is_read_only && !s->write_fault && c->session.generation->place->hosts == 1)
+        } else if (is_read_only && !s->write_fault) {
                 set_write_fault(s, DB_READ_ONLY, "it says that it is read-only");
+        }
         pthread_mutex_unlock(&s->lock);
+        db_session_close(s, &demoted);
+        return is_demoted;
+}
+
+char *db_checkout_host_name(const struct db_checkout *c)
+{
+        return db_place_host_name(c->session.generation->place, c->session.generation->host);
 }
 
 /* The session stays good for reading until there is one with the next host. */
@@ -165,6 +188,7 @@ bool db_checkout_leave(struct db_checkout *c)
 static void never_worked(struct db_checkout *c, struct db_generation *g, int fault, const char *error)
 {
         uint64_t now = clock_monotonic_usec(), wait_usec = backoff_next(&c->backoff, backoff_random());
+        cleanup_free char *host = db_place_host_name(g->place, g->host);
         const char *end;
 
         if (db_place_has_better(g->place))
@@ -177,19 +201,21 @@ static void never_worked(struct db_checkout *c, struct db_generation *g, int fau
                 c->shared->probe_usec = 0; /* what is in use has failed: now is the time to probe what was offered */
         end = db_repeat_tell(&c->failed, c->backoff.failures == 1, now);
         if (end)
-                log_warn("db: a session of login version %llu was proved and then failed in use: %s (%s); next in %llu "
+                log_warn("db: a session of login version %llu was proved and then failed in use: %s (%s: %s); next in "
+                         "%llu "
                          "ms%s",
-                         (unsigned long long)g->login->version, db_fault_text((enum db_fault)fault), error,
+                         (unsigned long long)g->login->version, db_fault_text((enum db_fault)fault), host, error,
                          (unsigned long long)(wait_usec / USEC_PER_MSEC), end);
 }
 
 static void tell_lost(struct db_checkout *c, const struct db_session *lost)
 {
         const char *end = db_repeat_tell(&c->lost, true, clock_monotonic_usec());
+        cleanup_free char *host = db_place_host_name(lost->generation->place, lost->generation->host);
 
         if (end)
-                log_info("db: a session of login version %llu was lost (%s)%s",
-                         (unsigned long long)lost->generation->login->version, db_conn_error(lost->conn), end);
+                log_info("db: a session of login version %llu was lost (%s: %s)%s",
+                         (unsigned long long)lost->generation->login->version, host, db_conn_error(lost->conn), end);
 }
 
 void db_checkout_lost(struct db_checkout *c, int fault)
@@ -206,6 +232,8 @@ void db_checkout_lost(struct db_checkout *c, int fault)
         c->session = (struct db_session){0};
         if (is_useless || db_conn_blames_host(lost.conn))
                 g->place->is_suspect[g->host] = true;
+        if (db_conn_has_hung(lost.conn))
+                g->place->has_hung[g->host] = true;
         if (is_useless)
                 never_worked(c, g, fault, db_conn_error(lost.conn));
         else

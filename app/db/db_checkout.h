@@ -35,7 +35,10 @@ struct db_conn *db_checkout_session(struct db_checkout *c); /* borrowed until th
 void db_checkout_worked(struct db_checkout *c);             /* a statement on it was good */
 void db_checkout_lost(struct db_checkout *c, int fault);    /* DB_DEAD, DB_REFUSED: it is dead; closes it */
 void db_checkout_wrote(struct db_checkout *c, int fault, const char *error); /* 0: written; else the host takes no writes now */
-void db_checkout_probed(struct db_checkout *c, bool is_read_only); /* the host says so itself */
+/* The host says so itself. true: it was demoted, so the session is closed and the next one goes to a writable host if there is one. */
+bool db_checkout_probed(struct db_checkout *c, bool is_read_only);
+bool db_checkout_may_be_demoted(struct db_checkout *c); /* its host was writable, and another one could have taken over */
+char *db_checkout_host_name(const struct db_checkout *c); /* new: of the session, for messages */
 bool db_checkout_leave(struct db_checkout *c); /* its host cannot do the work: all go to the next one. false: there is none */
 
 /* From the connector, under the lock: */

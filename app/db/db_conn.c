@@ -39,7 +39,9 @@ struct db_conn {
         uint64_t packet_max;              /* bytes of a statement, as the server says; 0: not known */
         uint64_t opened_usec, begin_usec; /* monotonic; begin: of the last statement */
         bool was_asked, has_served;       /* since it was opened */
-        bool blames_host;
+        bool blames_host, has_hung;
+        bool is_read_only;    /* at the last probe */
+        uint64_t probed_usec; /* monotonic */
         MYSQL_BIND params[2 * DB_BATCH_MAX], columns[4];
         unsigned long param_lens[2 * DB_BATCH_MAX];
         struct row row;
@@ -78,8 +80,8 @@ static int fault(struct db_conn *c, unsigned code, const char *text)
         int r = code ? (int)db_fault_of(code, false) : DB_DEAD;
 
         snprintf(c->error, sizeof(c->error), "%u: %s", code, code ? text : "no answer");
-        c->blames_host =
-                db_fault_is_hosts(code) || (r == DB_DEAD && clock_monotonic_usec() - c->begin_usec >= HUNG_USEC);
+        c->has_hung = r == DB_DEAD && clock_monotonic_usec() - c->begin_usec >= HUNG_USEC;
+        c->blames_host = db_fault_is_hosts(code) || c->has_hung;
         return r;
 }
 
@@ -174,7 +176,7 @@ static int try_out(struct db_conn *c)
  *
  * Blocks for a few seconds at most. TLS with the server's identity checked where @place has a CA, never less.
  *
- * Return: 0; DB_UNREACHABLE, DB_DENIED, DB_BUSY, DB_READ_ONLY, DB_REFUSED.
+ * Return: 0; DB_UNREACHABLE, DB_SETUP, DB_DENIED, DB_BUSY, DB_READ_ONLY, DB_REFUSED.
  */
 int db_conn_open(const struct db_login *login, const struct db_place *place, size_t host, char error[DB_ERROR_LEN],
                  struct db_conn **ret_conn)
@@ -254,7 +256,7 @@ bool db_conn_is_gone(struct db_conn *c)
         if (poll(&p, 1, 0) <= 0)
                 return false;
         snprintf(c->error, sizeof(c->error), "the server closed it while it was idle");
-        c->blames_host = false;
+        c->blames_host = c->has_hung = false;
         return true;
 }
 
@@ -266,6 +268,21 @@ const char *db_conn_error(const struct db_conn *c)
 bool db_conn_blames_host(const struct db_conn *c)
 {
         return c->blames_host;
+}
+
+bool db_conn_has_hung(const struct db_conn *c)
+{
+        return c->has_hung;
+}
+
+bool db_conn_is_read_only(const struct db_conn *c)
+{
+        return c->is_read_only;
+}
+
+uint64_t db_conn_probed_usec(const struct db_conn *c)
+{
+        return c->probed_usec;
 }
 
 /* Nothing that it was asked was good; or it ended soon after it was opened, unasked. */
@@ -442,7 +459,8 @@ int db_conn_probe(struct db_conn *c, bool *ret_read_only)
 
         if (r)
                 return r;
-        *ret_read_only = rows->len == 1 && rows->items[0].id != 0;
+        *ret_read_only = c->is_read_only = rows->len == 1 && rows->items[0].id != 0;
+        c->probed_usec = clock_monotonic_usec();
         if (rows->len == 1)
                 (void)parse_u64(rows->items[0].text, rows->items[0].text_len, UINT64_MAX, &c->packet_max);
         db_rows_free(rows);

@@ -38,6 +38,9 @@ int db_conn_insert(struct db_conn *c, struct db_insert *rows, size_t len); /* 1.
 const char *db_conn_error(const struct db_conn *c);         /* of the last fault, for people; borrowed until the next call */
 bool db_conn_never_worked(const struct db_conn *c);           /* since it was opened: close it and try another host */
 bool db_conn_blames_host(const struct db_conn *c);          /* the last fault is the host's: it hung, or it cannot serve */
+bool db_conn_has_hung(const struct db_conn *c);             /* the last fault was a timeout */
+bool db_conn_is_read_only(const struct db_conn *c);         /* what the server said at the last probe */
+uint64_t db_conn_probed_usec(const struct db_conn *c);      /* monotonic time of that probe */
 bool db_conn_is_gone(struct db_conn *c); /* the server closed it while it was idle: good for nothing but db_conn_close() */
 void db_conn_abort(struct db_conn *c); /* from another thread: what runs on the session ends with DB_DEAD */
 

@@ -11,6 +11,8 @@
 #include "common/clock.h"
 #include "common/log.h"
 
+#define SEARCH_INTERVAL_USEC USEC_PER_SEC /* between searches for a writable host */
+
 /* The worker that is to have the next session: of those that want one, the one that may have it first. NULL: none wants one. */
 static struct db_checkout *next_checkout(const struct db_shared *s)
 {
@@ -29,6 +31,8 @@ static uint64_t supply_usec(const struct db_shared *s)
         bool wants_other_host = s->generation && s->generation->is_left;
         uint64_t ready_usec = wants_other_host ? 0 : next ? next->ready_usec : USEC_NEVER;
 
+        if (s->generation && s->generation->is_fallback && s->search_usec < ready_usec)
+                ready_usec = s->search_usec;
         if (ready_usec == USEC_NEVER || ready_usec > s->generation->retry_usec)
                 return ready_usec;
         return s->generation->retry_usec;
@@ -62,7 +66,7 @@ static void supply_worked(struct db_shared *s, struct db_generation *g)
         g->retry_usec = 0;
         backoff_reset(&g->backoff);
         if (g->login == s->login)
-                s->login_denied = false;
+                s->login_denied = g->is_denied;
 }
 
 /* Gives the session to the worker that it is due for; what that one had waiting takes its place. */
@@ -76,6 +80,15 @@ static void hand_over(struct db_shared *s, struct db_session *session)
         db_checkout_give(c, session);
 }
 
+/* The periodic search for a writable host. It may wait for hosts that hang, so workers without a session come first. */
+static bool is_search_due(const struct db_shared *s)
+{
+        const struct db_checkout *next = next_checkout(s);
+        uint64_t now = clock_monotonic_usec();
+
+        return s->generation->is_fallback && s->search_usec <= now && (!next || next->ready_usec > now);
+}
+
 /*
  * supply() - one session of the generation in use for a worker that has none; or, from another host, one for each
  *
@@ -86,23 +99,30 @@ static void supply(struct db_shared *s)
         struct db_generation *in_use = s->generation, *tried = db_generation_new(in_use->login, in_use->place);
         struct db_spares spares = {0};
         uint64_t offers = s->offers;
+        bool is_search = is_search_due(s);
         char error[DB_ERROR_LEN];
         int fault;
 
         tried->host = in_use->host;
         pthread_mutex_unlock(&s->lock);
-        fault = db_session_open_any(s, offers, tried, error, &spares.sessions[0]);
+        fault = db_session_open_any(s, offers, is_search, tried, error, &spares.sessions[0]);
         spares.len = fault == 0;
         if (fault == 0 && tried->host != in_use->host)
                 db_switch_prepare(s, tried, &spares);
         pthread_mutex_lock(&s->lock);
+        if (is_search)
+                s->search_usec = clock_monotonic_usec() + SEARCH_INTERVAL_USEC;
         if (fault) {
                 supply_failed(s, in_use, fault, error);
         } else {
-                if (tried->host != in_use->host)
+                if (tried->host != in_use->host) {
                         db_switch_to(s, tried, &spares);
-                else
+                } else {
+                        db_switch_report_fallback(s, in_use, tried);
+                        in_use->is_fallback = tried->is_fallback;
+                        in_use->is_denied = tried->is_denied;
                         hand_over(s, &spares.sessions[0]);
+                }
                 s->generation->is_left = false; /* the same host again: no other one is there */
                 supply_worked(s, s->generation);
         }

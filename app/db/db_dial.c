@@ -9,6 +9,7 @@
 #include "app/db/db_host.h"
 #include "app/db/db_login.h"
 #include "app/db/db_place.h"
+#include "app/db/db_tls.h"
 #include "common/harden.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -18,7 +19,7 @@
 #define WRITE_TIMEOUT_S   4
 #define FREED_MAX         16 /* glibc keeps seven blocks of a size for a thread, and more behind them */
 
-static void set_options(MYSQL *mysql, const char *ca_path)
+static void set_options(MYSQL *mysql)
 {
         unsigned connect_s = CONNECT_TIMEOUT_S, read_s = READ_TIMEOUT_S, write_s = WRITE_TIMEOUT_S, no = 0;
 
@@ -28,27 +29,6 @@ static void set_options(MYSQL *mysql, const char *ca_path)
         mysql_options(mysql, MYSQL_SET_CHARSET_NAME, "utf8mb4");
         /* A server that is not ours must not be able to ask for our files. */
         mysql_options(mysql, MYSQL_OPT_LOCAL_INFILE, &no);
-#ifdef MARIADB_PACKAGE_VERSION_ID
-        my_bool yes = 1;
-
-        if (ca_path) {
-                mysql_options(mysql, MYSQL_OPT_SSL_ENFORCE, &yes);
-                mysql_options(mysql, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &yes);
-                mysql_options(mysql, MYSQL_OPT_SSL_CA, ca_path);
-        }
-#if MARIADB_PACKAGE_VERSION_ID >= 30301
-        /* Nor for the password as it stands (mysql_clear_password, dialog). */
-        mysql_options(mysql, MARIADB_OPT_RESTRICTED_AUTH,
-                      "mysql_native_password,caching_sha2_password,sha256_password,client_ed25519,parsec");
-#endif
-#else
-        if (ca_path) {
-                unsigned mode = SSL_MODE_VERIFY_IDENTITY;
-
-                mysql_options(mysql, MYSQL_OPT_SSL_MODE, &mode);
-                mysql_options(mysql, MYSQL_OPT_SSL_CA, ca_path);
-        }
-#endif
 }
 
 /*
@@ -86,6 +66,12 @@ static int dial(MYSQL *mysql, const struct db_login *login, const struct db_plac
         return is_open ? 0 : (int)db_fault_of(mysql_errno(mysql), true);
 }
 
+static bool is_tls_error(MYSQL *mysql)
+{
+        return mysql_errno(mysql) == 2026 ||
+               mysql_errno(mysql) == 3159; /* the handshake failed; the server requires TLS */
+}
+
 int db_dial(MYSQL *mysql, const struct db_login *login, const struct db_place *place, size_t host,
             char error[DB_ERROR_LEN])
 {
@@ -98,13 +84,15 @@ int db_dial(MYSQL *mysql, const struct db_login *login, const struct db_place *p
                 r = db_ca_open(place->ca_cert, path, &ca_fd);
                 if (r < 0) {
                         snprintf(error, DB_ERROR_LEN, "the CA certificate cannot be handed over: %s", strerror(-r));
-                        return DB_UNREACHABLE;
+                        return DB_SETUP;
                 }
         }
-        set_options(mysql, place->ca_cert ? path : NULL);
+        set_options(mysql);
+        db_tls_configure(mysql, place, place->ca_cert ? path : NULL);
         r = dial(mysql, login, place, name, port);
         if (r)
-                snprintf(error, DB_ERROR_LEN, "%u: %s", mysql_errno(mysql), mysql_error(mysql));
+                snprintf(error, DB_ERROR_LEN, "%u: %s%s", mysql_errno(mysql), mysql_error(mysql),
+                         is_tls_error(mysql) ? "; check ssl_mode and ca_cert" : "");
         if (ca_fd >= 0)
                 close(ca_fd);
         return r;

@@ -15,7 +15,8 @@ enum db_fault {
         DB_READ_ONLY,   /* the server takes no writes (a demoted primary); nothing was written, another host may take it */
         DB_REFUSED,     /* a privilege, the table or the database is missing; nothing was written */
         DB_DUPLICATE,   /* a row's key is there already; nothing was written */
-        DB_ROW,         /* the statement's data was refused; nothing was written */
+        DB_ROW,         /* the statement's data was refused, or the error is unknown; nothing was written */
+        DB_SETUP,       /* the server is there, but its TLS or authentication settings do not fit ours */
 };
 
 enum db_fault db_fault_of(unsigned code, bool dialling);

@@ -22,6 +22,8 @@ struct db_generation { /* under the pool's lock; but host: the connector's until
         struct db_place *place;
         size_t host;
         bool is_left;         /* its host cannot do the work: the others are to be tried */
+        bool is_fallback;     /* its host is read-only, and no other host of the list was writable */
+        bool is_denied;       /* with is_fallback: another host, perhaps the primary, denied these credentials */
         unsigned sessions;    /* open, or being dialled */
         bool was_used;        /* it is or was in use: its sessions count in the pool's */
         int fault;            /* of the last dial, or of a session that did nothing good; 0: it was good */

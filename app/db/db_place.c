@@ -1,6 +1,8 @@
 /* app/db/db_place.c: where the database is: counted, with the order in which its hosts are tried. */
 #include "app/db/db_place.h"
 
+#include <string.h>
+
 #include "app/db/db_host.h"
 #include "common/mem.h"
 
@@ -12,6 +14,7 @@ struct db_place *db_place_new(struct db_place *from)
         p->refs = 1;
         p->hosts = db_host_count(p->host);
         p->is_suspect = mem_array(p->hosts, sizeof(*p->is_suspect));
+        p->has_hung = mem_array(p->hosts, sizeof(*p->has_hung));
         *from = (struct db_place){0};
         return p;
 }
@@ -31,6 +34,7 @@ void db_place_unref(struct db_place *p)
         mem_free(p->database);
         mem_free(p->ca_cert);
         mem_free(p->is_suspect);
+        mem_free(p->has_hung);
         mem_free(p);
 }
 
@@ -58,4 +62,15 @@ bool db_place_has_better(const struct db_place *p)
                 if (!p->is_suspect[i])
                         return true;
         return false;
+}
+
+char *db_place_host_name(const struct db_place *p, size_t host)
+{
+        cleanup_free char *name = NULL;
+        unsigned port;
+
+        if (!p->host)
+                return mem_strdup(p->socket);
+        name = db_host_pick(p->host, host, p->port, &port);
+        return strchr(name, ':') ? mem_printf("[%s]:%u", name, port) : mem_printf("%s:%u", name, port);
 }

@@ -43,7 +43,8 @@ static void try_candidates(struct db_shared *s, struct round *r)
         char error[DB_ERROR_LEN];
 
         for (size_t i = 0; i < r->len && !db_shared_outdated(s, r->offers); i++) {
-                r->faults[i] = db_session_open_any(s, r->offers, r->candidates[i], error, &r->spares.sessions[0]);
+                r->faults[i] =
+                        db_session_open_any(s, r->offers, false, r->candidates[i], error, &r->spares.sessions[0]);
                 if (r->faults[i] == 0) {
                         r->won = i;
                         r->spares.len = 1;
@@ -58,7 +59,7 @@ static void try_candidates(struct db_shared *s, struct round *r)
 static bool is_login_denied(const struct round *r)
 {
         if (r->won < 2 && r->won < r->len)
-                return false;
+                return r->candidates[r->won]->is_denied;
         return r->faults[0] == DB_DENIED || (r->len > 1 && r->faults[1] == DB_DENIED);
 }
 

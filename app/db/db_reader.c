@@ -5,6 +5,9 @@
 #include "app/db/db_conn.h"
 #include "app/db/db_worker.h"
 #include "common/clock.h"
+#include "common/parse.h"
+
+#define PROBE_INTERVAL_USEC USEC_PER_SEC
 
 static bool is_same_question(const struct db_job *a, const struct db_job *b)
 {
@@ -13,23 +16,35 @@ static bool is_same_question(const struct db_job *a, const struct db_job *b)
         return a->kind == DB_JOB_GET ? a->id == b->id : a->limit == b->limit && a->before == b->before;
 }
 
-static int probe(struct db_worker *w, struct db_conn *conn)
+/* A demoted primary no longer gets new notes, and only a write or a probe shows that it was demoted. */
+static bool needs_probe(struct db_worker *w, const struct db_conn *conn, const struct db_job *job,
+                        const struct db_rows *rows)
 {
-        bool is_read_only;
-        int r = db_conn_probe(conn, &is_read_only);
+        bool is_missing = job->kind == DB_JOB_GET && rows->len == 0;
 
-        if (!r)
-                db_checkout_probed(db_worker_checkout(w), is_read_only);
-        return r;
+        if (!is_missing && clock_monotonic_usec() - db_conn_probed_usec(conn) < PROBE_INTERVAL_USEC)
+                return false;
+        return db_checkout_may_be_demoted(db_worker_checkout(w));
 }
 
-static int ask(struct db_worker *w, struct db_conn *conn, const struct db_job *job, struct db_rows **ret_rows)
+/* Return: 0 or an enum db_fault. *ret_demoted: the result may be stale, and @conn is closed. */
+static int ask(struct db_worker *w, struct db_conn *conn, const struct db_job *job, struct db_rows **ret_rows,
+               bool *ret_demoted)
 {
-        if (job->kind == DB_JOB_PROBE)
-                return probe(w, conn);
-        /* One more than is shown tells whether there is a next page. */
-        return job->kind == DB_JOB_GET ? db_conn_get(conn, job->id, ret_rows)
-                                       : db_conn_list(conn, job->limit + 1, job->before, ret_rows);
+        bool is_read_only;
+        int r;
+
+        if (job->kind != DB_JOB_PROBE) {
+                /* One more than is shown tells whether there is a next page. */
+                r = job->kind == DB_JOB_GET ? db_conn_get(conn, job->id, ret_rows)
+                                            : db_conn_list(conn, job->limit + 1, job->before, ret_rows);
+                if (r || !needs_probe(w, conn, job, *ret_rows))
+                        return r;
+        }
+        r = db_conn_probe(conn, &is_read_only);
+        if (!r)
+                *ret_demoted = db_checkout_probed(db_worker_checkout(w), is_read_only);
+        return r;
 }
 
 /*
@@ -43,6 +58,7 @@ void db_reader_turn(struct db_worker *w)
         struct db_job *jobs;
         struct db_rows *rows = NULL;
         uint64_t begin_usec;
+        bool is_demoted = false;
         int r;
 
         if (!conn)
@@ -52,10 +68,12 @@ void db_reader_turn(struct db_worker *w)
                 return;
         begin_usec = clock_monotonic_usec();
         db_worker_delay(w);
-        r = ask(w, conn, jobs, &rows);
-        if (r) {
+        r = ask(w, conn, jobs, &rows, &is_demoted);
+        if (r || is_demoted) {
+                db_rows_free(rows);
                 db_queue_put_back(q, jobs);
-                db_worker_failed(w, conn, r);
+                if (r)
+                        db_worker_failed(w, conn, r);
                 return;
         }
         db_worker_done(w);

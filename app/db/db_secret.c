@@ -2,6 +2,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/un.h>
 
 #include "app/db/db_login.h"
@@ -110,10 +111,62 @@ static int check_where(const json_t *data, char **ret_error)
         return 0;
 }
 
-/* host, port (number or text; 3306) or socket; database; optionally ca_cert (PEM: TLS to the database, identity checked). */
+/* The ca.pem that MySQL generates ends in a NUL byte. A NUL anywhere else would hide the certificates after it. */
+static int read_ca_cert(const json_t *data, const char **ret_pem, char **ret_error)
+{
+        const json_t *value = json_object_get(data, "ca_cert");
+        const char *pem = json_string_value(value);
+        size_t len = json_string_length(value);
+
+        if (!is_given(data, "ca_cert"))
+                return 0;
+        if (pem && parse_is_marked(pem, len))
+                return refuse(ret_error, "\"ca_cert\" begins with a byte order mark: save it as ASCII or UTF-8 "
+                                         "without one");
+        /* Without this check a typo would mean an unprotected connection. */
+        if (!pem || !strstr(pem, "-----BEGIN CERTIFICATE-----"))
+                return refuse(ret_error, "\"ca_cert\" must be a certificate in PEM text");
+        for (size_t i = strlen(pem); i < len; i++)
+                if (pem[i] != '\0' && !isspace((unsigned char)pem[i]))
+                        return refuse(
+                                ret_error,
+                                "\"ca_cert\" has a NUL byte before its end; remove it, for example with tr -d '\\000'");
+        *ret_pem = pem;
+        return 0;
+}
+
+static int read_ssl_mode(const json_t *data, bool has_ca, enum db_ssl_mode *ret_mode, char **ret_error)
+{
+        static const char *const names[] = {
+                [DB_SSL_DISABLED] = "disabled",
+                [DB_SSL_PREFERRED] = "preferred",
+                [DB_SSL_REQUIRED] = "required",
+                [DB_SSL_VERIFY_CA] = "verify_ca",
+                [DB_SSL_VERIFY_IDENTITY] = "verify_identity",
+        };
+        const char *name = text_of(data, "ssl_mode");
+
+        if (!is_given(data, "ssl_mode"))
+                return 0;
+        for (size_t mode = DB_SSL_DISABLED; name && mode < array_len(names); mode++) {
+                if (strcasecmp(name, names[mode]) != 0)
+                        continue;
+                if (has_ca != (mode >= DB_SSL_VERIFY_CA))
+                        return refuse(ret_error,
+                                      has_ca ? "\"ca_cert\" is given, but this \"ssl_mode\" does not verify the "
+                                               "server; use verify_ca or verify_identity, or remove \"ca_cert\""
+                                             : "this \"ssl_mode\" verifies the server, so it requires \"ca_cert\"");
+                *ret_mode = (enum db_ssl_mode)mode;
+                return 0;
+        }
+        return refuse(ret_error, "\"ssl_mode\" must be disabled, preferred, required, verify_ca or verify_identity");
+}
+
+/* host and port (number or string; 3306), or socket; database; optionally ca_cert (PEM) and ssl_mode. */
 int db_secret_place(const json_t *data, uint64_t version, struct db_place *ret_place, char **ret_error)
 {
         const char *database = text_of(data, "database"), *ca_cert = NULL;
+        enum db_ssl_mode ssl_mode = DB_SSL_DEFAULT;
         unsigned port;
         int r;
 
@@ -124,15 +177,11 @@ int db_secret_place(const json_t *data, uint64_t version, struct db_place *ret_p
                 return r;
         if (!database || database[0] == '\0')
                 return refuse(ret_error, "the secret has no text \"database\"");
-        if (is_given(data, "ca_cert")) {
-                ca_cert = text_of(data, "ca_cert");
-                /* Without this check a typo would mean an unprotected connection. */
-                if (ca_cert && parse_is_marked(ca_cert, strlen(ca_cert)))
-                        return refuse(ret_error, "\"ca_cert\" begins with a byte order mark: save it as ASCII or UTF-8 "
-                                                 "without one");
-                if (!ca_cert || !strstr(ca_cert, "-----BEGIN CERTIFICATE-----"))
-                        return refuse(ret_error, "\"ca_cert\" must be a certificate in PEM text");
-        }
+        r = read_ca_cert(data, &ca_cert, ret_error);
+        if (r == 0)
+                r = read_ssl_mode(data, ca_cert != NULL, &ssl_mode, ret_error);
+        if (r < 0)
+                return r;
         *ret_place = (struct db_place){
                 .version = version,
                 .host = is_given(data, "host") ? mem_strdup(text_of(data, "host")) : NULL,
@@ -140,6 +189,7 @@ int db_secret_place(const json_t *data, uint64_t version, struct db_place *ret_p
                 .socket = is_given(data, "socket") ? mem_strdup(text_of(data, "socket")) : NULL,
                 .database = mem_strdup(database),
                 .ca_cert = mem_strdup(ca_cert),
+                .ssl_mode = ssl_mode,
         };
         return 0;
 }

@@ -17,13 +17,15 @@ struct db_session { /* all zero: none */
         struct db_generation *generation;
 };
 
-/*
- * Not under the lock: these speak with the server. Opening returns 0 or an enum db_fault. With the first host that gives a
- * session: g->host says where the round begins, and then which host was tried last; a newer offer ends the round.
- */
+/* Not under the lock: these speak with the server. Opening returns 0 or an enum db_fault. */
 int db_session_open(struct db_shared *s, struct db_generation *g, char error[DB_ERROR_LEN], struct db_session *ret_session);
-int db_session_open_any(struct db_shared *s, uint64_t offers, struct db_generation *g, char error[DB_ERROR_LEN],
-                        struct db_session *ret_session);
+/*
+ * Connects to the first writable host, or else to the first read-only one. The search starts at g->host, and sets g->host,
+ * g->is_fallback and g->is_denied. A newer offer ends it. Once a read-only host has answered, hosts that hung last time are tried
+ * only if @is_exhaustive, so that a waiting read does not wait for their timeouts.
+ */
+int db_session_open_any(struct db_shared *s, uint64_t offers, bool is_exhaustive, struct db_generation *g,
+                        char error[DB_ERROR_LEN], struct db_session *ret_session);
 void db_session_close(struct db_shared *s, struct db_session *session); /* one that is none is fine; it is none afterwards */
 
 /* Under the lock: it counts for another generation from now on. */

@@ -41,6 +41,8 @@ struct db_shared {
         struct db_generation *generation; /* in use */
         unsigned sessions;                /* of all generations that are or were in use */
         struct db_checkout *checkouts;
+        uint64_t search_usec;   /* monotonic: when to search all hosts again, while the generation is a fallback */
+        struct db_repeat skips; /* hosts that failed while another one worked */
         struct db_repeat moves; /* from host to host with the same login and place */
 };
 

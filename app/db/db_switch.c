@@ -1,6 +1,8 @@
 /* app/db/db_switch.c: makes a generation that works the one in use. */
 #include "app/db/db_switch.h"
 
+#include <stdio.h>
+
 #include "app/db/db_checkout.h"
 #include "app/db/db_host.h"
 #include "app/db/db_login.h"
@@ -48,11 +50,28 @@ static void tell(struct db_shared *s, const struct db_generation *from, const st
                  (unsigned long long)to->place->version, at ? at : "", end);
 }
 
+void db_switch_report_fallback(struct db_shared *s, const struct db_generation *from, const struct db_generation *to)
+{
+        bool was_fallback = from && from->is_fallback;
+        cleanup_free char *host = db_place_host_name(to->place, to->host);
+
+        if (to->is_fallback && !was_fallback)
+                log_warn("db: no host is writable; reading from %s, which may lag, until one is", host);
+        if (to->is_fallback) {
+                s->write_fault = DB_READ_ONLY;
+                snprintf(s->write_error, sizeof(s->write_error), "no host is writable; reading from %s", host);
+        } else if (was_fallback) {
+                log_info("db: host %s is writable", host);
+                s->write_fault = 0;
+        }
+}
+
 void db_switch_to(struct db_shared *s, struct db_generation *to, struct db_spares *spares)
 {
         size_t next = 0;
 
         tell(s, s->generation, to);
+        db_switch_report_fallback(s, s->generation, to);
         db_generation_unref(s->generation);
         s->generation = db_generation_ref(to);
         to->was_used = true;

@@ -20,6 +20,8 @@ struct db_spares { /* sessions that no worker has */
 void db_switch_prepare(struct db_shared *s, struct db_generation *to, struct db_spares *spares);
 /* Under the lock: `to` is in use; each worker has a session of it to take. What was replaced is in `spares`. */
 void db_switch_to(struct db_shared *s, struct db_generation *to, struct db_spares *spares);
+/* Under the lock: logs and publishes it if the last writable host is gone or one is back. from: NULL at first. */
+void db_switch_report_fallback(struct db_shared *s, const struct db_generation *from, const struct db_generation *to);
 void db_switch_clear(struct db_shared *s, struct db_spares *spares); /* not under the lock: closes them */
 
 #endif

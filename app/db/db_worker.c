@@ -25,7 +25,7 @@ struct db_worker {
         db_turn_fn turn;
         struct backoff backoff; /* the thread's: after statements that the database could not do now */
         uint64_t pause_usec;    /* monotonic: nothing before */
-        struct db_repeat failed;
+        struct db_repeat failed, refused;
 };
 
 static void wake(void *arg)
@@ -124,6 +124,7 @@ void db_worker_failed(struct db_worker *w, const struct db_conn *conn, int fault
         uint64_t now = clock_monotonic_usec();
         bool is_hosts = fault == DB_ROW || db_conn_blames_host(conn); /* a query has no row that could be refused */
         const char *error = db_conn_error(conn), *end;
+        cleanup_free char *host = db_checkout_host_name(w->checkout);
         bool leaves;
 
         /* db_worker_free() cut it off itself. */
@@ -139,9 +140,20 @@ void db_worker_failed(struct db_worker *w, const struct db_conn *conn, int fault
         end = db_repeat_tell(&w->failed, w->backoff.failures == 1, now);
         /* The server's message about a refused row quotes the row: its number alone is logged. */
         if (end)
-                log_warn("db: %s (%.*s); trying again%s until the calls have waited too long%s",
-                         db_fault_text((enum db_fault)fault), (int)strcspn(error, fault == DB_ROW ? ":" : ""), error,
-                         leaves ? " at the next host" : "", end);
+                log_warn("db: %s (%s: %.*s); trying again%s until the calls have waited too long%s",
+                         db_fault_text((enum db_fault)fault), host, (int)strcspn(error, fault == DB_ROW ? ":" : ""),
+                         error, leaves ? " at the next host" : "", end);
+}
+
+void db_worker_refused(struct db_worker *w, const struct db_conn *conn)
+{
+        const char *error = db_conn_error(conn), *end = db_repeat_tell(&w->refused, true, clock_monotonic_usec());
+        cleanup_free char *host = db_checkout_host_name(w->checkout);
+
+        /* Only the code is logged, because the server's message may quote the note. */
+        if (end)
+                log_warn("db: %s refused a note with error %.*s; the note was not written%s", host,
+                         (int)strcspn(error, ":"), error, end);
 }
 
 void db_worker_done(struct db_worker *w)

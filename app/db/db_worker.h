@@ -23,6 +23,7 @@ struct db_checkout *db_worker_checkout(struct db_worker *w); /* borrowed */
 /* For turns: */
 struct db_conn *db_worker_conn(struct db_worker *w);     /* for the next statement alone. NULL: none, put the jobs back */
 void db_worker_failed(struct db_worker *w, const struct db_conn *conn, int fault); /* the jobs are put back: end the turn */
+void db_worker_refused(struct db_worker *w, const struct db_conn *conn); /* logs the code of a note's DB_ROW */
 void db_worker_done(struct db_worker *w);                /* a statement was good: the next pause is a short one again */
 void db_worker_delay(struct db_worker *w);               /* before each statement: the latency that --db-latency adds */
 

@@ -444,19 +444,50 @@ static void a_ca_means_tls_and_the_right_server(void **state)
         need_server();
         mariadb_add_user(server, "secure", "p");
         mariadb_sql(server, "ALTER USER secure REQUIRE SSL");
-        assert_int_equal(open_tls("127.0.0.1", NULL), DB_DENIED);
+        assert_int_equal(open_tls("127.0.0.1", NULL), 0);
+        place = by_tcp("127.0.0.1");
+        place.ssl_mode = DB_SSL_DISABLED;
+        assert_int_equal(open_as("secure", "p", &place, error, &conn), DB_DENIED);
         assert_int_equal(open_tls("localhost", mariadb_ca(server)), 0);
         assert_int_equal(open_tls("127.0.0.1", mariadb_ca(server)), 0);
         /* The same server by an address that its certificate does not name. */
         place = by_tcp("127.0.0.2");
         assert_int_equal(open_as("app", PASSWORD, &place, error, &conn), 0);
         db_conn_close(conn);
-        assert_int_equal(open_tls("127.0.0.2", mariadb_ca(server)), DB_UNREACHABLE);
-        assert_int_equal(open_tls("127.0.0.1", "no certificate at all"), DB_UNREACHABLE);
+        assert_int_equal(open_tls("127.0.0.2", mariadb_ca(server)), DB_SETUP);
+        assert_int_equal(open_tls("127.0.0.1", "no certificate at all"), DB_SETUP);
         place = by_socket();
         place.ca_cert = (char *)(uintptr_t)mariadb_ca(server);
         assert_int_equal(open_as("secure", "p", &place, error, &conn), 0);
         db_conn_close(conn);
+}
+
+static int open_in_mode(enum db_ssl_mode mode, const char *ca)
+{
+        struct db_place place = by_tcp("127.0.0.2"); /* the certificate does not name this address */
+        struct db_conn *conn = NULL;
+        char error[DB_ERROR_LEN];
+        int r;
+
+        place.ssl_mode = mode;
+        place.ca_cert = (char *)(uintptr_t)ca;
+        r = open_as("encrypted", "p", &place, error, &conn);
+        db_conn_close(conn);
+        return r;
+}
+
+static void verify_ca_checks_the_authority_but_not_the_name(void **state)
+{
+        struct mariadb *other;
+
+        need_server();
+        mariadb_add_user(server, "encrypted", "p");
+        mariadb_sql(server, "ALTER USER encrypted REQUIRE SSL");
+        assert_int_equal(open_in_mode(DB_SSL_REQUIRED, NULL), 0);
+        assert_int_equal(open_in_mode(DB_SSL_VERIFY_CA, mariadb_ca(server)), 0);
+        other = mariadb_new();
+        assert_int_equal(open_in_mode(DB_SSL_VERIFY_CA, mariadb_ca(other)), DB_SETUP);
+        mariadb_free(other);
 }
 
 /* harden_process() makes /proc/self belong to root; the CA must reach the library all the same. */
@@ -533,6 +564,7 @@ int main(void)
                 cmocka_unit_test(a_host_may_hold_its_port),
                 cmocka_unit_test(of_a_password_no_copy_is_left),
                 cmocka_unit_test(a_ca_means_tls_and_the_right_server),
+                cmocka_unit_test(verify_ca_checks_the_authority_but_not_the_name),
                 cmocka_unit_test(the_ca_is_read_where_the_process_is_not_dumpable),
         };
 

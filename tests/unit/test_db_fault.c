@@ -18,7 +18,7 @@ static void assert_all(const unsigned *codes, size_t len, bool dialling, enum db
 
 static void refused_logins_are_denied(void **state)
 {
-        static const unsigned codes[] = {1045, 1130, 1698, 1820, 1862, 3118, 3955, 4151};
+        static const unsigned codes[] = {1045, 1130, 1524, 1698, 1820, 1862, 3118, 3955, 4150, 4151};
 
         (void)state;
         assert_all(codes, array_len(codes), true, DB_DENIED);
@@ -55,8 +55,8 @@ static void missing_grants_are_no_denial(void **state)
 /* A code that leaves the outcome open must never look like one that says "nothing was written". */
 static void lost_sessions_leave_the_outcome_open(void **state)
 {
-        static const unsigned codes[] = {1047, 2006, 2013, 2055, 2014, 2027, 1243, 1927,
-                                         4031, 1053, 1180, 1158, 1161, 3169, 5001};
+        static const unsigned codes[] = {1047, 2006, 2013, 2055, 2014, 2027, 1243, 1927, 4031, 1053,
+                                         1180, 1158, 1161, 3169, 5001, 2026, 3100, 3101, 3032, 1598};
 
         (void)state;
         assert_all(codes, array_len(codes), false, DB_DEAD);
@@ -64,10 +64,18 @@ static void lost_sessions_leave_the_outcome_open(void **state)
 
 static void failed_dials_are_unreachable(void **state)
 {
-        static const unsigned codes[] = {1047, 2002, 2003, 2005, 2013, 2026, 2059, 1053, 5000};
+        static const unsigned codes[] = {1047, 2002, 2003, 2005, 2013, 1053, 3032, 5000};
 
         (void)state;
         assert_all(codes, array_len(codes), true, DB_UNREACHABLE);
+}
+
+static void tls_and_plugin_errors_are_setup_errors(void **state)
+{
+        static const unsigned codes[] = {1251, 2026, 2059, 2061, 3159, 5010};
+
+        (void)state;
+        assert_all(codes, array_len(codes), true, DB_SETUP);
 }
 
 static void bad_rows_are_told_from_duplicates(void **state)
@@ -83,8 +91,8 @@ static void bad_rows_are_told_from_duplicates(void **state)
 /* What speaks against the host that gave it, and what is the login's, the table's or the statement's affair. */
 static void some_errors_are_the_hosts(void **state)
 {
-        static const unsigned hosts[] = {1021, 1030, 1036, 1047, 1053, 1114, 1290, 1792, 1836},
-                              others[] = {0, 1045, 1062, 1142, 1205, 1213, 2006, 2013};
+        static const unsigned hosts[] = {1021, 1030, 1036, 1047, 1053, 1114, 1290, 1792, 1836, 3032, 3100, 3796},
+                              others[] = {0, 1045, 1062, 1142, 1205, 1213, 2006, 2013, 3101};
 
         (void)state;
         for (size_t i = 0; i < array_len(hosts); i++)
@@ -103,6 +111,7 @@ int main(void)
                 cmocka_unit_test(missing_grants_are_no_denial),
                 cmocka_unit_test(lost_sessions_leave_the_outcome_open),
                 cmocka_unit_test(failed_dials_are_unreachable),
+                cmocka_unit_test(tls_and_plugin_errors_are_setup_errors),
                 cmocka_unit_test(bad_rows_are_told_from_duplicates),
         };
 

@@ -117,6 +117,12 @@ static void a_wrong_place_is_named(void **state)
                 {"{\"host\":\"db\",\"port\":[],\"database\":\"n\"}", "\"port\""},
                 {"{\"host\":\"db\",\"database\":\"n\",\"ca_cert\":\"/etc/ca.pem\"}", "\"ca_cert\""},
                 {"{\"host\":\"db\",\"database\":\"n\",\"ca_cert\":true}", "\"ca_cert\""},
+                {"{\"host\":\"db\",\"database\":\"n\",\"ssl_mode\":\"verify\"}", "\"ssl_mode\" must be"},
+                {"{\"host\":\"db\",\"database\":\"n\",\"ssl_mode\":true}", "\"ssl_mode\" must be"},
+                {"{\"host\":\"db\",\"database\":\"n\",\"ssl_mode\":\"VERIFY_CA\"}", "requires \"ca_cert\""},
+                {"{\"host\":\"db\",\"database\":\"n\",\"ssl_mode\":\"required\",\"ca_cert\":\"-----BEGIN "
+                 "CERTIFICATE-----\"}",
+                 "does not verify"},
                 {"{\"host\":\"db\",\"database\":\"n\",\"ca_cert\":\"\xef\xbb\xbf-----BEGIN CERTIFICATE-----\\nx\"}",
                  "byte order mark"},
         };

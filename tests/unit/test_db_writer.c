@@ -3,6 +3,7 @@
 #define db_worker_conn     fake_conn
 #define db_worker_checkout fake_checkout
 #define db_worker_failed   fake_failed
+#define db_worker_refused  fake_refused
 #define db_worker_done     fake_done
 #define db_worker_delay    fake_delay
 #define db_checkout_wrote  fake_wrote
@@ -54,6 +55,12 @@ void db_worker_failed(struct db_worker *w, const struct db_conn *conn, int fault
         (void)w;
         (void)conn;
         scene.failed = fault;
+}
+
+void db_worker_refused(struct db_worker *w, const struct db_conn *conn)
+{
+        (void)w;
+        (void)conn;
 }
 
 void db_checkout_wrote(struct db_checkout *c, int fault, const char *error)

@@ -1,0 +1,164 @@
+/* app/db/db_tls.c: TLS and password exchange settings that make MariaDB's and Oracle's client libraries behave alike. */
+#include "app/db/db_tls.h"
+
+#include "app/db/db_place.h"
+
+static enum db_ssl_mode effective_mode(const struct db_place *place)
+{
+        enum db_ssl_mode mode = place->ssl_mode;
+
+        if (mode == DB_SSL_DEFAULT)
+                mode = place->ca_cert ? DB_SSL_VERIFY_IDENTITY : DB_SSL_PREFERRED;
+        /* As in MySQL's own client, a UNIX socket is encrypted only on request. */
+        return mode == DB_SSL_PREFERRED && place->socket ? DB_SSL_DISABLED : mode;
+}
+
+#ifdef MARIADB_PACKAGE_VERSION_ID
+
+#include <errmsg.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <string.h>
+
+/* With these, ma_pvio.h declares the TLS handle. One declaration there has no prototype. */
+#define HAVE_TLS
+typedef unsigned char uchar;
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wstrict-prototypes"
+#include <ma_pvio.h>
+#pragma GCC diagnostic pop
+#include <mysql/plugin_auth.h>
+#include <openssl/ssl.h>
+
+/*
+ * Connector/C has one switch for three checks: that the server offers TLS, that the CA signed its certificate, and that the
+ * certificate names the host. With the switch off, it sends the password to a server without TLS.
+ *
+ * The modes "required" and "verify_ca" therefore start with the switch on and with this plugin, which runs between the server's
+ * greeting and the handshake. It turns the switch off only if TLS is offered, and checks the chain itself. It sends no password;
+ * the server then asks for the account's real plugin. If a server avoids the plugin, all three checks still apply.
+ */
+#define HANDSHAKE_PLUGIN "notesd_tls_handshake"
+
+/* The plugin interface is declared here because <mysql/client_plugin.h> includes a header that Debian does not ship. */
+#define PLUGIN_TYPE_AUTHENTICATION 2
+#define PLUGIN_INTERFACE_VERSION   0x0100
+
+struct authentication_plugin {
+        struct st_mysql_client_plugin header;
+        int (*authenticate_user)(MYSQL_PLUGIN_VIO *vio, MYSQL *mysql);
+        void *hash_password; /* optional, since Connector/C 3.4 */
+};
+
+/* Exported by the library, but declared in no installed header. */
+int ma_pvio_register_callback(my_bool add,
+                              void (*callback)(int is_write, MYSQL *mysql, const uchar *bytes, size_t len));
+
+static bool library_uses_openssl(void)
+{
+        const char *name = NULL;
+
+        return mariadb_get_infov(NULL, MARIADB_TLS_LIBRARY, (void *)&name) == 0 && name &&
+               strncmp(name, "OpenSSL", 7) == 0;
+}
+
+/* Connector/C 3.3 has checked the chain by now. Version 3.4 has not, because the switch is off. */
+static int verify_chain(MYSQL *mysql)
+{
+        const SSL *ssl = mysql->net.pvio->ctls ? mysql->net.pvio->ctls->ssl : NULL;
+        long result = ssl && SSL_get0_peer_certificate(ssl) ? SSL_get_verify_result(ssl) : X509_V_ERR_UNSPECIFIED;
+
+        if (result == X509_V_OK)
+                return CR_OK;
+        mysql->net.last_errno = CR_SSL_CONNECTION_ERROR;
+        snprintf(mysql->net.last_error, sizeof(mysql->net.last_error), "TLS/SSL error: %s",
+                 X509_verify_cert_error_string(result));
+        return CR_ERROR;
+}
+
+static int handshake(MYSQL_PLUGIN_VIO *vio, MYSQL *mysql)
+{
+        bool has_ca = mysql->options.ssl_ca != NULL;
+        my_bool no = 0;
+
+        if ((mysql->server_capabilities & CLIENT_SSL) && (!has_ca || library_uses_openssl()))
+                mysql_options(mysql, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &no);
+        if (vio->write_packet(vio, NULL, 0) != 0)
+                return CR_ERROR;
+        return has_ca && library_uses_openssl() ? verify_chain(mysql) : CR_OK;
+}
+
+/*
+ * After falling back to plain text, Connector/C still takes the connection for encrypted, and would answer caching_sha2_password
+ * with the password in clear text. This runs after each read and write, so it corrects the option once the login request is sent.
+ */
+static void note_fallback(int is_write, MYSQL *mysql, const uchar *bytes, size_t len)
+{
+        (void)bytes;
+        (void)len;
+        if (is_write && mysql && !(mysql->server_capabilities & CLIENT_SSL))
+                mysql->options.use_ssl = 0;
+}
+
+static void register_hooks(MYSQL *mysql)
+{
+        static struct authentication_plugin plugin = {
+                .header = {.type = PLUGIN_TYPE_AUTHENTICATION,
+                           .interface_version = PLUGIN_INTERFACE_VERSION,
+                           .name = HANDSHAKE_PLUGIN},
+                .authenticate_user = handshake,
+        };
+        static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+        static bool is_registered;
+
+        pthread_mutex_lock(&lock);
+        if (!is_registered) {
+                mysql_client_register_plugin(mysql, &plugin.header);
+                ma_pvio_register_callback(1, note_fallback);
+                is_registered = true;
+        }
+        pthread_mutex_unlock(&lock);
+}
+
+void db_tls_configure(MYSQL *mysql, const struct db_place *place, const char *ca_path)
+{
+        enum db_ssl_mode mode = effective_mode(place);
+        my_bool use_tls = mode != DB_SSL_DISABLED, verify = mode >= DB_SSL_REQUIRED;
+
+        register_hooks(mysql);
+        /* Despite its name, this option falls back to plain text unless verification is on. */
+        mysql_options(mysql, MYSQL_OPT_SSL_ENFORCE, &use_tls);
+        mysql_options(mysql, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
+        if (ca_path)
+                mysql_options(mysql, MYSQL_OPT_SSL_CA, ca_path);
+        if (mode == DB_SSL_REQUIRED || mode == DB_SSL_VERIFY_CA)
+                mysql_options(mysql, MYSQL_DEFAULT_AUTH, HANDSHAKE_PLUGIN);
+#if MARIADB_PACKAGE_VERSION_ID >= 30301
+        /* A server must not be able to ask for the password in clear text (mysql_clear_password, dialog). */
+        mysql_options(
+                mysql, MARIADB_OPT_RESTRICTED_AUTH,
+                "mysql_native_password,caching_sha2_password,sha256_password,client_ed25519,parsec," HANDSHAKE_PLUGIN);
+#endif
+}
+
+#else
+
+void db_tls_configure(MYSQL *mysql, const struct db_place *place, const char *ca_path)
+{
+        static const unsigned modes[] = {
+                [DB_SSL_DISABLED] = SSL_MODE_DISABLED,
+                [DB_SSL_PREFERRED] = SSL_MODE_PREFERRED,
+                [DB_SSL_REQUIRED] = SSL_MODE_REQUIRED,
+                [DB_SSL_VERIFY_CA] = SSL_MODE_VERIFY_CA,
+                [DB_SSL_VERIFY_IDENTITY] = SSL_MODE_VERIFY_IDENTITY,
+        };
+        bool yes = true;
+
+        mysql_options(mysql, MYSQL_OPT_SSL_MODE, &modes[effective_mode(place)]);
+        if (ca_path)
+                mysql_options(mysql, MYSQL_OPT_SSL_CA, ca_path);
+        /* Without TLS, a new user's first login needs the server's RSA key. Connector/C always asks for it. */
+        mysql_options(mysql, MYSQL_OPT_GET_SERVER_PUBLIC_KEY, &yes);
+}
+
+#endif
