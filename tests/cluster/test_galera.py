@@ -7,10 +7,12 @@ import pytest
 
 from conftest import LOG_DIR
 from galera import Galera
-from servers import OpenBao, wait_until
+from servers import OpenBao, is_mysql, wait_until
 from stand import Stand
 from traffic import Traffic
 import provision
+
+pytestmark = pytest.mark.skipif(is_mysql(), reason="with DB=mysql, test_group_replication.py runs instead")
 
 DB_WAIT = 5  # seconds: notesd's default of --db-wait
 
