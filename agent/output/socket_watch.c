@@ -114,6 +114,7 @@ static int hold(struct socket_watch *w, const struct socket_call *call, const ch
 static void stream_free(struct stream *st)
 {
         TAILQ_REMOVE(&st->watch->streams, st, link);
+        store_count_watcher(st->watch->store, false);
         loop_timer_free(st->timer);
         store_release_consumer(st->watch->store, st->holder);
         mem_free(st->consumer);
@@ -300,6 +301,7 @@ void socket_watch_stream(struct socket_watch *w, const struct socket_call *call)
         if (TAILQ_EMPTY(&w->streams))
                 loop_timer_in(w->comments, COMMENT_USEC);
         TAILQ_INSERT_TAIL(&w->streams, st, link);
+        store_count_watcher(w->store, true);
         socket_metrics_count(call->o->metrics, call->endpoint, 200);
         http_reply_header(call->req, "Cache-Control", "no-store");
         http_request_on_gone(call->req, on_stream_gone, st);
@@ -377,7 +379,8 @@ static void tell_stream(struct stream *st, size_t at, enum store_change change, 
         case STORE_LEASE:
         case STORE_LOST: tell_plain(st, at, change, text); break;
         case STORE_RIGHTS: tell_rights(st, at, text); break;
-        case STORE_FAILING: break;
+        case STORE_FAILING:
+        case STORE_METADATA: break;
         }
 }
 
@@ -409,6 +412,7 @@ static void tell_streams(struct socket_watch *w, struct store_secret *s, enum st
 static void poll_free(struct poll *p)
 {
         TAILQ_REMOVE(&p->watch->polls, p, link);
+        store_count_watcher(p->watch->store, false);
         store_release_consumer(p->watch->store, p->holder);
         loop_timer_free(p->timer);
         mem_free(p->consumer);
@@ -458,6 +462,7 @@ void socket_watch_wait(struct socket_watch *w, const struct socket_call *call, s
         p->timer = loop_timer_new(w->loop, on_poll_over, p);
         loop_timer_in(p->timer, wait_usec);
         TAILQ_INSERT_TAIL(&w->polls, p, link);
+        store_count_watcher(w->store, true);
         http_request_on_gone(call->req, on_poll_gone, p);
 }
 
@@ -492,7 +497,7 @@ void socket_watch_on_change(struct socket_watch *w, struct store_secret *s, enum
 {
         struct poll *p, *next;
 
-        if (change == STORE_FAILING)
+        if (change == STORE_FAILING || change == STORE_METADATA)
                 return;
         tell_streams(w, s, change);
         for (p = TAILQ_FIRST(&w->polls); p; p = next) {

@@ -38,6 +38,7 @@ struct store_version {
         char *lease_id;          /* NULL without */
         char *request_id;        /* of the answer that it came with; NULL: that had none, as after a write to KV version 1 */
         struct secret *envelope; /* KV v2 through /v1: data with metadata; NULL otherwise */
+        char *warnings;          /* Vault's warnings about this version, as a JSON list of strings; NULL: none */
         struct spec *made_for;   /* what it was asked for; NULL: what is configured now */
         uint64_t lease_usec;     /* what Vault called its duration at first: of a lease its life, else nothing to live by */
         bool stale;              /* a renewal has failed since the last good one (rule 9) */
@@ -67,6 +68,7 @@ enum store_change {
         STORE_LOST,   /* it ended and none follows yet, or the secret was removed */
         STORE_RIGHTS, /* the rules of the secret changed (reload) */
         STORE_FAILING, /* a request for it failed, the first one since the last good answer */
+        STORE_METADATA, /* only the envelope changed: KV v2 has the same content with other metadata */
 };
 
 struct store *store_new(void);
@@ -90,6 +92,8 @@ void store_remove(struct store *st, struct store_secret *s);
 void store_publish(struct store *st, struct store_secret *s, struct store_version *v);
 /* Tells STORE_LEASE, only where something changed. */
 void store_update_end(struct store *st, struct store_secret *s, uint64_t end_boot_usec, bool stale);
+/* Steals envelope. The version number stays. Tells STORE_METADATA. */
+void store_update_envelope(struct store *st, struct store_secret *s, struct secret *envelope);
 /* Copies reason, wipes the data. Tells STORE_LOST. */
 void store_lose(struct store *st, struct store_secret *s, const char *reason);
 void store_tell_failing(struct store *st, struct store_secret *s); /* STORE_FAILING */
@@ -181,6 +185,8 @@ int store_reject(struct store *st, struct store_secret *s, uid_t uid, const char
  */
 void store_hold_version(struct store *st, struct store_secret *s, uint64_t version, enum store_holder holder, bool held);
 size_t store_consumers(const struct store *st); /* all that are known, for the metric */
+size_t store_watchers(const struct store *st);  /* open streams and long polls, named or not */
+void store_count_watcher(struct store *st, bool connected);
 /* An open stream's place among the 64; -ENOSPC. */
 int store_hold_consumer(struct store *st, uid_t uid, const char *consumer, struct consumer **ret_holder);
 void store_release_consumer(struct store *st, struct consumer *holder);

@@ -37,6 +37,7 @@ struct store {
         struct store_mount **mounts; /* each that was ever told, once */
         size_t mounts_len;
         struct consumers *consumers;
+        size_t watchers;
         struct subscriber *subscribers;
         size_t subscribers_len;
         struct store_control control;

@@ -99,6 +99,16 @@ size_t store_consumers(const struct store *st)
         return consumers_len(st->consumers);
 }
 
+size_t store_watchers(const struct store *st)
+{
+        return st->watchers;
+}
+
+void store_count_watcher(struct store *st, bool connected)
+{
+        st->watchers = connected ? st->watchers + 1 : st->watchers - 1;
+}
+
 /**
  * store_hold_consumer() - keeps a consumer known while a stream of it is open, so that its place among the 64 is safe
  * @st:         the store
