@@ -16,7 +16,6 @@
 #include "agent/state/state.h"
 #include "agent/store/health.h"
 #include "agent/store/store.h"
-#include "agent/config/swap.h"
 #include "agent/login/vault_link.h"
 #include "common/clock.h"
 #include "common/clock_step.h"
@@ -30,12 +29,10 @@
 #include "common/sdnotify.h"
 #include "common/watchdog.h"
 
-#define EXTEND_EVERY_USEC   (10 * USEC_PER_SEC)
-#define EXTEND_BY_USEC      (30 * USEC_PER_SEC)
-#define CONSUMERS_WAIT_USEC (5 * USEC_PER_SEC)
-#define REVOKE_WAIT_USEC    (3 * USEC_PER_SEC)
-#define LOOK_TURNS_MAX      50
-#define LOOK_USEC           (20 * USEC_PER_MSEC) /* what changes in between is looked at once */
+#define EXTEND_EVERY_USEC (10 * USEC_PER_SEC)
+#define EXTEND_BY_USEC    (30 * USEC_PER_SEC)
+#define LOOK_TURNS_MAX    50
+#define LOOK_USEC         (20 * USEC_PER_MSEC) /* what changes in between is looked at once */
 
 /* --- readiness --- */
 
@@ -53,7 +50,8 @@ static void tell_output_trouble(const struct agent *a)
 /* With -exit-after-auth there is no later: the caller wants what is configured now, and a login where nothing is read. */
 static bool is_final(const struct agent *a)
 {
-        return !keepers_is_outdated(a->keepers) && (a->config->secrets_len > 0 || auth_token(a->auth));
+        return !keepers_is_outdated(a->keepers) && !keepers_await_confirmation(a->keepers) &&
+               (a->config->secrets_len > 0 || auth_token(a->auth));
 }
 
 static void on_look(void *arg)
@@ -84,7 +82,7 @@ static void on_look(void *arg)
         sdnotify_ready("all required secrets are published");
         loop_timer_in(a->look_timer, AGENT_SETTLE_USEC);
         if (a->options.exit_after_auth)
-                agent_exit(a, 0);
+                agent_finish_one_shot(a);
 }
 
 /* A look goes over all secrets: while hundreds are missing it is worth less. */
@@ -196,87 +194,13 @@ static void on_usr1(void *arg)
         rotate_all(a);
 }
 
-/* --- the end --- */
-
-static void end(struct agent *a)
-{
-        a->exit_code = a->options.exit_after_auth && !a->ready; /* the caller must not go on without its secrets */
-        if (a->program_code)
-                a->exit_code = a->program_code;
-        loop_stop(a->loop);
-}
-
-static void on_all_revoked(void *arg)
-{
-        struct agent *a = arg;
-
-        if (state_remove_all(a->state) < 0)
-                log_warn("%s: not all of the state could be removed", a->config->state_dir);
-        end(a);
-}
-
-static void on_revoke_late(void *arg)
-{
-        log_warn("Vault did not answer in time: what could not be revoked lives to its own end");
-        on_all_revoked(arg);
-}
-
-static void on_leases_revoked(void *arg)
-{
-        struct agent *a = arg;
-
-        auth_revoke_all(a->auth, on_all_revoked, a);
-}
-
-/* The consumers had their time: outputs are unlinked, then the tokens go and their leases with them (rule 16). */
-static void on_goodbye(void *arg)
-{
-        struct agent *a = arg;
-
-        keepers_leave(a->keepers);
-        loop_timer_free(a->end_timer);
-        a->end_timer = loop_timer_new(a->loop, on_revoke_late, a);
-        loop_timer_in(a->end_timer, REVOKE_WAIT_USEC);
-        keepers_revoke_rest(a->keepers, on_leases_revoked, a);
-}
-
-static void on_finished(void *arg)
-{
-        struct agent *a = arg;
-
-        a->end_timer = loop_timer_free(a->end_timer);
-        if (!a->config->revoke_on_stop) {
-                end(a);
-                return;
-        }
-        keepers_stop(a->keepers, STORE_STOPPING);
-        a->end_timer = loop_timer_new(a->loop, on_goodbye, a);
-        loop_timer_in(a->end_timer, store_consumers(a->store) > 0 ? CONSUMERS_WAIT_USEC : 0);
-}
-
-static void on_program_end(int code, void *agent)
-{
-        struct agent *a = agent;
-
-        if (!a->ending)
-                sdnotify_stopping();
-        a->ending = true;
-        if (code)
-                a->program_code = code;
-        agent_finish(a, on_finished);
-}
-
 static void on_term(void *arg)
 {
         struct agent *a = arg;
 
-        if (a->ending)
-                return;
-        a->ending = true;
-        log_info("told to end%s", a->config->revoke_on_stop ? ": revoking every lease" : "");
-        sdnotify_stopping();
-        if (!outputs_leave(a->outputs))
-                agent_finish(a, on_finished);
+        if (!a->ending)
+                log_info("shutting down on a signal");
+        agent_stop(a);
 }
 
 static void on_clock_step(void *arg)
@@ -288,37 +212,18 @@ static void on_clock_step(void *arg)
 
 /* --- start and end --- */
 
-static void say_state(const char *dir, int err)
-{
-        struct stat st;
-
-        if (err == -EWOULDBLOCK)
-                log_error("%s: another leasekeeperd runs on this state; give this one its own state_dir", dir);
-        else if (err == -EPERM && stat(dir, &st) == 0 && st.st_uid != geteuid())
-                log_error("%s belongs to user %u, and only that one can start the agent on it; start it as that user, "
-                          "give it the folder, or name another state_dir",
-                          dir, (unsigned)st.st_uid);
-        else
-                log_error("%s: %s", dir, strerror(-err));
-}
-
 static int open_parts(struct agent *a)
 {
-        cleanup_free char *identity = config_vault_identity(a->config), *warning = NULL;
+        bool confirms_saved = a->options.exit_after_auth || a->config->process.has_child;
         const struct auth_events events = {.on_token = on_token,
                                            .on_token_moved = on_token_moved,
                                            .on_token_dead = on_token_dead,
                                            .on_refused = on_refused};
         char *error = NULL;
-        int r = state_open(a->config->state_dir, identity, &a->state);
+        int r = agent_open_state(a);
 
-        if (r < 0) {
-                say_state(a->config->state_dir, r);
+        if (r < 0)
                 return r;
-        }
-        warning = swap_warning(a->config->state_dir);
-        if (warning)
-                log_warn("%s", warning);
         a->link = vault_link_new(a->loop, &a->config->vault, a->metrics, &error);
         if (!a->link) {
                 log_error("%s", error);
@@ -334,7 +239,9 @@ static int open_parts(struct agent *a)
                                                            .auth = a->auth,
                                                            .store = a->store,
                                                            .state = a->state,
-                                                           .metrics = a->metrics});
+                                                           .metrics = a->metrics,
+                                                           .confirms_saved = confirms_saved});
+        agent_configure_keepers(a);
         auth_load(a->auth);
         keepers_load(a->keepers, a->config);
         return 0;
@@ -348,7 +255,7 @@ static int start_outputs(struct agent *a)
                                            .config = a->config,
                                            .runner = a->options.runner,
                                            .ends_once_current = a->options.exit_after_auth,
-                                           .on_program_end = on_program_end,
+                                           .on_program_end = agent_on_program_end,
                                            .agent = a};
         int err = outputs_start(&ctx, &a->outputs);
 

@@ -18,8 +18,6 @@
 #include "common/parse.h"
 #include "common/unixsock.h"
 
-#define MINT_WAIT_USEC (3 * USEC_PER_SEC)
-
 static void on_given(struct store_secret *s, void *arg)
 {
         struct agent *a = arg;
@@ -204,38 +202,6 @@ static const char *on_trouble(const struct store_secret *s, unsigned *ret_tries,
 {
         (void)arg;
         return keepers_trouble(s, ret_tries);
-}
-
-void agent_finish(struct agent *a, void (*done)(void *agent))
-{
-        if (keepers_finish(a->keepers, done, a) == 0) {
-                done(a);
-                return;
-        }
-        a->end_timer = loop_timer_new(a->loop, done, a);
-        loop_timer_in(a->end_timer, MINT_WAIT_USEC);
-}
-
-static void on_exit_due(void *agent)
-{
-        loop_stop(((struct agent *)agent)->loop);
-}
-
-void agent_exit(struct agent *a, int code)
-{
-        a->ending = true;
-        a->exit_code = code;
-        agent_finish(a, on_exit_due);
-}
-
-void agent_give_up(struct agent *a)
-{
-        if (a->ending)
-                return;
-        a->exit_code = a->program_code = 1;
-        a->ending = outputs_leave(a->outputs);
-        if (!a->ending)
-                agent_exit(a, 1);
 }
 
 static void on_give_up(const char *why, void *arg)

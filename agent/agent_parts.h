@@ -29,6 +29,8 @@ struct agent {
         struct outputs *outputs; /* NULL until they start */
         struct loop_timer *look_timer, *extend_timer, *end_timer;
         uint64_t start_usec;
+        uint64_t consumers_until_usec; /* at shutdown: when the wait for consumers ends; 0: it has not begun */
+        unsigned idle_checks;          /* consecutive checks during that wait that found no consumer */
         bool ready, looking, ending;
         struct agent_reload reload;
         int exit_code, program_code; /* of the program of exec, or for which it was ended; 0: it says nothing */
@@ -38,12 +40,18 @@ struct agent {
 int agent_reload(struct agent *a, json_t **ret_body);
 void agent_reload_begin(struct agent *a); /* remembers the configuration of the start */
 void agent_reload_done(struct agent *a);
+void agent_configure_keepers(struct agent *a); /* passes on what template_config means for them */
 
 /* --- agent_control.c --- */
 void agent_control_set(struct agent *a); /* answers what comes from below the seam */
-void agent_give_up(struct agent *a);     /* the process ends with 1, once the program of exec has ended */
-/* Nothing new is requested; done(a) is called when the mints under way are saved, after 3 s at most. Each way to end passes here. */
-void agent_finish(struct agent *a, void (*done)(void *agent));
-void agent_exit(struct agent *a, int code); /* agent_finish(), then the process ends; nothing is revoked */
+
+/* --- agent_state.c --- */
+int agent_open_state(struct agent *a); /* sets a->state; -errno, logged */
+
+/* --- agent_stop.c --- */
+void agent_stop(struct agent *a);                 /* shuts down as on_stop says, once the program of exec has exited */
+void agent_give_up(struct agent *a);              /* the same, with exit code 1 */
+void agent_on_program_end(int code, void *agent); /* the same, with the exit code of that program */
+void agent_finish_one_shot(struct agent *a);      /* exits without revoking: the files are about to be used */
 
 #endif

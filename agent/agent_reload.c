@@ -6,6 +6,7 @@
 #include "agent/login/auth.h"
 #include "agent/output/listener.h"
 #include "agent/output/output.h"
+#include "agent/render/render_config.h"
 #include "agent/state/state.h"
 #include "common/log.h"
 #include "common/loop.h"
@@ -14,8 +15,9 @@
 static bool needs_restart(const struct agent *a, const struct config *next)
 {
         cleanup_free char *before = config_vault_identity(a->config), *after = config_vault_identity(next);
+        const char *dir = a->config->state_dir ? a->config->state_dir : "";
 
-        return !state_identity_fits(before, after) || strcmp(a->config->state_dir, next->state_dir) != 0;
+        return !state_identity_fits(before, after) || strcmp(dir, next->state_dir ? next->state_dir : "") != 0;
 }
 
 static json_t *findings_json(const struct config_findings *f)
@@ -77,12 +79,20 @@ static struct config *load_next(const struct agent *a, json_t **ret_body)
         return next;
 }
 
+void agent_configure_keepers(struct agent *a)
+{
+        const struct renders_config *templates = config_part(a->config, &render_part);
+
+        keepers_drop_refused(a->keepers, templates->exit_on_failure);
+}
+
 static void apply(struct agent *a, struct config *next)
 {
         struct config *old = a->config;
 
         a->config = next;
         auth_set_config(a->auth, &next->auth);
+        agent_configure_keepers(a);
         keepers_reconfigure(a->keepers, next);
         outputs_reconfigure(a->outputs, next);
         config_free(old);

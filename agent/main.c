@@ -2,12 +2,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 #include <unistd.h>
 
 #include "agent/agent.h"
 #include "agent/config/config.h"
+#include "agent/render/render_config.h"
 #include "agent/runner/runner.h"
 #include "common/fs.h"
 #include "agent/vault_policy.h"
@@ -116,6 +118,35 @@ static int read_options(int argc, char **argv, struct command_line *cl)
         return cl->paths_len > 0 ? 0 : wrong_use("-config PATH is missing", "");
 }
 
+/* Return: borrowed; NULL if neither is set. */
+static const char *variable(const char *bao_name, const char *vault_name)
+{
+        const char *value = getenv(bao_name);
+
+        if (!value || !*value)
+                value = getenv(vault_name);
+        return value && *value ? value : NULL;
+}
+
+/* A flag wins over the variable, and the variable over the file. Earlier releases started with any value, so a bad one only warns. */
+static void read_environment(struct command_line *cl)
+{
+        const char *level = cl->has_level ? NULL : variable("BAO_LOG_LEVEL", "VAULT_LOG_LEVEL");
+        const char *format = cl->has_format ? NULL : variable("BAO_LOG_FORMAT", "VAULT_LOG_FORMAT");
+
+        if (level)
+                cl->has_level = log_level_parse(level, &cl->level) == 0;
+        if (format) {
+                cl->json = strcasecmp(format, "json") == 0;
+                cl->has_format = cl->json || strcasecmp(format, "standard") == 0;
+        }
+        log_setup("leasekeeperd", cl->level, cl->json);
+        if (level && !cl->has_level)
+                log_warn("VAULT_LOG_LEVEL or BAO_LOG_LEVEL is ignored: use error, warn, info, debug or trace");
+        if (format && !cl->has_format)
+                log_warn("VAULT_LOG_FORMAT or BAO_LOG_FORMAT is ignored: use standard or json");
+}
+
 static void print_findings(const struct config_findings *f)
 {
         for (size_t i = 0; i < f->len; i++)
@@ -128,7 +159,7 @@ static int check(const struct command_line *cl)
         struct config *config =
                 config_load(cl->paths, cl->paths_len, cl->check_syntax ? CONFIG_SYNTAX : CONFIG_FULL, &findings);
         cleanup_free char *summary = NULL;
-        int code = config ? 0 : 1;
+        int code = config && (cl->check_syntax || render_check_limits(config, &findings)) ? 0 : 1;
 
         print_findings(&findings);
         summary = config_findings_summary(&findings);
@@ -265,6 +296,7 @@ int main(int argc, char **argv)
         if (told_about_itself(argc, argv))
                 return 0;
         harden_launcher();
+        harden_signals(); /* before the runner is forked, so that it ignores them too */
         cl.paths = mem_array((size_t)argc + 1, sizeof(*cl.paths));
         code = read_options(argc, argv, &cl);
         if (code == 0) {
@@ -272,7 +304,7 @@ int main(int argc, char **argv)
                 struct runner *runner = cl.policy || cl.check ? NULL : runner_new();
 
                 harden_process();
-                log_setup("leasekeeperd", cl.level, cl.json);
+                read_environment(&cl);
                 code = run(&cl, runner);
         }
         mem_free(cl.paths);

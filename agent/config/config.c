@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "agent/config/config_part.h"
+#include "common/buf.h"
 #include "common/fs.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -45,13 +46,16 @@ static void read_operators(struct config_reader *r, const struct hcl_node *value
 
 static void read_on_stop(struct config_reader *r, const struct hcl_node *value, void *config)
 {
-        static const char *const words[] = {"keep", "revoke"};
+        static const char *const words[] = {"keep", "revoke", "auto"};
+        int choice = config_read_choice(r, value, words, array_len(words));
         struct config *c = config;
 
-        c->revoke_on_stop = config_read_choice(r, value, words, array_len(words)) == 1;
-        if (c->revoke_on_stop)
-                config_warn(r, value,
-                            "on_stop = \"revoke\" makes each restart an outage; use \"keep\" where that is too much");
+        c->revoke_on_stop = choice > 0;
+        c->keep_if_connected = choice == 2;
+        if (choice == 1)
+                config_warn(
+                        r, value,
+                        "on_stop = \"revoke\" makes each restart an outage; use \"keep\" or \"auto\" to avoid that");
 }
 
 static void read_on_hup(struct config_reader *r, const struct hcl_node *value, void *config)
@@ -257,7 +261,7 @@ static void read_files(struct config_reader *r, const struct files *files)
         if (!r->config->vault.address)
                 r->config->vault.address = mem_strdup("https://127.0.0.1:8200");
         if (!r->config->state_dir)
-                r->config->state_dir = config_default_state_dir(r);
+                config_choose_state_dir(r);
         config_complete_auth(r);
         config_check_vault(r);
         config_check(r);
@@ -287,8 +291,9 @@ static void read_files(struct config_reader *r, const struct files *files)
 struct config *config_load(const char *const *paths, size_t paths_len, enum config_depth depth,
                            struct config_findings *ret_findings)
 {
-        struct config_findings findings = {0};
-        struct config_reader r = {.config = config_new(), .findings = &findings, .depth = depth};
+        struct config_findings findings = {.syntax_only = depth == CONFIG_SYNTAX};
+        struct config_reader r = {
+                .config = config_new(), .findings = &findings, .depth = depth, .paths = paths, .paths_len = paths_len};
         struct files files = {0};
         bool is_good = true;
 
@@ -315,17 +320,62 @@ void config_findings_log(const struct config_findings *f)
                 log_msg(f->items[i].is_warning ? LOG_LEVEL_WARN : LOG_LEVEL_ERROR, "%s", f->items[i].text);
 }
 
+static bool is_listed(const char *list, const char *name)
+{
+        size_t len = strlen(name);
+
+        for (const char *at = list; (at = strstr(at, name)); at++)
+                if ((at == list || at[-1] == ' ') && (at[len] == ',' || at[len] == '\0'))
+                        return true;
+        return false;
+}
+
+/* The schemas note the keys that they ignore. Anything else is named by its warning: "WHERE: SUBJECT is ignored". */
+static void add_ignored(struct buf *list, const char *warning)
+{
+        const char *start = strstr(warning, ": "), *end = start ? strstr(start, " is ignored") : NULL, *quote;
+        cleanup_free char *name = NULL;
+
+        if (!end)
+                return;
+        start += 2;
+        quote = memchr(start, '"', (size_t)(end - start));
+        if (quote) {
+                start = quote + 1;
+                end = start + strcspn(start, "\"");
+        }
+        name = mem_strndup(start, (size_t)(end - start));
+        if (*name && !is_listed(buf_text(list), name))
+                buf_printf(list, "%s%s", list->len > 0 ? ", " : "", name);
+}
+
 char *config_findings_summary(const struct config_findings *f)
 {
-        cleanup_free char *ignored = f->ignored ? mem_printf(" Ignored: %s.", f->ignored) : mem_strdup("");
-        size_t errors = 0;
+        cleanup_buf struct buf ignored = BUF_INIT, line = BUF_INIT;
+        size_t errors = 0, warnings;
 
-        for (size_t i = 0; i < f->len; i++)
+        buf_str(&ignored, f->ignored ? f->ignored : "");
+        for (size_t i = 0; i < f->len; i++) {
                 errors += !f->items[i].is_warning;
+                if (f->items[i].is_warning)
+                        add_ignored(&ignored, f->items[i].text);
+        }
+        warnings = f->len - errors;
         if (errors > 0)
-                return mem_printf("It does not start: %zu fault%s to correct.%s", errors, errors == 1 ? "" : "s",
-                                  ignored);
-        return mem_printf("It works: %s.%s", f->used, ignored);
+                buf_printf(&line, "Invalid: %zu error%s, ", errors, errors == 1 ? "" : "s");
+        else
+                buf_str(&line, "Valid: ");
+        buf_printf(&line, "%zu warning%s. ", warnings, warnings == 1 ? "" : "s");
+        if (!f->used)
+                buf_str(&line, "Checked: syntax only.");
+        else if (f->syntax_only)
+                buf_printf(&line, "Checked: the syntax of %s. Not checked: users, groups, local files, Vault.",
+                           f->used);
+        else
+                buf_printf(&line, "Checked: %s, with their users, groups and local files. Not checked: Vault.",
+                           f->used);
+        buf_printf(&line, " Ignored: %s.", ignored.len > 0 ? buf_text(&ignored) : "nothing");
+        return buf_take(&line);
 }
 
 void config_findings_done(struct config_findings *f)

@@ -23,6 +23,7 @@ struct config_finding {
 struct config_findings {
         struct config_finding *items;
         size_t len;
+        bool syntax_only;      /* this machine was not examined */
         bool in_template;      /* the text of a template is wrong */
         char *used, *ignored;  /* keys, each once: "vault, auto_auth"; of those that are used the top alone. NULL: none */
 };
@@ -120,9 +121,11 @@ struct config {
         size_t secrets_len;
         bool has_operators_gid;
         gid_t operators_gid;
-        bool revoke_on_stop; /* on_stop = "revoke" */
+        bool revoke_on_stop; /* on_stop = "revoke" or "auto" */
+        bool keep_if_connected; /* on_stop = "auto" */
         bool rotate_on_hup;  /* on_hup = "rotate" (default) */
-        char *state_dir;
+        char *state_dir;     /* NULL: the state is kept in memory only */
+        char *old_state_dir; /* the default before 0.3.0, if it is to be checked for this configuration's state; or NULL */
         void **parts; /* what the outputs add: config_part() */
 };
 
@@ -136,7 +139,7 @@ struct config *config_load(const char *const *paths, size_t paths_len, enum conf
                            struct config_findings *ret_findings);
 struct config *config_free(struct config *c); /* takes NULL */
 void config_findings_log(const struct config_findings *f);
-char *config_findings_summary(const struct config_findings *f); /* new: one line: what works, and what does not */
+char *config_findings_summary(const struct config_findings *f); /* new: one line: what was checked, the result, and what is ignored */
 void config_findings_done(struct config_findings *f);
 
 /* Address, namespace, method and mount, as one line: a state of another one is not ours. */

@@ -43,6 +43,7 @@ struct config *config_free(struct config *c)
                 secret_done(&c->secrets[i]);
         mem_free(c->secrets);
         mem_free(c->state_dir);
+        mem_free(c->old_state_dir);
         mem_free(c->process.pid_file);
         mem_free(c->process.log_file);
         config_parts_free(c);

@@ -32,6 +32,8 @@ struct config_reader {
         struct config *config;
         struct config_findings *findings;
         enum config_depth depth;
+        const char *const *paths;     /* of the configuration, as given; borrowed */
+        size_t paths_len;
         const char *top;              /* "FILE:1", for what is missing altogether; borrowed */
         const struct hcl_node *vault; /* the vault block; NULL: none. Borrowed */
         char *auth_where;             /* "FILE:LINE" of the method; NULL: none */
@@ -143,7 +145,8 @@ void config_apply_environment(struct config_reader *r); /* VAULT_... and BAO_...
 void config_complete_auth(struct config_reader *r);     /* what method and vault block take from each other */
 void config_check_vault(struct config_reader *r);       /* the vault block with the environment over it */
 void config_check(struct config_reader *r);             /* what only shows when all is read */
-char *config_default_state_dir(const struct config_reader *r); /* new */
+char *config_default_state_dir(const struct config_reader *r); /* new: before it is made specific to the configuration */
+void config_choose_state_dir(struct config_reader *r);  /* if the configuration names none */
 void config_check_state_dir(struct config_reader *r);   /* would a start find or make it? */
 
 /* --- config_hook.c: for each block that may have hooks; hooks: a struct config_hooks --- */

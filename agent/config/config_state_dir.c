@@ -7,8 +7,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/buf.h"
+#include "common/digest.h"
 #include "common/fs.h"
 #include "common/mem.h"
+
+#define UNIT_CONFIG     "/etc/leasekeeper/agent.hcl"
+#define SERVICE_ACCOUNT "/var/run/secrets/kubernetes.io"
 
 /* Is it on memory, and may we write there? */
 static bool is_ours(const char *dir)
@@ -34,6 +39,53 @@ char *config_default_state_dir(const struct config_reader *r)
         if (r->depth == CONFIG_FULL && !is_ours("/run/leasekeeper") && is_ours(own))
                 return mem_printf("%s/state", own);
         return mem_strdup("/run/leasekeeper/state");
+}
+
+static bool is_in_pod(void)
+{
+        const char *host = getenv("KUBERNETES_SERVICE_HOST");
+
+        return (host && *host) || access(SERVICE_ACCOUNT, F_OK) == 0;
+}
+
+/* Return: new. Symbolic links are not resolved: a deployment that switches a "current" link keeps its state. */
+static char *absolute_paths(const struct config_reader *r)
+{
+        struct buf all = BUF_INIT;
+
+        for (size_t i = 0; i < r->paths_len; i++) {
+                cleanup_free char *path = mem_strdup(r->paths[i]);
+
+                config_make_absolute(&path);
+                buf_printf(&all, "%s%s", i > 0 ? "\n" : "", path);
+        }
+        return buf_take(&all);
+}
+
+/*
+ * Each configuration has a directory of its own; that of the packaged unit keeps the plain name. In a pod, /dev/shm is
+ * shared by all containers and any other tmpfs may be a shared volume, so nothing is saved unless a directory is named.
+ */
+void config_choose_state_dir(struct config_reader *r)
+{
+        const char *runtime = getenv("RUNTIME_DIRECTORY");
+        cleanup_free char *paths = absolute_paths(r);
+        char *shared = config_default_state_dir(r);
+        struct config *c = r->config;
+        char hex[DIGEST_HEX_LEN + 1];
+
+        if (r->depth == CONFIG_FULL && is_in_pod() && !(runtime && runtime[0] == '/')) {
+                c->old_state_dir = shared;
+                config_warn_at(r, r->top,
+                               "state_dir is not set in a Kubernetes pod, so nothing is saved and each restart logs in "
+                               "again; set it to a memory-backed emptyDir that only this container mounts");
+        } else if (r->depth == CONFIG_SYNTAX || strcmp(paths, UNIT_CONFIG) == 0) {
+                c->state_dir = shared;
+        } else {
+                digest_hex(paths, hex);
+                c->old_state_dir = shared;
+                c->state_dir = mem_printf("%s-%.16s", shared, hex);
+        }
 }
 
 /* It is made by the start, with its parents: somewhere above it there is a folder that must let us. */
@@ -83,7 +135,14 @@ static void check_on_machine(struct config_reader *r, const char *where)
 void config_check_state_dir(struct config_reader *r)
 {
         const char *where = r->state_dir_where ? r->state_dir_where : r->top;
+        const char *dir = r->config->state_dir;
 
-        if (config_check_path(r, where, "state_dir", r->config->state_dir) && r->depth == CONFIG_FULL)
-                check_on_machine(r, where);
+        if (!dir || !config_check_path(r, where, "state_dir", dir) || r->depth != CONFIG_FULL)
+                return;
+        check_on_machine(r, where);
+        if (is_in_pod() && config_lies_in(dir, "/dev/shm"))
+                config_warn_at(r, where,
+                               "state_dir %.200s is shared by all containers of the pod, which could read the Vault "
+                               "token; use a memory-backed emptyDir that only this container mounts",
+                               dir);
 }

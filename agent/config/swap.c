@@ -62,7 +62,7 @@ bool swap_spares(const char *path)
         struct stat st;
         FILE *f;
 
-        if (stat(path, &st) < 0)
+        if (!path || stat(path, &st) < 0)
                 return false;
         f = fopen("/proc/self/mountinfo", "re");
         if (!f)
@@ -75,7 +75,7 @@ bool swap_spares(const char *path)
 
 char *swap_warning(const char *path)
 {
-        if (!swap_is_on() || swap_spares(path))
+        if (!path || !swap_is_on() || swap_spares(path))
                 return NULL;
         return mem_printf(
                 "%s: swap is on and this tmpfs may be swapped out: secrets could reach a disk; mount it with noswap "

@@ -4,6 +4,7 @@
 #include "agent/keeper/keeper_state.h"
 #include "agent/login/auth.h"
 #include "agent/rules/token.h"
+#include "agent/state/state.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -68,10 +69,19 @@ void keepers_look_finished(struct keepers *all)
         done(all->finished_arg);
 }
 
+struct revocation { /* of one lease */
+        struct farewell *farewell;
+        const struct keeper *keeper;
+        const struct token *token; /* whose revocation takes the lease with it; NULL: it is revoked by itself */
+        bool succeeded;
+};
+
 struct farewell {
         unsigned left;
         void (*done)(void *arg);
         void *arg;
+        size_t len;
+        struct revocation items[]; /* those of one keeper are adjacent */
 };
 
 static void over(struct farewell *f)
@@ -83,10 +93,13 @@ static void over(struct farewell *f)
 
 static void on_revoked(const struct vault_reply *reply, void *arg)
 {
-        if (reply->outcome != VAULT_OK)
-                log_warn("revoking a lease at the end failed: %s (%ld); it lives to its own end", reply->error,
+        struct revocation *r = arg;
+
+        r->succeeded = reply->outcome == VAULT_OK;
+        if (!r->succeeded)
+                log_warn("%s: revoking a lease at shutdown failed: %s (%ld)", r->keeper->name, reply->error,
                          reply->status);
-        over(arg);
+        over(r->farewell);
 }
 
 /*
@@ -101,28 +114,59 @@ static bool is_of_one_namespace(const struct lease *l, const struct token *t)
         return !end || (value_len >= len && strcmp(secret_bytes(t->value) + value_len - len, end) == 0);
 }
 
-static void revoke(struct keepers *all, const struct lease *l, struct farewell *f)
+static void revoke(const struct keeper *k, const struct lease *l, struct farewell *f)
 {
+        const struct keepers_context *ctx = &k->all->ctx;
         struct vault_request request;
+        struct revocation *r;
 
-        if (*l->id == '\0' || !l->token || !token_alive(l->token, keeper_now()) ||
-            (auth_can_revoke(all->ctx.auth, l->token) && is_of_one_namespace(l, l->token)))
+        if (*l->id == '\0' || !l->token || !token_alive(l->token, keeper_now()))
                 return;
+        r = &f->items[f->len++];
+        *r = (struct revocation){.farewell = f, .keeper = k};
+        if (auth_can_revoke(ctx->auth, l->token) && is_of_one_namespace(l, l->token)) {
+                r->token = l->token;
+                return;
+        }
         f->left++;
         vault_request_lease(&request, VAULT_LEASE_REVOKE, l->id);
-        vault_link_send(all->ctx.link, LINK_TOKEN, &request, l->token, 0, on_revoked, f);
+        vault_link_send(ctx->link, LINK_TOKEN, &request, l->token, 0, on_revoked, r);
 }
 
 void keepers_revoke_rest(struct keepers *all, void (*done)(void *arg), void *arg)
 {
-        struct farewell *f = all->farewell = mem_new(sizeof(*f));
+        struct farewell *f;
+        size_t most = 0;
 
-        *f = (struct farewell){1, done, arg}; /* itself, until all are sent */
+        for (const struct keeper *k = all->first; k; k = k->next)
+                most += 1 + k->life.replaced_len;
+        f = all->farewell = mem_new(sizeof(*f) + most * sizeof(f->items[0]));
+        f->left = 1; /* itself, until all are sent */
+        f->done = done;
+        f->arg = arg;
         for (const struct keeper *k = all->first; k; k = k->next) {
                 if (k->life.has_current)
-                        revoke(all, &k->life.current, f);
+                        revoke(k, &k->life.current, f);
                 for (size_t i = 0; i < k->life.replaced_len; i++)
-                        revoke(all, &k->life.replaced[i], f);
+                        revoke(k, &k->life.replaced[i], f);
         }
         over(f);
+}
+
+unsigned keepers_forget_revoked(struct keepers *all)
+{
+        const struct farewell *f = all->farewell;
+        unsigned left = 0;
+
+        for (size_t i = 0; i < f->len;) {
+                const struct keeper *k = f->items[i].keeper;
+                unsigned before = left;
+
+                for (; i < f->len && f->items[i].keeper == k; i++)
+                        left += f->items[i].token ? token_alive(f->items[i].token, keeper_now())
+                                                  : !f->items[i].succeeded;
+                if (left == before && !k->has_heir)
+                        state_remove_secret(all->ctx.state, k->name);
+        }
+        return left;
 }

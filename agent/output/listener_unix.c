@@ -65,7 +65,8 @@ static void check_folder(struct config_reader *r, const struct listener *l)
         cleanup_free char *folder = config_folder_of(l->address);
         struct stat st = {0};
 
-        if (stat(folder, &st) < 0 && errno == ENOENT && config_lies_in(r->config->state_dir, folder))
+        if (stat(folder, &st) < 0 && errno == ENOENT && r->config->state_dir &&
+            config_lies_in(r->config->state_dir, folder))
                 return; /* the start makes it, on the way to state_dir */
         if (access(folder, W_OK | X_OK) < 0)
                 config_error_at(r, l->where,

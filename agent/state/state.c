@@ -16,24 +16,38 @@
 #include "common/parse.h"
 #include "common/secret.h"
 
-#define STATE_FORMAT   1
-#define STATE_FILE_MAX ((size_t)16 << 20) /* a KV answer of 1 MiB that is all quotes stands there twice, each escaped */
-#define SECRET_PREFIX  "secret-"
-#define SUFFIX         ".json"
-#define TOKENS_FILE    "tokens" SUFFIX
+#define SECRET_PREFIX "secret-"
+#define SUFFIX        ".json"
+#define TOKENS_FILE   "tokens" SUFFIX
 
 struct state {
         char *dir, *identity;
         int lock_fd;
+        json_t *memory; /* without a directory: the contents, by file name */
 };
+
+static struct state *state_new(const char *dir, const char *identity, int lock_fd)
+{
+        struct state *st = mem_new(sizeof(*st));
+
+        st->dir = mem_strdup(dir);
+        st->identity = mem_strdup(identity);
+        st->lock_fd = lock_fd;
+        st->memory = dir ? NULL : json_object();
+        return st;
+}
 
 int state_open(const char *dir, const char *identity, struct state **ret_state)
 {
-        cleanup_free char *lock = mem_printf("%s/lock", dir);
-        struct state *st;
+        cleanup_free char *lock = NULL;
         struct stat sb;
         int fd, r;
 
+        if (!dir) {
+                *ret_state = state_new(NULL, identity, -1);
+                return 0;
+        }
+        lock = mem_printf("%s/lock", dir);
         r = fs_mkdir_parents(dir, 0700);
         if (r < 0)
                 return r;
@@ -48,11 +62,7 @@ int state_open(const char *dir, const char *identity, struct state **ret_state)
                 return r;
         if (fs_sweep(dir) < 0) /* they hold secrets, and a kill in a loop would fill the memory with them */
                 log_warn("%s: what a killed agent left half-written cannot be removed", dir);
-        st = mem_new(sizeof(*st));
-        st->dir = mem_strdup(dir);
-        st->identity = mem_strdup(identity);
-        st->lock_fd = fd;
-        *ret_state = st;
+        *ret_state = state_new(dir, identity, fd);
         return 0;
 }
 
@@ -60,13 +70,15 @@ struct state *state_free(struct state *st)
 {
         if (!st)
                 return NULL;
-        close(st->lock_fd);
+        if (st->dir)
+                close(st->lock_fd);
+        json_decref(st->memory);
         mem_free(st->dir);
         mem_free(st->identity);
         return mem_free(st);
 }
 
-static int save(struct state *st, const char *file, json_t *content)
+static int write_file(struct state *st, const char *file, json_t *content)
 {
         cleanup_json json_t *top = json_pack("{s:i, s:s, s:s, s:o}", "format", STATE_FORMAT, "identity", st->identity,
                                              "boot_id", clock_boot_id(), "content", content);
@@ -93,7 +105,7 @@ static int set_aside(const char *path, const char *what)
         return -ENOENT;
 }
 
-static int load(struct state *st, const char *file, json_t **ret_content)
+static int read_file(struct state *st, const char *file, json_t **ret_content)
 {
         cleanup_free char *path = mem_printf("%s/%s", st->dir, file);
         cleanup_secret struct secret *text = NULL;
@@ -123,6 +135,26 @@ static int load(struct state *st, const char *file, json_t **ret_content)
                 return set_aside(path, "made for another Vault address, namespace, login method or mount");
         if (strcmp(boot, clock_boot_id()) != 0)
                 return set_aside(path, "made before this boot");
+        *ret_content = json_incref(content);
+        return 0;
+}
+
+static int save(struct state *st, const char *file, json_t *content)
+{
+        if (st->dir)
+                return write_file(st, file, content);
+        return json_object_set_new(st->memory, file, content) < 0 ? -EINVAL : 0;
+}
+
+static int load(struct state *st, const char *file, json_t **ret_content)
+{
+        json_t *content;
+
+        if (st->dir)
+                return read_file(st, file, ret_content);
+        content = json_object_get(st->memory, file);
+        if (!content)
+                return -ENOENT;
         *ret_content = json_incref(content);
         return 0;
 }
@@ -162,14 +194,32 @@ int state_load_secret(struct state *st, const char *name, json_t **ret_content)
 
 int state_remove_secret(struct state *st, const char *name)
 {
-        cleanup_free char *file = file_of(name), *path = mem_printf("%s/%s", st->dir, file);
+        cleanup_free char *file = file_of(name), *path = NULL;
 
+        if (!st->dir) {
+                json_object_del(st->memory, file);
+                return 0;
+        }
+        path = mem_printf("%s/%s", st->dir, file);
         return unlink(path) < 0 && errno != ENOENT ? -errno : 0;
 }
 
 char **state_list_secrets(struct state *st)
 {
-        return fs_list_names(st->dir, SECRET_PREFIX, SUFFIX);
+        const size_t skip = strlen(SECRET_PREFIX);
+        const char *file;
+        json_t *content;
+        size_t len = 0;
+        char **keys;
+
+        if (st->dir)
+                return fs_list_names(st->dir, SECRET_PREFIX, SUFFIX);
+        keys = mem_array(json_object_size(st->memory) + 1, sizeof(*keys));
+        json_object_foreach (st->memory, file, content)
+                if (strncmp(file, SECRET_PREFIX, skip) == 0)
+                        keys[len++] = mem_strndup(file + skip, strlen(file) - skip - strlen(SUFFIX));
+        keys[len] = NULL;
+        return keys;
 }
 
 int state_save_tokens(struct state *st, json_t *content)
@@ -184,10 +234,12 @@ int state_load_tokens(struct state *st, json_t **ret_content)
 
 int state_remove_all(struct state *st)
 {
-        DIR *dir = opendir(st->dir);
+        DIR *dir = st->dir ? opendir(st->dir) : NULL;
         struct dirent *entry;
         int r = 0;
 
+        if (!st->dir)
+                return json_object_clear(st->memory);
         if (!dir)
                 return -errno;
         while ((entry = readdir(dir)) != NULL) {
@@ -199,4 +251,19 @@ int state_remove_all(struct state *st)
         }
         closedir(dir);
         return r;
+}
+
+int state_move(struct state *from, struct state *to)
+{
+        char **keys = state_list_secrets(from);
+        json_t *content;
+        int r = state_load_tokens(from, &content) == 0 ? state_save_tokens(to, content) : 0;
+
+        for (size_t i = 0; keys[i]; i++) {
+                if (r == 0 && state_load_secret(from, keys[i], &content) == 0)
+                        r = state_save_secret(to, keys[i], content);
+                mem_free(keys[i]);
+        }
+        mem_free(keys);
+        return r < 0 ? r : state_remove_all(from);
 }

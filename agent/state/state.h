@@ -6,7 +6,18 @@
 
 #include "common/json.h"
 
+#define STATE_FORMAT   1 /* the "format" member of the first JSON value in each file */
+#define STATE_FILE_MAX ((size_t)160 << 20) /* A response of 32 MiB can be stored twice, and escaping can double each copy. */
+
 struct state;
+
+/* Return: new: the path of a file in dir that a later release wrote; NULL if there is none. Changes nothing. */
+char *state_find_later_format(const char *dir, uint64_t *ret_format);
+/*
+ * What a state directory of 0.1.0 or 0.2.0 reveals about its configuration. Changes nothing.
+ * Return: new: {"secrets":{NAME:SPEC}, "files":{PATH:true}, "role":TEXT}; NULL if it holds no login of this user and identity.
+ */
+json_t *state_inventory(const char *dir, const char *identity);
 
 /*
  * Is what was saved for one identity good for another? All but the address is the same, and of the addresses one: the nodes of a cluster may
@@ -15,8 +26,9 @@ struct state;
 bool state_identity_fits(const char *saved, const char *ours);
 
 /*
- * Opens (makes) the folder, 0700, and locks it. identity: config_vault_identity(); a file of another one, of another boot, of a
- * future format or damaged is set aside (renamed to NAME.aside) with a warning, each alone, and is not loaded.
+ * Opens (makes) the folder, 0700, and locks it. identity: config_vault_identity(); a file of another one, of another boot,
+ * or damaged is set aside (renamed to NAME.aside) with a warning, each alone, and is not loaded.
+ * With dir NULL the state is kept in this process only. Call state_find_later_format() first.
  * -EWOULDBLOCK: another agent runs on it. -EPERM: it belongs to somebody else.
  */
 int state_open(const char *dir, const char *identity, struct state **ret_state);
@@ -32,6 +44,7 @@ char **state_list_secrets(struct state *st);
 
 int state_save_tokens(struct state *st, json_t *content); /* steals content */
 int state_load_tokens(struct state *st, json_t **ret_content);
+int state_move(struct state *from, struct state *to); /* the tokens and secrets; `from` is emptied */
 int state_remove_all(struct state *st); /* on_stop = "revoke" */
 
 #endif
