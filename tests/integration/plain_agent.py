@@ -23,6 +23,7 @@ class PlainAgent:
         self.state = self.dir / "state"
         self.config = self.dir / "agent.hcl"
         self.program = os.path.join(daemons.bin_dir(), "leasekeeperd")
+        self.prefix = ["setpriv", "--pdeathsig", "KILL"]
         self.process: Any = None
         servers.write_private(self.dir / "role-id", role_id)
         servers.write_private(self.dir / "secret-id", secret_id)
@@ -50,7 +51,7 @@ class PlainAgent:
     def launch(self, *flags: str, env: dict[str, str] | None = None) -> "PlainAgent":
         log = self.dir / "log"
         log.write_text("")
-        command = ["setpriv", "--pdeathsig", "KILL", self.program, "-config", str(self.config), *flags]
+        command = [*self.prefix, self.program, "-config", str(self.config), *flags]
         self.process = servers.Process("leasekeeperd", command, str(log), {**daemons.base_env(), **(env or {})})
         return self
 
