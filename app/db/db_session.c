@@ -81,7 +81,7 @@ static void try_host(struct db_shared *s, struct db_generation *g, struct search
         g->place->has_hung[g->host] = fault && clock_monotonic_usec() - begin_usec >= SLOW_FAILURE_USEC;
         pthread_mutex_unlock(&s->lock);
         if (fault) {
-                cleanup_free char *text = mem_printf("%s: %s", name, error);
+                cleanup_free char *text = g->place->hosts > 1 ? mem_printf("%s: %s", name, error) : mem_strdup(error);
 
                 if (significance(fault) > significance(search->fault)) {
                         search->fault = fault;
