@@ -161,6 +161,11 @@ class Model:
     def __init__(self, authority):
         self.authority = authority
         self.sealed = False
+        # Behave like HashiCorp Vault instead of OpenBao: refuse X-Vault-Inconsistent and unclean paths with 400.
+        self.hashicorp = False
+        self.index = None          # Sent as X-Vault-Index after each write, as by Vault Enterprise.
+        self.dr_secondary = False  # Health is 472, and everything else is 400.
+        self.cut_off = False       # A standby without a leader: health is 474, and everything else is 503.
         self.role_ids, self.secret_ids = {"role"}, {"secret"}
         self.wrapped = {}          # wrapping token -> secret-id
         self.wrap_path = "auth/approle/role/notes/secret-id"
@@ -221,8 +226,11 @@ class Model:
         except ValueError:
             raise Refusal(400, "failed to parse JSON input") from None
         if path == "sys/health":
-            return (503 if self.sealed else 200), {"initialized": True, "sealed": self.sealed, "standby": False,
-                                                   "server_time_utc": int(time.time()), "version": "2.7.2"}
+            status = 503 if self.sealed else 472 if self.dr_secondary else 474 if self.cut_off else 200
+            product = {"version": "2.0.1", "cluster_id": "0b5e-55ed"} if self.hashicorp else {"version": "2.7.2"}
+            return status, {"initialized": True, "sealed": self.sealed, "standby": self.cut_off,
+                            "server_time_utc": int(time.time()), **product}
+        self._refuse_as_hashicorp(request)
         if self.sealed:
             raise Refusal(503, "Vault is sealed")
         self._expire()
@@ -254,6 +262,16 @@ class Model:
         if path.startswith("sys/leases/"):
             return self._lease(path[len("sys/leases/"):], body)
         return self._engine(request, path, body, token)
+
+    def _refuse_as_hashicorp(self, request):
+        if self.hashicorp and request.headers.get("x-vault-inconsistent") == "forward-active-node":
+            raise Refusal(400, "forwarding via header X-Vault-Inconsistent=forward-active-node disabled in configuration")
+        if self.hashicorp and any(part in "/" + request.path for part in ("//", "/./", "/../")):
+            raise Refusal(400)
+        if self.dr_secondary:
+            raise Refusal(400, "path disabled in replication DR secondary mode")
+        if self.cut_off:
+            raise Refusal(503, "no active Vault instance found")
 
     def _shape(self, **fields):
         shape = {"request_id": secrets.token_hex(16), "lease_id": "", "renewable": False, "lease_duration": 0, "data": None,
@@ -501,6 +519,8 @@ class Wire:
         headers = dict(reply.get("headers", {}))
         if reply.get("usual"):
             status, content = self.vault.usual(request)
+            if self.vault.model.index and status < 300 and request.method in ("POST", "PUT"):
+                headers.setdefault("X-Vault-Index", self.vault.model.index)
             content = reply["edit"](content) if "edit" in reply else content
         else:
             status, content = reply.get("status", 200), reply.get("body")
@@ -793,6 +813,7 @@ def stop_with(stream, server):
 def main():
     parser = argparse.ArgumentParser(description="A Vault that misbehaves on cue.")
     parser.add_argument("--plain", action="store_true", help="HTTP instead of HTTPS")
+    parser.add_argument("--hashicorp", action="store_true", help="behave like HashiCorp Vault instead of OpenBao")
     parser.add_argument("--want-client-cert", action="store_true")
     parser.add_argument("--tls1", action="store_true", help="offer nothing above TLS 1.1")
     parser.add_argument("--port", type=int, default=0)
@@ -800,6 +821,7 @@ def main():
     args = parser.parse_args()
     vault = FakeVault(tls=not args.plain, want_client_cert=args.want_client_cert, port=args.port,
                       tls_max=ssl.TLSVersion.TLSv1_1 if args.tls1 else None)
+    vault.model.hashicorp = args.hashicorp
     if args.script:
         with open(args.script, encoding="utf-8") as f:
             for entry in json.load(f):
