@@ -10,7 +10,7 @@
 #include "common/json_text.h"
 
 #define FORMAT_FILES_MAX 3
-#define FORMAT_TEXT_MAX  ((size_t)4 << 20) /* far above what Vault answers, quoting included */
+#define FORMAT_TEXT_MAX  ((size_t)128 << 20) /* A response has at most 32 MiB, and quoting can quadruple it. */
 
 struct secret;
 

@@ -7,7 +7,7 @@
 
 #include "common/client/lk_handle.h"
 
-#define EVENT_MAX   ((size_t)16 << 20) /* 1 MiB of content, each byte of which may be escaped */
+#define EVENT_MAX   ((size_t)40 << 20) /* A secret has at most 32 MiB of JSON, which is passed on unchanged. */
 #define REFUSAL_MAX ((size_t)8 << 10)
 /* The agent sends a comment every 15 s: three that did not come mean that nobody is there. */
 #define SILENCE_USEC (50 * LK_SECOND_USEC)

@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "common/http/http_client_model.h"
+#include "common/http/http_client_trust.h"
 #include "common/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
@@ -41,6 +42,7 @@ struct http_call {
         uint64_t start_usec, timeout_usec;
         size_t head_len;
         bool too_long;
+        bool is_paused; /* It waits for its turn to receive a large body. */
         bool is_sent,
                 is_lost; /* of what is to be sent once: handed to a connection; that one died, and curl would take another */
         char *keep_header;
@@ -61,6 +63,7 @@ struct http_client {
         uint64_t date_usec;
         unsigned busy; /* on_reply is running: the struct must outlive http_client_free() */
         bool is_dead;
+        struct http_call *large; /* The one call whose body may exceed HTTP_CLIENT_BODY_LARGE, or NULL. */
         LIST_HEAD(, http_call) calls;
         LIST_HEAD(, http_sock) socks;
 };
@@ -150,6 +153,20 @@ static struct http_call *call_free(struct http_call *call)
         return mem_free(call);
 }
 
+static void resume_next_large(struct http_client *c)
+{
+        struct http_call *call;
+
+        c->large = NULL;
+        LIST_FOREACH (call, &c->calls, entry)
+                if (call->is_paused)
+                        c->large = call; /* The oldest call is the last. */
+        if (!c->large || c->is_dead)
+                return;
+        c->large->is_paused = false;
+        curl_easy_pause(c->large->easy, CURLPAUSE_CONT);
+}
+
 /* After this nothing of curl or of the loop leads to the call any more. */
 static void call_detach(struct http_call *call)
 {
@@ -157,6 +174,8 @@ static void call_detach(struct http_call *call)
         if (call->easy)
                 curl_multi_remove_handle(call->client->multi, call->easy);
         loop_timer_cancel(call->timer);
+        if (call->client->large == call)
+                resume_next_large(call->client);
 }
 
 static void leave(struct http_client *c)
@@ -214,7 +233,10 @@ static void finish_curl(struct http_call *call, CURLcode code)
         if (call->is_lost)
                 detail = "the connection was closed before an answer came";
         if (error == -EMSGSIZE)
-                detail = "the answer is longer than 1 MiB, or its head than 64 KiB";
+                detail = call->head_len > HEAD_MAX ? "the response headers are larger than 64 KiB"
+                                                   : "the response is larger than 32 MiB";
+        if (code == CURLE_SSL_CACERT_BADFILE && http_trust_error(call->client->model.trust))
+                detail = http_trust_error(call->client->model.trust);
         finish(call, error, detail);
 }
 
@@ -318,6 +340,13 @@ static size_t on_curl_body(char *bytes, size_t size, size_t count, void *arg)
 {
         struct http_call *call = arg;
 
+        /* Otherwise a few concurrent responses could take all the memory. */
+        if (secret_len(call->body) + size * count > HTTP_CLIENT_BODY_LARGE) {
+                call->is_paused = call->client->large && call->client->large != call;
+                if (call->is_paused)
+                        return CURL_WRITEFUNC_PAUSE;
+                call->client->large = call;
+        }
         if (secret_append(call->body, bytes, size * count) < 0) {
                 call->too_long = true;
                 return 0;
@@ -436,6 +465,8 @@ static const char *set_headers(struct http_call *call, const struct http_client_
                 has_type = has_type || strncasecmp(*h, "Content-Type:", 13) == 0;
                 good = good && add_header(call, *h);
         }
+        for (const struct curl_slist *h = call->client->model.headers; h; h = h->next)
+                good = good && add_header(call, h->data);
         if (!has_type) /* without a body an empty field: else curl would announce a form */
                 good = good && add_header(call, request->body ? "Content-Type: application/json" : "Content-Type:");
         if (call->client->model.host)

@@ -14,7 +14,10 @@ struct secret;
 struct http_client_config {     /* strings borrowed until http_client_new() returns */
         const char *address;    /* "https://127.0.0.1:8200": scheme, host, port; a path is put before each request's. Or "unix:///run/vault.sock" */
         const char *ca_cert;    /* file, PEM; NULL: the system's. Read again for each new connection */
-        const char *ca_path;    /* folder; NULL */
+        const char *ca_path;    /* A directory of PEM files with any names, read like ca_cert; NULL. */
+        const char *ca_pem;     /* PEM text; NULL. All of ca_cert, ca_path and ca_pem are trusted, and then no other CA. */
+        const char *system_ca_file, *system_ca_dirs; /* Replace the system's bundle and directory ("a:b"); NULL. */
+        const struct secret *headers; /* Lines "Name: value\n" that are sent with every request; NULL. */
         const char *client_cert, *client_key; /* files; NULL. Changed ones need a new client: living connections keep the old identity */
         const char *server_name; /* TLS name to expect instead of the host's; NULL */
         const char *proxy;      /* NULL: none, whatever the environment says */
@@ -53,7 +56,8 @@ struct http_client_reply { /* borrowed while on_reply runs */
 
 typedef void (*http_reply_fn)(const struct http_client_reply *reply, void *arg);
 
-#define HTTP_CLIENT_BODY_MAX ((size_t)1 << 20) /* a longer answer is -EMSGSIZE */
+#define HTTP_CLIENT_BODY_MAX   ((size_t)32 << 20) /* Vault's own request limit. A longer response is -EMSGSIZE. */
+#define HTTP_CLIENT_BODY_LARGE ((size_t)1 << 20)  /* A client receives only one longer response at a time. */
 
 /* Gives curl and OpenSSL allocators that wipe: without them three copies of a fetched password stay in freed memory. Once, first in main(),
  * before any other call into either. 0; -EALREADY: OpenSSL was used before; -EIO: curl cannot start */

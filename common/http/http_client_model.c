@@ -6,16 +6,19 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/crypto.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
 #include <stdbool.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 
 #include "common/harden.h"
 #include "common/http/http_client.h"
+#include "common/http/http_client_trust.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"
+#include "common/text_encoding.h"
 
 #define CONNECT_TIMEOUT_MSEC 10000L
 #define CONN_LIFE_SEC        300L /* so that a moved name or a changed CA is seen without a restart */
@@ -25,6 +28,7 @@
 #define WRITE_BUFFER         16384L /* curl's least */
 #define UNACKED_MSEC         20000
 #define UNIX_SCHEME          "unix://"
+#define NO_CA_DIRECTORY      "/dev/null" /* With NULL, some builds of libcurl fall back to the system store. */
 #define PEM_MAX              ((size_t)4 << 20)
 
 static void *crypto_malloc(size_t size, const char *file, int line)
@@ -67,37 +71,55 @@ int http_client_setup(void)
 static char *check_file(const char *what, const char *path, const char *wanted)
 {
         cleanup_secret struct secret *content = NULL; /* it may be the client's key */
+        const char *encoding;
         int r;
 
         if (!path)
                 return NULL;
         r = secret_read_file(path, PEM_MAX, &content);
         if (r < 0)
-                return mem_printf("%s %s: %s", what, path, strerror(-r));
-        if (parse_is_marked(secret_bytes(content),
-                            secret_len(content))) /* its first block would be passed over in silence */
-                return mem_printf("%s %s: begins with a byte order mark; save it as ASCII or UTF-8 without one", what,
-                                  path);
+                return mem_printf("%s %s: %s", what, path, r == -EMSGSIZE ? "is larger than 4 MiB" : strerror(-r));
+        encoding = text_encoding_problem(secret_bytes(content), secret_len(content));
+        if (encoding)
+                return mem_printf("%s %s: %s", what, path, encoding);
         if (!memmem(secret_bytes(content), secret_len(content), wanted, strlen(wanted)))
                 return mem_printf("%s %s: holds no PEM block that ends in \"%s\"", what, path, wanted);
         return NULL;
 }
 
+/* Loads the pair with the calls that libcurl uses. */
+static char *check_pair(const char *cert, const char *key)
+{
+        static char no_password[] = "";
+        SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
+        char *error = NULL;
+
+        if (!ctx)
+                return mem_strdup("OpenSSL cannot be set up");
+        SSL_CTX_set_default_passwd_cb_userdata(ctx, no_password);
+        if (SSL_CTX_use_certificate_chain_file(ctx, cert) != 1) {
+                const char *reason = ERR_reason_error_string(ERR_peek_error());
+
+                error = mem_printf("client certificate %s: cannot be parsed (%s)", cert, reason ? reason : "damaged");
+        } else if (key && (SSL_CTX_use_PrivateKey_file(ctx, key, SSL_FILETYPE_PEM) != 1 ||
+                           SSL_CTX_check_private_key(ctx) != 1)) {
+                error = mem_printf("client key %s: is damaged or encrypted, or does not belong to %s", key, cert);
+        }
+        ERR_clear_error();
+        SSL_CTX_free(ctx);
+        return error;
+}
+
 static char *check_files(const struct http_client_config *config)
 {
-        char *error = check_file("CA file", config->ca_cert, "CERTIFICATE-----");
-        struct stat st;
+        char *error = check_file("client certificate", config->client_cert, "CERTIFICATE-----");
 
-        if (!error)
-                error = check_file("client certificate", config->client_cert, "CERTIFICATE-----");
         if (!error)
                 error = check_file("client key", config->client_key, "PRIVATE KEY-----");
         if (!error && config->client_key && !config->client_cert)
                 error = mem_printf("client key %s: a key without a client certificate", config->client_key);
-        if (!error && config->ca_path && stat(config->ca_path, &st) < 0)
-                error = mem_printf("CA folder %s: %s", config->ca_path, strerror(errno));
-        else if (!error && config->ca_path && !S_ISDIR(st.st_mode))
-                error = mem_printf("CA folder %s: is not a folder", config->ca_path);
+        if (!error && config->client_cert)
+                error = check_pair(config->client_cert, config->client_key);
         return error;
 }
 
@@ -204,21 +226,57 @@ static CURLcode set_options(CURL *easy, const struct long_option *longs, size_t 
         return code;
 }
 
-/* The CA: the one that was given and no other; the system's where none was. */
-static CURLcode set_trust(CURL *easy, const struct http_client_config *config)
+/* This runs for each new TLS connection, so a replaced CA file counts without a restart. */
+static CURLcode on_curl_tls(CURL *easy, void *ssl_ctx, void *trust)
 {
+        (void)easy;
+        if (http_trust_load(trust))
+                return CURLE_SSL_CACERT_BADFILE;
+        http_trust_add_to(trust, SSL_CTX_get_cert_store(ssl_ctx));
+        return CURLE_OK;
+}
+
+/* Configured CAs replace the system's. As in Go, system_ca_file replaces only its bundle and system_ca_dirs only its directory. */
+static CURLcode set_trust(struct http_client_model *m, const struct http_client_config *config)
+{
+        bool has_own = config->ca_cert || config->ca_path || config->ca_pem;
+        bool adds = has_own || config->system_ca_file || config->system_ca_dirs;
         const struct long_option longs[] = {
                 {CURLOPT_SSL_VERIFYPEER, config->skip_verify ? 0L : 1L},
                 {CURLOPT_SSL_VERIFYHOST, config->skip_verify ? 0L : 2L},
-                {CURLOPT_CA_CACHE_TIMEOUT, config->ca_cert ? 0L : SYSTEM_CA_SEC},
+                {CURLOPT_CA_CACHE_TIMEOUT, adds ? 0L : SYSTEM_CA_SEC},
         };
-        const struct text_option own_ca[] = {
-                {CURLOPT_CAINFO, config->ca_cert},
-                {CURLOPT_CAPATH, config->ca_path},
-        };
-        bool has_own = config->ca_cert || config->ca_path;
+        CURLcode code = set_options(m->easy, longs, array_len(longs), NULL, 0);
 
-        return set_options(easy, longs, array_len(longs), own_ca, has_own ? array_len(own_ca) : 0);
+        if (code == CURLE_OK && (has_own || config->system_ca_file))
+                code = curl_easy_setopt(m->easy, CURLOPT_CAINFO, NULL);
+        if (code == CURLE_OK && (has_own || config->system_ca_dirs))
+                code = curl_easy_setopt(m->easy, CURLOPT_CAPATH, NO_CA_DIRECTORY);
+        if (code != CURLE_OK || !adds || config->skip_verify)
+                return code;
+        code = curl_easy_setopt(m->easy, CURLOPT_SSL_CTX_FUNCTION, on_curl_tls);
+        return code == CURLE_OK ? curl_easy_setopt(m->easy, CURLOPT_SSL_CTX_DATA, m->trust) : code;
+}
+
+static bool set_headers(struct http_client_model *m, const struct secret *lines)
+{
+        char *copy = mem_strdup(secret_bytes(lines)), *rest = copy;
+        bool ok = true;
+
+        for (char *line = strsep(&rest, "\n"); ok && line && *line; line = strsep(&rest, "\n")) {
+                char *colon = strchr(line, ':');
+                struct curl_slist *longer;
+
+                if (colon && strcmp(colon, ": ") == 0) /* libcurl's notation for an empty value is "Name;". */
+                        memcpy(colon, ";", 2);
+                longer = curl_slist_append(m->headers, line);
+                ok = longer != NULL;
+                if (ok)
+                        m->headers = longer;
+        }
+        secret_wipe(copy, secret_len(lines));
+        mem_free(copy);
+        return ok;
 }
 
 static CURLcode set_model(struct http_client_model *m, const struct http_client_config *config)
@@ -256,7 +314,7 @@ static CURLcode set_model(struct http_client_model *m, const struct http_client_
         CURLcode code = set_options(m->easy, longs, array_len(longs), texts, array_len(texts));
 
         if (code == CURLE_OK)
-                code = set_trust(m->easy, config);
+                code = set_trust(m, config);
         if (code == CURLE_OK && m->connect_to)
                 code = curl_easy_setopt(m->easy, CURLOPT_CONNECT_TO, m->connect_to);
         if (code == CURLE_OK)
@@ -271,6 +329,10 @@ char *http_client_model_make(struct http_client_model *m, const struct http_clie
         *m = (struct http_client_model){0};
         if (error)
                 return error;
+        m->trust = http_trust_new(config);
+        /* A system store is slow to parse and its problems are not errors, so it waits for the first TLS connection. */
+        if ((config->ca_cert || config->ca_path || config->ca_pem) && http_trust_load(m->trust))
+                return mem_strdup(http_trust_error(m->trust));
         error = set_address(m, config);
         if (error) {
                 cleanup_free char *why = error;
@@ -278,7 +340,7 @@ char *http_client_model_make(struct http_client_model *m, const struct http_clie
                 return mem_printf("address \"%s\": %s", config->address, why);
         }
         m->easy = curl_easy_init();
-        if (!m->easy || set_model(m, config) != CURLE_OK)
+        if (!m->easy || set_model(m, config) != CURLE_OK || (config->headers && !set_headers(m, config->headers)))
                 return mem_printf("%s: %s cannot be set up as needed", config->address, curl_version());
         return NULL;
 }
@@ -287,6 +349,8 @@ void http_client_model_done(struct http_client_model *m)
 {
         curl_easy_cleanup(m->easy);
         curl_slist_free_all(m->connect_to);
+        curl_slist_free_all(m->headers);
+        http_trust_free(m->trust);
         mem_free(m->address);
         mem_free(m->socket_path);
         mem_free(m->base);

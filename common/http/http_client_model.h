@@ -5,10 +5,13 @@
 #include <curl/curl.h>
 
 struct http_client_config;
+struct http_trust;
 
 struct http_client_model {
         CURL *easy; /* copied for each call */
         struct curl_slist *connect_to;
+        struct curl_slist *headers; /* Sent with every request. */
+        struct http_trust *trust;
         char *address; /* as people know it */
         char *socket_path; /* of a UNIX socket; NULL */
         char *base;    /* what a request's path is appended to */

@@ -107,8 +107,8 @@ static void broken_answers_are_errors(void **state)
                 {"{\"body\":\"0123456789\",\"reset\":\"body\"}", -ECONNRESET, 5},
                 {"{\"body\":\"0123456789\",\"cut\":\"body\"}", -ECONNRESET, 5},
                 {"{\"body\":\"0123456789\",\"cut\":\"body\",\"chunked\":true}", -ECONNRESET, 9},
-                {"{\"huge\":1048577}", -EMSGSIZE, HTTP_CLIENT_BODY_MAX},
-                {"{\"huge\":3000000,\"chunked\":true}", -EMSGSIZE, HTTP_CLIENT_BODY_MAX},
+                {"{\"huge\":33554433}", -EMSGSIZE, HTTP_CLIENT_BODY_MAX},
+                {"{\"huge\":40000000,\"chunked\":true}", -EMSGSIZE, HTTP_CLIENT_BODY_MAX},
                 {"{\"huge_head\":80000}", -EMSGSIZE, 0},
                 {"{\"raw\":\"SSH-2.0-OpenSSH_9.2\\r\\n\"}", -EPROTO, 0},
                 {"{\"raw\":\"\"}", -ECONNRESET, 0},
@@ -169,7 +169,7 @@ static void longest_answer_is_taken(void **state)
         struct fake_answer a;
 
         (void)state;
-        fake_script("long", "[{\"huge\":1048576},{\"huge\":1048576,\"chunked\":true}]");
+        fake_script("long", "[{\"huge\":33554432},{\"huge\":33554432,\"chunked\":true}]");
         for (int i = 0; i < 2; i++) {
                 a = fake_get(c, "/v1/long");
                 assert_int_equal(a.error, 0);
