@@ -97,13 +97,23 @@ static const char *file_trouble(int r)
 }
 
 /* What a login would be refused for, before Vault counts it. */
-static void look_inside(struct config_reader *r, const struct hcl_node *at, const char *what, const char *path)
+static void look_inside(struct config_reader *r, const struct hcl_node *at, const struct config_setting *s,
+                        const char *path)
 {
+        enum credential_kind kind = s->what & SETTING_PASSWORD ? CREDENTIAL_PASSWORD : CREDENTIAL_TOKEN;
         cleanup_secret struct secret *value = NULL;
-        int fault = credential_read(path, &value);
+        cleanup_free char *why = NULL;
+        int fault = credential_read(path, kind, &value, &why);
 
-        if (fault == -EILSEQ || fault == -EBADMSG || fault == -ENOMSG)
-                config_error(r, at, "%s %.200s: %s", what, path, credential_fault_text(fault));
+        if (fault == -ENODATA && s->what & SETTING_CONSUMED)
+                config_warn(r, at, "%s %.200s: contains only white space; put the credential there", s->name, path);
+        else if (fault == -ENODATA)
+                config_error(r, at, "%s %.200s: contains only white space; put the credential there", s->name, path);
+        else if (fault < 0)
+                config_error(r, at, "%s %.200s: %s", s->name, path, why);
+        else if (strchr(" \t", secret_bytes(value)[0]) || strchr(" \t", secret_bytes(value)[secret_len(value) - 1]))
+                config_warn(r, at, "%s %.200s: white space at the start or end of the line is part of the password",
+                            s->name, path);
 }
 
 /* What was consumed is no fault: the state may hold it. */
@@ -124,7 +134,7 @@ static void look_at_file(struct config_reader *r, const struct hcl_node *at, con
                 config_error(r, at, "%s %.200s: %s; put it there, readable by the agent", s->name, path,
                              file_trouble(found));
         else if (!(s->what & SETTING_PEM))
-                look_inside(r, at, s->name, path);
+                look_inside(r, at, s, path);
         if (found == 0 && (mode & 0004) != 0 && !(s->what & SETTING_PUBLIC))
                 config_warn(r, at, "%s %.200s can be read by every user; chmod 0400 it", s->name, path);
 }

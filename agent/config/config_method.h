@@ -11,6 +11,7 @@ enum {
         SETTING_PEM = 8,        /* such a file has many lines: the method itself says what is wrong with it */
         SETTING_PUBLIC = 16,    /* anybody may read it */
         SETTING_PERIOD = 32,    /* how often such files are looked at, besides; a duration */
+        SETTING_PASSWORD = 64,  /* Such a file holds a password, so spaces are part of it. */
 };
 
 /* One key of a method's config block. Strings are read by config_read_string() and by nothing else: so they are freed. */

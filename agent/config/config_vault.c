@@ -6,13 +6,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/config/config_environment.h"
 #include "common/buf.h"
 #include "common/http/host_name.h"
 #include "common/http/http_client.h"
+#include "common/http/http_client_trust.h"
 #include "common/mem.h"
 #include "common/parse.h"
-
-#define ENVIRONMENT "environment:1"
 
 static void read_rate_limit(struct config_reader *r, const struct hcl_node *value, void *field)
 {
@@ -103,46 +103,26 @@ void config_read_vault(struct config_reader *r, const struct hcl_node *value, vo
                 config_error(r, value, "\"vault\" stands twice; keep one block");
 }
 
-/* OpenBao's name for a variable goes before Vault's, as in its own client. Empty counts as not set. */
-static const char *variable(const char *name, const char **ret_full)
-{
-        static const char *const prefixes[] = {"BAO_", "VAULT_"};
-        static char full[2][64];
-
-        for (size_t i = 0; i < array_len(prefixes); i++) {
-                const char *value;
-
-                strcpy(full[i], prefixes[i]);
-                strncat(full[i], name, sizeof(full[i]) - strlen(full[i]) - 1);
-                value = getenv(full[i]);
-                if (value && *value) {
-                        *ret_full = full[i];
-                        return value;
-                }
-        }
-        return NULL;
-}
-
 static void apply_text(struct config_reader *r, const char *name, const char *key, char **field)
 {
-        const char *full, *value = variable(name, &full);
+        const char *full, *value = config_variable(name, &full);
 
         if (!value)
                 return;
         if (!parse_is_utf8(value, strlen(value))) {
-                config_error_at(r, ENVIRONMENT, "%s is not UTF-8 text; correct it", full);
+                config_error_at(r, CONFIG_ENVIRONMENT, "%s is not UTF-8 text; correct it", full);
                 return;
         }
         if (*field && strcmp(*field, value) != 0)
-                config_warn_at(r, ENVIRONMENT, "%s overrides vault.%s of the file; unset it to use the file's", full,
-                               key);
+                config_warn_at(r, CONFIG_ENVIRONMENT, "%s overrides vault.%s of the file; unset it to use the file's",
+                               full, key);
         mem_free(*field);
         *field = mem_strdup(value);
 }
 
 static void apply_rate(struct config_reader *r)
 {
-        const char *full, *value = variable("RATE_LIMIT", &full);
+        const char *full, *value = config_variable("RATE_LIMIT", &full);
         struct config_vault *v = &r->config->vault;
         cleanup_free char *text = NULL;
         double rate, burst;
@@ -156,7 +136,7 @@ static void apply_rate(struct config_reader *r)
                 *colon = '\0';
         if (!config_parse_rate(text, &rate) || (colon && !config_parse_rate(colon + 1, &burst)) ||
             (colon && rate > 0 && burst < 1)) {
-                config_error_at(r, ENVIRONMENT, "%s is no rate; write RATE or RATE:BURST, like 100:200", full);
+                config_error_at(r, CONFIG_ENVIRONMENT, "%s is no rate; write RATE or RATE:BURST, like 100:200", full);
                 return;
         }
         v->rate_limit = rate;
@@ -171,12 +151,12 @@ static void warn_of_ignored(struct config_reader *r)
 
         for (size_t i = 0; i < array_len(proxies); i++)
                 if (getenv(proxies[i]) && !r->config->vault.proxy)
-                        config_warn_at(r, ENVIRONMENT, "%s is ignored; only VAULT_PROXY_ADDR names a proxy",
+                        config_warn_at(r, CONFIG_ENVIRONMENT, "%s is ignored; only VAULT_PROXY_ADDR names a proxy",
                                        proxies[i]);
         for (size_t i = 0; i < array_len(tokens); i++)
                 if (getenv(tokens[i]))
-                        config_warn_at(r, ENVIRONMENT, "%s is ignored; the token comes by auto_auth alone: unset it",
-                                       tokens[i]);
+                        config_warn_at(r, CONFIG_ENVIRONMENT,
+                                       "%s is ignored; the token comes by auto_auth alone: unset it", tokens[i]);
 }
 
 /**
@@ -198,14 +178,15 @@ void config_apply_environment(struct config_reader *r)
         apply_text(r, "TLS_SERVER_NAME", "tls_server_name", &v->tls_server_name);
         apply_text(r, "NAMESPACE", "namespace", &v->namespace_);
         apply_text(r, "PROXY_ADDR", "proxy", &v->proxy);
-        value = variable("SKIP_VERIFY", &full);
+        value = config_variable("SKIP_VERIFY", &full);
         if (value && !config_parse_bool(value, &v->skip_verify))
-                config_error_at(r, ENVIRONMENT, "%s is neither true nor false; correct it", full);
-        value = variable("CLIENT_TIMEOUT", &full);
+                config_error_at(r, CONFIG_ENVIRONMENT, "%s is neither true nor false; correct it", full);
+        value = config_variable("CLIENT_TIMEOUT", &full);
         if (value && (parse_duration(value, &v->timeout_usec) < 0 || v->timeout_usec < USEC_PER_SEC))
-                config_error_at(r, ENVIRONMENT, "%s is no duration of at least 1s; write it like 60s", full);
+                config_error_at(r, CONFIG_ENVIRONMENT, "%s is no duration of at least 1s; write it like 60s", full);
         apply_rate(r);
         warn_of_ignored(r);
+        config_check_environment(r);
 }
 
 static bool is_address(const char *text, bool *ret_is_plain)
@@ -240,8 +221,8 @@ static char *origin(struct config_reader *r, const char *key, const char *name)
 {
         const char *full;
 
-        if (variable(name, &full))
-                return mem_strdup(ENVIRONMENT);
+        if (config_variable(name, &full))
+                return mem_strdup(CONFIG_ENVIRONMENT);
         return r->vault ? config_where(config_member(r->vault, key)) : mem_strdup(r->top);
 }
 
@@ -256,19 +237,52 @@ static bool check_part(struct config_reader *r, const char *key, const char *nam
         return !error;
 }
 
+/* Vault Agent ignores an SSL_CERT_FILE that it cannot read, so this is only a warning. */
+static void check_system_trust(struct config_reader *r, const struct http_client_config *http)
+{
+        if (http->system_ca_file && access(http->system_ca_file, R_OK) < 0)
+                config_warn_at(r, CONFIG_ENVIRONMENT, "SSL_CERT_FILE %.200s: %m; correct or unset it",
+                               http->system_ca_file);
+}
+
+/* Loads the configured CA certificates as the client will. Each source is tried alone first, so that an error has the right line. */
+static void check_trust(struct config_reader *r)
+{
+        const struct config_vault *v = &r->config->vault;
+        struct http_client_config all = {.address = "https://127.0.0.1", .ca_cert = v->ca_cert};
+        cleanup_free char *where = origin(r, "ca_path", "CAPATH");
+        cleanup_free char *pem_error = NULL;
+        struct http_trust *trust;
+        const char *full = "";
+
+        if (!check_part(r, "ca_cert", "CACERT", &all))
+                return;
+        config_environment_trust(&all);
+        if (config_variable("CACERT_BYTES", &full))
+                pem_error = http_client_check(&all);
+        if (pem_error) {
+                config_error_at(r, CONFIG_ENVIRONMENT, "%s: %s", full, pem_error);
+                return;
+        }
+        if (!v->ca_cert && !v->ca_path && !all.ca_pem)
+                check_system_trust(r, &all);
+        if (!v->ca_path)
+                return;
+        all.ca_path = v->ca_path;
+        trust = http_trust_new(&all);
+        if (http_trust_load(trust))
+                config_error_at(r, where, "%s; correct vault.ca_path", http_trust_error(trust));
+        else if (http_trust_warning(trust))
+                config_warn_at(r, where, "skipping %s", http_trust_warning(trust));
+        http_trust_free(trust);
+}
+
 static void check_files(struct config_reader *r)
 {
         const struct config_vault *v = &r->config->vault;
-        struct http_client_config part = {.address = "https://127.0.0.1", .ca_cert = v->ca_cert};
+        struct http_client_config part = {.address = "https://127.0.0.1", .client_cert = v->client_cert};
 
-        check_part(r, "ca_cert", "CACERT", &part);
-        part = (struct http_client_config){.address = part.address, .ca_path = v->ca_path};
-        if (check_part(r, "ca_path", "CAPATH", &part) && v->ca_path && access(v->ca_path, X_OK) < 0) {
-                cleanup_free char *where = origin(r, "ca_path", "CAPATH");
-
-                config_error_at(r, where, "CA folder %.200s: %m; make it readable by the agent", v->ca_path);
-        }
-        part = (struct http_client_config){.address = part.address, .client_cert = v->client_cert};
+        check_trust(r);
         if (check_part(r, "client_cert", "CLIENT_CERT", &part) && v->client_cert) {
                 part.client_key = v->client_key;
                 check_part(r, "client_key", "CLIENT_KEY", &part);

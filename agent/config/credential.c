@@ -1,95 +1,141 @@
-/* agent/config/credential.c: reads a file that holds one credential, and says what cannot be one. */
+/* agent/config/credential.c: reads a credential file. It refuses what Vault would count as a failed login. */
 #include "agent/config/credential.h"
 
 #include <errno.h>
 #include <stdbool.h>
+#include <stdint.h>
 #include <string.h>
 
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"
+#include "common/text_encoding.h"
 
 #define CREDENTIAL_MAX ((size_t)16 << 10)
+#define NOT_UTF8       UINT32_MAX
 
-static bool is_white(char c)
+/* Returns the code point at p, or NOT_UTF8, and the number of bytes that it takes. */
+static uint32_t decode(const char *p, const char *end, size_t *ret_len)
 {
-        return c == ' ' || c == '\t' || c == '\r' || c == '\n';
+        size_t len = (unsigned char)*p < 0x80 ? 1 : parse_utf8_one(p, (size_t)(end - p));
+        uint32_t c = (unsigned char)*p;
+
+        *ret_len = len > 0 ? len : 1;
+        if (len == 0)
+                return NOT_UTF8;
+        if (len > 1)
+                c &= 0xFFU >> (len + 1);
+        for (size_t i = 1; i < len; i++)
+                c = c << 6 | ((unsigned char)p[i] & 0x3FU);
+        return c;
 }
 
-/* Bytes of UTF-8 that nobody writes into a credential: they come along with what is copied from a page or a document. */
-static bool is_unseen(const char *c, size_t len)
+static bool is_unicode_space(uint32_t c)
 {
-        static const char *const signs[] = {"\xc2\xad",     "\xe2\x80\x8b", "\xe2\x80\x8e",
-                                            "\xe2\x80\x8f", "\xe2\x81\xa0", "\xef\xbb\xbf"};
-
-        for (size_t i = 0; i < array_len(signs); i++)
-                if (strlen(signs[i]) == len && memcmp(c, signs[i], len) == 0)
-                        return true;
-        if (len == 2)
-                return c[0] == '\xc2' && (unsigned char)c[1] < 0xa0; /* C1 controls */
-        return len == 3 && memcmp(c, "\xe2\x80", 2) == 0 && (unsigned char)c[2] >= 0xa8 && (unsigned char)c[2] <= 0xae;
+        return c == 0xa0 || (c >= 0x2000 && c <= 0x200a) || c == 0x202f || c == 0x205f || c == 0x3000;
 }
 
-static int fault_of(const char *text, size_t len)
+static bool is_trimmed(uint32_t c, enum credential_kind kind)
 {
-        for (size_t i = 0, used; i < len; i += used) {
-                if ((unsigned char)text[i] < 0x20 || text[i] == 0x7f)
-                        return -EBADMSG;
-                used = parse_utf8_one(text + i, len - i);
-                if (used == 0 || is_unseen(text + i, used))
-                        return -ENOMSG;
+        return c == '\r' || c == '\n' || (kind == CREDENTIAL_TOKEN && (c == ' ' || c == '\t' || is_unicode_space(c)));
+}
+
+static void trim(const char **start, const char **end, enum credential_kind kind)
+{
+        const char *last;
+        size_t len;
+
+        while (*start < *end && is_trimmed(decode(*start, *end, &len), kind))
+                *start += len;
+        last = *start;
+        for (const char *p = *start; p < *end; p += len)
+                if (!is_trimmed(decode(p, *end, &len), kind))
+                        last = p + len;
+        *end = last;
+}
+
+/* Names a character that is not part of a credential but was copied along with it. Returns NULL for any other. */
+static const char *refused_character(uint32_t c, enum credential_kind kind, bool is_at_edge)
+{
+        if (c == NOT_UTF8)
+                return "a byte that is not UTF-8";
+        if (c == '\n' || c == '\r' || c == 0x85 || c == 0x2028 || c == 0x2029)
+                return "a line break";
+        if (c == 0)
+                return "a NUL byte";
+        if ((c < 0x20 && !(c == '\t' && kind == CREDENTIAL_PASSWORD)) || (c >= 0x7f && c < 0xa0))
+                return "a control character";
+        if (c == 0x200b || c == 0x2060)
+                return "a zero-width space";
+        if (c == 0xfeff)
+                return "a byte order mark";
+        if (c == 0xad)
+                return "a soft hyphen";
+        if (c == 0x200e || c == 0x200f || (c >= 0x202a && c <= 0x202e))
+                return "an invisible text direction mark";
+        if (kind == CREDENTIAL_PASSWORD)
+                return NULL;
+        if (c == 0x200c || c == 0x200d)
+                return "a zero-width character";
+        if (c == 0xa0 || c == 0x202f)
+                return "a no-break space";
+        return is_at_edge && c >= 0x2018 && c <= 0x201f ? "a curly quote" : NULL;
+}
+
+static int check_characters(const char *file, const char *start, const char *end, enum credential_kind kind,
+                            char **ret_error)
+{
+        size_t line = 1, column = 1, len;
+
+        for (const char *p = file; p < end; p += len) {
+                uint32_t c = decode(p, end, &len);
+                const char *name = p < start ? NULL : refused_character(c, kind, p == start || p + len == end);
+
+                if (name) {
+                        *ret_error = mem_printf("has %s at line %zu, column %zu; the file must contain only the "
+                                                "credential, as one line of plain text",
+                                                name, line, column);
+                        return c < 0x20 || c == 0x7f ? -EBADMSG : -ENOMSG;
+                }
+                line += c == '\n';
+                column = c == '\n' ? 1 : column + 1;
         }
         return 0;
 }
 
-/**
- * credential_read() - a credential file's content, without the white space around it
- * @path: the file
- * @ret_value: new
- *
- * Return: 0; what is wrong otherwise, for credential_fault_text(): 1 where the file is empty; -EILSEQ: it begins with a byte order mark;
- * -EBADMSG: a control character or a line break stands in it; -ENOMSG: what is no UTF-8, or cannot be seen, does; -errno.
- */
-int credential_read(const char *path, struct secret **ret_value)
+static int read_value(const char *path, enum credential_kind kind, struct secret **ret_value, char **ret_error)
 {
         cleanup_secret struct secret *raw = NULL;
-        const char *start, *end;
+        const char *start, *end, *encoding;
         int r = secret_read_file(path, CREDENTIAL_MAX, &raw);
 
-        if (r < 0)
+        if (r < 0) {
+                *ret_error = mem_strdup(r == -EMSGSIZE ? "is larger than 16 KiB, the limit for a credential file"
+                                        : r == -EINVAL ? "is not a regular file"
+                                                       : strerror(-r));
                 return r;
+        }
         start = secret_bytes(raw);
         end = start + secret_len(raw);
-        while (start < end && is_white(*start))
-                start++;
-        while (end > start && is_white(end[-1]))
-                end--;
-        if (start == end)
-                return 1;
-        if (parse_is_marked(start, (size_t)(end - start))) /* Vault would count it as a wrong login */
+        encoding = text_encoding_problem(start, secret_len(raw));
+        if (encoding) {
+                *ret_error = mem_strdup(encoding);
                 return -EILSEQ;
-        r = fault_of(start, (size_t)(end - start));
-        if (r < 0)
-                return r;
-        *ret_value = secret_new_from(start, (size_t)(end - start));
-        return 0;
+        }
+        trim(&start, &end, kind);
+        if (start == end) {
+                *ret_error = mem_strdup("empty");
+                return -ENODATA;
+        }
+        r = check_characters(secret_bytes(raw), start, end, kind, ret_error);
+        if (r == 0)
+                *ret_value = secret_new_from(start, (size_t)(end - start));
+        return r;
 }
 
-/**
- * credential_fault_text() - what credential_read() found wrong, for people
- */
-const char *credential_fault_text(int fault)
+int credential_read(const char *path, enum credential_kind kind, struct secret **ret_value, char **ret_error)
 {
-        switch (fault) {
-        case 1: return "empty";
-        case -EILSEQ:
-                return "it begins with a byte order mark, so it is no plain text; save it as ASCII or UTF-8 without "
-                       "one";
-        case -EBADMSG: return "a line break, a NUL or another control character stands in it, so it is no credential";
-        case -ENOMSG:
-                return "a sign that cannot be seen, or is no UTF-8, stands in it, so it is no credential; write it "
-                       "anew as "
-                       "plain text";
-        default: return strerror(-fault);
-        }
+        cleanup_free char *unused = NULL;
+
+        return read_value(path, kind, ret_value, ret_error ? ret_error : &unused);
 }

@@ -1,10 +1,19 @@
-/* agent/config/credential.h: reads a file that holds one credential, and says what cannot be one. */
+/* agent/config/credential.h: reads a file that holds one credential, and explains why a file is refused. */
 #ifndef AGENT_CREDENTIAL_H
 #define AGENT_CREDENTIAL_H
 
 struct secret;
 
-int credential_read(const char *path, struct secret **ret_value); /* new, trimmed; a fault otherwise: 1 (empty) or -errno */
-const char *credential_fault_text(int fault);
+enum credential_kind {
+        CREDENTIAL_TOKEN,    /* A token, JWT, role-id or secret-id. Surrounding white space is removed. */
+        CREDENTIAL_PASSWORD, /* Only line ends are removed. */
+};
+
+/*
+ * Returns 0 and a new ret_value. Otherwise ret_error (new; the pointer may be NULL) names the cause without quoting the
+ * file, and the result is -ENODATA if the file is empty, -EILSEQ if it has a byte order mark or is UTF-16, -EBADMSG if it
+ * has a control character, -ENOMSG if it has another character that is refused, -EMSGSIZE if it is too large, or -errno.
+ */
+int credential_read(const char *path, enum credential_kind kind, struct secret **ret_value, char **ret_error);
 
 #endif

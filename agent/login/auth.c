@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "agent/login/auth_events.h"
+#include "agent/login/auth_identity.h"
 #include "agent/login/auth_old.h"
 #include "agent/login/auth_record.h"
 #include "agent/login/auth_watch.h"
@@ -17,15 +18,17 @@
 #include "common/mem.h"
 #include "common/metrics.h"
 
-#define DOUBT_APART_USEC      (10 * USEC_PER_SEC)
-#define CREDENTIALS_LOOK_USEC (2 * USEC_PER_SEC)
-#define HIDDEN_LOGIN_USEC     (900 * USEC_PER_SEC)
-#define RENEW_TIMEOUT_MOST    (60 * USEC_PER_SEC) /* from there on the configured one */
-#define RENEW_TIMEOUT_LEAST   (2 * USEC_PER_SEC)
-#define REFUSED_FIRST_USEC    (60 * USEC_PER_SEC)
-#define REFUSED_NEXT_USEC     (900 * USEC_PER_SEC)
-#define TURNED_AWAY_USEC      (4 * USEC_PER_SEC)
-#define MISSING_USEC          (2 * USEC_PER_SEC)
+#define DOUBT_APART_USEC       (10 * USEC_PER_SEC)
+#define CREDENTIALS_LOOK_USEC  (2 * USEC_PER_SEC)
+#define HIDDEN_LOGIN_USEC      (900 * USEC_PER_SEC)
+#define RENEW_TIMEOUT_MOST     (60 * USEC_PER_SEC) /* from there on the configured one */
+#define RENEW_TIMEOUT_LEAST    (2 * USEC_PER_SEC)
+#define REFUSED_FIRST_USEC     (60 * USEC_PER_SEC)
+#define REFUSED_NEXT_USEC      (900 * USEC_PER_SEC)
+#define REFUSED_RETRY_MAX_USEC (60 * USEC_PER_SEC)
+#define REFUSALS_TO_GIVE_UP    4 /* Without a lockout: at 0, 1, 3 and 7 s. */
+#define TURNED_AWAY_USEC       (4 * USEC_PER_SEC)
+#define MISSING_USEC           (2 * USEC_PER_SEC)
 
 struct auth {
         struct loop *loop;
@@ -146,6 +149,7 @@ static void install(struct auth *a, struct token *t)
 {
         struct instant now = auth_now();
 
+        t->is_new_identity = auth_record_is_superseded(&a->record);
         if (a->record.token && token_alive(a->record.token, now))
                 auth_record_retire(&a->record, a->record.token);
         else
@@ -172,7 +176,8 @@ static uint64_t bounded(const struct config_auth *config, uint64_t wait_usec)
         return usec_max(wait_usec, config->min_backoff_usec);
 }
 
-static void try_again(struct auth *a, const char *outcome, uint64_t wait_usec)
+/* is_final: a one-shot run gives up, because another try is unlikely to succeed. */
+static void try_again(struct auth *a, const char *outcome, uint64_t wait_usec, bool is_final)
 {
         struct auth_record *r = &a->record;
 
@@ -183,7 +188,7 @@ static void try_again(struct auth *a, const char *outcome, uint64_t wait_usec)
                  (double)wait_usec / 1e6);
         if (r->refusals > 0) /* a restart waits as long */
                 auth_record_save(r);
-        if (strcmp(outcome, "refused") == 0 || (r->config->exit_on_err && !auth_token(a)))
+        if (is_final || (r->config->exit_on_err && !auth_token(a)))
                 auth_queue_add(&a->told, AUTH_REFUSED, NULL, auth_error(a));
         step(a);
 }
@@ -216,6 +221,21 @@ static uint64_t wait_for_answer(struct auth *a, const struct login_result *resul
         return usec_max(wait, usec_min(result->retry_after_usec, 300 * USEC_PER_SEC));
 }
 
+/*
+ * Vault locks an AppRole, userpass or LDAP login out after five failures. The other methods have no lockout, and are also
+ * refused while a service behind Vault is down, such as the TokenReview API (LEASES.md, rule 8).
+ */
+static void login_refused(struct auth *a, const struct login_result *result)
+{
+        unsigned before = a->record.refusals++;
+
+        if (a->record.method->has_lockout || result->is_misconfigured)
+                try_again(a, "refused", before == 0 ? REFUSED_FIRST_USEC : REFUSED_NEXT_USEC, true);
+        else
+                try_again(a, "refused", usec_min(USEC_PER_SEC << usec_min(before, 6), REFUSED_RETRY_MAX_USEC),
+                          !a->record.method->login || a->record.refusals >= REFUSALS_TO_GIVE_UP);
+}
+
 static void on_login(const struct login_result *result, void *arg)
 {
         struct auth *a = arg;
@@ -225,11 +245,9 @@ static void on_login(const struct login_result *result, void *arg)
                 set_error(a, "%s", result->error);
         switch (result->end) {
         case LOGIN_OK: logged_in(a); break;
-        case LOGIN_REFUSED: /* rule 8: once more after 60 s, then once in 15 min: Vault locks a role out after 5 */
-                try_again(a, "refused", a->record.refusals++ == 0 ? REFUSED_FIRST_USEC : REFUSED_NEXT_USEC);
-                break;
-        case LOGIN_NO_CREDENTIALS: try_again(a, "no_credentials", MISSING_USEC); break;
-        case LOGIN_NO_ANSWER: try_again(a, "no_answer", wait_for_answer(a, result)); break;
+        case LOGIN_REFUSED: login_refused(a, result); break;
+        case LOGIN_NO_CREDENTIALS: try_again(a, "no_credentials", MISSING_USEC, false); break;
+        case LOGIN_NO_ANSWER: try_again(a, "no_answer", wait_for_answer(a, result), false); break;
         case LOGIN_NOT_WANTED: step(a); break;
         }
         if (a->is_look_due)
@@ -322,6 +340,27 @@ static void renew_no_more(struct auth *a)
         a->record.token->renew_usec = auth_now().boot_usec; /* a renewal was due: so is the login */
 }
 
+static void announce_superseded(struct auth *a)
+{
+        log_info("the configured identity has changed: the Vault token (accessor %s) is no longer used; logging in "
+                 "again, then replacing its leases",
+                 a->record.token->accessor);
+        set_error(a, "the configured identity has changed; logging in again");
+}
+
+/* A token that was saved without a fingerprint is used only after a lookup, which tells its role, has been tried. */
+static void release_migrated(struct auth *a, const struct vault_reply *reply)
+{
+        if (reply->outcome == VAULT_OK) {
+                auth_identity_confirm(&a->record, reply->token_meta);
+                auth_record_save(&a->record);
+        }
+        if (auth_record_is_superseded(&a->record))
+                announce_superseded(a);
+        else
+                auth_queue_add(&a->told, AUTH_TOKEN_NEW, a->record.token, NULL);
+}
+
 /* The verdict on the current token: after an adoption, or after a 403. */
 static void on_judged(const struct vault_reply *reply, void *arg)
 {
@@ -332,6 +371,8 @@ static void on_judged(const struct vault_reply *reply, void *arg)
                 token_died(a);
                 return;
         }
+        if (a->record.token->fingerprint[0] == '\0')
+                release_migrated(a, reply);
         if (reply->outcome == VAULT_OK) {
                 token_granted(a->record.token, auth_now(), reply->asked_usec, reply->token.ttl_usec,
                               reply->token.renewable, reply->token.is_batch);
@@ -439,7 +480,7 @@ static void step(struct auth *a)
         auth_old_tend(a->old);
         if (r->token && !r->token->dead && now.boot_usec >= r->token->end_usec)
                 token_ended(a);
-        if (r->token)
+        if (r->token && !auth_record_is_superseded(r))
                 due = token_next(r->token, now, &at);
         at = usec_min(at, settle_doubt(a, now.boot_usec));
         if (due == TOKEN_RENEW && !a->token_call && vault_link_is_open(a->link))
@@ -463,6 +504,25 @@ static void step(struct auth *a)
         loop_timer_at(a->timer, at);
 }
 
+/* The token is kept until another one replaces it, so a change that is undone in time costs no login. */
+static void check_identity(struct auth *a)
+{
+        struct auth_record *r = &a->record;
+        bool had_token = auth_token(a) != NULL;
+
+        if (!auth_identity_update(r))
+                return;
+        if (had_token && !auth_token(a))
+                announce_superseded(a);
+        if (!had_token && auth_token(a)) {
+                log_info("the previous identity is configured again: using its Vault token (accessor %s)",
+                         r->token->accessor);
+                set_error(a, NULL);
+                auth_queue_add(&a->told, AUTH_TOKEN_NEW, r->token, NULL);
+        }
+        auth_record_save(r);
+}
+
 static void look_at_credentials(struct auth *a)
 {
         struct auth_record *r = &a->record;
@@ -475,6 +535,7 @@ static void look_at_credentials(struct auth *a)
                 r->refusals = 0;
                 r->login_usec = 0;
         }
+        check_identity(a);
         auth_record_read_again(r);
         step(a);
 }
@@ -493,10 +554,13 @@ static void watch_files(struct auth *a)
 void auth_start(struct auth *a)
 {
         watch_files(a);
+        (void)auth_identity_update(&a->record); /* A file may have changed before it was watched. */
         if (auth_token(a)) {
                 log_info("using the saved Vault token (accessor %s)", a->record.token->accessor);
-                auth_queue_add(&a->told, AUTH_TOKEN_NEW, a->record.token, NULL);
-                judge(a);
+                if (!judge(a) || a->record.token->fingerprint[0] != '\0')
+                        auth_queue_add(&a->told, AUTH_TOKEN_NEW, a->record.token, NULL);
+        } else if (auth_record_is_superseded(&a->record)) {
+                announce_superseded(a);
         }
         step(a);
         loop_defer(a->loop, tell_refused_before, a);
@@ -504,7 +568,15 @@ void auth_start(struct auth *a)
 
 void auth_load(struct auth *a)
 {
-        auth_record_load(&a->record);
+        struct auth_record *r = &a->record;
+
+        auth_record_load(r);
+        (void)auth_identity_update(r);
+        auth_identity_migrate(r);
+        if (!r->method->has_lockout) { /* Only a lockout is a reason to go on waiting after a restart. */
+                r->refusals = 0;
+                r->login_usec = 0;
+        }
 }
 
 void auth_set_config(struct auth *a, const struct config_auth *config)
@@ -525,6 +597,8 @@ void auth_vault_back(struct auth *a)
         }
         if (a->record.token)
                 token_vault_back(a->record.token, auth_now());
+        if (a->record.token && a->record.token->fingerprint[0] == '\0')
+                judge(a);
         step(a);
 }
 

@@ -33,7 +33,7 @@ void auth_start(struct auth *a); /* the token of the state is used at once, and 
 void auth_set_config(struct auth *a, const struct config_auth *config); /* SIGHUP: credential files are read again */
 void auth_vault_back(struct auth *a);                                   /* the gate opened */
 
-struct token *auth_token(const struct auth *a);                     /* borrowed; NULL: none that lives */
+struct token *auth_token(const struct auth *a);                     /* borrowed; NULL: none that lives and has the configured identity */
 struct token *auth_find(const struct auth *a, uint64_t generation); /* borrowed; NULL: not known any more */
 /*
  * A request with this token was answered 403 (rule 7): asks lookup-self, once in 10 s for all who ask. Alive: a policy forbids that

@@ -50,7 +50,7 @@ static bool takes_role_id(const struct approle *config, struct auth_credentials 
         struct secret *value = NULL;
         bool was_known = c->role != NULL;
 
-        if (credential_read(config->role_id_file_path, &value) != 0)
+        if (credential_read(config->role_id_file_path, CREDENTIAL_TOKEN, &value, NULL) != 0)
                 return false;
         if (was_known && secret_equal(c->role, value)) {
                 secret_free(value);
@@ -68,7 +68,7 @@ static int read_credentials(const struct config_auth *config, struct auth_creden
         if (own->secret_id_file_path) /* else bind_secret_id = false */
                 r = auth_file_read(own->secret_id_file_path, "a fresh secret-id", c,
                                    own->secret_id_response_wrapping_path ? &c->wrapping : &c->kept, ret_error);
-        return r >= 0 && takes_role_id(own, c) ? 1 : r;
+        return takes_role_id(own, c) && r >= 0 ? 1 : r;
 }
 
 static int build_login(const struct config_auth *config, const struct auth_credentials *c, struct vault_request *ret,
@@ -76,16 +76,15 @@ static int build_login(const struct config_auth *config, const struct auth_crede
 {
         const struct approle *own = config->settings;
         cleanup_secret struct secret *role_id = NULL;
-        int r = credential_read(own->role_id_file_path, &role_id);
+        cleanup_free char *why = NULL;
+        int r = credential_read(own->role_id_file_path, CREDENTIAL_TOKEN, &role_id, &why);
 
-        if (r != 0 && c->role) {
-                log_warn("%s: %s; logging in with what was read before", own->role_id_file_path,
-                         credential_fault_text(r));
+        if (r < 0 && c->role) {
+                log_warn("%s: %s; logging in with what was read before", own->role_id_file_path, why);
                 role_id = auth_secret_copy(c->role);
-        } else if (r != 0) {
-                *ret_error =
-                        mem_printf("%s: %s; put the role-id there", own->role_id_file_path, credential_fault_text(r));
-                return r > 0 ? -ENODATA : r;
+        } else if (r < 0) {
+                *ret_error = mem_printf("%s: %s; put the role-id there", own->role_id_file_path, why);
+                return r;
         }
         vault_request_login(ret, config->mount_path, NULL,
                             (const struct vault_member[]){{"role_id", NULL, role_id}, {"secret_id", NULL, c->kept}}, 2);
@@ -108,6 +107,16 @@ static const char *wrapped_by(const struct config_auth *config, const char **ret
         return own->secret_id_response_wrapping_path;
 }
 
+static void read_subject(const struct config_auth *config, struct auth_credentials *c)
+{
+        (void)takes_role_id(config->settings, c);
+}
+
+static struct secret *subject(const struct auth_credentials *c)
+{
+        return auth_secret_copy(c->role);
+}
+
 const struct auth_method auth_approle = {
         .config = {.name = "approle",
                    .mount_path = "auth/approle",
@@ -115,6 +124,9 @@ const struct auth_method auth_approle = {
                    .settings_len = array_len(settings),
                    .settings_size = sizeof(struct approle),
                    .check = check},
+        .has_lockout = true,
+        .subject = subject,
+        .read_subject = read_subject,
         .read = read_credentials,
         .login = build_login,
         .logged_in = remove_file,

@@ -1,5 +1,8 @@
 /* agent/login/auth_cert.c: a client certificate, shown by the login and by its token's renewals (POST auth/cert/login). */
 #include <errno.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
 #include <string.h>
 
 #include "agent/pki/certificate.h"
@@ -8,6 +11,7 @@
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"
+#include "common/text_encoding.h"
 
 #define PEM_MAX    ((size_t)64 << 10)
 #define CERT_BEGIN "-----BEGIN CERTIFICATE-----"
@@ -41,9 +45,16 @@ static char *first_certificate(const struct secret *pem)
 static int read_file(const char *path, struct secret **ret_pem, char **ret_error)
 {
         int r = secret_read_file(path, PEM_MAX, ret_pem);
+        const char *encoding = r < 0 ? NULL : text_encoding_problem(secret_bytes(*ret_pem), secret_len(*ret_pem));
 
+        /* OpenSSL skips a UTF-8 byte order mark. */
+        if (encoding && secret_bytes(*ret_pem)[0] != '\xef') {
+                *ret_error = mem_printf("%s: %s", path, encoding);
+                return -EILSEQ;
+        }
         if (r < 0)
-                *ret_error = mem_printf("%s: %s; put the client certificate and its key there", path, strerror(-r));
+                *ret_error = mem_printf("%s: %s; put the client certificate and its key there", path,
+                                        r == -EMSGSIZE ? "is larger than 64 KiB" : strerror(-r));
         return r;
 }
 
@@ -70,8 +81,10 @@ static int read_pair(const struct config_auth *config, struct auth_credentials *
         }
         pair = secret_new(2 * PEM_MAX + 1);
         secret_append(pair, secret_bytes(chain), secret_len(chain));
-        secret_append_str(pair, "\n");
-        secret_append(pair, secret_bytes(key), secret_len(key));
+        if (!secret_equal(chain, key)) { /* One PEM file may hold both. */
+                secret_append_str(pair, "\n");
+                secret_append(pair, secret_bytes(key), secret_len(key));
+        }
         if (c->kept && secret_equal(c->kept, pair))
                 return 0;
         secret_replace(&c->kept, auth_secret_copy(pair));
@@ -87,6 +100,33 @@ static int build_login(const struct config_auth *config, const struct auth_crede
         vault_request_login(ret, config->mount_path, NULL, (const struct vault_member[]){{"name", own->name, NULL}}, 1);
         ret->identity = auth_secret_copy(c->kept);
         return 0;
+}
+
+/* The subject and the alternative names, which a renewal leaves unchanged. */
+static struct secret *subject(const struct auth_credentials *c)
+{
+        cleanup_free char *leaf = c->kept ? first_certificate(c->kept) : mem_strdup("");
+        BIO *in = BIO_new_mem_buf(leaf, -1), *out = BIO_new(BIO_s_mem());
+        X509 *cert = in && out ? PEM_read_bio_X509(in, NULL, NULL, NULL) : NULL;
+        struct secret *names = NULL;
+
+        if (cert) {
+                int at = X509_get_ext_by_NID(cert, NID_subject_alt_name, -1);
+                char *text = NULL;
+                long len;
+
+                X509_NAME_print_ex(out, X509_get_subject_name(cert), 0, XN_FLAG_RFC2253);
+                BIO_puts(out, "\n");
+                if (at >= 0)
+                        X509V3_EXT_print(out, X509_get_ext(cert, at), 0, 0);
+                len = BIO_get_mem_data(out, &text);
+                names = secret_new_from(text, (size_t)len);
+        }
+        ERR_clear_error();
+        X509_free(cert);
+        BIO_free(in);
+        BIO_free(out);
+        return names;
 }
 
 static bool read_facts(const struct secret *pair, struct certificate_facts *ret)
@@ -130,6 +170,22 @@ static struct auth_outlook outlook(const struct config_auth *config, const struc
         return o;
 }
 
+/* A template may renew these files, so they are not claimed like other credential files. The agent's own files still clash. */
+static void check_path(struct config_reader *r, const char *key, const char *path)
+{
+        const struct config *c = r->config;
+        const char *other = NULL;
+
+        if (c->process.pid_file && strcmp(path, c->process.pid_file) == 0)
+                other = "is also pid_file";
+        else if (c->process.log_file && strcmp(path, c->process.log_file) == 0)
+                other = "is also log_file";
+        else if (c->state_dir && config_lies_in(path, c->state_dir))
+                other = "is inside state_dir";
+        if (other)
+                config_error_at(r, r->auth_where, "%s \"%.200s\" %s; give it a path of its own", key, path, other);
+}
+
 /* As in Vault Agent: a pair or a CA that the method does not name is the vault block's. There is one server, and one CA for it. */
 static void complete(struct config_reader *r, struct config_vault *vault, const struct config_auth *a)
 {
@@ -149,12 +205,23 @@ static void complete(struct config_reader *r, struct config_vault *vault, const 
                                "remove one");
         if (strncmp(vault->address, "http://", 7) == 0)
                 config_error_at(r, r->auth_where, "cert needs TLS; give the vault block an address of https://");
+        if (own->client_cert)
+                check_path(r, "client_cert", own->client_cert);
+        if (own->client_key)
+                check_path(r, "client_key", own->client_key);
         if (!own->client_cert || !own->client_key)
                 config_error_at(r, r->auth_where,
                                 "cert needs client_cert and client_key; add them to the method's config block");
         else if (r->depth == CONFIG_FULL && read_pair(a, &found, &error) < 0)
                 config_error_at(r, r->auth_where, "%s", error);
         auth_credentials_done(&found);
+}
+
+static const char *configured_role(const struct config_auth *config)
+{
+        const struct cert *own = config->settings;
+
+        return own->name;
 }
 
 const struct auth_method auth_cert = {
@@ -164,6 +231,9 @@ const struct auth_method auth_cert = {
                    .settings_len = array_len(settings),
                    .settings_size = sizeof(struct cert),
                    .complete = complete},
+        .role = configured_role,
+        .role_meta_key = "cert_name",
+        .subject = subject,
         .read = read_pair,
         .login = build_login,
         .outlook = outlook,

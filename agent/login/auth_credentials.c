@@ -30,13 +30,14 @@ int auth_file_read(const char *path, const char *fresh, struct auth_credentials 
                    char **ret_error)
 {
         struct secret *value = NULL;
-        int r = credential_read(path, &value);
+        cleanup_free char *why = NULL;
+        int r = credential_read(path, c->kind, &value, &why);
 
-        if ((r == -ENOENT || r == 1) && c->kept)
+        if ((r == -ENOENT || r == -ENODATA) && c->kept)
                 return 0; /* removed after reading, as it should be */
-        if (r != 0) {
-                *ret_error = mem_printf("%s: %s; put %s there", path, credential_fault_text(r), fresh);
-                return r > 0 ? -ENODATA : r;
+        if (r < 0) {
+                *ret_error = mem_printf("%s: %s; put %s there", path, why, fresh);
+                return r;
         }
         if (c->seen && secret_equal(c->seen, value)) {
                 secret_free(value);
@@ -53,7 +54,7 @@ static bool is_what_was_read(const char *path, const struct auth_credentials *c)
 {
         cleanup_secret struct secret *now = NULL;
 
-        return credential_read(path, &now) != 0 || (c->seen && secret_equal(c->seen, now));
+        return credential_read(path, c->kind, &now, NULL) != 0 || (c->seen && secret_equal(c->seen, now));
 }
 
 void auth_file_remove(const char *path, bool follow, struct auth_credentials *c)

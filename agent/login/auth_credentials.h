@@ -4,6 +4,8 @@
 
 #include <stdbool.h>
 
+#include "agent/config/credential.h"
+
 struct secret;
 
 /*
@@ -15,6 +17,7 @@ struct auth_credentials {
         struct secret *wrapping; /* a wrapping token that waits to be unwrapped; NULL */
         struct secret *seen;     /* what the file held when it was last read; NULL */
         struct secret *role;     /* approle: the role-id, when it was last read; NULL */
+        enum credential_kind kind; /* How auth_file_read() reads the file. */
         bool from_file;          /* `kept` came from the file, which may be removed after the login */
 };
 

@@ -49,12 +49,21 @@ static void logged_in(const struct config_auth *config, struct auth_credentials 
         auth_file_remove(own->path, own->remove_jwt_follows_symlinks, c);
 }
 
+static const char *configured_role(const struct config_auth *config)
+{
+        const struct jwt *own = config->settings;
+
+        return own->role;
+}
+
 const struct auth_method auth_jwt = {
         .config = {.name = "jwt",
                    .mount_path = "auth/jwt",
                    .settings = settings,
                    .settings_len = array_len(settings),
                    .settings_size = sizeof(struct jwt)},
+        .role = configured_role,
+        .role_meta_key = "role",
         .read = read_jwt,
         .login = build_login,
         .reads_anew = reads_anew,

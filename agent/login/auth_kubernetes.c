@@ -38,12 +38,21 @@ static bool reads_anew(const struct config_auth *config)
         return true;
 }
 
+static const char *configured_role(const struct config_auth *config)
+{
+        const struct kubernetes *own = config->settings;
+
+        return own->role;
+}
+
 const struct auth_method auth_kubernetes = {
         .config = {.name = "kubernetes",
                    .mount_path = "auth/kubernetes",
                    .settings = settings,
                    .settings_len = array_len(settings),
                    .settings_size = sizeof(struct kubernetes)},
+        .role = configured_role,
+        .role_meta_key = "role",
         .read = read_token,
         .login = build_login,
         .reads_anew = reads_anew,

@@ -18,6 +18,14 @@ struct auth_outlook {
 
 struct auth_method {
         struct config_method config; /* the first: the configuration points at it */
+        bool has_lockout; /* Vault locks the role or user out after five failed logins. */
+        /* The role or user in the configuration, borrowed, or NULL. A token's metadata has it under role_meta_key. */
+        const char *(*role)(const struct config_auth *config);
+        const char *role_meta_key;
+        /* New: the part of the credentials that says who logs in, or NULL if it was not read. Optional (auth_identity.h). */
+        struct secret *(*subject)(const struct auth_credentials *c);
+        /* Reads only the file that subject() needs, if the method has others. Optional; the default is read(). */
+        void (*read_subject)(const struct config_auth *config, struct auth_credentials *c);
         /* Reads the credential files. 1: the credentials changed; 0: they did not; -errno: ret_error (new) names the file */
         int (*read)(const struct config_auth *config, struct auth_credentials *c, char **ret_error);
         /* The login request. -errno and ret_error (new) where something is missing; NULL: method takes the token from `kept` */

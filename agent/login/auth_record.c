@@ -1,4 +1,5 @@
 /* agent/login/auth_record.c: tokens and login credentials, and how they stand in the state (rule 10). */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,6 +24,13 @@ static struct secret *get_secret(const json_t *obj, const char *key)
         return json_is_string(value) ? secret_new_from(json_string_value(value), json_string_length(value)) : NULL;
 }
 
+static void get_fingerprint(const json_t *obj, char ret_fingerprint[DIGEST_HEX_LEN + 1])
+{
+        const char *text = json_str(obj, "fingerprint");
+
+        snprintf(ret_fingerprint, DIGEST_HEX_LEN + 1, "%s", text ? text : "");
+}
+
 static json_t *pack_token(const struct token *t)
 {
         json_t *j = json_pack("{s:I, s:s, s:I, s:I, s:I, s:I, s:b, s:b, s:b}", "generation", (json_int_t)t->generation,
@@ -32,6 +40,7 @@ static json_t *pack_token(const struct token *t)
                               t->renew_usec == USEC_NEVER ? (json_int_t)-1 : (json_int_t)t->renew_usec, "renewable",
                               t->renewable, "is_batch", t->is_batch, "refused_lookup", t->refused_lookup);
 
+        json_object_set_new(j, "fingerprint", json_string(t->fingerprint));
         set_secret(j, "value", t->value);
         set_secret(j, "identity", t->identity);
         return j;
@@ -56,6 +65,7 @@ static struct token *unpack_token(const json_t *j)
         }
         t = token_new(generation, value, json_str(j, "accessor"));
         t->identity = get_secret(j, "identity");
+        get_fingerprint(j, t->fingerprint);
         t->end_usec = time_or_never(j, "end_usec");
         t->renew_usec = time_or_never(j, "renew_usec");
         json_u64(j, "first_usec", &t->first_usec);
@@ -89,6 +99,7 @@ int auth_record_save(struct auth_record *r)
                         "last_generation", (json_int_t)r->last_generation, "refusals", (int)r->refusals, "login_usec",
                         (json_int_t)r->login_usec, "hidden_login_usec", (json_int_t)r->hidden_login_usec, "from_file",
                         r->credentials.from_file);
+        json_object_set_new(top, "fingerprint", json_string(r->fingerprint));
         set_secret(top, "kept", r->credentials.kept);
         set_secret(top, "wrapping", r->credentials.wrapping);
         set_secret(top, "seen", r->credentials.seen);
@@ -131,6 +142,7 @@ void auth_record_load(struct auth_record *r)
                 r->refusals = (unsigned)usec_min(value, 1000);
         json_u64(top, "login_usec", &r->login_usec);
         json_u64(top, "hidden_login_usec", &r->hidden_login_usec);
+        get_fingerprint(top, r->fingerprint);
         r->credentials.kept = get_secret(top, "kept");
         r->credentials.wrapping = get_secret(top, "wrapping");
         r->credentials.seen = get_secret(top, "seen");
@@ -154,9 +166,15 @@ struct instant auth_now(void)
                 .boot_usec = clock_boottime_usec(), .wall_usec = clock_realtime_usec(), .random = backoff_random()};
 }
 
+bool auth_record_is_superseded(const struct auth_record *r)
+{
+        return r->token && r->token->fingerprint[0] != '\0' && r->fingerprint[0] != '\0' &&
+               strcmp(r->token->fingerprint, r->fingerprint) != 0;
+}
+
 struct token *auth_record_token(const struct auth_record *r)
 {
-        return r->token && token_alive(r->token, auth_now()) ? r->token : NULL;
+        return r->token && token_alive(r->token, auth_now()) && !auth_record_is_superseded(r) ? r->token : NULL;
 }
 
 /* A keeper refers to the token of its last request, maybe for days; and the key is good for a new login. */

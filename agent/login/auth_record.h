@@ -21,6 +21,7 @@ struct auth_record {
         size_t old_len;
         uint64_t last_generation;
 
+        char fingerprint[DIGEST_HEX_LEN + 1]; /* The configured identity (auth_identity.h); "" if unknown. */
         struct auth_credentials credentials;
         unsigned refusals;          /* of these credentials, in a row (rule 8) */
         uint64_t login_usec;        /* not before (CLOCK_BOOTTIME) */
@@ -32,6 +33,8 @@ void auth_record_load(struct auth_record *r);
 void auth_record_done(struct auth_record *r);
 int auth_record_save(struct auth_record *r); /* rule 10: before what it says is acted on; -errno: the caller says what follows */
 struct token *auth_record_token(const struct auth_record *r);        /* borrowed: the current one; NULL: none that lives */
+/* The current token belongs to another identity than the configured one. It is not used, but is kept for its leases. */
+bool auth_record_is_superseded(const struct auth_record *r);
 void auth_record_retire(struct auth_record *r, struct token *t);     /* steals t: auth_old.c revokes it */
 /* Is it ours to revoke, and its leases with it? What somebody put into a file is his, and a batch token cannot be revoked (rule 6). */
 bool auth_record_can_revoke(const struct auth_record *r, const struct token *t);

@@ -20,12 +20,12 @@ static int read_token(const struct config_auth *config, struct auth_credentials 
 {
         const struct token_file *own = config->settings;
         struct secret *value = NULL;
-        int r = credential_read(own->token_file_path, &value);
+        cleanup_free char *why = NULL;
+        int r = credential_read(own->token_file_path, CREDENTIAL_TOKEN, &value, &why);
 
-        if (r != 0) {
-                *ret_error =
-                        mem_printf("%s: %s; put a Vault token there", own->token_file_path, credential_fault_text(r));
-                return r > 0 ? -ENODATA : r;
+        if (r < 0) {
+                *ret_error = mem_printf("%s: %s; put a Vault token there", own->token_file_path, why);
+                return r;
         }
         if (c->kept && secret_equal(c->kept, value)) {
                 secret_free(value);
@@ -35,11 +35,17 @@ static int read_token(const struct config_auth *config, struct auth_credentials 
         return 1;
 }
 
+static struct secret *subject(const struct auth_credentials *c)
+{
+        return auth_secret_copy(c->kept);
+}
+
 const struct auth_method auth_token_file = {
         .config = {.name = "token_file",
                    .mount_path = "auth/token",
                    .settings = settings,
                    .settings_len = array_len(settings),
                    .settings_size = sizeof(struct token_file)},
+        .subject = subject,
         .read = read_token,
 };

@@ -12,7 +12,7 @@ struct userpass {
 static const struct config_setting settings[] = {
         {"username", config_read_string, SETTING(username), SETTING_NEEDED, NULL},
         {"password_file_path", config_read_string, SETTING(password_file_path),
-         SETTING_NEEDED | SETTING_CREDENTIAL | SETTING_CONSUMED, NULL},
+         SETTING_NEEDED | SETTING_CREDENTIAL | SETTING_CONSUMED | SETTING_PASSWORD, NULL},
         {"remove_password_after_reading", config_read_bool, SETTING(remove_password_after_reading), 0, "true"},
         {"remove_password_follows_symlinks", config_read_bool, SETTING(remove_password_follows_symlinks), 0, NULL},
         {"password_read_period", config_read_duration, SETTING(read_period_usec), SETTING_PERIOD, NULL},
@@ -22,6 +22,7 @@ static int read_password(const struct config_auth *config, struct auth_credentia
 {
         const struct userpass *own = config->settings;
 
+        c->kind = CREDENTIAL_PASSWORD;
         return auth_file_read(own->password_file_path, "the password", c, &c->kept, ret_error);
 }
 
@@ -50,12 +51,22 @@ static void logged_in(const struct config_auth *config, struct auth_credentials 
         auth_file_remove(own->password_file_path, own->remove_password_follows_symlinks, c);
 }
 
+static const char *configured_role(const struct config_auth *config)
+{
+        const struct userpass *own = config->settings;
+
+        return own->username;
+}
+
 const struct auth_method auth_userpass = {
         .config = {.name = "userpass",
                    .mount_path = "auth/userpass",
                    .settings = settings,
                    .settings_len = array_len(settings),
                    .settings_size = sizeof(struct userpass)},
+        .has_lockout = true,
+        .role = configured_role,
+        .role_meta_key = "username",
         .read = read_password,
         .login = build_login,
         .reads_anew = reads_anew,
@@ -68,6 +79,9 @@ const struct auth_method auth_ldap = {
                    .settings = settings,
                    .settings_len = array_len(settings),
                    .settings_size = sizeof(struct userpass)},
+        .has_lockout = true,
+        .role = configured_role,
+        .role_meta_key = "username",
         .read = read_password,
         .login = build_login,
         .reads_anew = reads_anew,

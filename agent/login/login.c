@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "agent/login/auth_identity.h"
 #include "agent/login/auth_record.h"
 #include "agent/login/vault_link.h"
 #include "common/log.h"
@@ -20,7 +21,8 @@ struct login {
         struct auth_record *record;
         struct link_call *call; /* of the step; NULL: it has ended, and that is told soon */
         bool unwrap_only;
-        struct secret *identity; /* what the login showed: its token's renewals will too; NULL */
+        struct secret *identity;              /* what the login showed: its token's renewals will too; NULL */
+        char fingerprint[DIGEST_HEX_LEN + 1]; /* The identity that the request was built for. */
         struct login_result result;
         login_fn fn;
         void *arg;
@@ -101,6 +103,7 @@ static void refuse_limited(struct login *l, uint64_t uses)
 {
         struct auth_record *r = l->record;
 
+        l->result.is_misconfigured = true;
         r->candidate->unwanted = true;
         auth_record_retire(r, r->candidate);
         r->candidate = NULL;
@@ -182,6 +185,7 @@ static void on_logged_in(const struct vault_reply *reply, void *arg)
         r->candidate = take_token(r, reply);
         r->candidate->identity = l->identity;
         l->identity = NULL;
+        memcpy(r->candidate->fingerprint, l->fingerprint, sizeof(l->fingerprint));
         token_granted(r->candidate, auth_now(), reply->asked_usec, reply->auth.ttl_usec, reply->auth.renewable,
                       reply->auth.is_batch);
         if (reply->auth.num_uses > 0) {
@@ -200,9 +204,12 @@ static void log_in(struct login *l)
         cleanup_free char *error = NULL;
         struct vault_request request;
 
+        if (auth_identity_fingerprint(r, &r->credentials, l->fingerprint))
+                memcpy(r->fingerprint, l->fingerprint, sizeof(l->fingerprint));
         if (!r->method->login) { /* the token itself was read */
                 r->candidate =
                         token_new(++r->last_generation, secret_new_from(secret_bytes(kept), secret_len(kept)), "");
+                memcpy(r->candidate->fingerprint, l->fingerprint, sizeof(l->fingerprint));
                 look_up(l);
         } else if (r->method->login(r->config, &r->credentials, &request, &error) < 0) {
                 fail(l, LOGIN_NO_CREDENTIALS, "%s", error);
@@ -220,13 +227,36 @@ static const char *wrapping_file(const struct auth_record *r)
         return file;
 }
 
-/* An alarm, whoever of the two requests met it: docs/OPERATIONS.md tells operators to look for these words. */
+/* An alarm, whoever of the two requests met it: docs/TROUBLESHOOTING.md tells operators to look for these words. */
 static void lose_wrapping(struct auth_record *r)
 {
         secret_replace(&r->credentials.wrapping, NULL);
         log_error("%s: the wrapping token was used before or has expired: somebody else may have the secret-id; make "
                   "sure, and put a fresh one there",
                   wrapping_file(r));
+}
+
+static bool says_wrapping_is_invalid(const struct vault_reply *reply)
+{
+        static const char *const verdicts[] = {"wrapping token is not valid", "wrapping token could not be parsed",
+                                               "wrapping token signature could not be validated"};
+
+        for (size_t i = 0; i < sizeof(verdicts) / sizeof(verdicts[0]); i++)
+                if (reply->outcome != VAULT_UNREACHABLE && strstr(reply->error, verdicts[i]))
+                        return true;
+        return false;
+}
+
+/* The wrapping token is the only way to the secret-id, so it is kept and tried again after any other failure. */
+static void fail_wrapping(struct login *l, const struct vault_reply *reply, const char *what)
+{
+        bool is_invalid = says_wrapping_is_invalid(reply);
+
+        if (is_invalid)
+                lose_wrapping(l->record);
+        l->result.retry_after_usec = reply->retry_after_usec;
+        l->result.turned_away = reply->turned_away;
+        fail(l, is_invalid ? LOGIN_REFUSED : LOGIN_NO_ANSWER, "%s: %s (%ld)", what, reply->error, reply->status);
 }
 
 static void keep_unwrapped(struct login *l, const char *secret_id)
@@ -258,14 +288,12 @@ static void on_unwrapped(const struct vault_reply *reply, void *arg)
                 keep_unwrapped(l, secret_id);
                 return;
         }
-        if (reply->outcome == VAULT_REFUSED)
-                lose_wrapping(r);
         if (reply->outcome == VAULT_OK || reply->outcome == VAULT_MALFORMED) { /* its one use is over */
                 secret_replace(&r->credentials.wrapping, NULL);
                 fail(l, LOGIN_REFUSED, "%s: what was wrapped is no secret-id; put a fresh one there", wrapping_file(r));
                 return;
         }
-        fail_by_reply(l, reply, "unwrapping the secret-id failed");
+        fail_wrapping(l, reply, "unwrapping the secret-id failed");
 }
 
 static void unwrap(struct login *l)
@@ -287,9 +315,7 @@ static void on_wrap_looked_up(const struct vault_reply *reply, void *arg)
 
         l->call = NULL;
         if (reply->outcome != VAULT_OK) {
-                if (reply->outcome == VAULT_REFUSED)
-                        lose_wrapping(r);
-                fail_by_reply(l, reply, "looking up the wrapping token failed");
+                fail_wrapping(l, reply, "looking up the wrapping token failed");
                 return;
         }
         if (!want || !reply->creation_path || strcmp(reply->creation_path, want) != 0) {

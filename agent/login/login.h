@@ -23,6 +23,7 @@ struct login_result {
         char *error;               /* for people; NULL: none */
         uint64_t retry_after_usec; /* 0: Vault said nothing about that */
         bool turned_away;          /* LOGIN_NO_ANSWER: Vault has not seen it */
+        bool is_misconfigured;     /* LOGIN_REFUSED: the token is unusable, and a quick retry would only waste another. */
 };
 
 /* From the loop, never from inside a call. The login is gone when it runs; result is borrowed. */

@@ -1,6 +1,7 @@
 /* agent/login/vault_link.c: the way to Vault: queue, rate limit, gate. */
 #include "agent/login/vault_link.h"
 
+#include <errno.h>
 #include <string.h>
 
 #include "agent/config/config.h"
@@ -18,12 +19,14 @@
 #include "common/metrics.h"
 #include "common/secret.h"
 
-#define PROBE_FAST_USEC  USEC_PER_SEC
-#define PROBE_FIRST_USEC (USEC_PER_SEC / 4)
-#define PROBE_LONG_USEC  (5 * USEC_PER_SEC) /* while nobody else can be asked */
-#define PROBE_SHORT_USEC (3 * USEC_PER_SEC) /* what waits goes on within 5 s */
-#define STANDBY_LAG_USEC USEC_PER_SEC
-#define SKEW_NOISE_USEC  (2 * USEC_PER_SEC) /* Date has whole seconds */
+#define PROBE_FAST_USEC     USEC_PER_SEC
+#define PROBE_FIRST_USEC    (USEC_PER_SEC / 4)
+#define PROBE_LONG_USEC     (5 * USEC_PER_SEC) /* while nobody else can be asked */
+#define PROBE_SHORT_USEC    (3 * USEC_PER_SEC) /* what waits goes on within 5 s */
+#define STANDBY_LAG_USEC    USEC_PER_SEC
+#define PERFORMANCE_STANDBY 473 /* Its status at sys/health. */
+#define JSON_ITEMS_MAX      500000
+#define SKEW_NOISE_USEC     (2 * USEC_PER_SEC) /* Date has whole seconds */
 
 struct vault_link {
         struct loop *loop;
@@ -75,6 +78,7 @@ static bool is_about_new(enum vault_op op)
 }
 
 static void on_reply(const struct http_client_reply *http, void *arg);
+static void read_reply(enum vault_op op, const struct http_client_reply *http, struct vault_reply *ret);
 
 static void send_now(struct vault_link *link, struct link_call *c)
 {
@@ -95,6 +99,7 @@ static void send_now(struct vault_link *link, struct link_call *c)
 
         vault_queue_sent(&link->queue, c);
         c->by_leader = by_leader;
+        c->may_forward = vault_nodes_may_forward(link->nodes);
         c->node = vault_nodes_used(link->nodes);
         c->http = vault_nodes_send(link->nodes, &request, by_leader, on_reply, c);
 }
@@ -220,7 +225,7 @@ static void on_probe(const struct http_client_reply *http, void *arg)
 
         link->probe = NULL;
         count(link, link->probe_op, http->status, http->took_usec);
-        vault_reply_read(link->probe_op, http, &reply);
+        read_reply(link->probe_op, http, &reply);
         if (reply.outcome == VAULT_UNREACHABLE && reply.status > 0 &&
             reply.node_word != VAULT_NODE_NO_LEADER) /* a proxy may wall off that path alone */
                 link->probe_op = link->probe_op == VAULT_HEALTH ? VAULT_TOKEN_LOOKUP : VAULT_HEALTH;
@@ -323,9 +328,10 @@ static void on_role(const struct http_client_reply *http, void *arg)
         c->http = NULL;
         c->refusal = mem_free(c->refusal);
         count(link, VAULT_HEALTH, http->status, http->took_usec);
-        vault_reply_read(VAULT_HEALTH, http, &health);
+        read_reply(VAULT_HEALTH, http, &health);
         vault_nodes_set_cluster(link->nodes, health.cluster_id);
-        if (health.is_standby) {
+        /* HashiCorp Vault's ordinary standbys forward every request, so a repeat would only count towards the lockout. */
+        if (health.is_standby && (vault_nodes_may_forward(link->nodes) || http->status == PERFORMANCE_STANDBY)) {
                 c->again = loop_timer_new(link->loop, send_again, c);
                 loop_timer_in(c->again, STANDBY_LAG_USEC);
         } else {
@@ -368,6 +374,57 @@ static bool follow(struct link_call *c, const struct http_client_reply *http)
         return true;
 }
 
+/* Vault rejected our consistency headers before it looked at the request, so even a login can safely be sent again. */
+static bool resend_without_forwarding(struct link_call *c, const struct vault_reply *reply)
+{
+        struct vault_nodes *nodes = c->link->nodes;
+
+        if (c->may_forward && reply->status == 400 && strcasestr(reply->error, "X-Vault-Inconsistent")) {
+                if (vault_nodes_may_forward(nodes))
+                        log_info("Vault at %s does not forward requests by header; X-Vault-Inconsistent is no longer "
+                                 "sent",
+                                 vault_nodes_address(nodes));
+                vault_nodes_stop_forwarding(nodes);
+        } else if (c->by_leader && reply->status == 412) { /* The index that forces forwarding is OpenBao's format. */
+                vault_nodes_set_cluster(nodes, NULL);
+        } else {
+                return false;
+        }
+        send_again(c);
+        return true;
+}
+
+/* Parsed JSON takes up to 100 times the size of its text, so a large body is bounded by its number of items too. */
+static bool has_too_many_items(const struct secret *body)
+{
+        const char *p = secret_bytes(body), *end = p + secret_len(body);
+        bool in_string = false;
+        size_t items = 0;
+
+        if (secret_len(body) <= HTTP_CLIENT_BODY_LARGE)
+                return false;
+        for (; p < end && items <= JSON_ITEMS_MAX; p++) {
+                if (in_string && *p == '\\')
+                        p++;
+                else if (*p == '"')
+                        in_string = !in_string;
+                else if (!in_string && (*p == ',' || *p == '[' || *p == '{'))
+                        items++;
+        }
+        return items > JSON_ITEMS_MAX;
+}
+
+static void read_reply(enum vault_op op, const struct http_client_reply *http, struct vault_reply *ret)
+{
+        struct http_client_reply checked = *http;
+
+        if (!http->error && has_too_many_items(http->body)) {
+                checked.error = -EMSGSIZE;
+                checked.error_text = "the response has more than 500000 JSON values";
+        }
+        vault_reply_read(op, &checked, ret);
+}
+
 static void on_reply(const struct http_client_reply *http, void *arg)
 {
         struct link_call *c = arg;
@@ -379,7 +436,11 @@ static void on_reply(const struct http_client_reply *http, void *arg)
         learn_skew(link, http->date_usec);
         if (follow(c, http))
                 return;
-        vault_reply_read(c->request.op, http, &reply);
+        read_reply(c->request.op, http, &reply);
+        if (resend_without_forwarding(c, &reply)) {
+                vault_reply_done(&reply);
+                return;
+        }
         reply.asked_usec = c->sent_usec;
         if (may_be_early(c, &reply)) {
                 ask_for_role(c, &reply);

@@ -5,8 +5,10 @@
 #include <string.h>
 
 #include "agent/config/config.h"
+#include "agent/config/config_environment.h"
 #include "common/buf.h"
 #include "common/mem.h"
+#include "common/secret.h"
 
 #define FAILED_WRITES_MAX 3 /* of a node that was paused, and goes on as if it still led the others */
 #define HEADERS_MAX       8
@@ -26,12 +28,16 @@ struct vault_nodes {
         unsigned failed_writes; /* at the one in use, in a row */
         char *index;            /* header: what was written last; NULL: nothing yet */
         char *last_index;       /* header: further on than any standby can be; NULL: the cluster's name is not known */
+        char *cluster_id;       /* The last one that was seen, or NULL. */
+        bool no_forwarding;     /* This cluster rejects X-Vault-Inconsistent. */
 };
 
 static struct http_client *client_new(struct loop *loop, const struct config_vault *config, const char *address,
                                       unsigned conns_max, char **ret_error)
 {
-        const struct http_client_config http = {
+        cleanup_secret struct secret *headers = config_environment_headers();
+        struct http_client_config http = {
+                .headers = headers,
                 .address = address,
                 .ca_cert = config->ca_cert,
                 .ca_path = config->ca_path,
@@ -44,6 +50,7 @@ static struct http_client *client_new(struct loop *loop, const struct config_vau
                 .conns_max = conns_max,
         };
 
+        config_environment_trust(&http);
         return http_client_new(loop, &http, ret_error);
 }
 
@@ -78,6 +85,7 @@ struct vault_nodes *vault_nodes_free(struct vault_nodes *n)
                 mem_free(n->items);
                 mem_free(n->index);
                 mem_free(n->last_index);
+                mem_free(n->cluster_id);
         }
         return mem_free(n);
 }
@@ -133,6 +141,10 @@ void vault_nodes_set_cluster(struct vault_nodes *n, const char *id)
         n->last_index = mem_free(n->last_index);
         if (!id || *id == '\0' || strspn(id, CLUSTER_ID) != strlen(id))
                 return;
+        if (n->cluster_id && strcmp(n->cluster_id, id) != 0)
+                n->no_forwarding = false;
+        mem_free(n->cluster_id);
+        n->cluster_id = mem_strdup(id);
         state = mem_printf("{\"cluster\":\"%.100s\",\"value\":\"%" PRIu64 "\"}", id, UINT64_MAX);
         buf_str(&header, "X-Vault-Index: ");
         add_base64(&header, state);
@@ -141,7 +153,17 @@ void vault_nodes_set_cluster(struct vault_nodes *n, const char *id)
 
 bool vault_nodes_has_cluster(const struct vault_nodes *n)
 {
-        return n->last_index != NULL;
+        return n->last_index != NULL && !n->no_forwarding;
+}
+
+bool vault_nodes_may_forward(const struct vault_nodes *n)
+{
+        return !n->no_forwarding;
+}
+
+void vault_nodes_stop_forwarding(struct vault_nodes *n)
+{
+        n->no_forwarding = true;
 }
 
 struct http_call *vault_nodes_send(struct vault_nodes *n, const struct http_client_request *request, bool by_leader,
@@ -152,10 +174,10 @@ struct http_call *vault_nodes_send(struct vault_nodes *n, const struct http_clie
         struct http_client_request whole = *request;
         size_t len = 1;
 
-        if (index) {
+        if (index)
                 headers[len++] = index;
+        if (index && !n->no_forwarding)
                 headers[len++] = "X-Vault-Inconsistent: forward-active-node";
-        }
         for (const char *const *h = request->headers; h && *h && len < HEADERS_MAX - 1; h++)
                 headers[len++] = *h;
         whole.headers = headers;

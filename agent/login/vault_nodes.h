@@ -29,7 +29,13 @@ void vault_nodes_answered(struct vault_nodes *n); /* the one in use is good: the
 struct http_call *vault_nodes_send(struct vault_nodes *n, const struct http_client_request *request, bool by_leader,
                                    http_reply_fn fn, void *arg);
 void vault_nodes_set_cluster(struct vault_nodes *n, const char *id); /* as its health tells it; NULL: unknown */
-bool vault_nodes_has_cluster(const struct vault_nodes *n);
+bool vault_nodes_has_cluster(const struct vault_nodes *n); /* It is known, and a request can be sent by_leader. */
+/*
+ * HashiCorp Vault rejects X-Vault-Inconsistent with 400 unless forwarding by header is enabled. After
+ * vault_nodes_stop_forwarding() the header is left out, until the cluster ID changes.
+ */
+bool vault_nodes_may_forward(const struct vault_nodes *n);
+void vault_nodes_stop_forwarding(struct vault_nodes *n);
 /*
  * Learns from an answer of the node `from`: what was written last is to be seen by whatever is read after it, also at a standby that lags
  * behind. Return: the node in use can read and cannot write, and another one is to be asked.

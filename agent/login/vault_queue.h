@@ -27,6 +27,7 @@ struct link_call {
         unsigned node; /* that it was sent to */
         uint64_t sent_usec, timeout_usec;
         bool by_leader;           /* no standby answers it by what it knows itself */
+        bool may_forward;         /* It may have been sent with X-Vault-Inconsistent. */
         bool redirected;          /* once is enough */
         bool doubted;             /* its refusal was a standby's, or it is being asked whether it was */
         struct vault_reply *refusal; /* meanwhile; NULL */

@@ -101,15 +101,23 @@ bool vault_error_says(const json_t *body, const char *words)
         return false;
 }
 
+static bool has_no_active_node(const json_t *body)
+{
+        return vault_error_says(body, "local node not active") || vault_error_says(body, "no active Vault instance");
+}
+
 enum vault_node_word vault_error_node(const struct http_client_reply *http, const json_t *body)
 {
         const json_t *errors = json_object_get(body, "errors");
 
         switch (http->status) {
         case 307: return *http->location && secret_len(http->body) == 0 ? VAULT_NODE_NO_LEADER : VAULT_NODE_UNKNOWN;
+        case 400: return vault_error_says(body, "DR secondary mode") ? VAULT_NODE_NO_LEADER : VAULT_NODE_UNKNOWN;
+        case 474: return body ? VAULT_NODE_NO_LEADER : VAULT_NODE_UNKNOWN;
+        case 503: return has_no_active_node(body) ? VAULT_NODE_NO_LEADER : VAULT_NODE_UNKNOWN;
         case 429: return json_is_array(errors) && json_array_size(errors) == 0 ? VAULT_NODE_LAGS : VAULT_NODE_UNKNOWN;
         case 500:
-                if (vault_error_says(body, "local node not active"))
+                if (has_no_active_node(body))
                         return VAULT_NODE_NO_LEADER;
                 return vault_error_says(body, "internal error") ? VAULT_NODE_FAILS : VAULT_NODE_UNKNOWN;
         default: return VAULT_NODE_UNKNOWN;

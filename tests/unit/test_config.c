@@ -730,12 +730,11 @@ static void files_for_tls_are_what_they_should_be(void **state)
         refuses(s, "@/state", "vault {\n ca_cert = \"@/text\" }", "agent.hcl:4: CA file ");
         refuses(s, "@/state", "vault {\n ca_cert = \"@/nothing\" }",
                 "No such file or directory; correct vault.ca_cert");
-        refuses(s, "@/state", "vault { ca_path = \"@/text\" }", "is not a folder; correct vault.ca_path");
+        refuses(s, "@/state", "vault { ca_path = \"@/text\" }", "is not a directory; correct vault.ca_path");
         refuses(s, "@/state", "vault { client_cert = \"@/text\" client_key = \"@/cert\" }", "client certificate ");
-        refuses(s, "@/state", "vault { client_cert = \"@/cert\"\n client_key = \"@/text\" }",
-                "agent.hcl:4: client key ");
-        accepts(s, "@/state",
-                "vault { ca_cert = \"@/cert\" ca_path = \"@\" client_cert = \"@/cert\" client_key = \"@/cert\" }");
+        refuses(s, "@/state", "vault { client_cert = \"@/cert\" client_key = \"@/cert\" }", "cannot be parsed");
+        refuses(s, "@/state", "vault { ca_cert = \"@/cert\" }", "the certificate at line 1 has no END line");
+        refuses(s, "@/state", "vault { ca_path = \"@\" }", "has no file with a PEM certificate");
 }
 
 static void a_socket_can_be_made(void **state)

@@ -1,0 +1,37 @@
+/*
+ * agent/login/auth_identity.h: ties a token to the identity that logged in.
+ *
+ * An identity is the role or user in the configuration together with the subject of the credentials: the role-id, the
+ * token in a token file, or the names in a client certificate. A secret-id, a JWT or a password only proves an identity
+ * and is not part of it. The address, namespace, method and mount are checked for the whole state (state.h).
+ */
+#ifndef AGENT_AUTH_IDENTITY_H
+#define AGENT_AUTH_IDENTITY_H
+
+#include <stdbool.h>
+
+#include "common/digest.h"
+#include "common/json.h"
+
+struct auth_credentials;
+struct auth_record;
+
+/* The fingerprint of a login with these credentials. Returns false, and writes nothing, if they lack their subject. */
+bool auth_identity_fingerprint(const struct auth_record *r, const struct auth_credentials *c,
+                               char ret_fingerprint[DIGEST_HEX_LEN + 1]);
+
+/*
+ * Updates r->fingerprint from the configuration and the credential files. A file that cannot be read changes nothing.
+ * Returns true if the identity differs from the one that was known; refusals of the previous one are then forgotten.
+ */
+bool auth_identity_update(struct auth_record *r);
+
+/*
+ * Versions before 0.3.0 saved no fingerprint. Derives one for the current token from the saved credentials. If the
+ * method has a role or user name, which only Vault can confirm, the token stays without one until auth_identity_confirm().
+ */
+void auth_identity_migrate(struct auth_record *r);
+/* meta is the token's metadata from lookup-self, or NULL if it is not available. */
+void auth_identity_confirm(struct auth_record *r, const json_t *meta);
+
+#endif
