@@ -6,6 +6,9 @@
 
 #include "common/json.h"
 
+/* The "format" member of the records that outputs keep in state_dir. Version 0.2.0 wrote the same records without it. */
+#define OUTPUT_RECORD_FORMAT 1
+
 struct config;
 struct config_part;
 struct health;

@@ -53,7 +53,8 @@ static char *path_of(const struct output_hook *out, const char *name)
 static void save(const struct watched *w)
 {
         const struct fs_owner owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = 0600};
-        cleanup_json json_t *top = json_pack("{s:o}", "hooks", hooks_save(w->hooks));
+        cleanup_json json_t *top =
+                json_pack("{s:i, s:o}", "format", OUTPUT_RECORD_FORMAT, "hooks", hooks_save(w->hooks));
         cleanup_free char *path = path_of(w->out, w->name), *text = json_write(top, false);
         int err = w->out->ctx.config->state_dir ? fs_write_whole(path, text, strlen(text), &owner) : 0;
 

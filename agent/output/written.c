@@ -1,5 +1,5 @@
 /*
- * agent/output/written.c: the files that hold secrets: files.jsonl in state_dir, a line {"secret","path","directory"} for each.
+ * agent/output/written.c: the files that hold secrets: files.jsonl in state_dir, a line {"format","secret","path","directory"} for each.
  * One list for all: on tmpfs each file takes a page.
  */
 #include "agent/output/written.h"
@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/output/output.h"
 #include "common/buf.h"
 #include "common/fs.h"
 #include "common/json.h"
@@ -21,14 +22,20 @@
 #define OLD_PREFIX "files-" /* earlier versions: one file a secret, {"files":[{"path","directory"}]} */
 #define OLD_SUFFIX ".json"
 
-/* The line break comes first: what a kill has cut short does not spoil the next line. */
-static void add_line(struct buf *text, const struct written_file *file)
+static void add_members(struct buf *text, const struct written_file *file)
 {
-        buf_str(text, "\n{\"secret\":");
+        buf_str(text, "\"secret\":");
         buf_json_str(text, file->secret, strlen(file->secret));
         buf_str(text, ",\"path\":");
         buf_json_str(text, file->path, strlen(file->path));
         buf_str(text, file->is_directory ? ",\"directory\":true}" : ",\"directory\":false}");
+}
+
+/* The line break comes first: what a kill has cut short does not spoil the next line. */
+static void add_line(struct buf *text, const struct written_file *file)
+{
+        buf_printf(text, "\n{\"format\":%d,", OUTPUT_RECORD_FORMAT);
+        add_members(text, file);
 }
 
 off_t written_add(const char *state_dir, const struct written_file *file)
@@ -59,13 +66,18 @@ static int blank(int fd, struct buf *line, off_t at)
 int written_drop(const char *state_dir, const struct written_file *file)
 {
         cleanup_free char *path = mem_printf("%s/" LIST, state_dir);
-        cleanup_buf struct buf line = BUF_INIT;
+        cleanup_buf struct buf line = BUF_INIT, unversioned = BUF_INIT;
         int r, fd = open(path, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
 
         if (fd < 0)
                 return errno == ENOENT ? 0 : -errno;
         add_line(&line, file);
         r = blank(fd, &line, file->at);
+        /* The lines of 0.2.0 remain if there was no room to rewrite the list at the start. */
+        buf_str(&unversioned, "\n{");
+        add_members(&unversioned, file);
+        if (r == 0)
+                r = blank(fd, &unversioned, file->at);
         close(fd);
         return r;
 }

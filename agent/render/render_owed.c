@@ -64,7 +64,7 @@ static char *path_of(const struct renders *all, const char *key)
         return mem_printf("%s/" PREFIX "%s" SUFFIX, all->ctx.config->state_dir, key);
 }
 
-/* New: {"destination","command","hooks","leases"}; NULL: there is nothing to know. */
+/* New: {"format","destination","command","hooks","leases"}; NULL: there is nothing to know. */
 static json_t *pack(const struct render *r, bool is_written)
 {
         bool command = r->owes_command || (is_written && r->command);
@@ -74,8 +74,8 @@ static json_t *pack(const struct render *r, bool is_written)
         render_wants_name_leased(r->edges, is_written, leases);
         if (!command && !hooks && json_object_size(leases) == 0)
                 return NULL;
-        return json_pack("{s:s, s:b, s:b, s:O}", "destination", r->cfg->destination, "command", command, "hooks", hooks,
-                         "leases", leases);
+        return json_pack("{s:i, s:s, s:b, s:b, s:O}", "format", OUTPUT_RECORD_FORMAT, "destination",
+                         r->cfg->destination, "command", command, "hooks", hooks, "leases", leases);
 }
 
 /* top NULL: the file is removed. */

@@ -1,5 +1,7 @@
 """State directories written by released versions open whole. frozen_state.py describes the samples."""
 
+import json
+
 import pytest
 from frozen_state import thaw
 from plain_agent import PlainAgent, servers
@@ -70,3 +72,14 @@ def test_file_recorded_by_0_2_0_is_removed_with_its_block(agent, vault):
     agent.start()
     servers.wait_until("the file to be removed", lambda: not (agent.dir / "dbinfo.json").exists())
     assert agent.read("db.json")
+
+
+def test_every_state_file_has_a_format_version(agent, vault):
+    thaw("0.2.0", agent, vault)
+    (agent.dir / "broken").touch()
+    agent.launch()
+    vault.wait_for("sys/leases/lookup")
+    assert agent.stop() == 0
+    records = {path.name: [json.loads(line) for line in path.read_text().split("\n") if line] for path in agent.state.glob("*.json*")}
+    assert {name.split("-")[0] for name in records} == {"tokens.json", "secret", "files.jsonl", "hooks", "owed"}
+    assert {name: {record.get("format") for record in lines} for name, lines in records.items()} == {name: {1} for name in records}
