@@ -1,11 +1,9 @@
 /* agent/login/auth_cert.c: a client certificate, shown by the login and by its token's renewals (POST auth/cert/login). */
 #include <errno.h>
-#include <openssl/err.h>
-#include <openssl/pem.h>
-#include <openssl/x509v3.h>
 #include <string.h>
 
 #include "agent/pki/certificate.h"
+#include "agent/pki/certificate_names.h"
 #include "agent/login/auth_method.h"
 #include "common/clock.h"
 #include "common/mem.h"
@@ -102,31 +100,12 @@ static int build_login(const struct config_auth *config, const struct auth_crede
         return 0;
 }
 
-/* The subject and the alternative names, which a renewal leaves unchanged. */
 static struct secret *subject(const struct auth_credentials *c)
 {
-        cleanup_free char *leaf = c->kept ? first_certificate(c->kept) : mem_strdup("");
-        BIO *in = BIO_new_mem_buf(leaf, -1), *out = BIO_new(BIO_s_mem());
-        X509 *cert = in && out ? PEM_read_bio_X509(in, NULL, NULL, NULL) : NULL;
-        struct secret *names = NULL;
+        cleanup_free char *leaf = c->kept ? first_certificate(c->kept) : NULL;
+        cleanup_free char *names = leaf ? certificate_names(leaf) : NULL;
 
-        if (cert) {
-                int at = X509_get_ext_by_NID(cert, NID_subject_alt_name, -1);
-                char *text = NULL;
-                long len;
-
-                X509_NAME_print_ex(out, X509_get_subject_name(cert), 0, XN_FLAG_RFC2253);
-                BIO_puts(out, "\n");
-                if (at >= 0)
-                        X509V3_EXT_print(out, X509_get_ext(cert, at), 0, 0);
-                len = BIO_get_mem_data(out, &text);
-                names = secret_new_from(text, (size_t)len);
-        }
-        ERR_clear_error();
-        X509_free(cert);
-        BIO_free(in);
-        BIO_free(out);
-        return names;
+        return names ? secret_new_from(names, strlen(names)) : NULL;
 }
 
 static bool read_facts(const struct secret *pair, struct certificate_facts *ret)

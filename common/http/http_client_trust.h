@@ -2,10 +2,9 @@
 #ifndef COMMON_HTTP_CLIENT_TRUST_H
 #define COMMON_HTTP_CLIENT_TRUST_H
 
-#include <openssl/types.h>
-
 struct http_client_config;
 struct http_trust;
+struct x509_store_st; /* X509_STORE */
 
 /* New. Copies ca_cert, ca_path, ca_pem, system_ca_file and system_ca_dirs, and reads nothing yet. */
 struct http_trust *http_trust_new(const struct http_client_config *config);
@@ -15,6 +14,6 @@ struct http_trust *http_trust_free(struct http_trust *t);
 const char *http_trust_load(struct http_trust *t);
 const char *http_trust_error(const struct http_trust *t);   /* Borrowed: the result of the last load. */
 const char *http_trust_warning(const struct http_trust *t); /* Borrowed: the first file that it skipped, or NULL. */
-void http_trust_add_to(const struct http_trust *t, X509_STORE *store);
+void http_trust_add_to(const struct http_trust *t, struct x509_store_st *store);
 
 #endif
