@@ -57,11 +57,28 @@ static bool skip_escape(struct walk *w)
         return c != 'u' || skip_hex4(w);
 }
 
+/* Skip printable ASCII other than quote and backslash, eight bytes at a time. A secret can be a string of many MiB. */
+static const char *skip_plain_words(const char *p, const char *end)
+{
+        const uint64_t ones = UINT64_C(0x0101010101010101);
+
+        for (; end - p >= 8; p += 8) {
+                uint64_t word;
+
+                memcpy(&word, p, sizeof(word));
+                /* A byte's high bit ends up set if it is not ASCII, is below 0x20, or equals one of the two characters. */
+                if ((word | (word - ones * 0x20) | ((word ^ ones * '"') - ones) | ((word ^ ones * '\\') - ones)) &
+                    ones * 0x80)
+                        break;
+        }
+        return p;
+}
+
 /* From quote to quote. */
 static bool skip_string(struct walk *w)
 {
         w->p++;
-        while (w->p < w->end && *w->p != '"') {
+        while ((w->p = skip_plain_words(w->p, w->end)) < w->end && *w->p != '"') {
                 size_t len;
 
                 if (*w->p == '\\') {
@@ -334,6 +351,25 @@ int json_text_string(struct json_text v, struct secret *out)
                         r = secret_append(out, one, decode_escape(&p, end, one));
         }
         return r;
+}
+
+size_t json_text_decode(struct json_text string, char *out)
+{
+        const char *p = string.p + 1, *end = string.p + string.len - 1;
+        size_t len = 0;
+
+        while (p < end) {
+                const char *stop = memchr(p, '\\', (size_t)(end - p));
+                size_t plain = (size_t)((stop ? stop : end) - p);
+
+                memcpy(out + len, p, plain);
+                len += plain;
+                if (!stop)
+                        break;
+                p = stop + 1;
+                len += decode_escape(&p, end, out + len);
+        }
+        return len;
 }
 
 bool json_text_is(struct json_text string, const char *text)

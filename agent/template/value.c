@@ -8,7 +8,6 @@
 #include "agent/template/run.h"
 #include "common/json_text.h"
 #include "common/mem.h"
-#include "common/secret.h"
 
 struct value value_int(int64_t i)
 {
@@ -215,22 +214,11 @@ const char *value_type_name(struct value v)
         return v.type == VALUE_RECORD ? v.record->type : names[v.type];
 }
 
-/* Decoded into a secret by the reader of JSON. No step that may end the run stands between its making and its end. */
 static struct text decoded(struct run *r, struct json_text v)
 {
-        struct secret *s;
-        size_t len;
-        char *p;
+        char *p = run_take(r, v.len);
 
-        if (!memchr(v.p, '\\', v.len))
-                return run_copy(r, (struct text){v.p + 1, v.len - 2});
-        p = run_take(r, v.len + 1);
-        s = secret_new(v.len);
-        json_text_string(v, s);
-        len = secret_len(s);
-        memcpy(p, secret_bytes(s), len);
-        secret_free(s);
-        return (struct text){p, len};
+        return (struct text){p, json_text_decode(v, p)};
 }
 
 static struct value number_of(struct run *r, struct json_text v, bool numbers_stay)

@@ -185,6 +185,12 @@ def test_a_runaway_template_is_refused_within_a_second(agent, name):
     assert not agent.output.exists()
 
 
+def test_check_applies_the_limits_of_an_execution(agent):
+    assert_refused_in_time(agent.check(RUNAWAY["output"][0]), "48 MiB")
+    assert agent.check('{{ writeToFile "copy" "" "" "0600" "x" }}').code == 0
+    assert not (agent.dir / "copy").exists()
+
+
 OVERSIZED_TEMPLATES = {
     "size": ("x" * (MIB + 1), "1 MiB"),
     "if": ("{{if 1}}" * 100000, "deeper than 200"),

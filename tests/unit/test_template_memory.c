@@ -93,12 +93,47 @@ static void a_map_that_contains_itself_is_collected_safely(void **state)
                        "a");
 }
 
+static int answer_with_buf(void *context, const struct template_ask *ask, struct template_reply *ret, char **ret_error)
+{
+        const struct buf *json = context;
+
+        (void)ask;
+        (void)ret_error;
+        ret->data = json->data;
+        ret->data_len = json->len;
+        return 1;
+}
+
+static void a_secret_of_20_mib_is_rendered(void **state)
+{
+        static const char text[] = "{{(secret `p`).Data.v}}!";
+        const size_t lines = (size_t)20 * 1024;
+        cleanup_buf struct buf json = BUF_INIT;
+        const struct template_world world = {.context = &json, .answer = answer_with_buf};
+        struct template_findings findings;
+        struct template *t =
+                template_parse(&(struct template_source){.name = "t", .text = text, .len = strlen(text)}, &findings);
+        cleanup_secret struct secret *output = NULL;
+        cleanup_free char *error = NULL;
+
+        (void)state;
+        buf_str(&json, "{\"v\":\"");
+        for (size_t i = 0; i < lines; i++)
+                buf_printf(&json, "%1023zu\\n", i);
+        buf_str(&json, "\"}");
+        assert_int_equal(template_execute(t, &world, NULL, &output, &error), 0);
+        assert_int_equal(secret_len(output), lines * 1024 + 1);
+        assert_string_equal(secret_bytes(output) + lines * 1024 - 7, " 20479\n!");
+        template_free(t);
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(stored_values_survive_a_collection),
                 cmocka_unit_test(values_of_unfinished_expressions_survive_a_collection),
                 cmocka_unit_test(a_map_that_contains_itself_is_collected_safely),
+                cmocka_unit_test(a_secret_of_20_mib_is_rendered),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
