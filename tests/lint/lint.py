@@ -44,8 +44,8 @@ FLOORS = {
 LIBRARY_USERS = {
     "curl/": ["common/http/http_client*.[ch]"],
     "jansson.h": ["common/json.[ch]"],
-    "mysql": ["app/db/db_conn.c", "app/db/db_dial.[ch]"],
-    "openssl/": ["common/*.c", "agent/pki/*.[ch]", "agent/template/function_encode.c", "app/tls*.c", "app/csrf.c"],
+    "mysql": ["app/db/db_conn.c", "app/db/db_dial.[ch]", "app/db/db_tls.[ch]"],
+    "openssl/": ["common/*.c", "agent/pki/*.[ch]", "agent/template/function_encode.c", "app/tls*.c", "app/csrf.c", "app/db/db_tls.c"],
     "systemd/": ["common/sdnotify.c", "common/sdjob.c", "agent/store/policy*.c", "agent/runner/runner_unit.c"],
     "event2/": ["common/loop.c", "common/http/http_io.c"],
     "cmocka.h": ["tests/*"],
