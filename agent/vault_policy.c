@@ -98,33 +98,43 @@ static size_t kv_mount_len(const char *path)
         return 0;
 }
 
-/*
- * KV version 2 has its secrets in data/, and their names in metadata/: a path may be written without. Version 1 has both where they are
- * written.
- */
-static void allow_short_form(struct needs *n, const char *path, size_t mount_len, const char *folder, json_int_t can)
+/* Does "/data/", "/metadata/" or "/subkeys/" begin here? A list may end in "/metadata". */
+static bool is_kv2_endpoint(const char *at, bool lists)
 {
-        cleanup_free char *whole = NULL;
+        return strncmp(at, "/data/", 6) == 0 || strncmp(at, "/metadata/", 10) == 0 ||
+               (lists ? strcmp(at, "/metadata") == 0 : strncmp(at, "/subkeys/", 9) == 0);
+}
 
-        if (mount_len == 0)
-                mount_len = strcspn(path, "/");
-        if (strncmp(path + mount_len, "/data/", 6) == 0 || strncmp(path + mount_len, "/metadata/", 10) == 0)
+/*
+ * KV version 2 has its secrets in data/ and their names in metadata/, which a path may leave out. A mount's name may contain
+ * slashes and Vault is not asked here, so every place where the name could end gets a rule.
+ */
+static void allow_short_form(struct needs *n, const char *path, const char *folder, json_int_t can)
+{
+        bool lists = can == CAN_LIST;
+
+        if (is_kv2_endpoint(path + kv_mount_len(path), lists))
                 return;
-        whole = mem_printf("%.*s/%s%s", (int)mount_len, path, folder, path + mount_len);
-        allow(n, whole, can);
+        for (const char *at = path + strcspn(path, "/"); (*at || lists) && !is_kv2_endpoint(at, lists);
+             at += 1 + strcspn(at + 1, "/")) {
+                cleanup_free char *whole = mem_printf("%.*s/%s%s", (int)(at - path), path, folder, at);
+
+                allow(n, whole, can);
+                if (!*at)
+                        break;
+        }
 }
 
 /* --- what the configuration asks for --- */
 
-/* Without ?version=N, and without the blanks and slashes around it that a template may have. New. */
-static char *path_of(const char *written)
+/* Return: new: the path as Vault will see it, without ?version=N. */
+static char *path_of(const char *written, bool decode)
 {
-        const char *begin = written + strspn(written, " \t\n/"), *version = strstr(begin, "?version=");
-        size_t len = version ? (size_t)(version - begin) : strlen(begin);
+        char *path = spec_clean_path(written, decode), *version = strstr(path, "?version=");
 
-        while (len > 0 && strchr(" \t\n/", begin[len - 1]))
-                len--;
-        return mem_strndup(begin, len);
+        if (version)
+                *version = '\0';
+        return path;
 }
 
 static void allow_read(struct needs *n, const char *path)
@@ -136,9 +146,17 @@ static void allow_read(struct needs *n, const char *path)
         if (is_own(path))
                 return;
         if (!verb || kv_len > 0)
-                allow_short_form(n, path, kv_len, "data", CAN_READ);
+                allow_short_form(n, path, "data", CAN_READ);
         if (verb ? verb->leases : kv_len == 0 && !strstr(path, "/data/"))
                 expect_leases(n);
+}
+
+/* A PKI role with generate_lease gives each certificate a lease. SSH and transit also have sign/, and never do. */
+static bool may_be_pki(const char *path, const struct verb *verb)
+{
+        return strcmp(verb->name, "issue") == 0 ||
+               (strcmp(verb->name, "sign") == 0 && strncmp(path, "ssh", 3) != 0 && strncmp(path, "transit", 7) != 0 &&
+                !strstr(path, "ssh/") && !strstr(path, "transit/"));
 }
 
 /* Only KV tells what is new from what is there. */
@@ -147,18 +165,18 @@ static void allow_write(struct needs *n, const char *path)
         const struct verb *verb = verb_of(path);
         size_t kv_len = verb ? 0 : kv_mount_len(path);
 
-        allow(n, path, kv_len > 0 ? CAN_CREATE | CAN_UPDATE : CAN_UPDATE);
+        allow(n, path, kv_len > 0 || (!verb && strstr(path, "/data/")) ? CAN_CREATE | CAN_UPDATE : CAN_UPDATE);
         if (kv_len > 0)
-                allow_short_form(n, path, kv_len, "data", CAN_CREATE | CAN_UPDATE);
-        if (verb ? verb->leases : kv_len == 0 && !is_own(path))
+                allow_short_form(n, path, "data", CAN_CREATE | CAN_UPDATE);
+        if (verb ? verb->leases || may_be_pki(path, verb) : kv_len == 0 && !is_own(path))
                 expect_leases(n);
 }
 
 static void allow_list(struct needs *n, const char *path)
 {
         allow(n, path, CAN_LIST);
-        if (!is_own(path) && strcmp(path + strcspn(path, "/"), "/metadata") != 0)
-                allow_short_form(n, path, kv_mount_len(path), "metadata", CAN_LIST);
+        if (!is_own(path))
+                allow_short_form(n, path, "metadata", CAN_LIST);
 }
 
 /* --- what templates ask for, as far as it stands in their text --- */
@@ -166,7 +184,8 @@ static void allow_list(struct needs *n, const char *path)
 static void allow_template_call(struct needs *n, const char *name, const struct template_call *call)
 {
         bool reads = strcmp(call->function, "secret") == 0, lists = strcmp(call->function, "secrets") == 0;
-        cleanup_free char *path = call->literals[0] ? path_of(call->literals[0]) : NULL;
+        bool writes = reads && (call->literals[1] || !call->all_literal);
+        cleanup_free char *path = call->literals[0] ? path_of(call->literals[0], !lists && !writes) : NULL;
 
         if (call->is_denied || (!reads && !lists && strcmp(call->function, "pkiCert") != 0))
                 return;
@@ -176,7 +195,7 @@ static void allow_template_call(struct needs *n, const char *name, const struct 
                            call->line, call->function);
         else if (lists)
                 allow_list(n, path);
-        else if (reads && !call->literals[1] && call->all_literal)
+        else if (reads && !writes)
                 allow_read(n, path);
         else
                 allow_write(n, path);
@@ -203,10 +222,12 @@ static void allow_templates(struct needs *n, const struct config *c)
 static void allow_secret(struct needs *n, const struct config_secret *s)
 {
         size_t top_len = s->namespace_len > 0 ? s->namespace_len + 1 : 0;
-        cleanup_free char *path = path_of(s->spec.path + top_len);
+        cleanup_free char *path = path_of(s->spec.path + top_len, false);
 
         n->top = mem_strndup(s->spec.path, top_len);
         (spec_is_read(&s->spec) ? allow_read : allow_write)(n, path);
+        if (s->spec.certificate)
+                expect_leases(n);
         n->top = mem_free(n->top);
 }
 

@@ -73,7 +73,7 @@ def prove(stand, unused=()):
 def test_the_policy_of_the_demo_is_enough_and_no_more(stand):
     stand.provision(**HASTY)
     stand.make_agent(**BUSY)
-    prove(stand, unused=[f"{stand.names.kv1_mount}/data/notes/dbinfo"])
+    prove(stand, unused=[f"{stand.names.kv1_mount}/data/notes/dbinfo", f"{stand.names.kv1_mount}/notes/data/dbinfo"])
 
 
 @side_by_side
@@ -103,7 +103,7 @@ template {{
 EOT
 }}
 """
-    prove(stand, unused=[f"{stand.names.kv1_mount}/data/notes/dbinfo", *unused])
+    prove(stand, unused=[f"{stand.names.kv1_mount}/data/notes/dbinfo", f"{stand.names.kv1_mount}/notes/data/dbinfo", *unused])
 
 
 @side_by_side
@@ -118,7 +118,8 @@ def test_the_policy_of_a_template_that_lists_and_reads(stand):
     mount = stand.names.kv2_mount
     prove_template(stand, f'{{{{ range secrets "{mount}/notes/" }}}}{{{{ . }}}}{{{{ end }}}}{{{{ secrets "{mount}/" }}}}'
                           f'{{{{ with secret "{mount}/notes/dbinfo" }}}}{{{{ .Data.data.database }}}}{{{{ end }}}}',
-                   unused=[mount, f"{mount}/notes", f"{mount}/notes/dbinfo"])
+                   unused=[mount, f"{mount}/notes", f"{mount}/notes/dbinfo", f"{mount}/notes/metadata",
+                           f"{mount}/notes/data/dbinfo"])
 
 
 @side_by_side

@@ -61,14 +61,17 @@ static void reads_are_allowed_where_they_may_lead(void **state)
                 {"database/creds/notes", "database/creds/notes read", true},
                 {"team/db/creds/notes", "team/db/creds/notes read", true},
                 {"database/static-creds/fixed", "database/static-creds/fixed read", false},
-                {"kv/notes/dbinfo", "kv/notes/dbinfo read\nkv/data/notes/dbinfo read", false},
+                {"kv/notes/dbinfo", "kv/notes/dbinfo read\nkv/data/notes/dbinfo read\nkv/notes/data/dbinfo read",
+                 false},
                 {"secret/app", "secret/app read\nsecret/data/app read", false},
-                {"team/kv2/app", "team/kv2/app read\nteam/kv2/data/app read", false},
+                {"team/kv2/app", "team/kv2/app read\nteam/data/kv2/app read\nteam/kv2/data/app read", false},
                 {"kv/data/notes/dbinfo", "kv/data/notes/dbinfo read", false},
                 {"apps/data/notes", "apps/data/notes read", false},
                 {"apps/notes", "apps/notes read\napps/data/notes read", true},
-                {"kv/creds/app", "kv/creds/app read\nkv/data/creds/app read", true},
-                {"kv/app/creds", "kv/app/creds read\nkv/data/app/creds read", false},
+                {"kv/creds/app", "kv/creds/app read\nkv/data/creds/app read\nkv/creds/data/app read", true},
+                {"kv/app/creds", "kv/app/creds read\nkv/data/app/creds read\nkv/app/data/creds read", false},
+                {"team/kv2/data/app", "team/kv2/data/app read", false},
+                {"kv/subkeys/app", "kv/subkeys/app read", false},
                 {"identity/oidc/token/app", "identity/oidc/token/app read", false},
         };
 
@@ -84,7 +87,7 @@ static void reads_are_allowed_where_they_may_lead(void **state)
 static void what_is_sent_by_post_needs_update_alone(void **state)
 {
         static const struct want wants[] = {
-                {"pki_int/sign/notes", "pki_int/sign/notes update", false},
+                {"pki_int/sign/notes", "pki_int/sign/notes update", true},
                 {"ssh/sign/ops", "ssh/sign/ops update", false},
                 {"ssh/creds/otp", "ssh/creds/otp update", true},
                 {"transit/hmac/key", "transit/hmac/key update", false},
