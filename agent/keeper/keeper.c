@@ -23,7 +23,12 @@ struct instant keeper_now(void)
 
 const struct mount *keeper_mount(const struct keeper *k)
 {
-        return k->source && k->source->asks_mount ? mounts_find(&k->all->mounts, k->cfg->spec.path) : NULL;
+        const struct mount *mount;
+
+        if (!k->source || !k->source->asks_mount)
+                return NULL;
+        mount = mounts_find(&k->all->mounts, k->cfg->spec.path);
+        return !mount && k->hidden_epoch == k->all->mounts.epoch + 1 ? &mount_hidden : mount;
 }
 
 /*
@@ -34,6 +39,8 @@ static enum secret_kind kind_by_mount(const struct keeper *k)
 {
         const struct mount *mount = keeper_mount(k);
 
+        if (k->source->creates && !k->source->creates(&k->cfg->spec, mount))
+                return KIND_STATIC;
         return k->source->asks_mount && (!mount || mount_is_static(mount)) ? KIND_STATIC : k->source->kind;
 }
 
@@ -61,7 +68,11 @@ void keeper_guess_kind(struct keeper *k)
 {
         enum secret_kind kind;
 
-        if (!k->cfg || k->kind_known)
+        if (!k->cfg)
+                return;
+        k->life.config.mints = k->source->creates && k->source->creates(&k->cfg->spec, keeper_mount(k));
+        need_budget(k);
+        if (k->kind_known)
                 return;
         kind = kind_by_mount(k);
         if (kind == KIND_STATIC && k->life.has_current && *k->life.current.id != '\0')
@@ -71,12 +82,16 @@ void keeper_guess_kind(struct keeper *k)
 
 static struct life_config life_config_of(const struct config_secret *cfg)
 {
+        const struct source *source;
+
         if (!cfg)
                 return (struct life_config){.grace_usec = GONE_GRACE_USEC};
+        source = source_of(&cfg->spec);
         return (struct life_config){.grace_usec = cfg->grace_usec,
                                     .refresh_usec = cfg->refresh_usec,
                                     .verify_usec = cfg->verify_usec,
-                                    .mints = source_of(&cfg->spec)->mints};
+                                    .mints = source->creates && source->creates(&cfg->spec, NULL),
+                                    .writes = cfg->spec.parameters != NULL};
 }
 
 struct keeper *keeper_new(struct keepers *all, const char *name, const struct config_secret *cfg, loop_fn on_due)
@@ -140,10 +155,10 @@ bool keeper_set_config(struct keeper *k, const struct config_secret *cfg)
         k->cfg = cfg;
         if (!same) {
                 k->source = source_of(&cfg->spec);
-                k->kind_known = false;
-                keeper_guess_kind(k);
+                k->kind_known = k->rechecks_mount = k->tries_config = false;
                 life_on_parameters(&k->life);
         }
+        keeper_guess_kind(k);
         store_set_config(k->all->ctx.store, k->secret, cfg); /* last: it tells the readers */
         return !same || !rights_same(old, cfg);
 }
@@ -170,8 +185,9 @@ void keeper_give_up(struct keeper *k)
         keeper_mint_over(k);
         keymaker_cancel(k->key_job);
         k->key_job = NULL;
-        if (k->asked_about) /* the question is open for the next one */
-                mounts_asked(&k->all->mounts, k->asked_about);
+        if (k->leads_lookup) /* the question is open for the next one */
+                mounts_asked(&k->all->mounts, k->asked_about, false);
+        k->leads_lookup = false;
         k->asked_about = mem_free(k->asked_about);
 }
 

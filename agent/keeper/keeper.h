@@ -40,12 +40,18 @@ struct keeper { /* by size, not by sense, at its end: ten thousand of them are t
         struct spec *asked_for;  /* of the mint: cfg->spec when it was asked */
         struct keypair *key;     /* of the mint, where its source needs one */
         struct key_job *key_job; /* it is being made */
+        uint64_t detour_usec;    /* the back-off to return to if a mount recheck or the other meaning of "config" does not help */
+        unsigned hidden_epoch;   /* 1 + the epoch of the mounts in which its lookup was denied; 0: never */
 
         enum life_why why;        /* of the mint, or of the unpublished version */
         enum life_why saved_wish; /* the open one, as the state has it */
         bool urgent;              /* the mint: nothing valid is served */
         bool mint_holds_token;    /* it counts as a lease of asked_with */
         bool waits_for_mount;     /* somebody else asks about what may be its mount */
+        bool leads_lookup;        /* others wait for its mount lookup */
+        bool rechecks_mount;      /* the known mount may be out of date: it is looked up before the next request */
+        bool mount_is_fresh;      /* the mount was looked up for this very request */
+        bool tries_config;        /* the next read of MOUNT/config is of the KV engine's settings */
         bool kind_known;          /* an answer told, of what is configured */
         bool said_budget;         /* the wait for the budget was told */
         bool unconfirmed;         /* `unpublished` is a saved version that Vault has yet to confirm */

@@ -1,13 +1,17 @@
 /* agent/keeper/keeper_call.c: a request is sent with the current token and a deadline that fits the lease; its failure is told once. */
 #include "agent/keeper/keeper_call.h"
 
+#include <string.h>
+
 #include "agent/login/auth.h"
 #include "agent/rules/token.h"
+#include "agent/vault/vault_error.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
 
 #define TIMEOUT_LEAST_USEC (2 * USEC_PER_SEC)
+#define WARNINGS_MAX       10 /* log lines for one response */
 
 /*
  * A hung request must not cost the lease; 0: the configured one. A renewal or a look-up has half of the time until the last tenth
@@ -54,6 +58,22 @@ bool keeper_call_landed(struct keeper *k, const struct vault_reply *reply)
         life_on_unsent(&k->life, keeper_now());
         keeper_fail(k, "Vault cannot be asked: %s", reply->error);
         return false;
+}
+
+/* We send key_type and key_bits to issue/ in case the role accepts any type. Every other role warns about them. */
+static bool is_about_our_key_type(const struct keeper *k, const char *warning)
+{
+        return k->source == &source_issue && strstr(warning, "key_type") && strstr(warning, "ignored");
+}
+
+void keeper_call_warn(const struct keeper *k, const struct vault_reply *reply)
+{
+        for (size_t i = 0; i < json_array_size(reply->warnings) && i < WARNINGS_MAX; i++) {
+                cleanup_free char *line = vault_error_line(json_string_value(json_array_get(reply->warnings, i)));
+
+                if (*line && !is_about_our_key_type(k, line))
+                        log_warn("%s: warning from Vault: %s", k->name, line);
+        }
 }
 
 /* Without a status where nobody answered. */

@@ -17,6 +17,8 @@ void keeper_call_send(struct keeper *k, struct keeper_ask *ask, link_fn fn); /* 
 bool keeper_call_landed(struct keeper *k, const struct vault_reply *reply);
 /* Whoever retries says so: what failed, why, what is served meanwhile, when the next try is (CLOCK_BOOTTIME). */
 void keeper_call_failed(struct keeper *k, const char *what, const struct vault_reply *reply, uint64_t next_usec);
+/* Log the warnings of a successful response, one line each. */
+void keeper_call_warn(const struct keeper *k, const struct vault_reply *reply);
 char *keeper_call_failure(const struct vault_reply *reply); /* new: "permission denied (403)" */
 
 #endif

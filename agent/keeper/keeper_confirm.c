@@ -161,7 +161,7 @@ void keeper_confirm_answer(struct keeper *k, const struct vault_reply *reply)
         if (!k->unconfirmed || reply->outcome != VAULT_OK || k->life.current.gone || k->unpublished->made_for)
                 return;
         /* A fetch that brought other content has replaced the withheld version by now. */
-        if (is_check || (is_fetch && k->life.kind == KIND_STATIC && !k->error))
+        if (is_check || (is_fetch && k->life.kind == KIND_STATIC && !k->error && !k->rechecks_mount))
                 k->unconfirmed = false;
 }
 

@@ -25,6 +25,10 @@ static void renewed(struct keeper *k, const struct vault_reply *reply)
         lease = life_find(&k->life, number);
         if (lease && reply->outcome != VAULT_OK)
                 keeper_call_failed(k, "renewing the lease", reply, lease->renew_usec);
+        if (lease == &k->life.current && reply->warnings && !lease->warned) {
+                k->life.current.warned = true;
+                keeper_call_warn(k, reply);
+        }
         if (lease)
                 keeper_save(k);
 }

@@ -34,11 +34,24 @@ static char *with_likely_path(const struct keeper *k, const struct vault_reply *
         return mem_printf("%s; on KV version 2 it is %.*s/data%s", reply->error, (int)(rest - path), path, rest);
 }
 
+/* Return: new: the error, with the setting that causes it; NULL: the error is not about the key. */
+static char *with_key_type(const struct keeper *k, const struct vault_reply *reply)
+{
+        if (!k->cfg || !k->cfg->spec.certificate || reply->outcome != VAULT_REFUSED ||
+            (!strstr(reply->error, "requires keys of type") && !strstr(reply->error, "-bit key")))
+                return NULL;
+        return mem_printf("%s; key_type is \"%s\": set key_type in the certificate block to a type and size that the "
+                          "role accepts",
+                          reply->error, key_type_texts[k->cfg->spec.certificate->key_type]);
+}
+
 static void mint_failed(struct keeper *k, const struct vault_reply *reply, const char *what)
 {
         cleanup_free char *hint = with_likely_path(k, reply);
         struct vault_reply told = *reply;
 
+        if (!hint)
+                hint = with_key_type(k, reply);
         if (hint)
                 told.error = hint;
         if (reply->turned_away)
@@ -100,6 +113,60 @@ static bool has_same_content(const struct keeper *k, const struct secret *data)
         return current && !current->before && k->source->same && k->source->same(keeper_mount(k), current->data, data);
 }
 
+/*
+ * On KV version 2, MOUNT/config may be the short form of a secret or the engine's own settings. The secret is tried first. Once
+ * either has been served the meaning is fixed, so that deleting the secret does not put the settings in its place.
+ */
+static bool reads_config(const struct keeper *k)
+{
+        const struct store_version *v;
+
+        if (!spec_is_read(k->asked_for) || !mount_is_kv2_config(keeper_mount(k), k->asked_for->path))
+                return false;
+        v = keeper_current(k);
+        return k->tries_config ||
+               (v && !v->before && !v->envelope && strstr(secret_bytes(v->data), "\"delete_version_after\":"));
+}
+
+/* The mount that a source adapts the path and the response to. NULL: both are taken as they are. */
+static const struct mount *mount_for_source(const struct keeper *k)
+{
+        return reads_config(k) ? NULL : keeper_mount(k);
+}
+
+static void take_lifetime(struct keeper *k, const struct source_content *c)
+{
+        life_on_lifetime(&k->life, keeper_now(), c->ttl_usec,
+                         c->expires ? usec_add(c->grant.asked_usec, c->ttl_usec) : USEC_NEVER);
+}
+
+/* Steals envelope. Metadata is not content, so it makes no new version, but templates and /v1 readers see it. */
+static void take_metadata(struct keeper *k, struct secret *envelope)
+{
+        const struct secret *old = keeper_current(k)->envelope;
+
+        if (old && envelope ? secret_equal(old, envelope) : old == envelope) {
+                secret_free(envelope);
+        } else if (k->unpublished) {
+                secret_free(k->unpublished->envelope);
+                k->unpublished->envelope = envelope;
+        } else {
+                store_update_envelope(k->all->ctx.store, k->secret, envelope);
+                keeper_save(k);
+        }
+}
+
+/* Return: new: the response's warnings as JSON; NULL: none. */
+static char *warnings_of(const struct vault_reply *reply)
+{
+        size_t len = reply->warnings ? json_dumpb(reply->warnings, NULL, 0, JSON_COMPACT) : 0;
+        char *text = len > 0 ? mem_new(len + 1) : NULL;
+
+        if (text)
+                json_dumpb(reply->warnings, text, len, JSON_COMPACT);
+        return text;
+}
+
 static void begin_life(struct keeper *k, const struct source_content *c)
 {
         struct instant now = keeper_now();
@@ -107,6 +174,7 @@ static void begin_life(struct keeper *k, const struct source_content *c)
 
         if (c->kind == KIND_STATIC) {
                 life_on_read(&k->life, now, c->change_usec);
+                take_lifetime(k, c);
                 return;
         }
         life_on_content(&k->life, now, &c->grant);
@@ -124,6 +192,7 @@ static void take_content(struct keeper *k, const struct vault_reply *reply, cons
         *k->unpublished = (struct store_version){.data = c->data,
                                                  .envelope = c->envelope,
                                                  .request_id = mem_strdup(reply->request_id),
+                                                 .warnings = warnings_of(reply),
                                                  .lease_usec = c->grant.duration_usec};
         metric_inc(k->all->rotations, 1, k->name, life_why_text(k->why));
         log_info("%s: version %llu (%s, %s)%s", k->name, (unsigned long long)k->life.current.number,
@@ -156,7 +225,7 @@ static int read_content(const struct keeper *k, const struct vault_reply *reply,
                         char **ret_error)
 {
         const struct source_answer answer = {
-                .name = k->name, .spec = k->asked_for, .reply = reply, .key = k->key, .mount = keeper_mount(k)};
+                .name = k->name, .spec = k->asked_for, .reply = reply, .key = k->key, .mount = mount_for_source(k)};
 
         *ret = (struct source_content){.grant = {.id = reply->lease_id, .token = k->asked_with}};
         if (reply->data && !tells_own_token(k, reply->data))
@@ -165,11 +234,26 @@ static int read_content(const struct keeper *k, const struct vault_reply *reply,
         return -1;
 }
 
+/* A mount that is known as something else has answered like KV version 2. Only Vault can say whether that is a stored copy. */
+static bool contradicts_mount(const struct keeper *k, const struct vault_reply *reply)
+{
+        const struct mount *mount = keeper_mount(k);
+
+        return mount && !mount->hidden && mount->kv_version != 2 && !k->mount_is_fresh && reply->looks_kv2 &&
+               spec_is_read(k->asked_for) && *reply->lease_id == '\0' && !has_same_content(k, reply->data_text);
+}
+
 static void on_content(struct keeper *k, const struct vault_reply *reply)
 {
         struct source_content content;
         char *error = NULL;
 
+        if (contradicts_mount(k, reply)) {
+                k->rechecks_mount = true;
+                k->detour_usec = 0;
+                life_on_mint_aborted(&k->life, keeper_now(), 0);
+                return;
+        }
         if (read_content(k, reply, &content, &error) < 0) {
                 mint_unusable(k, reply, error);
                 return;
@@ -180,11 +264,13 @@ static void on_content(struct keeper *k, const struct vault_reply *reply)
         keeper_set_kind(k, content.kind);
         if (content.kind == KIND_STATIC && has_same_content(k, content.data)) {
                 life_on_same(&k->life, keeper_now(), content.change_usec);
+                take_lifetime(k, &content);
                 secret_free(content.data);
-                secret_free(content.envelope);
+                take_metadata(k, content.envelope);
                 return;
         }
         take_content(k, reply, &content);
+        keeper_call_warn(k, reply);
 }
 
 static void on_unwanted(struct keeper *k, const struct vault_reply *reply)
@@ -209,6 +295,33 @@ static void lose_deleted(struct keeper *k, const struct vault_reply *reply)
                 k->life.current.gone = true;
 }
 
+static bool is_absent(const struct vault_reply *reply)
+{
+        return reply->outcome == VAULT_NOT_FOUND || reply->outcome == VAULT_FORBIDDEN;
+}
+
+/*
+ * A path that is absent may have been built on a wrong assumption: the mount has been replaced or has become KV version 2, or
+ * "config" meant the engine's settings. Check that now instead of after the back-off.
+ */
+static void plan_detour(struct keeper *k, const struct vault_reply *reply)
+{
+        const struct mount *mount = keeper_mount(k);
+        const char *path = k->asked_for->path;
+
+        if (!mount || mount->hidden || !is_absent(reply))
+                return;
+        if (!k->wanted && !k->life.has_current && k->refreshed_usec == 0 && spec_is_read(&k->cfg->spec) &&
+            mount_is_kv2_config(mount, path))
+                k->tries_config = true;
+        if (!k->mount_is_fresh && (reply->outcome == VAULT_NOT_FOUND || mount_is_static(mount)))
+                k->rechecks_mount = mounts_may_recheck(&k->all->mounts, path, clock_boottime_usec());
+        if (!k->tries_config && !k->rechecks_mount)
+                return;
+        k->detour_usec = k->life.mint_retry_usec;
+        k->life.mint_retry_usec = 0;
+}
+
 static void minted(struct keeper *k, const struct vault_reply *reply)
 {
         bool wanted = is_wanted(k), sent = keeper_call_landed(k, reply);
@@ -220,6 +333,8 @@ static void minted(struct keeper *k, const struct vault_reply *reply)
                 on_content(k, reply);
         } else if (reply->outcome == VAULT_OK) {
                 on_unwanted(k, reply);
+        } else if (k->tries_config && is_absent(reply)) { /* the error of the first attempt stands */
+                life_on_mint_aborted(&k->life, keeper_now(), k->detour_usec);
         } else {
                 discard_lease(k, reply);
                 if (made_token(k, reply->auth.token)) {
@@ -230,6 +345,11 @@ static void minted(struct keeper *k, const struct vault_reply *reply)
                 if (wanted)
                         lose_deleted(k, reply);
         }
+        if (k->tries_config)
+                k->tries_config = false;
+        else if (sent && wanted)
+                plan_detour(k, reply);
+        k->mount_is_fresh = false;
         if (k->life.in_flight_drew && (!sent || reply->outcome != VAULT_OK))
                 keeper_save(k); /* a draw that was given back would be lost over a restart */
         if (!wanted)
@@ -268,7 +388,7 @@ static enum link_class class_of(const struct keeper *k)
 
 static enum keeper_mint ask(struct keeper *k, struct instant now, struct keeper_ask *ret)
 {
-        const struct source_question question = {.spec = k->asked_for, .key = k->key, .mount = keeper_mount(k)};
+        const struct source_question question = {.spec = k->asked_for, .key = k->key, .mount = mount_for_source(k)};
         char *error = NULL;
 
         *ret = (struct keeper_ask){.class = class_of(k), .answered = minted, .holds_token = true};
@@ -313,7 +433,6 @@ static void wake_waiting(struct keepers *all)
                         continue;
                 k->waits_for_mount = false;
                 k->life.mint_retry_usec = 0;
-                keeper_guess_kind(k);
                 loop_timer_at(k->timer, now.boot_usec);
         }
 }
@@ -325,23 +444,57 @@ static bool is_unanswered(const struct vault_reply *reply)
                reply->outcome == VAULT_THROTTLED || (reply->outcome == VAULT_UNREACHABLE && reply->status == 0);
 }
 
+/* Everything under a mount that has changed is of an unknown kind again, and what failed there is retried now. */
+static void on_mount_changed(struct keepers *all, const struct mount *mount)
+{
+        log_info("the mount at %s has changed; reading its secrets again", mount->path);
+        for (struct keeper *k = all->first; k; k = k->next) {
+                if (k->finished || keeper_mount(k) != mount)
+                        continue;
+                k->kind_known = k->kind_known && k->life.kind != KIND_STATIC;
+                k->life.mint_retry_usec = 0;
+                loop_timer_in(k->timer, 0);
+        }
+}
+
+/* Return: is the mount known now? A denied recheck keeps what was known. */
+static bool learn_mount(struct keeper *k, const struct vault_reply *reply)
+{
+        struct mounts *mounts = &k->all->mounts;
+        cleanup_json json_t *before = mount_save(mounts_find(mounts, k->asked_about)), *after = NULL;
+        const struct mount *mount;
+
+        if (reply->outcome != VAULT_OK ||
+            !mounts_learn(mounts, k->asked_about, reply->mount_path, reply->mount_type, reply->kv_version))
+                return before != NULL;
+        mount = mounts_find(mounts, k->asked_about);
+        after = mount_save(mount);
+        if (before && !json_equal(before, after))
+                on_mount_changed(k->all, mount);
+        return true;
+}
+
 static void mount_told(struct keeper *k, const struct vault_reply *reply)
 {
         struct mounts *mounts = &k->all->mounts;
-        bool sent = keeper_call_landed(k, reply), wanted = is_wanted(k);
+        bool sent = keeper_call_landed(k, reply), wanted = is_wanted(k), denied = false;
 
-        mounts_asked(mounts, k->asked_about);
         if (sent && is_unanswered(reply)) {
                 mint_failed(k, reply, "asking what is mounted there");
         } else if (sent) {
-                if (reply->outcome == VAULT_OK)
-                        mounts_add(mounts, reply->mount_path, reply->mount_type, reply->kv_version);
-                if (reply->outcome != VAULT_OK || !mounts_find(mounts, k->asked_about)) /* or it is asked for ever */
-                        mounts_hide(mounts, k->asked_about);
-                life_on_mint_aborted(&k->life, keeper_now(), 0);
-                k->waits_for_mount = true;
-                wake_waiting(k->all);
+                life_on_mint_aborted(&k->life, keeper_now(),
+                                     k->rechecks_mount && !k->tries_config ? k->detour_usec : 0);
+                denied = !learn_mount(k, reply);
+                if (denied && wanted) /* only for this path: its neighbour may be on another mount */
+                        k->hidden_epoch = mounts->epoch + 1;
+                k->mount_is_fresh = wanted && k->life.mint_retry_usec == 0;
+                k->rechecks_mount = false;
+                if (k->leads_lookup)
+                        wake_waiting(k->all);
         }
+        if (k->leads_lookup)
+                mounts_asked(mounts, k->asked_about, denied);
+        k->leads_lookup = false;
         k->asked_about = mem_free(k->asked_about);
         if (!wanted)
                 life_on_parameters(&k->life);
@@ -349,11 +502,14 @@ static void mount_told(struct keeper *k, const struct vault_reply *reply)
 
 static enum keeper_mint ask_mount(struct keeper *k, struct instant now, struct keeper_ask *ret)
 {
-        if (!mounts_ask(&k->all->mounts, k->cfg->spec.path)) {
+        enum mounts_turn turn = k->rechecks_mount ? MOUNTS_ALONE : mounts_ask(&k->all->mounts, k->cfg->spec.path);
+
+        if (turn == MOUNTS_WAIT) {
                 k->waits_for_mount = true;
                 life_on_mint_aborted(&k->life, now, now.boot_usec + MOUNT_WAIT_USEC);
                 return KEEPER_MINT_OVER;
         }
+        k->leads_lookup = turn == MOUNTS_FIRST;
         k->asked_about = mem_strdup(k->cfg->spec.path);
         *ret = (struct keeper_ask){.class = class_of(k), .answered = mount_told};
         vault_request_mount(&ret->request, k->asked_about);
@@ -367,7 +523,7 @@ enum keeper_mint keeper_mint_begin(struct keeper *k, struct instant now, const s
         k->urgent = action->urgent;
         spec_free(k->asked_for);
         k->asked_for = spec_copy(&k->cfg->spec);
-        if (k->source->asks_mount && !keeper_mount(k))
+        if (k->source->asks_mount && (!keeper_mount(k) || k->rechecks_mount))
                 return ask_mount(k, now, ret);
         return k->source->needs_key ? KEEPER_MINT_KEY : ask(k, now, ret);
 }

@@ -112,6 +112,10 @@ static void pack_version(const struct keeper *k, const struct store_version *v, 
         set_text(top, "envelope", v->envelope);
         if (v->request_id)
                 json_object_set_new(top, "request_id", json_string(v->request_id));
+        if (v->warnings)
+                json_object_set_new(top, "warnings", json_string(v->warnings));
+        if (k->life.config.writes && k->life.ttl_usec > 0)
+                set_time(top, "ttl_usec", k->life.ttl_usec);
         json_object_set_new(top, "rights", rights_save(v->before ? v->before : rights));
         json_object_set_new(top, "identity", json_string(identity));
         rights_free(rights);
@@ -205,6 +209,7 @@ static void publish_saved(struct keeper *k, const json_t *top, struct secret *da
         struct store_version v = {.data = data,
                                   .envelope = text_of(top, "envelope"),
                                   .made_for = spec_parse(identity ? identity : ""),
+                                  .warnings = mem_strdup(json_str(top, "warnings")),
                                   .request_id = mem_strdup(json_str(top, "request_id"))};
 
         json_u64(top, "lease_usec", &v.lease_usec);
@@ -238,6 +243,7 @@ static void load_current(struct keeper *k, const json_t *top)
         }
         if (*l.id != '\0' && l.end_wall_usec == USEC_NEVER)
                 l.verify_usec = 0; /* is it still alive? Asked as soon as Vault allows */
+        json_u64(top, "ttl_usec", &k->life.ttl_usec);
         life_adopt_current(&k->life, now, &l);
         if (lease_end_usec(&k->life.current, now) <= now.boot_usec) { /* nobody gets it: the first step loses it */
                 secret_free(data);

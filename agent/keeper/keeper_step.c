@@ -204,8 +204,12 @@ static void finish(struct keeper *k)
 static bool do_next(struct keeper *k)
 {
         struct instant now = keeper_now();
-        struct life_action action = life_next(&k->life, now);
+        struct life_action action;
 
+        /* Another secret's lookup may have revealed the mount since the last step, and with it the need for the budget. */
+        if (k->life.in_flight == LIFE_WAIT)
+                keeper_guess_kind(k);
+        action = life_next(&k->life, now);
         switch (action.step) {
         case LIFE_WAIT: wait(k, &action, now); return false;
         case LIFE_LOSE: lose(k, action.why); return true;

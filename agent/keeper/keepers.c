@@ -206,7 +206,7 @@ void keepers_on_token(struct keepers *all, struct token *t)
                 k->life.no_look_ups = false;
                 if (t->is_new_identity) { /* it has other permissions: retry and read again at once */
                         k->life.mint_retry_usec = 0;
-                        if (k->life.kind == KIND_STATIC && !life_mints(&k->life))
+                        if (!life_mints(&k->life) && !k->life.config.writes)
                                 k->life.refresh_usec = usec_min(k->life.refresh_usec, now.boot_usec);
                 }
                 if (!k->life.has_current || *c->id == '\0' || c->token == t)

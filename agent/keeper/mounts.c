@@ -4,6 +4,12 @@
 #include <string.h>
 
 #include "common/mem.h"
+#include "common/parse.h"
+
+#define RECHECK_USEC (10 * USEC_PER_SEC)
+
+static char nothing[] = "";
+const struct mount mount_hidden = {.path = nothing, .type = nothing, .hidden = true};
 
 static bool begins_with(const char *path, const char *folder)
 {
@@ -21,40 +27,18 @@ static const char *behind(const struct mount *mount, const char *path)
         return path + strnlen(path, strlen(mount->path));
 }
 
-const struct mount *mounts_find(const struct mounts *m, const char *path)
+static struct mount *find(const struct mounts *m, const char *path)
 {
-        const struct mount *best = NULL;
+        struct mount *mount = m->list;
 
-        for (const struct mount *mount = m->list; mount; mount = mount->next) {
-                if (!mount->asked && lies_under(path, mount->path) &&
-                    (!best || strlen(mount->path) > strlen(best->path)))
-                        best = mount;
-        }
-        return best;
-}
-
-/* new: "a/" of "a/b/c" */
-static char *first_segment(const char *path)
-{
-        return mem_printf("%.*s/", (int)strcspn(path, "/"), path);
-}
-
-static struct mount *add(struct mounts *m, const char *path, const char *type)
-{
-        struct mount *mount = mem_new(sizeof(*mount));
-
-        *mount = (struct mount){.next = m->list, .path = mem_strdup(path), .type = mem_strdup(type)};
-        m->list = mount;
+        while (mount && !lies_under(path, mount->path))
+                mount = mount->next;
         return mount;
 }
 
-static struct mount **place_of(struct mounts *m, const char *path)
+const struct mount *mounts_find(const struct mounts *m, const char *path)
 {
-        struct mount **place = &m->list;
-
-        while (*place && strcmp((*place)->path, path) != 0)
-                place = &(*place)->next;
-        return place;
+        return find(m, path);
 }
 
 static void remove_at(struct mount **place)
@@ -67,50 +51,90 @@ static void remove_at(struct mount **place)
         mem_free(mount);
 }
 
-bool mounts_ask(struct mounts *m, const char *path)
+/* Mounts cannot be nested, so whatever overlaps the new one is out of date. */
+static void add(struct mounts *m, const char *path, const char *type, unsigned kv_version)
+{
+        struct mount *mount = mem_new(sizeof(*mount));
+
+        *mount = (struct mount){.path = mem_strdup(path), .type = mem_strdup(type), .kv_version = kv_version};
+        for (struct mount **place = &m->list; *place;) {
+                if (begins_with((*place)->path, path) || begins_with(path, (*place)->path)) {
+                        mount->recheck_usec = (*place)->recheck_usec;
+                        remove_at(place);
+                } else {
+                        place = &(*place)->next;
+                }
+        }
+        mount->next = m->list;
+        m->list = mount;
+}
+
+static char *first_segment(const char *path)
+{
+        return mem_strndup(path, strcspn(path, "/"));
+}
+
+enum mounts_turn mounts_ask(struct mounts *m, const char *path)
 {
         cleanup_free char *segment = first_segment(path);
-        const struct mount *there = *place_of(m, segment);
+        const json_t *in_flight = json_object_get(m->segments, segment);
 
-        if (there && there->asked)
+        if (in_flight)
+                return json_is_true(in_flight) ? MOUNTS_WAIT : MOUNTS_ALONE;
+        if (!m->segments)
+                m->segments = json_object();
+        json_object_set_new_nocheck(m->segments, segment, json_true());
+        return MOUNTS_FIRST;
+}
+
+void mounts_asked(struct mounts *m, const char *path, bool denied)
+{
+        cleanup_free char *segment = first_segment(path);
+
+        if (denied)
+                json_object_set_new_nocheck(m->segments, segment, json_false());
+        else
+                json_object_del(m->segments, segment);
+}
+
+/*
+ * Vault names an auth mount of the login's namespace without "auth/". It names a mount of a child namespace from the root
+ * namespace: after a login to "admin", the mount of "team/kv/app" is "admin/team/kv/".
+ */
+bool mounts_learn(struct mounts *m, const char *path, const char *name, const char *type, unsigned kv_version)
+{
+        cleanup_free char *auth = mem_printf("auth/%s", name);
+        const char *own = lies_under(path, auth) ? auth : name;
+
+        while (*own && !lies_under(path, own)) {
+                own += strcspn(own, "/");
+                own += *own == '/';
+        }
+        if (*own)
+                add(m, own, type, kv_version);
+        return *own != '\0';
+}
+
+bool mounts_may_recheck(struct mounts *m, const char *path, uint64_t now_usec)
+{
+        struct mount *mount = find(m, path);
+
+        if (!mount || now_usec < mount->recheck_usec)
                 return false;
-        add(m, segment, "")->asked = true;
+        mount->recheck_usec = now_usec + RECHECK_USEC;
         return true;
-}
-
-void mounts_asked(struct mounts *m, const char *path)
-{
-        cleanup_free char *segment = first_segment(path);
-        struct mount **place = place_of(m, segment);
-
-        if (*place && (*place)->asked)
-                remove_at(place);
-}
-
-void mounts_add(struct mounts *m, const char *path, const char *type, unsigned kv_version)
-{
-        struct mount **place = place_of(m, path);
-
-        if (*place)
-                remove_at(place);
-        add(m, path, type)->kv_version = kv_version;
-}
-
-void mounts_hide(struct mounts *m, const char *path)
-{
-        cleanup_free char *segment = first_segment(path);
-
-        if (!*place_of(m, segment))
-                add(m, segment, "")->hidden = true;
 }
 
 void mounts_forget_hidden(struct mounts *m)
 {
-        for (struct mount **place = &m->list; *place;) {
-                if ((*place)->hidden)
-                        remove_at(place);
-                else
-                        place = &(*place)->next;
+        const char *segment;
+        json_t *in_flight;
+        void *next;
+
+        m->epoch++;
+        json_object_foreach_safe (m->segments, next, segment, in_flight) {
+                if (json_is_false(in_flight))
+                        json_object_del(m->segments, segment);
         }
 }
 
@@ -118,6 +142,8 @@ void mounts_done(struct mounts *m)
 {
         while (m->list)
                 remove_at(&m->list);
+        json_decref(m->segments);
+        m->segments = NULL;
 }
 
 bool mount_is_static(const struct mount *mount)
@@ -127,7 +153,13 @@ bool mount_is_static(const struct mount *mount)
 
 bool mount_is_kv2_data(const struct mount *mount, const char *path)
 {
-        return mount && mount->kv_version == 2 && !begins_with(behind(mount, path), "metadata/");
+        return mount && mount->kv_version == 2 && !begins_with(behind(mount, path), "metadata/") &&
+               !begins_with(behind(mount, path), "subkeys/");
+}
+
+bool mount_is_kv2_config(const struct mount *mount, const char *path)
+{
+        return mount && mount->kv_version == 2 && strcmp(behind(mount, path), "config") == 0;
 }
 
 char *mount_api_path(const struct mount *mount, const char *path, const char *verb)
@@ -136,7 +168,7 @@ char *mount_api_path(const struct mount *mount, const char *path, const char *ve
         bool lists_top = strcmp(verb, "metadata") == 0 && strcmp(rest, verb) == 0;
 
         if (!mount || mount->kv_version != 2 || lists_top || begins_with(rest, "data/") ||
-            begins_with(rest, "metadata/"))
+            begins_with(rest, "metadata/") || (strcmp(verb, "data") == 0 && begins_with(rest, "subkeys/")))
                 return mem_strdup(path);
         return mem_printf("%s%s/%s", mount->path, verb, rest);
 }
@@ -156,5 +188,5 @@ void mounts_load(struct mounts *m, const json_t *saved, const char *path)
 
         if (mount_path && type && lies_under(path, mount_path) && json_u64(saved, "kv_version", &version) &&
             version <= 2)
-                mounts_add(m, mount_path, type, (unsigned)version);
+                add(m, mount_path, type, (unsigned)version);
 }

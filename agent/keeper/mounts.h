@@ -3,32 +3,46 @@
 #define AGENT_MOUNTS_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "common/json.h"
 
 struct mount {
         struct mount *next;
-        char *path;          /* "kv/"; of a hidden one the first segment of what was asked about */
-        char *type;          /* "kv", "database"; "" where it is hidden */
-        unsigned kv_version; /* 1, 2; 0: no KV */
-        bool asked;          /* the question is on its way */
-        bool hidden;         /* Vault does not tell: answers speak for themselves */
+        char *path;            /* "kv/", as the paths of secrets begin */
+        char *type;            /* "kv", "database"; "" if it is hidden */
+        uint64_t recheck_usec; /* CLOCK_BOOTTIME: it is not looked up again before then */
+        unsigned kv_version;   /* 1, 2; 0: no KV */
+        bool hidden;           /* Vault does not tell: answers speak for themselves */
 };
 
 struct mounts {
         struct mount *list;
+        json_t *segments; /* by first path segment: true while a lookup is in flight, false after a denied one */
+        unsigned epoch;   /* counts mounts_forget_hidden(): a denied lookup is remembered for one epoch */
 };
 
-const struct mount *mounts_find(const struct mounts *m, const char *path); /* borrowed: the longest above path; NULL: not asked yet */
-bool mounts_ask(struct mounts *m, const char *path);  /* false: somebody asks already, about something that may be the same mount */
-void mounts_asked(struct mounts *m, const char *path); /* the question about path is over, however */
-void mounts_add(struct mounts *m, const char *path, const char *type, unsigned kv_version);
-void mounts_hide(struct mounts *m, const char *path);
+enum mounts_turn {
+        MOUNTS_WAIT,   /* another lookup may be about the same mount */
+        MOUNTS_FIRST,  /* others wait for this lookup: call mounts_asked() when it is over */
+        MOUNTS_ALONE,  /* a lookup nearby was denied, which says nothing about this path: nobody waits */
+};
+
+extern const struct mount mount_hidden;
+
+const struct mount *mounts_find(const struct mounts *m, const char *path); /* borrowed; NULL: not known */
+enum mounts_turn mounts_ask(struct mounts *m, const char *path);
+void mounts_asked(struct mounts *m, const char *path, bool denied);
+/* Record Vault's response to a lookup of path. Return: false if the mount that it names does not contain path. */
+bool mounts_learn(struct mounts *m, const char *path, const char *name, const char *type, unsigned kv_version);
+/* May the known mount of path be looked up again now? True at most once in 10 s, however many of its secrets fail. */
+bool mounts_may_recheck(struct mounts *m, const char *path, uint64_t now_usec);
 void mounts_forget_hidden(struct mounts *m);
 void mounts_done(struct mounts *m);
 
 bool mount_is_static(const struct mount *mount); /* surely: nothing that is read there makes a lease */
 bool mount_is_kv2_data(const struct mount *mount, const char *path); /* is path one of a secret's content? */
+bool mount_is_kv2_config(const struct mount *mount, const char *path); /* MOUNT/config: a secret, or the engine's settings */
 /* new: path as it is asked for: of KV version 2 with `verb` ("data", "metadata") behind the mount, where path leaves it out. mount: NULL: as written */
 char *mount_api_path(const struct mount *mount, const char *path, const char *verb);
 

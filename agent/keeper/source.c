@@ -2,9 +2,13 @@
 #include "agent/keeper/source.h"
 
 #include <errno.h>
+#include <string.h>
 
+#include "agent/keeper/mounts.h"
 #include "common/clock.h"
 #include "common/mem.h"
+
+#define TTL_MAX_S (10 * 365 * 86400ULL)
 
 static const struct source *const sources[] = {
         &source_sign,  /* a certificate, of .../sign/ROLE */
@@ -23,6 +27,32 @@ const struct source *source_of(const struct spec *spec)
         return sources[i];
 }
 
+/* Credentials that expire without a lease, by their fields. A role's settings have the TTL but not the credential. */
+static const struct {
+        const char *credential, *ttl;
+} expiring[] = {
+        {"secret_id", "secret_id_ttl"}, /* AppRole */
+        {"token", "ttl"},               /* identity tokens */
+        {"token", "token_ttl"},         /* Google Cloud access tokens */
+};
+
+/* KV may hold a copy of any credential. Version 1 reports a secret's "ttl" field as lease_duration. */
+static void take_lifetime(const struct source_answer *a, struct source_content *ret)
+{
+        bool is_stored = mount_is_static(a->mount) || strcmp(a->reply->mount_type, "kv") == 0;
+        uint64_t ttl;
+
+        ret->ttl_usec = a->reply->lease_usec;
+        for (size_t i = 0; !is_stored && i < array_len(expiring); i++) {
+                if (json_str(a->reply->data, expiring[i].credential) &&
+                    json_u64(a->reply->data, expiring[i].ttl, &ttl) && ttl > 0) {
+                        ret->ttl_usec = usec_min(ttl, TTL_MAX_S) * USEC_PER_SEC;
+                        ret->expires = true;
+                        return;
+                }
+        }
+}
+
 int source_take_lease(const struct source_answer *answer, struct source_content *ret, char **ret_error)
 {
         const struct vault_reply *reply = answer->reply;
@@ -36,5 +66,7 @@ int source_take_lease(const struct source_answer *answer, struct source_content 
         ret->grant.asked_usec = reply->asked_usec;
         ret->grant.duration_usec = reply->lease_usec;
         ret->grant.renewable = reply->renewable;
+        if (!has_lease)
+                take_lifetime(answer, ret);
         return 0;
 }

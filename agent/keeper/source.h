@@ -36,6 +36,8 @@ struct source_content {
         struct secret *envelope;  /* new: KV version 2: data with metadata; NULL */
         struct lease_grant grant; /* id and token are the caller's */
         uint64_t change_usec;     /* static: after that long Vault changes it (rule 11); 0: unknown */
+        uint64_t ttl_usec;        /* static: the lifetime that the response states; 0: none */
+        bool expires;             /* the value stops working after ttl_usec, which is otherwise only advice */
 };
 
 struct source {
@@ -46,9 +48,10 @@ struct source {
         int (*read)(const struct source_answer *answer, struct source_content *ret, char **ret_error);
         /* is it the same content? NULL: it is always new. mount: NULL: not known */
         bool (*same)(const struct mount *mount, const struct secret *a, const struct secret *b);
+        /* Can a request create a credential even without a lease? Then it uses the mint budget. NULL: no. mount: NULL: not known */
+        bool (*creates)(const struct spec *spec, const struct mount *mount);
         enum secret_kind kind; /* until an answer tells */
         bool needs_key;        /* a private key is made before it is asked */
-        bool mints;            /* each answer is made anew, with a lease or without: it draws on the budget */
         bool asks_mount;       /* what is mounted there says more about the kind: that is asked first */
 };
 

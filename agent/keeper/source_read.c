@@ -37,7 +37,7 @@ static uint64_t change_usec(const struct mount *mount, const json_t *data)
 
         if (!counts_down(mount, data) || !json_u64(data, "ttl", &ttl))
                 return 0;
-        return (ttl > 0 ? usec_min(ttl, STATIC_TTL_MAX_S) : 1) * USEC_PER_SEC;
+        return ttl > 0 ? usec_min(ttl, STATIC_TTL_MAX_S) * USEC_PER_SEC : 1; /* 0: the rotation is due now */
 }
 
 /* The mount says so. Where Vault hides that from us, the answer's shape does: it has all that one of KV version 2 has. */

@@ -89,12 +89,35 @@ static bool same(const struct mount *mount, const struct secret *a, const struct
         return secret_equal(a, b);
 }
 
+/* Engines that only compute or store are known by their type, or else by the operation. Any other write may create a credential. */
+static bool creates(const struct spec *spec, const struct mount *mount)
+{
+        static const char *const engines[] = {"transit", "transform", "gcpkms", "system", "ns_system"};
+        static const char *const operations[] = {"encrypt", "decrypt", "rewrap", "hmac",
+                                                 "verify",  "hash",    "encode", "decode"};
+        static const char *const queries[] = {"/secret-id/lookup", "/secret-id-accessor/lookup", "identity/lookup/",
+                                              "identity/oidc/introspect"};
+
+        if (mount_is_static(mount))
+                return false;
+        for (size_t i = 0; mount && i < array_len(engines); i++)
+                if (strcmp(mount->type, engines[i]) == 0)
+                        return strstr(spec->path, "/datakey/") != NULL;
+        for (size_t i = 0; i < array_len(queries); i++)
+                if (strstr(spec->path, queries[i]))
+                        return false;
+        for (size_t i = 0; !strstr(spec->path, "auth/") && i < array_len(operations); i++)
+                if (spec_verb_is(spec, operations[i]))
+                        return false;
+        return true;
+}
+
 const struct source source_write = {
         .takes = takes,
         .build = build,
         .read = read_answer,
         .same = same,
         .kind = KIND_DYNAMIC,
-        .mints = true,
+        .creates = creates,
         .asks_mount = true,
 };

@@ -41,7 +41,7 @@ static void on_store(struct store_secret *s, enum store_change change, void *arg
                 loop_timer_in(all->commands, 0);
         if (change == STORE_FAILING)
                 render_wants_tell(all->wants, s, false, render_on_failing);
-        if (store_is_stopping(s) || (change != STORE_NEW && change != STORE_LOST))
+        if (store_is_stopping(s) || (change != STORE_NEW && change != STORE_METADATA && change != STORE_LOST))
                 return;
         render_wants_tell(all->wants, s, store_is_removed(s), render_on_changed);
         if (render_wants_have_idle(all->wants))

@@ -40,6 +40,7 @@ static void fill(const struct template_ask *ask, const struct store_version *v, 
 
         *ret = (struct template_reply){.request_id = v->request_id,
                                        .lease_id = v->lease_id,
+                                       .warnings = v->warnings,
                                        .lease_duration = v->lease_usec / USEC_PER_SEC,
                                        .renewable = v->renewable};
         if (ask->kind == TEMPLATE_WRITE && !v->request_id)

@@ -32,6 +32,7 @@ struct lease {
         bool acked, rejected; /* by its consumers */
         uint8_t held;         /* a bit for each kind of holder, store.h: what has it is kept until it has another */
         bool unnamed;         /* somebody without a name was given it: nothing shortens its g */
+        bool warned;          /* the warnings of a renewal were logged */
         bool revoke_refused;  /* 403: left to its end (rule 16) */
         uint64_t revoke_usec; /* once replaced: when g is over, or the next try */
         struct backoff revoke_backoff;

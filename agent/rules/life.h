@@ -56,6 +56,7 @@ struct life_action {
 struct life_config {
         uint64_t grace_usec, refresh_usec, verify_usec;
         bool mints; /* also what has no lease is made anew by each request: it draws on the budget */
+        bool writes; /* it is fetched by a POST, which a restart or a single reject must not repeat */
 };
 
 struct life { /* by size, not by sense: ten thousand of them are to be small */
@@ -75,6 +76,7 @@ struct life { /* by size, not by sense: ten thousand of them are to be small */
         uint64_t refresh_usec; /* static: the next reading */
         uint64_t change_usec;  /* static-creds: when another password is expected; USEC_NEVER: unknown */
         struct backoff change_backoff;
+        uint64_t ttl_usec; /* static: the lifetime that the last response stated; 0: none */
 
         uint64_t in_flight_number;
         uint64_t denied_usec;         /* the first `denied` since the look-up said alive; 0: none */
@@ -116,6 +118,11 @@ void life_begin(struct life *l, struct instant now, const struct life_action *ac
 uint64_t life_on_content(struct life *l, struct instant now, const struct lease_grant *grant);
 uint64_t life_on_read(struct life *l, struct instant now, uint64_t change_usec);
 void life_on_same(struct life *l, struct instant now, uint64_t change_usec); /* without a lease: its content is what it was (rule 11) */
+/*
+ * After life_on_read() or life_on_same(): the value has no lease but states a lifetime (0: none), so it is fetched again in time.
+ * end_usec: when it stops working, CLOCK_BOOTTIME; USEC_NEVER if the lifetime is only advice.
+ */
+void life_on_lifetime(struct life *l, struct instant now, uint64_t ttl_usec, uint64_t end_usec);
 /* Nobody wants it any more: it left the configuration, or asks for something else. Its lease is revoked at once. */
 void life_on_unwanted(struct life *l, struct instant now, const struct lease_grant *grant);
 void life_discard(struct life *l, struct instant now, const struct lease_grant *grant); /* the same, of an answer that cannot be used: the mint fails as well */

@@ -7,6 +7,8 @@
 #define DENIED_FORGET_USEC (60 * USEC_PER_SEC)
 #define RETRY_AFTER_MAX    (300 * USEC_PER_SEC)
 #define TURNED_AWAY_USEC   (4 * USEC_PER_SEC)
+#define ROTATION_POLL_USEC                                                                                             \
+        (20 * USEC_PER_SEC) /* Vault looks for due static roles every 5 s, and rotates them in turn */
 
 static struct lease *find(struct life *l, uint64_t number)
 {
@@ -184,8 +186,27 @@ void life_on_same(struct life *l, struct instant now, uint64_t change_usec)
                 plan_refresh(l, now, change_usec);
                 return;
         }
-        wait = usec_max(USEC_PER_SEC / 2, backoff_next(&l->change_backoff, now.random));
+        if (usec_sub(now.boot_usec, l->change_usec) < ROTATION_POLL_USEC)
+                wait = USEC_PER_SEC;
+        else
+                wait = usec_max(USEC_PER_SEC, backoff_next(&l->change_backoff, now.random));
         l->refresh_usec = usec_add(now.boot_usec, usec_min(wait, refresh_wait(l, now)));
+}
+
+/* Two thirds of the stated lifetime, +-5 % of it, as for a certificate. */
+static uint64_t lifetime_wait(const struct life *l, struct instant now)
+{
+        return l->ttl_usec == 0 ? USEC_NEVER : (uint64_t)((double)l->ttl_usec * (2.0 / 3 + (now.random - 0.5) / 10));
+}
+
+void life_on_lifetime(struct life *l, struct instant now, uint64_t ttl_usec, uint64_t end_usec)
+{
+        l->ttl_usec = ttl_usec;
+        l->current.end_usec = end_usec;
+        l->current.first_usec = end_usec == USEC_NEVER ? 0 : ttl_usec;
+        l->refresh_usec = usec_min(l->refresh_usec, usec_add(now.boot_usec, lifetime_wait(l, now)));
+        if (ttl_usec > 0 && life_mints(l))
+                bucket_set_life(l->bucket, now.boot_usec, usec_min(ttl_usec, l->config.refresh_usec));
 }
 
 void life_on_unwanted(struct life *l, struct instant now, const struct lease_grant *grant)
@@ -450,7 +471,7 @@ void life_on_reject(struct life *l, struct instant now, bool denied)
                 l->denied_usec = now.boot_usec;
         else if (denied && usec_sub(now.boot_usec, l->denied_usec) >= DENIED_APART_USEC)
                 l->denied_again = true;
-        if (!life_mints(l)) {
+        if (!life_mints(l) && !l->config.writes) {
                 l->refresh_usec = usec_min(l->refresh_usec, soon);
                 l->reject_look_up_usec = now.boot_usec;
         } else if (*l->current.id == '\0' || l->no_look_ups) {
@@ -505,7 +526,8 @@ void life_on_token_gone(struct life *l, struct instant now, const struct token *
 /* What is only read is read again as soon as Vault allows; what is made anew for that is not: a restart is not a new life. */
 void life_adopt_current(struct life *l, struct instant now, const struct lease *lease)
 {
-        uint64_t age = usec_sub(now.wall_usec, lease->issued_wall_usec), refresh = l->config.refresh_usec;
+        uint64_t age = usec_sub(now.wall_usec, lease->issued_wall_usec);
+        uint64_t refresh = usec_min(l->config.refresh_usec, lifetime_wait(l, now));
 
         l->current = *lease;
         if (l->kind ==
@@ -513,7 +535,7 @@ void life_adopt_current(struct life *l, struct instant now, const struct lease *
                 l->current.replace_wall_usec = USEC_NEVER;
         l->has_current = true;
         l->last_number = usec_max(l->last_number, lease->number);
-        l->refresh_usec = life_mints(l) ? now.boot_usec + usec_sub(refresh, age) : 0;
+        l->refresh_usec = life_mints(l) || l->config.writes ? now.boot_usec + usec_sub(refresh, age) : 0;
 }
 
 void life_adopt_replaced(struct life *l, struct instant now, const struct lease *lease)

@@ -66,6 +66,7 @@ void store_version_done(struct store_version *v)
         secret_free(v->envelope);
         mem_free(v->lease_id);
         mem_free(v->request_id);
+        mem_free(v->warnings);
         spec_free(v->made_for);
         rights_free(v->before);
         *v = (struct store_version){0};
@@ -282,6 +283,13 @@ void store_update_end(struct store *st, struct store_secret *s, uint64_t end_boo
         v->end_boot_usec = end_boot_usec;
         v->stale = stale;
         tell(st, s, STORE_LEASE);
+}
+
+void store_update_envelope(struct store *st, struct store_secret *s, struct secret *envelope)
+{
+        secret_free(s->current.envelope);
+        s->current.envelope = envelope;
+        tell(st, s, STORE_METADATA);
 }
 
 /**

@@ -28,6 +28,7 @@ enum vault_op {
         VAULT_LEASE_LOOKUP, /* POST sys/leases/lookup */
         VAULT_LEASE_REVOKE, /* POST sys/leases/revoke, sync */
         VAULT_HEALTH,       /* GET sys/health */
+        VAULT_READ_BARE,    /* a READ whose response may lack the envelope: sys/health, OIDC keys. Its reply is that of a READ */
         VAULT_OPS
 };
 
@@ -120,6 +121,7 @@ struct vault_reply {
         char *lease_id;             /* READ, WRITE, ISSUE, LEASE_RENEW: "" without a lease. Not LEASE_RENEW: also where the answer cannot be used: what it made is to be revoked */
         uint64_t lease_usec;        /* READ, WRITE, ISSUE, LEASE_RENEW: lease_duration; LEASE_LOOKUP: ttl (0: dead) */
         bool renewable;
+        json_t *warnings;           /* of a successful response: a list of strings, not empty; NULL: none */
         char *mount_type;           /* "" where the server does not say */
         char *mount_path;           /* MOUNT: "kv/"; NULL otherwise */
         unsigned kv_version;        /* MOUNT: 1, 2; 0: no KV */

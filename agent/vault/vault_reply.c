@@ -98,6 +98,9 @@ static enum vault_outcome outcome_of(enum vault_op op, long status, const json_t
         /* A 500 for a token, where a lease gets a 400: no later renewal can succeed. */
         if (op == VAULT_TOKEN_RENEW && vault_error_says(body, "past the max ttl"))
                 return VAULT_REFUSED;
+        /* A KV mount is unavailable for a moment while versioning is being enabled. */
+        if (status == 400 && vault_error_says(body, "upgrading from non-versioned to versioned data"))
+                return VAULT_UNAVAILABLE;
         switch (status) {
         case 403: return VAULT_FORBIDDEN;
         case 404: return VAULT_NOT_FOUND;
@@ -244,7 +247,7 @@ static void keep_what_was_made(enum vault_op op, const struct http_client_reply 
 {
         if (!http->error && (http->status < 200 || http->status >= 300))
                 return;
-        if (op == VAULT_READ || op == VAULT_WRITE || op == VAULT_ISSUE) {
+        if (op == VAULT_READ || op == VAULT_READ_BARE || op == VAULT_WRITE || op == VAULT_ISSUE) {
                 char *id = vault_made_lease(http->body);
 
                 mem_free(r->lease_id);
@@ -324,12 +327,50 @@ static void heed_node(struct vault_reply *r)
         r->error = mem_strdup(said);
 }
 
+/* Each of Vault's responses without an envelope has one of these fields. A gateway's message has none. */
+static bool is_bare_response(long status, const json_t *body)
+{
+        static const char *const fields[] = {"sealed", "initialized", "ha_enabled", "healthy", "started",
+                                             "keys",   "issuer",      "openapi",    "Gauges",  "newNonce"};
+
+        if (!body || json_object_get(body, "errors") || json_object_get(body, "data") || is_response(body))
+                return false;
+        if (status == 429 || status == 473) /* sys/health of a standby */
+                return json_is_boolean(json_object_get(body, "standby"));
+        for (size_t i = 0; status == 200 && i < array_len(fields); i++)
+                if (json_object_get(body, fields[i]))
+                        return true;
+        return false;
+}
+
+static void give_bare(json_t *body, struct json_text text, struct vault_reply *r)
+{
+        r->outcome = VAULT_OK;
+        r->error = mem_strdup("");
+        r->data = json_incref(body);
+        r->data_text = compact(text);
+}
+
+static void keep_warnings(const json_t *body, struct vault_reply *r)
+{
+        json_t *warnings = json_object_get(body, "warnings");
+
+        if (r->outcome == VAULT_OK && json_array_size(warnings) > 0 && vault_fields_are_texts(warnings))
+                r->warnings = json_incref(warnings);
+}
+
 static void read_answer(enum vault_op op, const struct http_client_reply *http, struct vault_reply *r)
 {
         struct json_text text = {0};
         cleanup_json json_t *body = read_body(http->body, &text);
         bool is_own;
 
+        if (op == VAULT_READ_BARE && is_bare_response(http->status, body)) {
+                give_bare(body, text, r);
+                return;
+        }
+        if (op == VAULT_READ_BARE)
+                op = VAULT_READ;
         r->outcome = VAULT_UNREACHABLE;
         r->node_word = op == VAULT_HEALTH && http->status != 474 ? VAULT_NODE_UNKNOWN : vault_error_node(http, body);
         is_own = is_vaults_own(op, http, body);
@@ -343,6 +384,7 @@ static void read_answer(enum vault_op op, const struct http_client_reply *http, 
                 read_foreign(op, http, r);
         }
         heed_node(r);
+        keep_warnings(body, r);
         if ((op == VAULT_READ || op == VAULT_LIST || op == VAULT_WRITE) && r->outcome == VAULT_OK)
                 keep_text(text, r);
         if (op == VAULT_PUT && r->outcome == VAULT_OK)
@@ -384,6 +426,7 @@ void vault_reply_done(struct vault_reply *r)
         secret_free(r->data_text);
         json_decref(r->inner);
         json_decref(r->token_meta);
+        json_decref(r->warnings);
         secret_free(r->inner_text);
         *r = (struct vault_reply){0};
 }

@@ -31,6 +31,7 @@ const char *vault_op_text(enum vault_op op)
                 [VAULT_LEASE_LOOKUP] = "lease_lookup",
                 [VAULT_LEASE_REVOKE] = "lease_revoke",
                 [VAULT_HEALTH] = "health",
+                [VAULT_READ_BARE] = "read",
         };
 
         return op < VAULT_OPS ? texts[op] : "unknown";
@@ -125,12 +126,19 @@ void vault_request_mount(struct vault_request *ret, const char *path)
         fill(ret, VAULT_MOUNT, "GET", api_path(whole, ""), NULL);
 }
 
+/* Anywhere else, JSON without Vault's envelope comes from a proxy (LEASES.md, rule 9). The path may begin with a namespace. */
+static bool may_be_bare(const char *path)
+{
+        return strncmp(path, "sys/", 4) == 0 || strstr(path, "/sys/") || strstr(path, "/.well-known/") ||
+               strstr(path, "/acme/directory");
+}
+
 void vault_request_read(struct vault_request *ret, const char *path)
 {
         cleanup_buf struct buf query = BUF_INIT;
 
         buf_percent(&query, query_of(path), "?=");
-        fill(ret, VAULT_READ, "GET", api_path(path, buf_text(&query)), NULL);
+        fill(ret, may_be_bare(path) ? VAULT_READ_BARE : VAULT_READ, "GET", api_path(path, buf_text(&query)), NULL);
 }
 
 void vault_request_list(struct vault_request *ret, const char *path)

@@ -375,11 +375,11 @@ def test_the_top_of_a_mount_is_listed(run, path):
 @pytest.mark.skipif(is_vault(), reason="namespaces need Vault Enterprise")
 def test_no_spelling_of_a_path_gives_or_revokes_the_agents_token(run, servers):
     servers[0].vault().write("sys/namespaces/below", {})
-    asks = [f'"{mount}/lookup-self"' for mount in ("auth//token", "kv1/../auth/token", "below/auth/token")]
+    asks = [f'(print "{mount}/lookup-self")' for mount in ("auth//token", "kv1/../auth/token", "below/auth/token")]
     asks += ['"below/auth/token/renew-self" "increment=1h"']
     agent = run(ONCE + "".join(template(i, "{{ (secret %s).Data }}" % ask, "required = false") for i, ask in enumerate(asks))).ended()
     assert not agent.out() and "revoked" not in agent.log()
-    assert len(set(re.findall(r"(\S+-self)\S*: .*gives a token", agent.log()))) == len(asks), agent.log()
+    assert len(set(re.findall(r"(\S+-self)(?:\S*: .*| )gives a token", agent.log()))) == len(asks), agent.log()
 
 
 def test_a_template_that_renews_a_token_is_refused(run):

@@ -134,12 +134,12 @@ static void what_vault_hides_is_asked_for_as_if_it_made_leases(void **state)
         assert_non_null(world_served("db")->lease_id);
         assert_null(world_served("kv")->lease_id);
         world_run_for(600);
-        assert_in_range(world_asked(KV), 50, 70); /* the mint budget is not for what makes nothing */
-        assert_int_equal(asked_about(DB) + asked_about_kv(), 2);
+        assert_in_range(world_asked(KV), 50, 70);                /* the mint budget is not for what makes nothing */
+        assert_int_equal(asked_about(DB) + asked_about_kv(), 3); /* a denial covers only its own path */
         assert_int_equal(world.logins, 1);
         reload(); /* the policy may be another */
         world_run_for(20);
-        assert_int_equal(asked_about_kv(), 2);
+        assert_int_equal(asked_about_kv(), 3);
         assert_int_equal(world_asked(DB), 1);
         (void)state;
 }

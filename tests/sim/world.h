@@ -70,6 +70,7 @@ struct world {
         struct world_token token[256];
         unsigned tokens;
         unsigned content; /* of the KV secrets */
+        double rotation_s; /* when the static role is due, on the scale of now_s */
         unsigned logins, refused_logins, probes;
         unsigned index; /* of the newest write */
         bool exit_after_auth;

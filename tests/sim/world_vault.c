@@ -274,6 +274,26 @@ static bool use_token(unsigned number)
         return true;
 }
 
+/* The password changes only when a test changes world.content, because Vault rotates some seconds late. */
+static struct answer static_role(void)
+{
+        int ttl = world.content > 0 ? 3600 : world.now_s < world.rotation_s ? (int)(world.rotation_s - world.now_s) : 0;
+
+        return (struct answer){.status = 200,
+                               .body = json_pack("{s:s, s:s, s:{s:s, s:i, s:i, s:i}}", "request_id", "r", "lease_id",
+                                                 "", "data", "username", "u", "password", (int)world.content,
+                                                 "rotation_period", 3600, "ttl", ttl)};
+}
+
+/* It has no lease, and lives for world.lease_s. */
+static struct answer secret_id(const char *path)
+{
+        return (struct answer){.status = 200,
+                               .body = json_pack("{s:s, s:s, s:{s:o, s:i}}", "request_id", "r", "lease_id", "", "data",
+                                                 "secret_id", json_sprintf("s%u", world_asked(path)), "secret_id_ttl",
+                                                 (int)world.lease_s)};
+}
+
 static struct answer usual(struct http_call *c)
 {
         const char *path = c->path;
@@ -291,6 +311,10 @@ static struct answer usual(struct http_call *c)
                 return token_call(path, c->token);
         if (strncmp(path, "sys/leases/", strlen("sys/leases/")) == 0)
                 return lease_call(path, c->body);
+        if (strcmp(path, "database/static-creds/fixed") == 0)
+                return static_role();
+        if (strcmp(path, "auth/approle/role/child/secret-id") == 0)
+                return secret_id(path);
         if (strncmp(path, "database/", strlen("database/")) == 0)
                 return mint(path, c->token);
         if (strncmp(path, "ssh/creds/", strlen("ssh/creds/")) == 0)

@@ -1,0 +1,308 @@
+"""Mounts, paths, lifetimes and responses as the real server has them. Each test mounts its own engines."""
+
+import base64
+import itertools
+import json
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from daemons import base_env, bin_dir, policy_of
+from servers import Failed, is_vault, wait_until
+
+pytestmark = pytest.mark.vault
+NUMBERS = itertools.count()
+EVERYTHING = 'path "*" { capabilities = ["create", "read", "update", "list"] }'
+
+
+class Setup:
+    """One agent with a token file, and engines whose names begin with a tag."""
+
+    def __init__(self, scratch, bao):
+        self.tag = f"e{next(NUMBERS)}"
+        self.dir = Path(scratch.folder(f"engines-{self.tag}", os.geteuid(), 0o700))
+        self.bao, self.vault, self.process = bao, bao.vault(), None
+
+    def mount(self, name, kind, prefix="", **more):
+        path = f"{self.tag}{name}"
+        self.vault.write(f"{prefix}sys/mounts/{path}", {"type": kind, **more})
+        return path
+
+    def put(self, path, body):
+        """A new or upgraded KV version 2 mount refuses requests for a moment."""
+        wait_until(f"a write to {path}", lambda: self.vault.raw("POST", path, body)[0] < 300, 30)
+
+    def configure(self, blocks, namespace=""):
+        (self.dir / "agent.hcl").write_text(f"""
+vault {{ address = "{self.bao.address}"  ca_cert = "{self.bao.ca_file}"
+  {f'namespace = "{namespace}"' if namespace else ""} }}
+auto_auth {{ method "token_file" {{ config {{ token_file_path = "{self.dir}/token" }} }} }}
+state_dir = "{self.dir}/state"
+{blocks}""")
+
+    def printed_policy(self):
+        return policy_of(str(self.dir / "agent.hcl"))
+
+    def start(self, policy=EVERYTHING, prefix=""):
+        self.vault.write(f"{prefix}sys/policies/acl/{self.tag}", {"policy": policy})
+        if not (self.dir / "token").exists():
+            auth = self.vault.write(f"{prefix}auth/token/create", {"policies": [self.tag], "ttl": "1h"})["auth"]
+            (self.dir / "token").touch(0o600)
+            (self.dir / "token").write_text(auth["client_token"])
+        with (self.dir / "log").open("ab") as log:
+            self.process = subprocess.Popen([f"{bin_dir()}/leasekeeperd", "-config", self.dir / "agent.hcl"],
+                                            stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=base_env())
+
+    def stop(self):
+        self.process.terminate()
+        assert self.process.wait(30) == 0, self.read("log")
+
+    def template(self, name, path, body):
+        contents = json.dumps(f"{{{{ with secret {path} }}}}{body}{{{{ end }}}}")
+        return f'template {{ contents = {contents}  destination = "{self.dir}/{name}"  perms = "0600" }}\n'
+
+    def secret(self, name, path, more=""):
+        return f'secret "{name}" {{ path = "{path}"  {more}\n file "{self.dir}/{name}" {{ }} }}\n'
+
+    def read(self, name):
+        try:
+            return (self.dir / name).read_text()
+        except FileNotFoundError:
+            return ""
+
+    def until(self, what, condition):
+        try:
+            return wait_until(what, condition, 20)
+        except Failed as e:
+            raise Failed(f"{e}:\n{self.read('log')}") from None
+
+    def expect(self, name, text=""):
+        return self.until(f"{text!r} in {name}", lambda: text in self.read(name) and self.read(name))
+
+
+@pytest.fixture
+def s(scratch, pair):
+    setup = Setup(scratch, pair.bao)
+    yield setup
+    if setup.process:
+        setup.stop()
+
+
+EVERY_SECOND = 'template_config { static_secret_render_interval = "1s" }\n'
+V2_VALUE = "{{ .Data.data.p }}"
+
+
+@pytest.mark.skipif(is_vault(), reason="namespaces are an Enterprise feature")
+def test_mount_in_a_child_of_the_login_namespace(s):
+    s.vault.write(f"sys/namespaces/{s.tag}")
+    s.vault.write(f"{s.tag}/sys/namespaces/team")
+    kv = s.mount("kv", "kv-v2", prefix=f"{s.tag}/team/")
+    s.put(f"{s.tag}/team/{kv}/data/app", {"data": {"p": "one"}})
+    s.configure(s.template("out", f'"team/{kv}/app"', V2_VALUE), namespace=s.tag)
+    s.start(prefix=f"{s.tag}/")
+    s.expect("out", "one")
+
+
+def test_forbidden_mount_does_not_hide_its_sibling(s):
+    forbidden, allowed = s.mount("teams/a", "kv-v2"), s.mount("teams/b", "kv-v2")
+    s.put(f"{allowed}/data/app", {"data": {"p": "one"}})
+    s.configure(s.secret("first", f"{forbidden}/x") + s.secret("out", f"{allowed}/app") + s.secret("last", f"{forbidden}/y"))
+    s.start(f'path "{allowed}/*" {{ capabilities = ["read"] }}')
+    s.expect("out", "one")
+
+
+def test_auth_mount_does_not_replace_a_kv_mount_of_the_same_name(s):
+    kv = s.mount("kubernetes", "kv-v2")
+    s.vault.write(f"sys/auth/{kv}", {"type": "approle"})
+    s.vault.write(f"auth/{kv}/role/r", {"token_ttl": 77})
+    s.put(f"{kv}/data/app", {"data": {"p": "one"}})
+    nested = f'{V2_VALUE} {{{{ with secret "auth/{kv}/role/r" }}}}{{{{ .Data.token_ttl }}}}{{{{ end }}}}'
+    s.configure(EVERY_SECOND + s.template("out", f'"{kv}/app"', nested))
+    s.start()
+    s.expect("out", "one 77")
+    s.put(f"{kv}/data/app", {"data": {"p": "two"}})
+    s.expect("out", "two 77")
+    assert "failed" not in s.read("log")
+
+
+@pytest.mark.parametrize("restart", [False, True])
+def test_enabling_versioning_is_noticed(s, restart):
+    kv = s.mount("kv", "kv")
+    s.put(f"{kv}/app", {"p": "one"})
+    s.configure(s.secret("out", f"{kv}/app", 'refresh = "1s"'))
+    s.start(s.printed_policy())
+    s.expect("out", "one")
+    if restart:
+        s.stop()
+    s.vault.write(f"sys/mounts/{kv}/tune", {"options": {"version": "2"}})
+    s.put(f"{kv}/data/app", {"data": {"p": "two"}})
+    if restart:
+        s.start(s.printed_policy())
+    assert json.loads(s.expect("out", "two")) == {"p": "two"}
+
+
+def test_saved_version_1_mount_does_not_leave_version_2_data_wrapped(s):
+    kv = s.mount("kv", "kv")
+    s.put(f"{kv}/app", {"p": "one"})
+    s.configure(s.secret("out", f"{kv}/app"))
+    s.start()
+    s.expect("out", "one")
+    s.stop()
+    s.vault.write(f"sys/mounts/{kv}/tune", {"options": {"version": "2"}})
+    s.put(f"{kv}/data/app", {"data": {"p": "two"}})
+    s.configure(s.secret("out", f"{kv}/data/app"))
+    s.start()
+    assert json.loads(s.expect("out", "two")) == {"p": "two"}
+
+
+@pytest.mark.parametrize("name", ["teams/a", "-kv/prod"])
+def test_printed_policy_covers_a_kv_mount_with_a_slash(s, name):
+    kv = s.mount(name, "kv-v2")
+    s.put(f"{kv}/data/app/db", {"data": {"p": "one"}})
+    listing = f'{V2_VALUE} {{{{ secrets "{kv}" }}}} {{{{ secrets "{kv}/app" }}}}'
+    s.configure(s.template("out", f'"{kv}//app/./db"', listing))
+    s.start(s.printed_policy())
+    s.expect("out", "one [app/] [db]")
+
+
+def make_pki(s, **role):
+    pki = s.mount("pki", "pki")
+    s.vault.write(f"{pki}/root/generate/internal", {"common_name": "root", "key_type": "ec", "ttl": "24h"})
+    s.vault.write(f"{pki}/roles/r", {"allow_any_name": True, "ttl": "1h", **role})
+    return pki
+
+
+def certificate(s, path):
+    return f'certificate "tls" {{ path = "{path}"  common_name = "a"  grace = "1s"\n file "{s.dir}/tls" {{ }} }}\n'
+
+
+def test_printed_policy_lets_a_certificates_lease_be_revoked(s):
+    pki = make_pki(s, key_type="ec", generate_lease=True)
+    s.configure(s.template("out", f'"{pki}/issue/r" "common_name=a"', "{{ .LeaseID }}"))
+    s.start(s.printed_policy())
+    s.expect("out", f"{pki}/issue/r/")
+    s.stop()
+    token = s.vault.with_token(s.read("token"))
+    assert token.raw("POST", "sys/leases/revoke", {"lease_id": s.read("out"), "sync": True})[0] == 204
+
+
+@pytest.mark.parametrize("role", [{}, {"key_type": "ec", "key_bits": 384}])
+def test_refused_key_names_the_key_type_setting(s, role):
+    s.configure(certificate(s, f"{make_pki(s, **role)}/sign/r"))
+    s.start()
+    s.expect("log", 'key_type is "ec-p256": set key_type')
+
+
+def test_values_with_a_lifetime_and_no_lease_are_refreshed(s):
+    """The default refresh interval is five minutes."""
+    kv = s.mount("kv", "kv")
+    s.put(f"{kv}/app", {"p": "one", "ttl": "2s"})
+    s.vault.write(f"sys/auth/{s.tag}", {"type": "approle"})
+    s.vault.write(f"auth/{s.tag}/role/child", {"secret_id_ttl": "3s"})
+    s.vault.write(f"auth/{s.tag}/role/agent", {"token_policies": [s.tag]})
+    s.vault.write(f"identity/oidc/key/{s.tag}", {"algorithm": "ES256", "allowed_client_ids": ["*"]})
+    s.vault.write(f"identity/oidc/role/{s.tag}", {"key": s.tag, "ttl": "3s"})
+    login = {"role_id": s.vault.read(f"auth/{s.tag}/role/agent/role-id")["data"]["role_id"],
+             "secret_id": s.vault.write(f"auth/{s.tag}/role/agent/secret-id")["data"]["secret_id"]}
+    (s.dir / "token").touch(0o600)  # an identity token needs a login with an entity
+    (s.dir / "token").write_text(s.vault.write(f"auth/{s.tag}/login", login)["auth"]["client_token"])
+    s.configure(s.template("kv", f'"{kv}/app"', "{{ .Data.p }}")
+                + s.template("id", f'"auth/{s.tag}/role/child/secret-id" ""', "{{ .Data.secret_id }}")
+                + s.template("jwt", f'"identity/oidc/token/{s.tag}"', "{{ .Data.token }}"))
+    s.start()
+    first = {name: s.expect(name) for name in ("kv", "id", "jwt")}
+    s.put(f"{kv}/app", {"p": "two", "ttl": "2s"})
+    s.until("three new values", lambda: all(s.read(name) != value for name, value in first.items()))
+
+
+def test_kv_metadata_reaches_a_template_without_a_new_version(s):
+    kv = s.mount("kv", "kv-v2")
+    s.put(f"{kv}/data/app", {"data": {"p": "one"}})
+    s.configure(s.secret("block", f"{kv}/data/app", 'refresh = "1s"')
+                + s.template("out", f'"{kv}/data/app"', "{{ .Data.metadata.version }} {{ .Data.metadata.custom_metadata }}"))
+    s.start()
+    s.expect("out", "1 ")
+    s.put(f"{kv}/data/app", {"data": {"p": "one"}})
+    s.expect("out", "2 ")
+    s.put(f"{kv}/metadata/app", {"custom_metadata": {"owner": "ops"}})
+    s.expect("out", "owner:ops")
+    assert s.read("log").count("block: version") == 1
+
+
+def test_template_paths_are_cleaned_and_decoded(s):
+    kv = s.mount("kv", "kv-v2")
+    paths = {"app/db": ["data/app//db", "./app/x/../db", "data/app/db/?version=1"], "my%20app": ["my%20app", "my app"],
+             "100%25": ["100%", "100%25"]}
+    for stored in paths:
+        s.put(f"{kv}/data/{stored}", {"data": {"p": stored}})
+    cases = [(stored, written) for stored, all_written in paths.items() for written in all_written]
+    s.configure("".join(s.template(f"out{i}", f'"{kv}/{written}"', V2_VALUE) for i, (_, written) in enumerate(cases)))
+    s.start(s.printed_policy())
+    for i, (stored, _) in enumerate(cases):
+        assert s.expect(f"out{i}") == stored
+
+
+@pytest.mark.parametrize("path", ["auth//token/create", "kv/../auth/token/./create", "auth/token/%6Cookup-self"])
+def test_token_guard_sees_the_cleaned_path(s, path):
+    s.configure(s.template("out", f'(print "{path}")', "{{ .Data }}"))
+    s.start()
+    s.expect("log", "gives a token, and the agent")
+    assert not s.read("out")
+
+
+def test_kv_subkeys_and_config(s):
+    plain, shadowed = s.mount("kv", "kv-v2"), s.mount("kv2", "kv-v2")
+    s.put(f"{plain}/data/app", {"data": {"p": "one"}})
+    s.put(f"{shadowed}/data/config", {"data": {"p": "mine"}})
+    s.configure(s.secret("keys", f"{plain}/subkeys/app") + s.secret("engine", f"{plain}/config", 'refresh = "1s"')
+                + s.secret("mine", f"{shadowed}/config", 'refresh = "1s"'))
+    s.start(s.printed_policy())
+    assert json.loads(s.expect("keys"))["subkeys"] == {"p": None}
+    s.expect("engine", "max_versions")
+    s.expect("mine", "mine")
+    s.put(f"{plain}/config", {"max_versions": 77})
+    s.vault.call("DELETE", f"{shadowed}/metadata/config")
+    s.expect("engine", "77")
+    s.expect("log", "mine: reading failed")
+    assert json.loads(s.read("mine")) == {"p": "mine"}
+
+
+def test_decrypting_is_not_limited_by_the_mint_budget(s):
+    transit = s.mount("transit", "transit")
+    s.vault.write(f"{transit}/keys/k")
+    batch = [{"plaintext": base64.b64encode(b"v%d," % i).decode()} for i in range(110)]
+    results = s.vault.write(f"{transit}/encrypt/k", {"batch_input": batch})["data"]["batch_results"]
+    each = f'{{{{ with secret "{transit}/decrypt/k" "ciphertext=%s" }}}}{{{{ .Data.plaintext | base64Decode }}}}{{{{ end }}}}'
+    contents = json.dumps("".join(each % r["ciphertext"] for r in results))
+    s.configure(f'template {{ contents = {contents}  destination = "{s.dir}/out" }}')
+    s.start()
+    assert s.expect("out") == "".join(f"v{i}," for i in range(110))
+
+
+def test_warnings_are_logged_once_per_version_and_survive_a_restart(s):
+    transit = s.mount("transit", "transit")
+    s.vault.write(f"{transit}/keys/k")
+    call = f'"{transit}/hmac/k" "input=YQ==" "bogus=1"'
+    s.configure(EVERY_SECOND + s.template("out", call, "{{ range .Warnings }}<{{ . }}>{{ end }}"))
+    s.start()
+    s.expect("out", "[bogus]>")
+    s.until("three requests", lambda: sum(e["type"] == "response" and e["request"].get("path") == f"{transit}/hmac/k"
+                                          for e in s.bao.audit_entries()) >= 3)
+    s.stop()
+    (s.dir / "out").unlink()
+    s.start()
+    s.expect("out", "[bogus]>")
+    assert s.read("log").count("warning from Vault: Endpoint ignored") == 1
+
+
+def test_responses_without_an_envelope(s):
+    s.configure(s.template("health", '"sys/health"', "sealed={{ .Data.sealed }}")
+                + s.template("issuer", '"identity/oidc/.well-known/openid-configuration"', "{{ .Data.issuer }}")
+                + s.secret("jwks", "identity/oidc/.well-known/keys") + s.secret("leader", "sys/leader"))
+    s.start(s.printed_policy())
+    s.expect("health", "sealed=false")
+    s.expect("issuer", "/v1/identity/oidc")
+    assert "keys" in json.loads(s.expect("jwks"))
+    assert "ha_enabled" in json.loads(s.expect("leader"))
