@@ -179,6 +179,7 @@ listener "unix" {{
 listener "tcp" {{
   address = "127.0.0.1:{self.metrics_port}"
   role = "metrics_only"
+  allowed_hosts = ["localhost"]
 }}
 secret "db" {{
   path = "{names.creds_path}"

@@ -168,7 +168,7 @@ def haproxy_program():
 
 
 class HaProxy:
-    """A load balancer that passes TLS on to any node that is unsealed: docs/OPERATIONS.md shows the same lines."""
+    """A load balancer that passes TLS on to any node that is unsealed: docs/DEPLOYMENT.md shows the same lines."""
 
     def __init__(self, scratch, raft):
         port = free_port()

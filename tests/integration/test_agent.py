@@ -70,7 +70,7 @@ def test_a_wrapped_secret_id_that_somebody_unwrapped_first_is_told(stand):
         os.unlink(os.path.join(agent.state, name))
     size = os.path.getsize(agent.log)
     agent.launch()
-    # The words that docs/OPERATIONS.md tells operators to take for an intrusion.
+    # The words that docs/TROUBLESHOOTING.md tells operators to take for an intrusion.
     said = wait_until("the agent to say so", lambda: [
         line for line in agent.process.log_text()[size:].splitlines()
         if "the wrapping token was used before or has expired" in line], 15)
