@@ -181,7 +181,7 @@ static void on_hup(void *arg)
         if (agent_reload(a, &body) == 200 && a->config->rotate_on_hup)
                 rotate_all(a);
         if (a->ready)
-                sdnotify_ready(a->reload.error ? a->reload.error : "the configuration was read again");
+                sdnotify_ready(a->reload.error ? a->reload.error : "configuration reloaded");
 }
 
 static void on_usr1(void *arg)
@@ -190,7 +190,7 @@ static void on_usr1(void *arg)
 
         if (a->ending)
                 return;
-        log_info("SIGUSR1: replacing every secret");
+        log_info("SIGUSR1: rotating every secret");
         rotate_all(a);
 }
 
@@ -326,8 +326,8 @@ int agent_run(const struct agent_options *options, struct config *config)
         a.metrics = metrics_new();
         metrics_add_process(a.metrics);
         loop_stall_metric(a.loop, a.metrics, "leasekeeper_loop_stall_seconds");
-        metric_set(metrics_add(a.metrics, METRIC_GAUGE, "leasekeeper_build_info", "1, labelled with the version.",
-                               "version", NULL),
+        metric_set(metrics_add(a.metrics, METRIC_GAUGE, "leasekeeper_build_info",
+                               "Always 1, labelled with the version.", "version", NULL),
                    1, LEASEKEEPER_VERSION);
         run(&a);
         agent_reload_done(&a);

@@ -51,7 +51,7 @@ static int on_rotate(const char *name, json_t **ret_body, uint64_t *ret_retry_af
         struct agent *a = arg;
 
         if (a->ending) {
-                *ret_body = json_pack("{s:[s]}", "errors", "the agent is about to end");
+                *ret_body = json_pack("{s:[s]}", "errors", "the agent is shutting down");
                 return 503;
         }
         return keepers_rotate(a->keepers, name, LIFE_WHY_ROTATE, ret_body, ret_retry_after_usec);
@@ -68,11 +68,11 @@ static void tell_common_reasons(struct agent *a, struct health *h)
         if (!vault_link_is_open(a->link))
                 health_of_agent(h, "Vault", "it cannot be asked", vault_link_error(a->link));
         if (*auth_error(a->auth))
-                health_of_agent(h, "login", "it fails", auth_error(a->auth));
+                health_of_agent(h, "login", "failing", auth_error(a->auth));
         if (a->reload.error)
-                health_of_agent(h, "reload refused", "the operators know why", a->reload.error);
+                health_of_agent(h, "reload refused", "operators can see the cause", a->reload.error);
         if (a->options.runner && runner_trouble(a->options.runner))
-                health_of_agent(h, "hooks", "no program can be run", runner_trouble(a->options.runner));
+                health_of_agent(h, "hooks", "programs cannot be started", runner_trouble(a->options.runner));
         outputs_troubles(a->outputs, h);
 }
 
@@ -83,7 +83,8 @@ static void tell_what_waits(struct agent *a, struct health *h)
         size_t i;
 
         json_array_foreach (a->reload.restart_due, i, line)
-                health_of_agent(h, "restart due", "a changed setting waits for it", json_string_value(line));
+                health_of_agent(h, "restart required", "a changed setting takes effect after a restart",
+                                json_string_value(line));
 }
 
 static int on_health(struct health *h, const char **ret_status, void *arg)
@@ -124,10 +125,10 @@ static void warn_of_rate(const struct agent *a, json_t *warnings)
         double reads = keepers_reads_per_second(a->keepers), limit = a->config->vault.rate_limit;
 
         if (limit > 0 && reads > limit)
-                json_array_append_new(
-                        warnings, json_sprintf("reading the static secrets again each refresh takes %.1f requests a "
-                                               "second, and rate_limit is %.1f: raise refresh or rate_limit",
-                                               reads, limit));
+                json_array_append_new(warnings,
+                                      json_sprintf("refreshing the static secrets takes %.1f requests per second, but "
+                                                   "rate_limit is %.1f; raise refresh or rate_limit",
+                                                   reads, limit));
 }
 
 static json_t *on_status(void *arg)

@@ -44,7 +44,7 @@ static void warn_if_changed(json_t *warnings, const char *at_start, char *now, c
 
         if (strcmp(at_start, mine) == 0)
                 return;
-        text = mem_printf("%s: that needs a restart; the old ones stay until then", what);
+        text = mem_printf("%s: this needs a restart; the old settings stay in effect until then", what);
         log_warn("%s", text);
         json_array_append_new(warnings, json_string(text));
 }
@@ -55,7 +55,7 @@ static json_t *what_waits_for_a_restart(const struct agent *a, const struct conf
         json_t *warnings = json_array();
 
         warn_if_changed(warnings, a->reload.way_at_start, config_way_identity(next),
-                        "the vault block has changed in address, TLS, proxy, timeout or rate_limit");
+                        "the address, TLS, proxy, timeout or rate_limit setting of the vault block has changed");
         warn_if_changed(warnings, a->reload.listeners_at_start, listeners_identity(next), "the listeners have changed");
         return json_pack("{s:o}", "warnings", warnings);
 }
@@ -64,7 +64,7 @@ static json_t *what_waits_for_a_restart(const struct agent *a, const struct conf
 static struct config *load_next(const struct agent *a, json_t **ret_body)
 {
         static const char needs_restart_text[] =
-                "another Vault address, namespace, login method, mount or state_dir needs a restart";
+                "changing the Vault address, namespace, login method, mount or state_dir needs a restart";
         struct config_findings findings = {0};
         struct config *next = config_load(a->options.config_paths, a->options.config_paths_len, CONFIG_FULL, &findings);
 
@@ -98,7 +98,7 @@ static void apply(struct agent *a, struct config *next)
         config_free(old);
         if (a->ready)
                 loop_timer_in(a->look_timer, AGENT_SETTLE_USEC); /* the old one's memory is given back */
-        log_info("the configuration was read again");
+        log_info("configuration reloaded");
 }
 
 int agent_reload(struct agent *a, json_t **ret_body)
@@ -106,13 +106,13 @@ int agent_reload(struct agent *a, json_t **ret_body)
         struct config *next;
 
         if (a->ending) {
-                *ret_body = json_pack("{s:[s]}", "errors", "the agent is about to end");
+                *ret_body = json_pack("{s:[s]}", "errors", "the agent is shutting down");
                 return 503;
         }
         next = load_next(a, ret_body);
         if (!next) {
                 set_error(a, *ret_body);
-                log_error("the configuration was not taken over: nothing has changed");
+                log_error("reload failed; the previous configuration stays in effect");
                 return 400;
         }
         set_error(a, NULL);

@@ -149,7 +149,8 @@ static int open_dir(const char *dir, const char *identity, struct state **ret_st
         if (r == 0 || !dir)
                 return r;
         if (r == -EWOULDBLOCK)
-                log_error("%s: another leasekeeperd runs on this state; give this one its own state_dir", dir);
+                log_error("%s: another leasekeeperd is using this state directory; give this one its own state_dir",
+                          dir);
         else if (r == -EPERM && stat(dir, &st) == 0 && st.st_uid != geteuid())
                 log_error("%s belongs to user %u; start the agent as that user, change the owner of the directory, or "
                           "set another state_dir",

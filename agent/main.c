@@ -26,15 +26,15 @@ static const char usage[] =
         "       leasekeeperd policy -config PATH [-config PATH...]\n"
         "       leasekeeperd --help | --version\n"
         "\n"
-        "  -config PATH       a file, or a folder of *.hcl and *.json\n"
-        "  -check             say what start would refuse, and end: 0 nothing, 1 findings\n"
-        "  -check=syntax      the same without looking at users, groups, tmpfs and credential files\n"
+        "  -config PATH       a file, or a directory of *.hcl and *.json files\n"
+        "  -check             check the configuration and exit: 0 if it is valid, 1 if it has errors\n"
+        "  -check=syntax      the same, without checking users, groups, tmpfs and credential files\n"
         "  -log-level LEVEL   error, warn, info (default), debug\n"
-        "  -log-format FORMAT standard (default), a line for people, or json\n"
-        "  -exit-after-auth   end once all required secrets are published: 0; 1 where the login is refused\n"
-        "  policy             print the least policy that the agent's token needs, for `vault policy write NAME -`\n"
+        "  -log-format FORMAT standard (default; plain text) or json\n"
+        "  -exit-after-auth   exit with 0 once all required secrets are published, or with 1 if the login is refused\n"
+        "  policy             print the minimal policy that the agent's token needs, for `vault policy write NAME -`\n"
         "\n"
-        "SIGHUP reads the configuration again and replaces every secret (on_hup), SIGUSR1 replaces alone.\n"
+        "SIGHUP reloads the configuration and rotates every secret (see on_hup). SIGUSR1 only rotates.\n"
         "Manual: leasekeeperd(8), leasekeeperd.hcl(5)\n";
 
 struct command_line {
@@ -104,7 +104,7 @@ static int read_options(int argc, char **argv, struct command_line *cl)
                                 return r;
                 } else if (is_option(argv[i], "check", &value)) {
                         if (value && strcmp(value, "syntax") != 0)
-                                return wrong_use("-check takes nothing or =syntax, not =", value);
+                                return wrong_use("-check takes no value or =syntax, not =", value);
                         cl->check = true;
                         cl->check_syntax = value != NULL;
                 } else if (is_option(argv[i], "exit-after-auth", &value) && !value) {
@@ -230,7 +230,7 @@ static bool has_random_numbers(void)
 
         if (getrandom(&one, 1, 0) == 1)
                 return true;
-        log_error("the kernel gives no random numbers: %s; ending", strerror(errno));
+        log_error("cannot get random numbers from the kernel: %s; exiting", strerror(errno));
         return false;
 }
 

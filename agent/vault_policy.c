@@ -191,8 +191,8 @@ static void allow_template_call(struct needs *n, const char *name, const struct 
                 return;
         if (!path || !*path)
                 buf_printf(&n->unknown,
-                           "# %s:%u: the path of \"%s\" is put together when the template is filled in: add it\n", name,
-                           call->line, call->function);
+                           "# %s:%u: the path of \"%s\" is computed when the template is rendered; add it by hand\n",
+                           name, call->line, call->function);
         else if (lists)
                 allow_list(n, path);
         else if (reads && !writes)
@@ -285,7 +285,7 @@ static void write_rule(struct buf *b, const char *path, json_int_t can)
         const char *separator = "";
 
         if (is_pattern(path))
-                buf_str(b, "# This would open other paths too; remove the # if they may be read:\n# ");
+                buf_str(b, "# This would also grant access to other paths; remove the # if that is acceptable:\n# ");
         buf_str(b, "path ");
         buf_json_str(b, path, strlen(path));
         buf_str(b, " { capabilities = [");

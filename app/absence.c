@@ -41,11 +41,10 @@ static void on_half(void *arg)
         uint64_t left = left_usec(a), now = clock_realtime_usec();
         uint64_t away = now > a->since_usec ? now - a->since_usec : 0;
 
-        log_warn(
-                "agent: away for %llu s; %s ends at %s, in %llu s, and nobody replaces it; what is in use stays in use "
-                "for as long as it works. Is leasekeeperd running?",
-                (unsigned long long)(away / USEC_PER_SEC), a->name, clock_rfc3339(a->end_usec, end),
-                (unsigned long long)(left / USEC_PER_SEC));
+        log_warn("agent: unreachable for %llu s; %s expires at %s, in %llu s, and cannot be replaced without the "
+                 "agent; the current credentials stay in use while they work. Is leasekeeperd running?",
+                 (unsigned long long)(away / USEC_PER_SEC), a->name, clock_rfc3339(a->end_usec, end),
+                 (unsigned long long)(left / USEC_PER_SEC));
         if (left >= LAST_WARNING_USEC)
                 loop_timer_in(a->timer, left / 2);
 }
@@ -56,9 +55,9 @@ struct absence *absence_new(struct loop *loop, struct metrics *metrics)
 
         a->timer = loop_timer_new(loop, on_half, a);
         a->there = metrics_add(metrics, METRIC_GAUGE, "notesd_agent_connected",
-                               "1 while the agent's socket answers, 0 while it does not.", "", NULL);
+                               "1 while connected to the agent's socket, 0 otherwise.", "", NULL);
         a->since = metrics_add(metrics, METRIC_GAUGE, "notesd_agent_change_timestamp_seconds",
-                               "Unix time since which notesd_agent_connected is what it is.", "", NULL);
+                               "Unix time at which notesd_agent_connected last changed.", "", NULL);
         set_since(a);
         return a;
 }

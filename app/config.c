@@ -21,20 +21,21 @@ const char app_config_usage[] =
         "                          (default: any Host is served)\n"
         "  --agent PATH            the agent's socket (default /run/leasekeeper/agent.sock)\n"
         "  --db-secret NAME        secret with the database's username and password (default db)\n"
-        "  --db-info-secret NAME   secret with the database's place (default dbinfo)\n"
+        "  --db-info-secret NAME   secret with the database's address and name (default dbinfo)\n"
         "  --tls-secret NAME       secret with the certificate of https listeners (default tls)\n"
-        "  --client-ca-secret NAME secret with the CA of clients: https listeners then ask for a certificate\n"
-        "  --consumer ID           the name this process gives itself at the agent (default HOST-PID)\n"
-        "  --max-connections N     HTTP connections at once (default 4096)\n"
+        "  --client-ca-secret NAME secret with the CA of clients: https listeners then require a client certificate\n"
+        "  --consumer ID           the consumer ID that identifies this process to the agent (default HOST-PID)\n"
+        "  --max-connections N     maximum number of concurrent HTTP connections (default 4096)\n"
         "  --db-wait DURATION      how long a request waits for the database (default 5s)\n"
-        "  --db-latency DIST       for learning: wait before each query, as in fixed:20ms, uniform:5ms-50ms,\n"
-        "                          normal:20ms,5ms; with ,p=0.01:500ms after it for outliers (default off)\n"
-        "  --access-log on|off     one line a request (default on)\n"
+        "  --db-latency DIST       for experiments: add a delay before each query, such as fixed:20ms, "
+        "uniform:5ms-50ms,\n"
+        "                          normal:20ms,5ms; append ,p=0.01:500ms for outliers (default off)\n"
+        "  --access-log on|off     log one line per request (default on)\n"
         "  --log-level LEVEL       error, warn, info, debug or trace (default info)\n"
         "  --log-format FORMAT     standard or json (default standard)\n"
         "  --help, --version\n"
-        "Each option is also read from the environment: NOTESD_LISTEN (separated by blanks), NOTESD_DB_WAIT, ...\n"
-        "The command line goes first.\n";
+        "Each option is also read from the environment: NOTESD_LISTEN (separated by spaces), NOTESD_DB_WAIT, ...\n"
+        "The command line takes precedence.\n";
 
 struct setting {
         const char *flag, *env;
@@ -219,7 +220,7 @@ static const struct setting settings[] = {
         {"db-info-secret", "NOTESD_DB_INFO_SECRET", set_db_info_secret, "a secret's name"},
         {"tls-secret", "NOTESD_TLS_SECRET", set_tls_secret, "a secret's name"},
         {"client-ca-secret", "NOTESD_CLIENT_CA_SECRET", set_client_ca_secret, "a secret's name"},
-        {"consumer", "NOTESD_CONSUMER", set_consumer, "1 to 64 of A-Z a-z 0-9 _ . -"},
+        {"consumer", "NOTESD_CONSUMER", set_consumer, "1 to 64 characters of A-Z a-z 0-9 _ . -"},
         {"max-connections", "NOTESD_MAX_CONNECTIONS", set_conns_max, "a number from 1 to 1000000"},
         {"db-wait", "NOTESD_DB_WAIT", set_db_wait, "a duration up to 25s, as in 5s or 250ms"},
         {"db-latency", "NOTESD_DB_LATENCY", set_db_latency, DB_LATENCY_EXPECTS},
@@ -253,7 +254,7 @@ static int read_flags(int argc, char **argv, struct app_config *c, bool *seen, c
                         return -EINVAL;
                 }
                 if (got < 0 || got >= (int)array_len(settings)) {
-                        *ret_error = mem_printf("unknown or ambiguous option %s; --help names all", argv[optind - 1]);
+                        *ret_error = mem_printf("unknown or ambiguous option %s; see --help", argv[optind - 1]);
                         return -EINVAL;
                 }
                 if (settings[got].apply(c, optarg) < 0) {
@@ -264,7 +265,7 @@ static int read_flags(int argc, char **argv, struct app_config *c, bool *seen, c
                 seen[got] = true;
         }
         if (optind < argc) {
-                *ret_error = mem_printf("unexpected argument \"%s\"; --help names all options", argv[optind]);
+                *ret_error = mem_printf("unexpected argument \"%s\"; see --help", argv[optind]);
                 return -EINVAL;
         }
         return 0;

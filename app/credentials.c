@@ -37,7 +37,7 @@ static void deliver(struct credentials *c, const struct lk_event *e)
         };
 
         if (e->data && !data)
-                log_warn("%s: version %llu cannot be read: %s; passed over", e->name, (unsigned long long)e->version,
+                log_warn("%s: version %llu cannot be read: %s; skipped", e->name, (unsigned long long)e->version,
                          error);
         else
                 c->handler->on_version(&v, c->arg);
@@ -51,7 +51,7 @@ static void dispatch(struct credentials *c, const struct lk_event *e)
         case LK_LOST: c->handler->on_lost(e->name, e->reason, c->arg); break;
         case LK_UP:
         case LK_DOWN: c->handler->on_connection(e->type == LK_UP, e->reason, c->arg); break;
-        case LK_SKIPPED: log_warn("agent: %s; passed over", e->reason); break;
+        case LK_SKIPPED: log_warn("agent: %s; skipped", e->reason); break;
         }
 }
 

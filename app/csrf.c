@@ -24,7 +24,7 @@ static void random_bytes(unsigned char *bytes, size_t len)
 {
         /* Up to 256 bytes come whole once the kernel is seeded (getrandom(2)); a token that can be guessed is none. */
         if (getrandom(bytes, len, 0) != (ssize_t)len) {
-                log_error("the kernel gives no random bytes; ending");
+                log_error("cannot get random bytes from the kernel; exiting");
                 exit(1);
         }
 }
@@ -104,7 +104,7 @@ void csrf_token(const struct csrf *c, const char *id, char ret_token[CSRF_TOKEN_
 
         if (!HMAC(EVP_sha256(), c->key, sizeof(c->key), (const unsigned char *)id, strlen(id), mac, &mac_len) ||
             mac_len != CSRF_TOKEN_LEN / 2) {
-                log_error("OpenSSL has no HMAC-SHA256; ending");
+                log_error("OpenSSL has no HMAC-SHA256; exiting");
                 exit(1);
         }
         to_hex(mac, mac_len, ret_token);

@@ -182,7 +182,8 @@ void exchange_not_allowed(struct exchange *x, const char *allow)
                 exchange_reply(x, 204, NULL, NULL, 0);
                 return;
         }
-        exchange_problem(x, 405, NULL, "This resource has other methods; the Allow header names them.");
+        exchange_problem(x, 405, NULL,
+                         "This method is not allowed for this resource; the Allow header lists the allowed methods.");
 }
 
 char *problem_text(int status, const char *type, const char *detail, const char *member, const char *value)

@@ -80,12 +80,11 @@ static const char *contradiction(const struct http_request *req)
 static bool refuse(struct front *f, struct exchange *x, const struct http_request *req)
 {
         const char *twice = contradiction(req);
-        cleanup_free char *detail =
-                twice ? mem_printf("The header field %s stands there more than once.", twice) : NULL;
+        cleanup_free char *detail = twice ? mem_printf("The header field %s appears more than once.", twice) : NULL;
 
         if (!hosts_allow(f->services.hosts, http_request_host(req), http_conn_on_loopback(http_request_conn(req))))
                 exchange_problem(x, 421, NULL,
-                                 "This server does not go by that name; --allowed-host makes one known to it.");
+                                 "This server does not accept that host name; add it with --allowed-host.");
         else if (twice)
                 exchange_problem(x, 400, NULL, detail);
         else
@@ -105,7 +104,7 @@ static void on_request(struct http_request *req, void *arg)
         if (strcmp(http_request_path(req), "*") == 0) /* the parser accepts it only with OPTIONS */
                 exchange_not_allowed(x, "GET, HEAD, POST, OPTIONS");
         else if (route == &no_route)
-                exchange_problem(x, 404, NULL, "There is nothing here; /openapi.json names what there is.");
+                exchange_problem(x, 404, NULL, "There is no such resource; /openapi.json lists the available ones.");
         else if (route->get && (method == HTTP_GET || method == HTTP_HEAD))
                 route->get(x);
         else if (route->post && method == HTTP_POST)

@@ -115,7 +115,7 @@ static char *database_reason(const struct view *v)
 {
         if (v->database)
                 return mem_printf("database: %s", v->database);
-        return v->s->write_problem[0] ? mem_printf("database: it takes no notes: %s", v->s->write_problem) : NULL;
+        return v->s->write_problem[0] ? mem_printf("database: notes cannot be written: %s", v->s->write_problem) : NULL;
 }
 
 /* What is in use goes on without the agent until it ends; when that is stands beside each secret. */
@@ -142,7 +142,7 @@ static char *certificate_reason(const struct view *v)
                 return NULL;
         if (v->s->not_after_usec == 0)
                 return mem_strdup("https: there is no certificate in use");
-        return mem_printf("https: the certificate in use has ended at %s", clock_rfc3339(v->s->not_after_usec, end));
+        return mem_printf("https: the certificate in use expired at %s", clock_rfc3339(v->s->not_after_usec, end));
 }
 
 static char *(*const reason_rows[])(const struct view *v) = {agent_reason, login_reason, certificate_reason,
@@ -205,7 +205,7 @@ static void on_probe(const struct notes_result *r, void *arg)
         if (r->outcome == NOTE_OK)
                 reply_ready(p->x, NULL);
         else
-                reply_ready(p->x, r->reason && r->reason[0] ? r->reason : "it does not answer");
+                reply_ready(p->x, r->reason && r->reason[0] ? r->reason : "not responding");
 }
 
 static void on_late(void *arg)
@@ -214,7 +214,7 @@ static void on_late(void *arg)
 
         notes_cancel(p->call);
         exchange_wait(p->x, NULL);
-        reply_ready(p->x, "it did not answer in time");
+        reply_ready(p->x, "timed out");
 }
 
 /* The database is asked each time: sessions that were opened once say nothing about now. Many probes share one query. */

@@ -21,7 +21,7 @@ const char *http_notes_text_fault(const char *text, size_t len)
         if (!parse_is_utf8(text, len))
                 return "The text is not valid UTF-8.";
         if (memchr(text, '\0', len))
-                return "The text must not hold the character U+0000.";
+                return "The text must not contain the character U+0000.";
         if (len == 0)
                 return "The text is empty; write 1 to 4096 characters.";
         if (parse_utf8_chars(text, len) > NOTE_TEXT_CHARS_MAX)
@@ -51,7 +51,7 @@ void http_notes_refuse(struct exchange *x, const struct notes_result *r)
                 return;
         case NOTE_OVERLOADED:
                 exchange_problem(x, 429, NULL,
-                                 "Too many requests wait for the database; nothing was written. Try again.");
+                                 "Too many requests are waiting for the database; nothing was written. Try again.");
                 return;
         case NOTE_UNKNOWN:
                 exchange_problem_with(
@@ -187,7 +187,7 @@ static int read_add(struct exchange *x, json_t **ret_body, char **ret_fault)
         size_t len;
 
         if (!http_request_has_length(req)) {
-                *ret_fault = mem_strdup("A Content-Length is needed.");
+                *ret_fault = mem_strdup("A Content-Length header is required.");
                 return 411;
         }
         if (!is_json_type(http_request_header(req, "Content-Type")) ||
@@ -219,8 +219,7 @@ static int read_add(struct exchange *x, json_t **ret_body, char **ret_fault)
         }
         json_object_foreach (*ret_body, member, value) {
                 if (strcmp(member, "text") != 0) {
-                        *ret_fault =
-                                mem_strdup("The body has a member that is not known here; \"text\" is the only one.");
+                        *ret_fault = mem_strdup("The body has an unknown member; only \"text\" is allowed.");
                         return 400;
                 }
         }
@@ -242,7 +241,7 @@ void http_notes_add(struct exchange *x)
         int status;
 
         if (exchange_is_foreign(x)) {
-                exchange_problem(x, 403, NULL, "A page of another site sent this; nothing was written.");
+                exchange_problem(x, 403, NULL, "The request came from a page of another site; nothing was written.");
                 return;
         }
         status = read_add(x, &body, &fault);

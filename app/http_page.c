@@ -243,7 +243,8 @@ static void on_add(const struct notes_result *r, void *arg)
                 break;
         case NOTE_OVERLOADED:
                 set_fault(p, 429,
-                          "Too many requests wait for the database; nothing was written. Press \"Add task\" again.");
+                          "Too many requests are waiting for the database; nothing was written. Press \"Add task\" "
+                          "again.");
                 break;
         default:
                 set_fault(p, 503,
@@ -265,9 +266,8 @@ static void take_form(struct exchange *x, struct form *f)
         f->text = NULL;
         if (!is_ours) {
                 set_fault(p, 403,
-                          "This form is too old, or your browser keeps no cookies; nothing was written. Your text is "
-                          "still "
-                          "here: press \"Add task\" again.");
+                          "This form has expired, or your browser blocks cookies; nothing was written. Your text is "
+                          "still here: press \"Add task\" again.");
                 show(x);
                 return;
         }
@@ -301,7 +301,7 @@ void http_page_post(struct exchange *x)
         size_t len;
 
         if (!http_request_has_length(req)) {
-                exchange_problem(x, 411, NULL, "A Content-Length is needed.");
+                exchange_problem(x, 411, NULL, "A Content-Length header is required.");
                 return;
         }
         if (!is_form_type(http_request_header(req, "Content-Type"))) {
@@ -310,7 +310,7 @@ void http_page_post(struct exchange *x)
         }
         body = http_request_body(req, &len);
         if (read_form(body, len, &form) < 0) {
-                exchange_problem(x, 400, NULL, "The form is not properly encoded, or a field stands in it twice.");
+                exchange_problem(x, 400, NULL, "The form is not properly encoded, or a field appears twice.");
                 return;
         }
         take_form(x, &form);

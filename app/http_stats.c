@@ -107,11 +107,11 @@ struct http_stats *http_stats_new(struct metrics *m)
         struct metric *endpoints, *durations;
 
         endpoints = metrics_add(m, METRIC_COUNTER, "app_requests_total", "Requests by endpoint.", "endpoint", NULL);
-        s->requests =
-                metrics_add(m, METRIC_COUNTER, "notesd_http_requests_total",
-                            "Requests by route, method and status code of the answer.", "route,method,code", NULL);
+        s->requests = metrics_add(m, METRIC_COUNTER, "notesd_http_requests_total",
+                                  "Requests by route, method and response status code.", "route,method,code", NULL);
         durations = metrics_add(m, METRIC_HISTOGRAM, "notesd_http_request_duration_seconds",
-                                "From the first byte of a request until its answer is handed over.", "route", buckets);
+                                "Time from the first byte of a request until its response is queued for sending.",
+                                "route", buckets);
         for (size_t i = 0; i < ROUTE_COUNT; i++) {
                 s->endpoint_series[i] = metric_series(endpoints, route_texts[i]);
                 s->duration_series[i] = metric_series(durations, route_texts[i]);

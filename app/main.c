@@ -70,7 +70,7 @@ static void tell_status(void *arg)
                 }
         }
         if (s.write_problem[0]) {
-                sdnotify_status("notes can be read and not written: %s", s.write_problem);
+                sdnotify_status("notes can be read but not written: %s", s.write_problem);
                 return;
         }
         sdnotify_status("%s", s.agent_connected ? "serving" : "serving; the agent is not connected");
@@ -110,7 +110,7 @@ static void on_drain_late(void *arg)
 {
         struct app *a = arg;
 
-        log_warn("stopped with %u connections open: 10 s are over", http_server_conns(front_server(a->front)));
+        log_warn("stopped with %u connections still open after 10 s", http_server_conns(front_server(a->front)));
         loop_stop(a->loop);
 }
 
@@ -119,12 +119,12 @@ static void on_term(void *arg)
         struct app *a = arg;
 
         if (a->stopping) {
-                log_warn("stopped at once: asked twice");
+                log_warn("stopped at once: received a second signal");
                 loop_stop(a->loop);
                 return;
         }
         a->stopping = true;
-        log_info("stopping: finishing what is under way");
+        log_info("stopping: finishing the requests in progress");
         sdnotify_stopping();
         loop_timer_in(a->drain, DRAIN_USEC);
         a->listeners = listeners_free(a->listeners);
@@ -150,13 +150,15 @@ static void raise_descriptors(struct app_config *config)
                 return;
         config->conns_max =
                 (unsigned)(limit.rlim_cur > 2 * FDS_BESIDE ? limit.rlim_cur - FDS_BESIDE : limit.rlim_cur / 2);
-        log_warn("--max-connections: %u is taken: only %llu descriptors are allowed (LimitNOFILE=, ulimit -n)",
+        log_warn("--max-connections: lowered to %u because only %llu file descriptors are allowed (LimitNOFILE=, "
+                 "ulimit -n)",
                  config->conns_max, (unsigned long long)limit.rlim_cur);
 }
 
 static void build_info(struct metrics *m)
 {
-        struct metric *f = metrics_add(m, METRIC_GAUGE, "notesd_build_info", "The build that runs.", "version", NULL);
+        struct metric *f = metrics_add(m, METRIC_GAUGE, "notesd_build_info", "Always 1, labelled with the version.",
+                                       "version", NULL);
 
         metric_set(f, 1, LEASEKEEPER_VERSION);
         metrics_add_process(m);
@@ -179,7 +181,7 @@ static void set_up(struct app *a)
         a->stats = http_stats_new(a->metrics);
         db_latency_setup(&a->config.db_latency, a->metrics);
         if (a->config.db_latency_text)
-                log_warn("--db-latency %s: each query waits for that on purpose; this is for learning, not for "
+                log_warn("--db-latency %s: every query is delayed on purpose; this is for experiments, not for "
                          "production",
                          a->config.db_latency_text);
         a->tls = tls_new();

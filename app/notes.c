@@ -94,7 +94,7 @@ static void tell_failure(struct notes_call *c, enum note_outcome outcome)
                 r.key = key;
         } else if (outcome == NOTE_UNAVAILABLE) {
                 db_pool_status(c->notes->db, &status);
-                r.reason = status.error[0] ? status.error : "the database did not answer in time";
+                r.reason = status.error[0] ? status.error : "the database did not respond in time";
         }
         tell(c, &r);
 }
@@ -348,7 +348,7 @@ struct notes *notes_new(struct loop *loop, struct db_pool *db, struct metrics *m
                                          0.1,    0.25,    0.5,    1,     2.5,    5,     10,   0};
         struct notes *n = mem_new(sizeof(*n));
         struct metric *f = metrics_add(metrics, METRIC_HISTOGRAM, "db_request_latency_seconds",
-                                       "Time that the database took for what was asked of it at once.",
+                                       "Time that the database took for one query or batch of writes.",
                                        "operation,table", buckets);
 
         n->db = db;

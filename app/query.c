@@ -19,7 +19,7 @@ static const char *read_one(const char *key, const char *value, size_t len, stru
         if (!is_limit && strcmp(key, "before") != 0)
                 return NULL; /* what is not known here may be a cache-buster of a proxy */
         if (*seen & bit)
-                return "Each of \"limit\" and \"before\" may stand once in the query.";
+                return "Each of \"limit\" and \"before\" may appear only once in the query.";
         *seen |= bit;
         if (parse_u64(value, len, is_limit ? NOTES_LIMIT_MAX : INT64_MAX, &number) < 0 || number == 0)
                 return is_limit ? "\"limit\" must be a number from 1 to 100." : "\"before\" must be the id of a note.";

@@ -124,7 +124,7 @@ static void not_in_use(struct rotation *r, struct held *h, const char *outcome, 
 /* For the log: what goes on meanwhile. */
 static const char *meanwhile(const struct held *h)
 {
-        return h->in_use ? "what is in use stays in use" : "there is none in use";
+        return h->in_use ? "the current version stays in use" : "no version is in use";
 }
 
 /* Its content is wrong: nothing was tried, so nothing else logs it. */
@@ -315,7 +315,8 @@ static void on_reread_late(void *arg)
 {
         struct rotation *r = arg;
 
-        log_warn("reload: the agent did not show every secret within 10 s; what comes later is still swapped in");
+        log_warn("reload: the agent did not send every secret within 10 s; secrets that arrive later will still be "
+                 "applied");
         end_reread(r);
 }
 
@@ -367,9 +368,9 @@ static void on_lost(const char *name, const char *reason, void *arg)
         if (!h)
                 return;
         /* What works is kept: the database decides, and a certificate lives to its own end. */
-        log_warn("%s: the agent has nothing valid any more (%s); %s", name, reason[0] ? reason : "no reason given",
+        log_warn("%s: the agent no longer has a valid version (%s); %s", name, reason[0] ? reason : "no reason given",
                  meanwhile(h));
-        problem = mem_printf("the agent has nothing valid (%s)", reason[0] ? reason : "no reason given");
+        problem = mem_printf("the agent has no valid version (%s)", reason[0] ? reason : "no reason given");
         set_text(&h->problem, problem);
         h->version = 0;
         if (h->resource->follow)
@@ -385,7 +386,7 @@ static void on_connection(bool connected, const char *error, void *arg)
         if (connected)
                 log_info("agent: connected");
         else
-                log_warn("agent: no connection: %s; trying again, what is in use stays in use", error);
+                log_warn("agent: no connection: %s; retrying, and the current credentials stay in use", error);
         r->agent_connected = connected;
         set_text(&r->agent_problem, error);
         changed(r);
@@ -402,11 +403,12 @@ static void add_metrics(struct rotation *r, struct metrics *m)
         r->versions = metrics_add(m, METRIC_GAUGE, "notesd_credential_version",
                                   "Version of the secret that is in use, 0 for none.", "secret", NULL);
         r->swaps = metrics_add(m, METRIC_COUNTER, "notesd_credential_swaps_total",
-                               "New versions of a secret, by what came of them.", "secret,outcome", NULL);
-        r->expiries = metrics_add(m, METRIC_GAUGE, "notesd_credential_expiry_timestamp_seconds",
-                                  "Unix time at which the newest version ends, as the agent tells.", "secret", NULL);
+                               "New versions of a secret, by outcome.", "secret,outcome", NULL);
+        r->expiries =
+                metrics_add(m, METRIC_GAUGE, "notesd_credential_expiry_timestamp_seconds",
+                            "Unix time at which the newest version expires, as reported by the agent.", "secret", NULL);
         r->not_after = metrics_add(m, METRIC_GAUGE, "notesd_tls_certificate_expiry_timestamp_seconds",
-                                   "Unix time at which the certificate in use ends.", "", NULL);
+                                   "Unix time at which the certificate in use expires.", "", NULL);
         metric_remove(
                 r->not_after); /* until there is one: 0 would say that it ended in 1970, also where none is served */
         for (size_t i = 0; i < r->held_len; i++) {
@@ -440,7 +442,7 @@ struct rotation *rotation_new(struct loop *loop, const struct app_config *config
                 r->held[r->held_len] = (struct held){
                         .resource = &resources[r->held_len],
                         .name = mem_strdup(name),
-                        .problem = mem_strdup("the agent gave none yet"),
+                        .problem = mem_strdup("not received from the agent yet"),
                         .expires_usec = USEC_NEVER,
                 };
         }
@@ -492,7 +494,7 @@ void rotation_status(const struct rotation *r, struct rotation_status *ret_statu
                         .in_use = h->in_use,
                         .expires_usec = h->expires_usec,
                         .stale = h->stale,
-                        .problem = h->problem[0] || h->in_use == h->version ? h->problem : "not proved yet",
+                        .problem = h->problem[0] || h->in_use == h->version ? h->problem : "not verified yet",
                 };
                 s.usable = s.usable && h->resource->works(r, h);
         }

@@ -61,7 +61,7 @@ static void ssl_free(void *ptr, const char *file, int line)
 void tls_setup(void)
 {
         if (CRYPTO_set_mem_functions(ssl_malloc, ssl_realloc, ssl_free) != 1)
-                log_warn("OpenSSL keeps its own allocator: what it frees is not wiped");
+                log_warn("OpenSSL's allocator could not be replaced; memory that OpenSSL frees is not wiped");
 }
 
 static bool is_ready(void *arg);
@@ -243,13 +243,13 @@ static char *fill_context(SSL_CTX *ctx, const json_t *data, X509 *leaf, EVP_PKEY
         if (!key)
                 return openssl_error("the private key cannot be read");
         if (not_after(leaf, &end_usec) < 0)
-                return mem_strdup("the certificate's end cannot be read");
+                return mem_strdup("the certificate's expiry time cannot be read");
         if (end_usec <= clock_realtime_usec())
                 return mem_strdup("the certificate has expired");
         if (SSL_CTX_use_certificate(ctx, leaf) != 1)
                 return openssl_error("the certificate cannot be used");
         if (SSL_CTX_use_PrivateKey(ctx, key) != 1 || SSL_CTX_check_private_key(ctx) != 1)
-                return openssl_error("the private key does not fit the certificate");
+                return openssl_error("the private key does not match the certificate");
         if (use_chain(ctx, data) < 0)
                 return openssl_error("the CA chain cannot be read");
         *ret_not_after_usec = end_usec;
@@ -315,20 +315,21 @@ int tls_swap(struct tls *t, const json_t *data, char **ret_error)
         char *error;
 
         if (!certificate || !private_key) {
-                *ret_error = mem_printf("the secret has no text \"%s\"", certificate ? "private_key" : "certificate");
+                *ret_error = mem_printf("the secret has no string field \"%s\"",
+                                        certificate ? "private_key" : "certificate");
                 return -EINVAL;
         }
         ERR_clear_error();
         ctx = new_context();
         if (!ctx) {
-                *ret_error = openssl_error("no TLS context");
+                *ret_error = openssl_error("the TLS context cannot be created");
                 return -EINVAL;
         }
         leaf = read_leaf(certificate);
         key = read_key(private_key);
         error = fill_context(ctx, data, leaf, key, &end_usec);
         if (!error && X509_cmp_current_time(X509_get0_notBefore(leaf)) > 0)
-                log_warn("tls: the certificate is not valid yet by this machine's clock; in use nevertheless");
+                log_warn("tls: the certificate is not valid yet by this machine's clock; using it anyway");
         X509_free(leaf);
         EVP_PKEY_free(key);
         if (error) {
@@ -414,17 +415,17 @@ int tls_swap_client_ca(struct tls *t, const json_t *data, char **ret_error)
         for (size_t i = 0; i < array_len(members) && !(pem && pem[0]); i++)
                 pem = json_str(data, members[i]);
         if (!pem || !pem[0]) {
-                *ret_error = mem_strdup("the secret has no text \"ca_cert\", \"ca_chain\" or \"certificate\"");
+                *ret_error = mem_strdup("the secret has no string field \"ca_cert\", \"ca_chain\" or \"certificate\"");
                 return -EINVAL;
         }
         ERR_clear_error();
         store = read_store(pem);
         if (!store) {
-                *ret_error = openssl_error("the CA of clients cannot be read");
+                *ret_error = openssl_error("the client CA cannot be read");
                 return -EINVAL;
         }
         if (t->ctx && !(ctx = copy_context(t->ctx))) {
-                *ret_error = openssl_error("no TLS context");
+                *ret_error = openssl_error("the TLS context cannot be created");
                 X509_STORE_free(store);
                 return -EINVAL;
         }

@@ -51,7 +51,7 @@ static void on_readable(int fd, unsigned what, void *arg)
         c->offset_usec = offset;
         if (step > -(int64_t)STEP_LEAST_USEC && step < (int64_t)STEP_LEAST_USEC)
                 return;
-        log_warn("the wall clock was set by %.0f s", (double)step / 1e6);
+        log_warn("the wall clock jumped by %.0f s", (double)step / 1e6);
         c->fn(c->arg);
 }
 
@@ -61,7 +61,7 @@ struct clock_step *clock_step_new(struct loop *loop, loop_fn fn, void *arg)
         struct clock_step *c;
 
         if (fd < 0 || arm(fd) < 0) {
-                log_warn("steps of the wall clock cannot be noticed: %s", strerror(errno));
+                log_warn("jumps of the wall clock cannot be detected: %s", strerror(errno));
                 if (fd >= 0)
                         close(fd);
                 return NULL;

@@ -95,7 +95,7 @@ static bool watch_folders(struct file_watch *w, bool tell)
                 if (f->wd >= 0 && tell)
                         tell_soon(w);
                 else if (f->wd < 0 && !tell)
-                        log_warn("%s: changes cannot be noticed yet: %s; use SIGHUP after a change", f->folder,
+                        log_warn("%s: cannot be watched for changes yet: %s; use SIGHUP after a change", f->folder,
                                  strerror(errno));
         }
         return all;
@@ -204,7 +204,7 @@ struct file_watch *file_watch_new(struct loop *loop, const char *const *paths, l
         struct file_watch *w;
 
         if (!source) {
-                log_warn("changes of files cannot be noticed: %s; use SIGHUP after a change", strerror(errno));
+                log_warn("files cannot be watched for changes: %s; use SIGHUP after a change", strerror(errno));
                 return NULL;
         }
         w = mem_new(sizeof(*w));

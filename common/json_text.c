@@ -42,7 +42,7 @@ static bool skip_hex4(struct walk *w)
 {
         for (int i = 0; i < 4; i++, w->p++) {
                 if (w->p == w->end || parse_hex_digit(*w->p) < 0)
-                        return fail(w, "four hexadecimal digits belong behind \\u");
+                        return fail(w, "\\u must be followed by four hexadecimal digits");
         }
         return true;
 }
@@ -52,7 +52,7 @@ static bool skip_escape(struct walk *w)
         char c = ++w->p < w->end ? *w->p : '\0';
 
         if (!c || !strchr("\"\\/bfnrtu", c))
-                return fail(w, "no escape of JSON");
+                return fail(w, "invalid escape sequence");
         w->p++;
         return c != 'u' || skip_hex4(w);
 }
@@ -90,11 +90,11 @@ static bool skip_string(struct walk *w)
                         return fail(w, "a control character in a string");
                 len = (unsigned char)*w->p < 0x80 ? 1 : parse_utf8_one(w->p, (size_t)(w->end - w->p));
                 if (len == 0)
-                        return fail(w, "no UTF-8");
+                        return fail(w, "invalid UTF-8");
                 w->p += len;
         }
         if (w->p == w->end)
-                return fail(w, "the string has no end");
+                return fail(w, "unterminated string");
         w->p++;
         return true;
 }
@@ -142,7 +142,7 @@ static bool skip_word(struct walk *w, const char *word)
         size_t len = strlen(word);
 
         if ((size_t)(w->end - w->p) < len || memcmp(w->p, word, len) != 0)
-                return fail(w, "no value");
+                return fail(w, "expected a value");
         w->p += len;
         return true;
 }
@@ -195,7 +195,7 @@ static bool skip_value(struct walk *w, unsigned depth)
         case 't': return skip_word(w, "true");
         case 'f': return skip_word(w, "false");
         case 'n': return skip_word(w, "null");
-        default: return is_at(w, "-0123456789") ? skip_number(w) : fail(w, "no value");
+        default: return is_at(w, "-0123456789") ? skip_number(w) : fail(w, "expected a value");
         }
 }
 
@@ -236,7 +236,7 @@ int json_text_read(const char *bytes, size_t len, struct json_text *ret, char *r
         to = w.p;
         if (good) {
                 next_char(&w);
-                good = w.p == w.end || fail(&w, "something follows the value");
+                good = w.p == w.end || fail(&w, "unexpected text after the value");
         }
         if (!good) {
                 say_where(bytes, &w, ret_error, error_cap);
@@ -513,6 +513,6 @@ json_t *json_text_read_tree(const char *bytes, size_t len, char *ret_error, size
                 return NULL;
         tree = json_text_tree(v);
         if (!tree && error_cap > 0)
-                snprintf(ret_error, error_cap, "a member's name stands twice");
+                snprintf(ret_error, error_cap, "duplicate member name");
         return tree;
 }

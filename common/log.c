@@ -252,7 +252,7 @@ void log_reopen(void)
         int err = path ? log_to_file(path) : 0;
 
         if (err < 0)
-                log_error("opening the log file %s failed: %s; it goes on in the old one", path, strerror(-err));
+                log_error("opening the log file %s failed: %s; still writing to the old file", path, strerror(-err));
 }
 
 static void write_line(const struct line *l)
@@ -283,7 +283,8 @@ static void emit_locked(const struct line *l)
                 return;
         }
         if (sink.lost) {
-                int len = snprintf(text, sizeof(text), "log: %" PRIu64 " lines lost: nobody read stderr", sink.lost);
+                int len = snprintf(text, sizeof(text), "log: %" PRIu64 " lines lost: stderr was not being read",
+                                   sink.lost);
 
                 compose(&report, LOG_LEVEL_WARN, text, (size_t)len, false);
                 write_line(&report);

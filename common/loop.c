@@ -430,7 +430,7 @@ struct loop *loop_new(void)
         l->timer_fd = timerfd_create(CLOCK_BOOTTIME, TFD_NONBLOCK | TFD_CLOEXEC);
         l->post_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
         if (!l->base || l->timer_fd < 0 || l->post_fd < 0) {
-                log_error("no event loop: %s", strerror(errno));
+                log_error("the event loop cannot be created: %s", strerror(errno));
                 exit(EXIT_FAILURE);
         }
         pthread_mutex_init(&l->post_lock, NULL);
@@ -439,7 +439,7 @@ struct loop *loop_new(void)
         evtimer_assign(&l->due_ev, l->base, on_due, l);
         evtimer_assign(&l->deferred_ev, l->base, on_deferred, l);
         if (event_add(&l->timer_ev, NULL) < 0 || event_add(&l->post_ev, NULL) < 0) {
-                log_error("no event loop: %s", strerror(errno));
+                log_error("the event loop cannot be created: %s", strerror(errno));
                 exit(EXIT_FAILURE);
         }
         return l;

@@ -14,7 +14,7 @@ void loop_stall_metric(struct loop *loop, struct metrics *metrics, const char *n
         static const double buckets[] = {0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5, 30, 0};
         struct metric *turns =
                 metrics_add(metrics, METRIC_HISTOGRAM, name,
-                            "Length of the event loop's turns: nothing else is done while one lasts.", "", buckets);
+                            "Duration of event loop iterations; nothing else is handled during one.", "", buckets);
 
         loop_on_turn(loop, on_turn, metric_series(turns));
 }

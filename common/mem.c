@@ -18,7 +18,7 @@
  */
 void mem_exhausted(void)
 {
-        static const char text[] = "error out of memory; ending\n";
+        static const char text[] = "error out of memory; exiting\n";
 
         if (write(STDERR_FILENO, text, sizeof(text) - 1) < 0)
                 _exit(EXIT_FAILURE);

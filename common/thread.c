@@ -42,7 +42,7 @@ struct thread *thread_new(const char *name, void *(*fn)(void *arg), void *arg)
         r = pthread_create(&t->id, NULL, fn, arg);
         thread_unblock_signals(&before);
         if (r) {
-                log_error("no thread %s: %s", name, strerror(r));
+                log_error("thread %s cannot be started: %s", name, strerror(r));
                 exit(1);
         }
         pthread_setname_np(t->id, name);

@@ -1,16 +1,16 @@
-"""make up and its like: the stack of compose.yaml, with either version of Docker Compose.
+"""make up and related targets: runs the stack in compose.yaml with either version of Docker Compose.
 
-stack.py up [SERVICE...]   builds the images that are missing and starts all; returns when it is ready and says where
-stack.py down              ends it; the data stays. With VOLUMES=1 the data goes too
+stack.py up [SERVICE...]   builds missing images, starts the services, waits until they are ready and prints the URLs
+stack.py down              stops the stack and keeps its data. VOLUMES=1 also deletes the data
 stack.py images            builds all images
-stack.py base-image        makes the images' base with debootstrap, for machines that reach no registry (as root)
+stack.py base-image        builds the base image with debootstrap, for machines without registry access (as root)
 stack.py logs              follows all logs until Ctrl-C
-stack.py compose WORD...   Docker Compose, called as the commands above call it
+stack.py compose WORD...   runs Docker Compose with the same settings as the commands above
 stack.py db-users | db-query-logs | rotate | vault-revoke
                            against the running stack or the running demo (make demo), whichever is up
 
-DB=mysql takes MySQL in place of MariaDB. NOTES_PORT, NOTES_TLS_PORT, PROMETHEUS_PORT, BIND_ADDRESS say where to listen.
-BASE_IMAGE and SID_IMAGE name the images' bases. DB_TTL and DB_MAX_TTL are the lives of database users. COMPOSE names the
+DB=mysql uses MySQL instead of MariaDB. NOTES_PORT, NOTES_TLS_PORT, PROMETHEUS_PORT, BIND_ADDRESS set where to listen.
+BASE_IMAGE and SID_IMAGE name the base images. DB_TTL and DB_MAX_TTL are the TTLs of database users. COMPOSE names the
 program (default: docker compose, else docker-compose).
 """
 
@@ -61,9 +61,9 @@ def check_engine():
     if code == 0:
         return
     if "permission denied" in said.lower():
-        raise Failed("you may not talk to Docker; use sudo, or join its group: sudo adduser $USER docker")
+        raise Failed("permission denied on the Docker socket; use sudo, or join its group: sudo adduser $USER docker")
     where = os.environ.get("DOCKER_HOST", "")
-    raise Failed(f"Docker does not answer{f' at {where}' if where else ''}; start it: sudo systemctl start docker")
+    raise Failed(f"Docker is not responding{f' at {where}' if where else ''}; start it: sudo systemctl start docker")
 
 
 def compose_program():
@@ -95,7 +95,7 @@ def compose_env():
 def compose(*words, check=True, **kwargs):
     done = subprocess.run([*compose_program(), "-f", FILE, *words], env=compose_env(), check=False, **kwargs)
     if check and done.returncode:
-        raise Failed(f"{words[0]} failed; what went wrong stands above")
+        raise Failed(f"{words[0]} failed; see the output above")
     return done
 
 
@@ -137,7 +137,7 @@ def check_base():
         say(f"fetching {base} ...")
         if output("docker", "pull", "-q", base)[0]:
             hint = "" if suite == "bookworm" else f" SUITE={suite}"
-            raise Failed(f"the base image {base} cannot be fetched; where no registry can be reached: sudo make base-image{hint}")
+            raise Failed(f"the base image {base} cannot be fetched; without registry access, run: sudo make base-image{hint}")
 
 
 def images():
@@ -172,11 +172,11 @@ def base_image():
         with subprocess.Popen(["tar", "-C", root, "-c", "."], stdout=subprocess.PIPE) as tar:
             code = subprocess.run(["docker", "import", "-", f"leasekeeper-base:{suite}"], stdin=tar.stdout, check=False).returncode
         if code:
-            raise Failed("docker import failed; what went wrong stands above")
+            raise Failed("docker import failed; see the output above")
     finally:
         shutil.rmtree(root, ignore_errors=True)
     variable = next(v for v, (s, _) in BASES.items() if s == suite) if suite in [s for s, _ in BASES.values()] else "BASE_IMAGE"
-    say(f"leasekeeper-base:{suite} is made; make up takes it by itself, plain docker compose with: "
+    say(f"leasekeeper-base:{suite} is built; make up uses it automatically; for plain docker compose: "
         f"export {variable}=leasekeeper-base:{suite}")
     return 0
 
@@ -186,7 +186,7 @@ def base_image():
 def port_of(variable):
     text = os.environ.get(variable) or str(PORTS[variable])
     if not text.isdigit() or not 0 < int(text) <= 65535:
-        raise Failed(f"{variable}={text} is no port")
+        raise Failed(f"{variable}={text} is not a port number")
     return int(text)
 
 
@@ -204,7 +204,7 @@ def check_ports():
             try:
                 s.bind((address.strip("[]"), port))
             except OSError as e:
-                raise Failed(f"port {port} on {address} is unavailable ({e.strerror}); take another: make up {variable}=...") from None
+                raise Failed(f"port {port} on {address} is unavailable ({e.strerror}); use another: make up {variable}=...") from None
 
 
 def services_wanted():
@@ -257,7 +257,7 @@ The notes page:   http://{shown}:{port_of("NOTES_PORT")}
 with TLS:         https://{shown}:{port_of("NOTES_TLS_PORT")}
 Prometheus:       http://localhost:{port_of("PROMETHEUS_PORT")}
 
-make db-users, db-query-logs, rotate, vault-revoke, logs; make down ends it. docs/tour.md shows you around.""")
+make db-users, db-query-logs, rotate, vault-revoke, logs; make down stops the stack. See docs/tour.md for a tour.""")
     return 0
 
 

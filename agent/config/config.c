@@ -35,13 +35,13 @@ static void read_operators_body(struct config_reader *r, const char *label, cons
         (void)label;
         config_read_members(r, body, &operators_schema, "operators", config);
         if (body->items_len == 0)
-                config_error(r, body, "operators names nobody; add group = \"...\"");
+                config_error(r, body, "the operators block is empty; add group = \"...\"");
 }
 
 static void read_operators(struct config_reader *r, const struct hcl_node *value, void *config)
 {
         if (config_each_body(r, value, false, NULL, read_operators_body, config) > 1)
-                config_error(r, value, "\"operators\" stands twice; keep one block");
+                config_error(r, value, "\"operators\" appears twice; keep one block");
 }
 
 static void read_on_stop(struct config_reader *r, const struct hcl_node *value, void *config)
@@ -75,8 +75,8 @@ static void read_state_dir(struct config_reader *r, const struct hcl_node *value
 
 #define IGNORED(why) CONFIG_KEY_IGNORED, NULL, 0, why
 #define AT(field)    offsetof(struct config, process.field)
-#define LOG_FILES    "a log file is opened again at SIGHUP: logrotate(8) does the rest; remove it"
-#define CONNECTIONS  "few connections are held, and reused; remove it"
+#define LOG_FILES    "the agent reopens its log file on SIGHUP, so use logrotate(8) to rotate it; remove this key"
+#define CONNECTIONS  "the agent keeps only a few connections and reuses them; remove it"
 static const struct config_key top_keys[] = {
         {"vault", CONFIG_KEY_BUILT, config_read_vault, 0, NULL},
         {"auto_auth", CONFIG_KEY_BUILT, config_read_auto_auth, 0, NULL},
@@ -86,8 +86,8 @@ static const struct config_key top_keys[] = {
         {"on_stop", CONFIG_KEY_BUILT, read_on_stop, 0, NULL},
         {"on_hup", CONFIG_KEY_BUILT, read_on_hup, 0, NULL},
         {"state_dir", CONFIG_KEY_BUILT, read_state_dir, 0, NULL},
-        {"cache", IGNORED("what the agent holds is served from its socket; remove it")},
-        {"api_proxy", IGNORED("the socket serves the configured secrets alone, with no token asked; remove it")},
+        {"cache", IGNORED("the agent always serves its secrets from memory on its socket; remove it")},
+        {"api_proxy", IGNORED("the socket serves only the configured secrets and needs no token; remove it")},
         {"exit_after_auth", CONFIG_KEY_BUILT, config_read_bool, AT(exit_after_auth), NULL},
         {"pid_file", CONFIG_KEY_BUILT, config_read_string, AT(pid_file), NULL},
         {"log_level", CONFIG_KEY_BUILT, config_read_log_level, offsetof(struct config, process), NULL},
@@ -99,8 +99,9 @@ static const struct config_key top_keys[] = {
         {"log_requests_level", IGNORED(LOG_FILES)},
         {"disable_idle_connections", IGNORED(CONNECTIONS)},
         {"disable_keep_alives", IGNORED(CONNECTIONS)},
-        {"disable_mlock", IGNORED("memory is kept from swap by its cgroup or by noswap; remove it")},
-        {"telemetry", IGNORED("metrics are on the listeners, see listener \"tcp\"; remove it")},
+        {"disable_mlock",
+         IGNORED("keep secrets out of swap with a cgroup limit or the noswap mount option; remove it")},
+        {"telemetry", IGNORED("metrics are served on the listeners (see listener \"tcp\"); remove it")},
 };
 
 /* Return: new: the keys above and those of the outputs. */
@@ -136,7 +137,8 @@ static void add_file(struct config_reader *r, struct files *files, const char *p
 
                 config_error_at(r, where, "reading the configuration failed: %s; %s",
                                 found == -EMSGSIZE ? "more than 1 MiB" : strerror(-found),
-                                found == -EMSGSIZE ? "split it over several files" : "correct the path, or its rights");
+                                found == -EMSGSIZE ? "split it over several files"
+                                                   : "correct the path or its permissions");
                 return;
         }
         if (hcl_parse(path, text, len, &f, &error) < 0) {
@@ -178,8 +180,8 @@ static void add_path(struct config_reader *r, struct files *files, const char *p
         if (len <= 0) {
                 cleanup_free char *where = mem_printf("%s:1", path);
 
-                config_error_at(r, where, "%s; put a file there, or name another folder",
-                                len < 0 ? strerror(errno) : "no file *.hcl or *.json in this folder");
+                config_error_at(r, where, "%s; put a configuration file there, or specify another directory",
+                                len < 0 ? strerror(errno) : "no *.hcl or *.json file in this directory");
         }
         for (int i = 0; i < len; i++) {
                 cleanup_free char *file = mem_printf("%s%s%s", path, ends_in(path, "/") ? "" : "/", entries[i]->d_name);
@@ -300,7 +302,7 @@ struct config *config_load(const char *const *paths, size_t paths_len, enum conf
         for (size_t i = 0; i < paths_len; i++)
                 add_path(&r, &files, paths[i]);
         if (paths_len == 0)
-                config_error_at(&r, "-config:1", "no configuration was named; add -config PATH");
+                config_error_at(&r, "-config:1", "no configuration was specified; add -config PATH");
         if (findings.len == 0)
                 read_files(&r, &files);
         for (size_t i = 0; i < files.len; i++)

@@ -93,7 +93,7 @@ static int check_file(const char *path, mode_t *ret_mode)
 
 static const char *file_trouble(int r)
 {
-        return r == -EINVAL ? "is no regular file" : r == -ENODATA ? "is empty" : strerror(-r);
+        return r == -EINVAL ? "not a regular file" : r == -ENODATA ? "is empty" : strerror(-r);
 }
 
 /* What a login would be refused for, before Vault counts it. */
@@ -128,7 +128,8 @@ static void look_at_file(struct config_reader *r, const struct hcl_node *at, con
         at = config_member(at, s->name);
         if (found < 0 && s->what & SETTING_CONSUMED)
                 config_warn(r, at,
-                            "%s %.200s: %s; only a login that is saved in state_dir will do, put a new one there",
+                            "%s %.200s: %s; the agent can start only with a login saved in state_dir, so put a new "
+                            "file there",
                             s->name, path, file_trouble(found));
         else if (found < 0)
                 config_error(r, at, "%s %.200s: %s; put it there, readable by the agent", s->name, path,
@@ -197,9 +198,10 @@ static const struct config_key method_keys[] = {
         {"max_backoff", CONFIG_KEY_BUILT, config_read_duration, METHOD(max_backoff_usec), NULL},
         {"exit_on_err", CONFIG_KEY_BUILT, config_read_bool, METHOD(exit_on_err), NULL},
         {"config", CONFIG_KEY_BUILT, keep_node, METHOD(config), NULL},
-        {"wrap_ttl", CONFIG_KEY_IGNORED, NULL, 0, "the token leaves for no sink, so nothing is wrapped; remove it"},
+        {"wrap_ttl", CONFIG_KEY_IGNORED, NULL, 0,
+         "the token is never written to a sink, so there is nothing to wrap; remove it"},
         {"lease_renewal_threshold", CONFIG_KEY_IGNORED, NULL, 0,
-         "leases are renewed at 60 to 70 % of what remains; remove it"},
+         "leases are renewed after 60 to 70 % of their remaining TTL; remove it"},
 };
 static const struct config_schema method_schema = {method_keys, array_len(method_keys)};
 
@@ -269,7 +271,7 @@ static void take_waits(struct config_reader *r, const struct hcl_node *body, con
         a->exit_on_err = m->exit_on_err;
         if (a->max_backoff_usec > 0 && a->min_backoff_usec > a->max_backoff_usec)
                 config_error(r, config_member(body, "min_backoff"),
-                             "min_backoff is more than max_backoff; exchange them");
+                             "min_backoff is greater than max_backoff; swap them");
 }
 
 static void finish_method(struct config_reader *r, const struct hcl_node *body, const struct method_reading *m)
@@ -293,7 +295,7 @@ static void finish_method(struct config_reader *r, const struct hcl_node *body, 
                 config_error(r, body, "mount_path \"%.100s\" does not begin with auth/; write auth/%.100s",
                              a->mount_path, *a->mount_path ? a->mount_path : m->name);
         if (m->config && config_each_body(r, m->config, false, NULL, read_config_body, title) > 1)
-                config_error(r, m->config, "\"config\" stands twice; keep one block");
+                config_error(r, m->config, "\"config\" appears twice; keep one block");
         check_settings(r, config);
         take_waits(r, body, m);
         r->method_namespace = mem_strdup(m->namespace_);
@@ -306,7 +308,7 @@ static void read_method_body(struct config_reader *r, const char *label, const s
 
         (void)arg;
         if (r->config->auth.mount_path) {
-                config_error(r, body, "a second auth method; keep one");
+                config_error(r, body, "more than one auth method; keep one");
                 return;
         }
         config_read_members(r, body, &method_schema, "method", &m);
@@ -330,7 +332,7 @@ static const struct config_key auto_auth_keys[] = {
         {"sink", CONFIG_KEY_IGNORED, NULL, 0, no_sink},
         {"sinks", CONFIG_KEY_IGNORED, NULL, 0, no_sink},
         {"enable_reauth_on_new_credentials", CONFIG_KEY_IGNORED, NULL, 0,
-         "a changed credential file is always noticed; remove it"},
+         "a changed credential file is always detected; remove it"},
         CONFIG_KEY_OTHERS,
 };
 static const struct config_schema auto_auth_schema = {auto_auth_keys, array_len(auto_auth_keys)};
@@ -356,7 +358,7 @@ static void read_body(struct config_reader *r, const char *label, const struct h
 void config_read_auto_auth(struct config_reader *r, const struct hcl_node *value, void *config)
 {
         if (config_each_body(r, value, false, NULL, read_body, config) > 1)
-                config_error(r, value, "\"auto_auth\" stands twice; keep one block");
+                config_error(r, value, "\"auto_auth\" appears twice; keep one block");
 }
 
 void config_complete_auth(struct config_reader *r)

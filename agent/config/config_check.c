@@ -40,9 +40,10 @@ static void check_names(struct config_reader *r)
         qsort(sorted, c->secrets_len, sizeof(const struct config_secret *), compare_names);
         for (size_t i = 1; i < c->secrets_len; i++)
                 if (strcmp(sorted[i - 1]->name, sorted[i]->name) == 0)
-                        config_error_at(r, sorted[i]->where,
-                                        "a second secret or certificate \"%.64s\" (the first: %s); rename one",
-                                        sorted[i]->name, sorted[i - 1]->where);
+                        config_error_at(
+                                r, sorted[i]->where,
+                                "duplicate secret or certificate name \"%.64s\" (first defined at %s); rename one",
+                                sorted[i]->name, sorted[i - 1]->where);
 }
 
 static int compare_sources(const void *a, const void *b)
@@ -72,14 +73,12 @@ static void check_budgets(struct config_reader *r)
                         if (sorted[i + same]->mint_burst > burst)
                                 burst = sorted[i + same]->mint_burst;
                 if (same > burst && burst < MINT_BURST_MAX)
-                        config_warn_at(
-                                r, sorted[i + same - 1]->where,
-                                "%zu secrets are made from \"%.100s\" and mint_burst is %u: where they are leases or "
-                                "certificates, the first %u start at once and the rest up to a minute apart; raise "
-                                "mint_burst to "
-                                "%zu",
-                                same, sorted[i]->spec.path, burst, burst,
-                                same < MINT_BURST_MAX ? same : (size_t)MINT_BURST_MAX);
+                        config_warn_at(r, sorted[i + same - 1]->where,
+                                       "%zu secrets use the path \"%.100s\" and mint_burst is %u: if they are leases "
+                                       "or certificates, the first %u are issued at once and the rest up to a minute "
+                                       "apart; raise mint_burst to %zu",
+                                       same, sorted[i]->spec.path, burst, burst,
+                                       same < MINT_BURST_MAX ? same : (size_t)MINT_BURST_MAX);
         }
 }
 
@@ -94,11 +93,10 @@ static void check_rate(struct config_reader *r)
                     c->secrets[i].refresh_usec >= USEC_PER_SEC) /* less is a finding of its own */
                         reads += (double)USEC_PER_SEC / (double)c->secrets[i].refresh_usec;
         if (c->vault.rate_limit > 0 && reads > c->vault.rate_limit)
-                config_warn_at(
-                        r, r->top,
-                        "reading every secret again each refresh takes %.1f requests a second, and rate_limit is "
-                        "%.1f: those without a lease are read later than that; raise refresh or rate_limit",
-                        reads, c->vault.rate_limit);
+                config_warn_at(r, r->top,
+                               "refreshing every secret takes %.1f requests per second, but rate_limit is %.1f, so "
+                               "secrets without a lease will be refreshed late; raise refresh or rate_limit",
+                               reads, c->vault.rate_limit);
 }
 
 static bool is_given(const struct config_secret *s, bool has_socket)
@@ -118,12 +116,11 @@ static void check_somebody_gets_something(struct config_reader *r)
         for (size_t i = 0; i < c->secrets_len; i++)
                 anybody = anybody || is_given(&c->secrets[i], has_socket);
         if (c->secrets_len == 0)
-                config_error_at(
-                        r, r->top,
-                        "there is no secret and no certificate; add secret \"NAME\" { path = \"...\" allow { user "
-                        "= \"...\" } }");
+                config_error_at(r, r->top,
+                                "no secret or certificate is configured; add secret \"NAME\" { path = \"...\" allow { "
+                                "user = \"...\" } }");
         else if (!anybody)
-                config_error_at(r, r->top, "nobody gets anything; add %s",
+                config_error_at(r, r->top, "no secret is delivered anywhere; add %s",
                                 has_socket ? "allow or file blocks to the secrets"
                                            : "a listener \"unix\", or file blocks");
         for (size_t i = 0; anybody && i < c->secrets_len; i++) {
@@ -131,7 +128,7 @@ static void check_somebody_gets_something(struct config_reader *r)
 
                 if (is_given(s, has_socket))
                         continue;
-                config_warn_at(r, s->where, "nobody gets \"%.64s\"; add %s", s->name,
+                config_warn_at(r, s->where, "\"%.64s\" is not delivered anywhere; add %s", s->name,
                                s->allow_len > 0 ? "a listener \"unix\"" : "an allow or a file block");
         }
 }
@@ -145,8 +142,8 @@ static void apply_method_namespace(struct config_reader *r)
                 *of_vault = mem_strdup(r->method_namespace);
         else if (r->method_namespace && strcmp(*of_vault, r->method_namespace) != 0)
                 config_error_at(r, r->auth_where,
-                                "a method's namespace that is not Vault's own (vault.namespace, "
-                                "VAULT_NAMESPACE) is not supported yet; make them one");
+                                "the auth method's namespace differs from vault.namespace or VAULT_NAMESPACE, which is "
+                                "not supported yet; use the same namespace for both");
 }
 
 /**

@@ -20,7 +20,7 @@ static void read_signal(struct config_reader *r, const struct hcl_node *value, v
                 return;
         *signo = parse_signal(name);
         if (*signo == 0)
-                config_error(r, value, "there is no signal \"%.20s\"; write it like \"HUP\"", name);
+                config_error(r, value, "unknown signal \"%.20s\"; write it like \"HUP\"", name);
 }
 
 static void read_action(struct config_reader *r, const struct hcl_node *value, void *field)
@@ -62,10 +62,9 @@ static void check_exec(struct config_reader *r, const struct hcl_node *body, con
         const char *program = h->argv[0];
 
         if (!*program || (strchr(program, '/') && *program != '/'))
-                config_error(r, at, "%s: exec begins with \"%.100s\"; write the program's path from / on", title,
-                             program);
+                config_error(r, at, "%s: exec begins with \"%.100s\"; use the program's absolute path", title, program);
         else if (*program == '/' && r->depth == CONFIG_FULL && access(program, X_OK) < 0)
-                config_warn(r, at, "%s: %.100s is not there or cannot be executed; correct the path", title, program);
+                config_warn(r, at, "%s: %.100s does not exist or is not executable; correct the path", title, program);
 }
 
 static void check_pid_file(struct config_reader *r, const struct hcl_node *body, const struct config_hook *h)
@@ -95,7 +94,7 @@ static void read_hook(struct config_reader *r, const struct hcl_node *body, stru
         if (h.timeout_usec < USEC_PER_SEC)
                 config_error(r, config_member(body, "timeout"), "%s: timeout is less than 1s; raise it", title);
         if (!is_whole(&h) && r->findings->len == before)
-                config_error(r, body, "%s does not say one thing to do; write %s", title,
+                config_error(r, body, "%s must specify exactly one action; write %s", title,
                              on_failure ? "exec = [\"/path\", ...]"
                                         : "exec = [\"/path\", ...], or signal with pid_file, or unit");
         else if (h.argv)
@@ -104,7 +103,7 @@ static void read_hook(struct config_reader *r, const struct hcl_node *body, stru
                 check_pid_file(r, body, &h);
         else if (h.unit && (!strchr(h.unit, '.') || !parse_is_printable(h.unit)))
                 config_error(r, config_member(body, "unit"),
-                             "%s: unit \"%.100s\" has no type; write it like nginx.service", title, h.unit);
+                             "%s: unit \"%.100s\" has no type suffix; write it like nginx.service", title, h.unit);
         if (h.unit && !h.action)
                 h.action = runner_actions[0];
         h.text = text_of(&h);

@@ -107,7 +107,8 @@ static void read_id(struct config_reader *r, const struct hcl_node *value, const
         uint64_t number;
 
         if ((value->type != HCL_STRING && value->type != HCL_NUMBER) || *value->text == '\0') {
-                config_error(r, value, "\"%s\" names no %s; write a name in quotes or a number", value->key, what);
+                config_error(r, value, "\"%s\" does not name a %s; write a name in quotes or a numeric ID", value->key,
+                             what);
                 return;
         }
         if (parse_u64(value->text, strlen(value->text), ID_MAX, &number) == 0) {
@@ -115,7 +116,7 @@ static void read_id(struct config_reader *r, const struct hcl_node *value, const
                 return;
         }
         if (value->type == HCL_NUMBER || strspn(value->text, "0123456789") == strlen(value->text)) {
-                config_error(r, value, "%.60s is no number of a %s; write one from 0 to %u", value->text, what,
+                config_error(r, value, "%.60s is not a valid %s ID; use a number from 0 to %u", value->text, what,
                              (unsigned)ID_MAX);
                 return;
         }
@@ -125,9 +126,9 @@ static void read_id(struct config_reader *r, const struct hcl_node *value, const
         if (answer->error == 0)
                 *ret_id = answer->id;
         else if (answer->error > 0)
-                config_error(r, value, "there is no %s \"%.60s\"; create it, or write its number", what, value->text);
+                config_error(r, value, "unknown %s \"%.60s\"; create it, or use its numeric ID", what, value->text);
         else
-                config_error(r, value, "looking up the %s \"%.60s\" failed: %s; write its number", what, value->text,
+                config_error(r, value, "looking up the %s \"%.60s\" failed: %s; use its numeric ID", what, value->text,
                              strerror(-answer->error));
 }
 

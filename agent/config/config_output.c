@@ -59,7 +59,7 @@ static void check_mode(struct config_reader *r, const struct hcl_node *body, con
                         o->mode |= names_group(body) ? 0110 : 0100;
         }
         if ((o->mode & 0007) != 0)
-                config_error(r, body, "%s: perms %04o open it to every user; name a group and use %s", title,
+                config_error(r, body, "%s: perms %04o give every user access; set a group and use %s", title,
                              (unsigned)o->mode, o->is_directory ? "0550" : "0440");
         if (o->is_directory && (o->mode & 0100) == 0)
                 config_error(r, body, "%s: perms %04o make a directory that cannot be entered; use 0500 or 0550", title,
@@ -93,16 +93,16 @@ static void check_memory(struct config_reader *r, const struct hcl_node *body, c
         if (is_file_in_memory(r, o->path))
                 return;
         if (fs_is_device(o->path)) /* /dev is a tmpfs */
-                config_error(r, body, "%s is a device, and would be replaced; name a file", title);
+                config_error(r, body, "%s is a device and would be replaced; specify a regular file", title);
         if (o->allow_disk)
                 return;
         found = fs_is_memory(o->path, &is_memory);
         if (found < 0)
-                config_error(r, body, "%s: looking at its file system failed: %s; make the folder reachable", title,
+                config_error(r, body, "%s: checking its file system failed: %s; make the directory accessible", title,
                              strerror(-found));
         else if (!is_memory)
                 config_error(r, body,
-                             "%s does not lie on tmpfs or ramfs; move it below /run, or set allow_disk = true in it",
+                             "%s is not on tmpfs or ramfs; move it below /run, or set allow_disk = true in its block",
                              title);
 }
 
@@ -120,15 +120,16 @@ static void check_password(struct config_reader *r, const struct hcl_node *at, c
         int err = secret_read_file(path, PASSWORD_FILE_MAX, &text);
 
         if (err < 0)
-                config_warn(r, at, "%s: password_file \"%s\" cannot be read: %s; nothing is written until it can",
+                config_warn(r, at,
+                            "%s: password_file \"%s\" cannot be read: %s; nothing is written until it is readable",
                             title, path, strerror(-err));
         else if (strcspn(secret_bytes(text), "\r\n") == 0)
                 config_warn(r, at, "%s: the first line of password_file \"%s\" is empty; write the password there",
                             title, path);
         else if (!is_ascii_line(secret_bytes(text)))
                 config_warn(r, at,
-                            "%s: the password in password_file \"%s\" has characters beyond ASCII, which Java refuses; "
-                            "use others",
+                            "%s: the password in password_file \"%s\" has non-ASCII characters, which Java rejects; "
+                            "use only ASCII",
                             title, path);
 }
 
@@ -139,7 +140,7 @@ static void check_setting(struct config_reader *r, const struct hcl_node *body, 
         if (is_taken && (!value || !*value))
                 config_error(r, body, "%s: format \"%s\" needs %s; add %s = \"...\"", title, format->name, key, key);
         else if (!is_taken && value)
-                config_error(r, config_member(body, key), "%s: format \"%s\" has no %s; leave it out", title,
+                config_error(r, config_member(body, key), "%s: format \"%s\" does not use %s; remove it", title,
                              format->name, key);
 }
 
@@ -176,7 +177,7 @@ static void read_output(struct config_reader *r, const char *label, const struct
                 return;
         }
         if (is_directory && !s->spec.certificate)
-                config_error(r, body, "a directory is written for certificates alone; use a file");
+                config_error(r, body, "a directory block is only for certificates; use a file block");
         title = mem_printf("%s \"%s\"", word, label);
         o.path = mem_strdup(label);
         o.where = config_where(body);

@@ -30,7 +30,7 @@ static void add_string(struct writer *w, const struct hcl_node *member, const ch
         cleanup_json json_t *string = json_string(text);
 
         if (!string)
-                config_error(w->reader, member, "parameters: \"%.100s\" is no UTF-8; correct it", member->key);
+                config_error(w->reader, member, "parameters: \"%.100s\" is not valid UTF-8; correct it", member->key);
         else if (json_write_secret(string, w->text) < 0)
                 w->is_full = true;
 }
@@ -86,7 +86,7 @@ static void add_object(struct writer *w, const struct hcl_node *body, bool is_to
                 const struct hcl_node *n = sorted[i];
 
                 if (i > 0 && strcmp(sorted[i - 1]->key, n->key) == 0)
-                        config_error(w->reader, n, "parameters: \"%.100s\" stands there twice; leave one out", n->key);
+                        config_error(w->reader, n, "parameters: \"%.100s\" appears twice; remove one", n->key);
                 add(w, i > 0 ? "," : "");
                 add_string(w, n, n->key);
                 add(w, ":");
@@ -102,7 +102,7 @@ static void read_body(struct config_reader *r, const char *label, const struct h
 
         (void)label;
         if (*parameters) {
-                config_error(r, body, "parameters stand there twice; write them in one block");
+                config_error(r, body, "\"parameters\" appears twice; merge them into one block");
                 return;
         }
         *parameters = w.text = secret_new(PARAMETERS_MAX);

@@ -13,20 +13,20 @@ bool config_check_path(struct config_reader *r, const char *where, const char *w
         const char *wrong = NULL;
 
         if (path[0] != '/')
-                wrong = "relative; write it from / on";
+                wrong = "relative; use an absolute path";
         else if (strlen(path) > PATH_LEN_MAX)
                 wrong = "too long; shorten it";
         else if (strstr(path, "//") || path[strlen(path) - 1] == '/')
-                wrong = "written with an empty part; leave out the extra /";
+                wrong = "invalid because it has an empty component; remove the extra /";
         for (const char *p = path; *p && !wrong; p++) {
                 size_t part = *p == '/' ? strcspn(p + 1, "/") : 0;
 
                 if ((unsigned char)*p < 0x20 || *p == 0x7f)
-                        wrong = "written with a control character; remove it";
+                        wrong = "invalid because it contains a control character; remove the character";
                 else if (*p == '/' && ((part == 1 && p[1] == '.') || (part == 2 && p[1] == '.' && p[2] == '.')))
-                        wrong = "written with a . or .. part; write it without";
+                        wrong = "invalid because it has a . or .. component; remove that component";
                 else if (*p == '/' && part > 200)
-                        wrong = "too long in one part; shorten it";
+                        wrong = "invalid because one component is too long; shorten it";
         }
         if (wrong)
                 config_error_at(r, where, "the path of %s, \"%.100s\", is %s", what, path, wrong);
@@ -128,10 +128,10 @@ void config_check_claims(struct config_reader *r)
                         config_error_at(r, c->where, "%s \"%.200s\" is also %s (%s); give each a path of its own",
                                         c->what, c->path, before->what, before->where);
                 else if (folder && config_lies_in(c->path, folder->path))
-                        config_error_at(r, c->where,
-                                        "%s \"%.200s\" lies in %s \"%.200s\" (%s), which belongs to the agent as a "
-                                        "whole; move it",
-                                        c->what, c->path, folder->what, folder->path, folder->where);
+                        config_error_at(
+                                r, c->where,
+                                "%s \"%.200s\" is inside %s \"%.200s\" (%s), which is reserved for the agent; move it",
+                                c->what, c->path, folder->what, folder->path, folder->where);
                 if (c->kind == CLAIM_FOLDER && !(folder && config_lies_in(c->path, folder->path)))
                         folder = c;
         }

@@ -15,7 +15,7 @@ void config_read_log_level(struct config_reader *r, const struct hcl_node *value
         if (value->text && !*value->text)
                 return;
         if (!value->text || log_level_parse(value->text, &level) < 0)
-                config_error(r, value, "\"log_level\" is error, warn, info, debug or trace; correct it");
+                config_error(r, value, "\"log_level\" must be error, warn, info, debug or trace; correct it");
         p->has_log_level = true;
         p->log_level = level;
 }

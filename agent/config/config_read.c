@@ -14,7 +14,7 @@
 #define FINDINGS_MAX 200
 #define KEYS_MAX     128
 
-static const char too_many[] = "too many findings; correct those above first";
+static const char too_many[] = "too many errors and warnings; correct those above first";
 
 /* Errors decide the exit status: warnings alone never crowd them out. */
 static void add_line(struct config_reader *r, bool is_warning, char *line)
@@ -148,10 +148,11 @@ static void unknown_key(struct config_reader *r, const struct hcl_node *item, co
         near = parse_nearest(item->key, names, len);
         if (others)
                 note_key(&r->findings->ignored, item->key);
-        (others ? config_warn : config_error)(
-                r, item, "unknown key \"%.100s\"%s%.100s%s; %s%s%s", item->key, title ? " in " : "", title ? title : "",
-                others ? " is ignored" : "", near ? "did you mean \"" : "remove it, leasekeeperd.hcl(5) lists the keys",
-                near ? near : "", near ? "\"?" : "");
+        (others ? config_warn : config_error)(r, item, "unknown key \"%.100s\"%s%.100s%s; %s%s%s", item->key,
+                                              title ? " in " : "", title ? title : "", others ? " is ignored" : "",
+                                              near ? "did you mean \""
+                                                   : "remove it (leasekeeperd.hcl(5) lists the keys)",
+                                              near ? near : "", near ? "\"?" : "");
 }
 
 /**
@@ -193,7 +194,7 @@ void config_read_members(struct config_reader *r, const struct hcl_node *body, c
                         break;
                 case CONFIG_KEY_BUILT:
                         if (*was_seen)
-                                config_error(r, item, "\"%s\"%s%.100s stands twice; keep one of them", key->name,
+                                config_error(r, item, "\"%s\"%s%.100s appears twice; keep one of them", key->name,
                                              title ? " in " : "", title ? title : "");
                         else
                                 key->read(r, item, (char *)target + key->offset);
@@ -273,7 +274,7 @@ size_t config_each_body(struct config_reader *r, const struct hcl_node *value, b
                 if (item->type == HCL_OBJECT)
                         count += config_each_body(r, item, labelled, bare, fn, arg);
                 else
-                        config_error(r, item, "\"%s\" holds %s; it must be a list of blocks", value->key,
+                        config_error(r, item, "\"%s\" contains %s; it must be a list of blocks", value->key,
                                      hcl_type_text(item->type));
         }
         return count;
@@ -345,7 +346,7 @@ void config_read_duration(struct config_reader *r, const struct hcl_node *value,
         if (value->type != HCL_STRING && value->type != HCL_NUMBER)
                 wrong_type(r, value, "a duration: \"90s\", \"5m\", \"1h30m\" or seconds");
         else if (parse_duration(value->text, field) < 0)
-                config_error(r, value, "\"%s\" is no duration: %.100s; write \"90s\", \"5m\", \"1h30m\" or seconds",
+                config_error(r, value, "\"%s\" is not a duration: %.100s; write \"90s\", \"5m\", \"1h30m\" or seconds",
                              key_of(value), value->text);
 }
 
@@ -361,7 +362,7 @@ void config_read_count(struct config_reader *r, const struct hcl_node *value, vo
 
         if ((value->type != HCL_NUMBER && value->type != HCL_STRING) ||
             parse_u64(value->text, strlen(value->text), 1000000, &number) < 0)
-                config_error(r, value, "\"%s\" is no whole number from 0 to 1000000; correct it", key_of(value));
+                config_error(r, value, "\"%s\" must be an integer from 0 to 1000000; correct it", key_of(value));
         else
                 *(unsigned *)field = (unsigned)number;
 }
@@ -402,7 +403,8 @@ bool config_parse_rate(const char *text, double *ret_value)
 void config_read_rate(struct config_reader *r, const struct hcl_node *value, void *field)
 {
         if ((value->type != HCL_NUMBER && value->type != HCL_STRING) || !config_parse_rate(value->text, field))
-                config_error(r, value, "\"%s\" is no rate; write requests a second, 0 for no limit", key_of(value));
+                config_error(r, value, "\"%s\" is not a rate; write requests per second, or 0 for no limit",
+                             key_of(value));
 }
 
 /**
@@ -421,7 +423,7 @@ void config_read_mode(struct config_reader *r, const struct hcl_node *value, voi
         unsigned long mode = good ? strtoul(text, NULL, 8) : 0;
 
         if (!good || mode > 0777)
-                config_error(r, value, "\"%s\" is no file mode; write it in octal and in quotes, like \"0440\"",
+                config_error(r, value, "\"%s\" is not a file mode; write it in octal and in quotes, like \"0440\"",
                              key_of(value));
         else
                 *(mode_t *)field = (mode_t)mode;

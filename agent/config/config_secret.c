@@ -121,18 +121,18 @@ static const char *query_fault(const char *path)
         query += 1 + word + 1;
         if (strncmp(query - word - 2, "?version=", 9) == 0 && *query && query[strspn(query, "0123456789")] == '\0')
                 return NULL;
-        return "asks for more than a version; behind a path stands ?version=NUMBER or nothing";
+        return "has an unsupported query; only ?version=NUMBER may follow the path";
 }
 
 /* NULL: none */
 static const char *api_path_fault(const char *path)
 {
         if (path[0] == '/')
-                return "begins with /; write it as after /v1/, like database/creds/ROLE";
+                return "begins with /; write only what follows /v1/, like database/creds/ROLE";
         if (strncmp(path, "v1/", 3) == 0)
-                return "begins with v1/; leave that out, it is added";
+                return "begins with v1/; remove that prefix, which the agent adds";
         if (path[0] == '\0' || path[strlen(path) - 1] == '/' || strstr(path, "//"))
-                return "has an empty part; leave out the extra /";
+                return "has an empty component; remove the extra /";
         if (strlen(path) > 1024)
                 return "is longer than 1024 bytes; shorten it";
         for (const char *p = path; *p; p++)
@@ -141,7 +141,7 @@ static const char *api_path_fault(const char *path)
         for (const char *p = path; p; p = strchr(p, '/')) {
                 p += *p == '/';
                 if (strcspn(p, "/") <= 2 && strspn(p, ".") == strcspn(p, "/"))
-                        return "has a . or .. part; write it without";
+                        return "has a . or .. component; remove that component";
         }
         return query_fault(path);
 }
@@ -179,17 +179,14 @@ static void check_certificate(struct config_reader *r, const struct hcl_node *bo
         const struct spec_certificate *c = s->spec.certificate;
 
         if (!spec_verb_is(&s->spec, "sign") && !spec_verb_is(&s->spec, "issue"))
-                config_error(
-                        r, config_member(body, "path"),
-                        "%s: path \"%.100s\" ends neither in sign/ROLE nor in issue/ROLE; write it like pki/sign/ROLE",
-                        title, s->spec.path);
+                config_error(r, config_member(body, "path"),
+                             "%s: path \"%.100s\" must end in sign/ROLE or issue/ROLE; write it like pki/sign/ROLE",
+                             title, s->spec.path);
         if (!c->common_name && !c->alt_names && !c->ip_sans && !c->uri_sans && !c->other_sans)
-                config_error(r, body, "%s names nobody; add common_name", title);
+                config_error(r, body, "%s has no common name or alternative name; add common_name", title);
         if (c->common_name && strlen(c->common_name) > 64)
                 config_error(r, config_member(body, "common_name"),
-                             "%s: common_name is longer than 64 bytes (RFC 5280, A.1); put it into "
-                             "alt_names",
-                             title);
+                             "%s: common_name is longer than 64 bytes (RFC 5280, A.1); put it in alt_names", title);
         if (c->common_name)
                 check_name(r, config_member(body, "common_name"), "common_name", PKI_NAME_COMMON, c->common_name);
         check_names(r, body, "alt_names", PKI_NAME_ALT, c->alt_names);
@@ -198,7 +195,7 @@ static void check_certificate(struct config_reader *r, const struct hcl_node *bo
         check_names(r, body, "other_sans", PKI_NAME_OTHER, c->other_sans);
         if (c->ttl_usec % USEC_PER_SEC != 0 || c->ttl_usec > 3650 * UINT64_C(86400) * USEC_PER_SEC)
                 config_error(r, config_member(body, "ttl"),
-                             "%s: ttl is no whole number of seconds up to 10 years; correct it", title);
+                             "%s: ttl must be a whole number of seconds, at most 10 years; correct it", title);
 }
 
 static void check_durations(struct config_reader *r, const struct hcl_node *body, const char *title,
@@ -211,11 +208,11 @@ static void check_durations(struct config_reader *r, const struct hcl_node *body
                              "%s: verify is less than 1s; raise it, or write 0 for never", title);
         if (s->mint_burst < 1 || s->mint_burst > MINT_BURST_MAX)
                 config_error(r, config_member(body, "mint_burst"),
-                             "%s: mint_burst is not from 1 to %d; 3 is the default", title, MINT_BURST_MAX);
+                             "%s: mint_burst must be from 1 to %d; the default is 3", title, MINT_BURST_MAX);
         else if (s->mint_burst == 1)
                 config_warn(r, config_member(body, "mint_burst"),
-                            "%s: mint_burst = 1 leaves nothing for rotate, which never takes the "
-                            "last one; use 2 or more",
+                            "%s: mint_burst = 1 leaves no capacity for rotate, which always keeps one request in "
+                            "reserve; use 2 or more",
                             title);
 }
 
@@ -261,7 +258,8 @@ static void read_secret_body(struct config_reader *r, const char *label, const s
         title = mem_printf("%s \"%s\"", word, label);
         if (!is_secret_name(label))
                 config_error(r, body,
-                             "%.100s: a name is 1 to 64 of A-Z a-z 0-9 _ . -, not beginning with . or -; rename it",
+                             "%.100s: a name must be 1 to 64 characters of A-Z a-z 0-9 _ . - and must not begin with . "
+                             "or -; rename it",
                              title);
         s->name = mem_strdup(label);
         s->where = config_where(body);
@@ -279,8 +277,8 @@ static void read_secret_body(struct config_reader *r, const char *label, const s
                 check_certificate(r, body, title, s);
         else if (spec_gives_token(&s->spec))
                 config_error(r, config_member(body, "path"),
-                             "%s: path \"%.100s\" gives a token, and the agent gives none to anybody; read what the "
-                             "program needs",
+                             "%s: path \"%.100s\" returns a Vault token, and the agent never hands out tokens; "
+                             "configure the secrets that the program needs instead",
                              title, s->spec.path);
         enter_namespace(r, body, title, &reading);
         if ((c->secrets_len & (c->secrets_len - 1)) == 0) /* a power of two, or none: full */

@@ -101,8 +101,10 @@ static void check_can_be_made(struct config_reader *r, const char *where, const 
                 at = above;
         }
         if (access(at, W_OK | X_OK) < 0)
-                config_error_at(r, where, "state_dir %.200s cannot be made in %.200s: %m; make it, owned by the agent",
-                                dir, at);
+                config_error_at(
+                        r, where,
+                        "state_dir %.200s cannot be created in %.200s: %m; create it, owned by the agent's user", dir,
+                        at);
 }
 
 static void check_on_machine(struct config_reader *r, const char *where)
@@ -113,22 +115,23 @@ static void check_on_machine(struct config_reader *r, const char *where)
         int found = fs_is_memory(dir, &is_memory);
 
         if (found < 0)
-                config_error_at(r, where, "state_dir %.200s: looking at its file system failed: %s; make it reachable",
+                config_error_at(r, where, "state_dir %.200s: checking its file system failed: %s; make it accessible",
                                 dir, strerror(-found));
         else if (!is_memory)
-                config_error_at(r, where, "state_dir %.200s does not lie on tmpfs or ramfs; move it below /run", dir);
+                config_error_at(r, where, "state_dir %.200s is not on tmpfs or ramfs; move it below /run", dir);
         else if (stat(dir, &st) < 0)
                 check_can_be_made(r, where, dir);
         else if (!S_ISDIR(st.st_mode))
-                config_error_at(r, where, "state_dir %.200s is no folder; remove what is there", dir);
+                config_error_at(r, where, "state_dir %.200s is not a directory; remove the file that is there", dir);
         else if (st.st_uid != geteuid() && geteuid() != 0)
                 config_error_at(r, where,
-                                "state_dir %.200s belongs to user %u; give it to the agent's, or name another folder",
+                                "state_dir %.200s belongs to user %u; change its owner to the agent's user, or use "
+                                "another directory",
                                 dir, (unsigned)st.st_uid);
         else if (st.st_uid != geteuid()) /* root often looks for somebody else */
                 config_warn_at(r, where,
-                               "state_dir %.200s belongs to user %u, and only that one can start the agent on it; "
-                               "check as that user",
+                               "state_dir %.200s belongs to user %u, and only that user can start the agent with it; "
+                               "run the check as that user",
                                dir, (unsigned)st.st_uid);
 }
 

@@ -34,7 +34,9 @@ void config_read_unit(struct config_reader *r, const struct hcl_node *value, voi
         config_read_string(r, value, unit);
         if (*unit && (!is_made_of(*unit, NAME_CHARS) || !ends_in(*unit, suffixes, array_len(suffixes))))
                 config_error(r, value,
-                             "\"%.100s\" is no unit with processes; write its whole name, like notesd.service", *unit);
+                             "\"%.100s\" is not the name of a unit that runs processes; write the full name, like "
+                             "notesd.service",
+                             *unit);
 }
 
 void config_read_unit_pattern(struct config_reader *r, const struct hcl_node *value, void *field)
@@ -45,9 +47,8 @@ void config_read_unit_pattern(struct config_reader *r, const struct hcl_node *va
 
         config_read_string(r, value, unit);
         if (*unit && (!is_made_of(*unit, NAME_CHARS "*?[]!") || !ends_in(*unit, suffixes, array_len(suffixes))))
-                config_error(
-                        r, value,
-                        "\"%.100s\" fits no unit that takes credentials; write notesd.service, or notesd@*.service "
-                        "for all instances",
-                        *unit);
+                config_error(r, value,
+                             "\"%.100s\" does not match a unit that can load credentials; write notesd.service, or "
+                             "notesd@*.service for all instances",
+                             *unit);
 }

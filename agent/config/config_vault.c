@@ -78,7 +78,7 @@ static const struct config_key vault_keys[] = {
         {"namespace", CONFIG_KEY_BUILT, config_read_string, AT(namespace_), NULL},
         {"rate_limit", CONFIG_KEY_BUILT, read_rate_limit, 0, NULL},
         {"retry", CONFIG_KEY_REPEATS, read_retry, AT(tries), NULL},
-        {"transport_dialer", CONFIG_KEY_IGNORED, NULL, 0, "there is one way to connect; remove it"},
+        {"transport_dialer", CONFIG_KEY_IGNORED, NULL, 0, "the way of connecting is not configurable; remove it"},
 };
 static const struct config_schema vault_schema = {vault_keys, array_len(vault_keys)};
 
@@ -100,7 +100,7 @@ static void read_body(struct config_reader *r, const char *label, const struct h
 void config_read_vault(struct config_reader *r, const struct hcl_node *value, void *config)
 {
         if (config_each_body(r, value, false, NULL, read_body, config) > 1)
-                config_error(r, value, "\"vault\" stands twice; keep one block");
+                config_error(r, value, "\"vault\" appears twice; keep one block");
 }
 
 static void apply_text(struct config_reader *r, const char *name, const char *key, char **field)
@@ -114,7 +114,8 @@ static void apply_text(struct config_reader *r, const char *name, const char *ke
                 return;
         }
         if (*field && strcmp(*field, value) != 0)
-                config_warn_at(r, CONFIG_ENVIRONMENT, "%s overrides vault.%s of the file; unset it to use the file's",
+                config_warn_at(r, CONFIG_ENVIRONMENT,
+                               "%s overrides vault.%s in the configuration file; unset it to use the file's value",
                                full, key);
         mem_free(*field);
         *field = mem_strdup(value);
@@ -136,7 +137,8 @@ static void apply_rate(struct config_reader *r)
                 *colon = '\0';
         if (!config_parse_rate(text, &rate) || (colon && !config_parse_rate(colon + 1, &burst)) ||
             (colon && rate > 0 && burst < 1)) {
-                config_error_at(r, CONFIG_ENVIRONMENT, "%s is no rate; write RATE or RATE:BURST, like 100:200", full);
+                config_error_at(r, CONFIG_ENVIRONMENT, "%s is not a rate; write RATE or RATE:BURST, like 100:200",
+                                full);
                 return;
         }
         v->rate_limit = rate;
@@ -151,12 +153,13 @@ static void warn_of_ignored(struct config_reader *r)
 
         for (size_t i = 0; i < array_len(proxies); i++)
                 if (getenv(proxies[i]) && !r->config->vault.proxy)
-                        config_warn_at(r, CONFIG_ENVIRONMENT, "%s is ignored; only VAULT_PROXY_ADDR names a proxy",
+                        config_warn_at(r, CONFIG_ENVIRONMENT, "%s is ignored; use VAULT_PROXY_ADDR to set a proxy",
                                        proxies[i]);
         for (size_t i = 0; i < array_len(tokens); i++)
                 if (getenv(tokens[i]))
                         config_warn_at(r, CONFIG_ENVIRONMENT,
-                                       "%s is ignored; the token comes by auto_auth alone: unset it", tokens[i]);
+                                       "%s is ignored because the token comes only from auto_auth; unset it",
+                                       tokens[i]);
 }
 
 /**
@@ -183,7 +186,7 @@ void config_apply_environment(struct config_reader *r)
                 config_error_at(r, CONFIG_ENVIRONMENT, "%s is neither true nor false; correct it", full);
         value = config_variable("CLIENT_TIMEOUT", &full);
         if (value && (parse_duration(value, &v->timeout_usec) < 0 || v->timeout_usec < USEC_PER_SEC))
-                config_error_at(r, CONFIG_ENVIRONMENT, "%s is no duration of at least 1s; write it like 60s", full);
+                config_error_at(r, CONFIG_ENVIRONMENT, "%s must be a duration of at least 1s; write it like 60s", full);
         apply_rate(r);
         warn_of_ignored(r);
         config_check_environment(r);
@@ -233,7 +236,7 @@ static bool check_part(struct config_reader *r, const char *key, const char *nam
         cleanup_free char *where = origin(r, key, name), *error = http_client_check(part);
 
         if (error)
-                config_error_at(r, where, "%s; correct vault.%s or what it names", error, key);
+                config_error_at(r, where, "%s; correct vault.%s or what it refers to", error, key);
         return !error;
 }
 
@@ -306,14 +309,15 @@ static void check_address(struct config_reader *r, const char *address)
         bool is_plain = false;
 
         if (!is_address(address, &is_plain)) {
-                config_error_at(r, where,
-                                "the address of Vault is no https://HOST:PORT; correct vault.address or VAULT_ADDR");
+                config_error_at(
+                        r, where,
+                        "the Vault address is not of the form https://HOST:PORT; correct vault.address or VAULT_ADDR");
                 return;
         }
         check_names(r, address);
         if (is_plain && !is_loopback(address))
                 config_warn_at(r, where,
-                               "%.200s is not https: token and secrets cross the network in the clear; use https",
+                               "%.200s is not https: the token and secrets cross the network unencrypted; use https",
                                address);
 }
 
@@ -350,9 +354,10 @@ void config_check_vault(struct config_reader *r)
         check_addresses(r);
         if (v->skip_verify)
                 config_warn_at(r, verify_where,
-                               "tls_skip_verify lets anybody on the way pose as Vault; name its CA in ca_cert");
+                               "tls_skip_verify lets anyone on the network path impersonate Vault; set ca_cert to "
+                               "Vault's CA instead");
         if (!v->client_cert != !v->client_key)
-                config_error_at(r, pair_where, "client_cert and client_key go together; add the missing one");
+                config_error_at(r, pair_where, "client_cert and client_key must be set together; add the missing one");
         if (r->depth == CONFIG_FULL)
                 check_files(r);
 }

@@ -148,20 +148,17 @@ static int expected(struct parser *p, const char *what)
         const struct hcl_lexer *lx = &p->lx;
 
         switch (lx->token) {
-        case HCL_TOKEN_END: return fail(p, lx->token_line, "the text ends where %s should stand; add it", what);
-        case HCL_TOKEN_SIGN:
-                return fail(p, lx->token_line, "\"%c\" where %s should stand; correct the line", lx->sign, what);
-        default:
-                return fail(p, lx->token_line, "\"%.60s\" where %s should stand; correct the line", buf_text(&lx->text),
-                            what);
+        case HCL_TOKEN_END: return fail(p, lx->token_line, "unexpected end of file; expected %s", what);
+        case HCL_TOKEN_SIGN: return fail(p, lx->token_line, "unexpected \"%c\"; expected %s", lx->sign, what);
+        default: return fail(p, lx->token_line, "unexpected \"%.60s\"; expected %s", buf_text(&lx->text), what);
         }
 }
 
 static int deeper(struct parser *p)
 {
         if (++p->depth > HCL_DEPTH_MAX)
-                return fail(p, p->lx.token_line, "more than %d blocks and lists in each other; write it flatter",
-                            HCL_DEPTH_MAX);
+                return fail(p, p->lx.token_line,
+                            "blocks and lists are nested more than %d levels deep; reduce the nesting", HCL_DEPTH_MAX);
         return next(p);
 }
 
@@ -213,7 +210,8 @@ static int parse_hcl_member(struct parser *p, struct hcl_node *parent)
                 if (r < 0)
                         return r;
                 if (keys > 1)
-                        return fail(p, node->line, "\"=\" after a label; a block has none: %.60s \"%.60s\" { ... }",
+                        return fail(p, node->line,
+                                    "unexpected \"=\" after a label; write a block without it: %.60s \"%.60s\" { ... }",
                                     parent->items[parent->items_len - 1]->key, node->key);
                 return parse_value(p, node);
         }
@@ -251,7 +249,7 @@ static int parse_members(struct parser *p, struct hcl_node *node, bool is_root)
                 int r;
 
                 if (p->lx.token == HCL_TOKEN_END)
-                        return fail(p, node->line, "a block that begins here has no end; add \"}\"");
+                        return fail(p, node->line, "the block that begins here is not closed; add \"}\"");
                 r = p->lx.is_json ? parse_json_member(p, node) : parse_hcl_member(p, node);
                 if (r < 0)
                         return r;
@@ -303,7 +301,7 @@ static int parse_value(struct parser *p, struct hcl_node *node)
 
                 if (strcmp(word, "true") == 0 || strcmp(word, "false") == 0)
                         return parse_scalar(p, node, HCL_BOOL);
-                return fail(p, p->lx.token_line, "%.60s is no value; put it into quotes: \"%.60s\"", word, word);
+                return fail(p, p->lx.token_line, "%.60s is not a valid value; put it in quotes: \"%.60s\"", word, word);
         }
         return expected(p, "a value");
 }
@@ -318,7 +316,7 @@ static int parse_root(struct parser *p, struct hcl_node *root)
                 return parse_members(p, root, true);
         r = parse_object(p, root);
         if (r == 0 && p->lx.token != HCL_TOKEN_END)
-                return expected(p, "the end of the text");
+                return expected(p, "the end of the file");
         return r;
 }
 

@@ -104,7 +104,7 @@ static bool skip_block_comment(struct hcl_lexer *lx)
                 if (*lx->pos == '\n')
                         lx->line++;
         }
-        wrong(lx, "a comment without its end; close it with */");
+        wrong(lx, "unterminated comment; close it with */");
         return false;
 }
 
@@ -243,17 +243,17 @@ static void read_string(struct hcl_lexer *lx)
                         buf_char(&lx->text, c);
                         lx->pos++;
                         if (!read_template(lx)) {
-                                wrong(lx, "a \"${\" without its end; close it with }");
+                                wrong(lx, "\"${\" is not closed; close it with }");
                                 return;
                         }
                 } else if (c == '\\') {
                         lx->pos++;
                         if (!read_escape(lx)) {
-                                wrong(lx, "a string with an unknown escape; write a backslash as \\\\");
+                                wrong(lx, "unknown escape sequence in a string; write a backslash as \\\\");
                                 return;
                         }
                 } else if ((unsigned char)c < 0x20 && lx->is_json) {
-                        wrong(lx, "a string with a bare control character; write it as \\u00XX");
+                        wrong(lx, "unescaped control character in a string; write it as \\u00XX");
                         return;
                 } else {
                         buf_char(&lx->text, c);
@@ -261,7 +261,7 @@ static void read_string(struct hcl_lexer *lx)
                 }
         }
         if (lx->line != lx->token_line || !blame(lx, lookalike_find_quote(lx->token_start, lx->pos)))
-                wrong(lx, "a string without its end; close it with \" on the same line");
+                wrong(lx, "unterminated string; close it with \" on the same line");
 }
 
 static size_t indent_of(const char *line, const char *end)
@@ -324,7 +324,7 @@ static void wrong_heredoc_start(struct hcl_lexer *lx, const char *anchor, size_t
         if (blame(lx, at))
                 return;
         if (anchor_len == 0 || at == lx->end) {
-                wrong(lx, "<< without a word and a line end after it; write <<EOF");
+                wrong(lx, "<< must be followed by a marker and a newline; write <<EOF");
                 return;
         }
         snprintf(lx->error_text, sizeof(lx->error_text),
@@ -393,7 +393,7 @@ static void read_heredoc(struct hcl_lexer *lx)
         }
         lx->pos = lx->end;
         if (!blame_heredoc_end(lx, first, anchor, anchor_len))
-                wrong(lx, "a heredoc without its end; repeat its word on a line of its own");
+                wrong(lx, "unterminated heredoc; repeat its marker on a line of its own");
 }
 
 /* Numbers stay text: who reads them decides what a leading zero means. */
@@ -433,7 +433,7 @@ static void read_number(struct hcl_lexer *lx)
         }
         lx->pos = p;
         if (!good || (p < lx->end && is_word(*p))) {
-                wrong(lx, "not a number; put durations, modes and names into quotes");
+                wrong(lx, "not a number; put durations, modes and names in quotes");
                 return;
         }
         lx->token = HCL_TOKEN_NUMBER;
@@ -475,6 +475,6 @@ void hcl_lexer_next(struct hcl_lexer *lx)
         } else if (lx->is_json && (has(lx, "#") || has(lx, "//") || has(lx, "/*"))) {
                 wrong(lx, "JSON does not allow comments; remove the comment");
         } else if (!blame(lx, lx->pos)) {
-                wrong(lx, "a character that has no meaning here; remove it, or put the value into quotes");
+                wrong(lx, "unexpected character; remove it, or put the value in quotes");
         }
 }

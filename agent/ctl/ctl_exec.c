@@ -114,10 +114,10 @@ static void on_secret(struct exec *x, const struct lk_event *e)
         if (exec_env_take(x->env, e->name, e->version, e->data, e->data_len, &error) == 0)
                 return;
         if (!x->has_started) {
-                x->code = ctl_fail("%s: %s; nothing is started", e->name, error);
+                x->code = ctl_fail("%s: %s; the program was not started", e->name, error);
                 return;
         }
-        ctl_note("%s: %s; %s goes on with the version before", e->name, error, x->program);
+        ctl_note("%s: %s; %s keeps running with the previous version", e->name, error, x->program);
         (void)lk_reject(x->lk, e->name, e->version, error);
 }
 
@@ -138,7 +138,7 @@ static void check_rights(struct exec *x, const json_t *secrets)
                         is_there = is_there || (name && strcmp(name, wanted) == 0);
                 }
                 if (!is_there)
-                        x->code = ctl_fail("%s: permission denied; nothing is started", wanted);
+                        x->code = ctl_fail("%s: permission denied; the program was not started", wanted);
         }
 }
 
@@ -235,7 +235,7 @@ static void do_what_is_due(struct exec *x)
                 return;
         }
         if (now >= x->kill_usec) {
-                ctl_note("%s does not end; killing it", x->program);
+                ctl_note("%s did not exit in time; killing it", x->program);
                 x->kill_usec = USEC_NEVER;
                 kill(x->pid, SIGKILL);
         }

@@ -92,12 +92,13 @@ static int add_variable(struct secret *block, const char *name, struct json_text
         size_t len = secret_len(text);
 
         if (has_variable(block, start))
-                *ret_error = mem_printf("the variable %s would be given twice", name);
+                *ret_error = mem_printf("the variable %s would be set twice", name);
         else if (len && memchr(secret_bytes(text), '\0', len))
-                *ret_error = mem_printf("the value of %s holds a NUL character, which no environment can", name);
+                *ret_error = mem_printf(
+                        "the value of %s contains a NUL character, which an environment variable cannot hold", name);
         else if (secret_append_str(block, start) < 0 || (len && secret_append(block, secret_bytes(text), len) < 0) ||
                  secret_append(block, "", 1) < 0)
-                *ret_error = mem_strdup("too long for an environment");
+                *ret_error = mem_strdup("too long for the environment");
         else
                 return 0;
         return -EINVAL;
@@ -144,7 +145,7 @@ static int check_others(const struct exec_env *env, const struct giver *g, const
                 for (size_t i = 0; i < env->len; i++) {
                         if (&env->givers[i] == g || !has_variable(env->givers[i].block, e))
                                 continue;
-                        *ret_error = mem_printf("the variable %.*s would come from %s, too", (int)strcspn(e, "="), e,
+                        *ret_error = mem_printf("the variable %.*s would also be set by %s", (int)strcspn(e, "="), e,
                                                 env->givers[i].name);
                         return -EINVAL;
                 }

@@ -30,7 +30,7 @@ static int read_on_change(struct exec_options *o, const char *value, char **ret_
                 o->on_change = EXEC_SIGNAL;
                 o->signo = parse_signal(value + 7);
                 if (o->signo == 0)
-                        return refuse(ret_error, mem_printf("there is no signal %s", value + 7));
+                        return refuse(ret_error, mem_printf("unknown signal %s", value + 7));
         } else {
                 return refuse(ret_error, mem_printf("-on-change takes restart, signal:NAME or ignore, not %s", value));
         }
@@ -52,7 +52,7 @@ static int read_env(struct exec_options *o, const char *value, char **ret_error)
         if (!field || !field[1] || !parse_is_name(secret + 1, (size_t)(field - secret - 1)))
                 return refuse(ret_error, mem_printf("-env takes NAME=SECRET.FIELD, not %s", value));
         if (!env_text_is_name(variable))
-                return refuse(ret_error, mem_printf("\"%s\" cannot be the name of a variable", variable));
+                return refuse(ret_error, mem_printf("\"%s\" is not a valid variable name", variable));
         add_want(o, variable, mem_strndup(secret + 1, (size_t)(field - secret - 1)), mem_strdup(field + 1));
         variable = NULL;
         return 0;
@@ -64,7 +64,7 @@ static int read_value(struct exec_options *o, int which, const char *value, char
         case ON_CHANGE: return read_on_change(o, value, ret_error);
         case KILL_AFTER:
                 if (parse_duration(value, &o->kill_after_usec) < 0)
-                        return refuse(ret_error, mem_printf("-kill-after takes a duration as 30s, not %s", value));
+                        return refuse(ret_error, mem_printf("-kill-after takes a duration such as 30s, not %s", value));
                 return 0;
         case ENV: return read_env(o, value, ret_error);
         default:
@@ -102,11 +102,11 @@ static int read_option(struct exec_options *o, char *const *args, char **ret_err
                         continue;
                 value = *rest ? rest + 1 : args[1];
                 if (!value)
-                        return refuse(ret_error, mem_printf("-%s takes a value", with_value[i]));
+                        return refuse(ret_error, mem_printf("-%s requires a value", with_value[i]));
                 err = read_value(o, i, value, ret_error);
                 return err < 0 ? err : *rest ? 1 : 2;
         }
-        return refuse(ret_error, mem_printf("exec has no option %s; -- stands before the program", args[0]));
+        return refuse(ret_error, mem_printf("exec has no option %s; put -- before the program", args[0]));
 }
 
 int exec_options_read(char *const *args, struct exec_options *ret, char **ret_error)
@@ -120,9 +120,9 @@ int exec_options_read(char *const *args, struct exec_options *ret, char **ret_er
                 args += taken;
         }
         if (!args[0] || !args[1])
-                return refuse(ret_error, mem_strdup("exec takes -- and a program at its end"));
+                return refuse(ret_error, mem_strdup("exec requires -- followed by a program"));
         if (ret->wants_len == 0)
-                return refuse(ret_error, mem_strdup("exec takes at least one -env or -env-all"));
+                return refuse(ret_error, mem_strdup("exec requires at least one -env or -env-all"));
         ret->command = args + 1;
         return 0;
 }

@@ -19,28 +19,28 @@ struct phrase {
 
 /* What the agent was told to do, or what befell the secret. */
 static const struct phrase causes[] = {
-        {"first", "there is none yet"},
-        {"expired", "the last one has ended"},
-        {"gone", "Vault does not know its lease any more"},
-        {"renewal_failing", "it cannot be renewed, and its last tenth has begun"},
-        {"rejected", "a program was refused with it"},
-        {"rotate", "an operator wants another one"},
-        {"signal", "a signal to the agent asked for another one"},
-        {"token", "the token that made it is going to end"},
-        {"changed", "its path or parameters are others now"},
+        {"first", "there is no version yet"},
+        {"expired", "the last version has expired"},
+        {"gone", "Vault no longer knows its lease"},
+        {"renewal_failing", "renewal is failing and less than a tenth of the TTL remains"},
+        {"rejected", "a consumer reported that the credentials were rejected"},
+        {"rotate", "an operator requested a rotation"},
+        {"signal", "a signal to the agent requested a rotation"},
+        {"token", "the Vault token that owns the lease is about to expire"},
+        {"changed", "its path or parameters have changed"},
 };
 
 /* Why it is done when nobody asked for it. */
 static const struct phrase habits[] = {
-        {"mint", "the new one is to be in use before this one ends"},
-        {"renew", "a lease is renewed when 60 to 70 % of what remained is over"},
-        {"read", "what has no lease is read again each `refresh`"},
-        {"look-up", "Vault is asked whether the lease is still known"},
-        {"revoke", "the version before has been replaced, and its grace is over then"},
+        {"mint", "the new version must be in use before this one expires"},
+        {"renew", "a lease is renewed after 60 to 70 % of its remaining TTL"},
+        {"read", "a secret without a lease is read again every `refresh` interval"},
+        {"look-up", "the agent verifies that Vault still knows the lease"},
+        {"revoke", "the previous version has been replaced, and its grace period ends then"},
         {"stale", "it should have been renewed by then"},
-        {"lose", "it ends then, and there is no other one"},
-        {"wait for Vault", "Vault does not answer"},
-        {"wait for the mint budget", "its path has been asked too often lately"},
+        {"lose", "it expires then, and there is no replacement"},
+        {"wait for Vault", "Vault is not responding"},
+        {"wait for the mint budget", "the rate limit for new credentials from its path (mint_burst) has been reached"},
 };
 
 static const char *phrase_of(const struct phrase *phrases, size_t len, const char *word)
@@ -97,12 +97,12 @@ static const char *failure_text(const json_t *rule, const struct ctl_who *who, c
         const char *fails = json_str(rule, "fails");
 
         if (!fails || strcmp(fails, "user") == 0)
-                return "that is another user";
+                return "the user does not match";
         if (strcmp(fails, "group") == 0)
                 return "not in that group";
         if (who->pid == 0)
-                return "only a process is in a unit: see -pid";
-        return unit ? "the process is in another unit" : "the process is in no unit of the system's";
+                return "a unit rule matches only a process; use -pid";
+        return unit ? "the process is in another unit" : "the process is not in a system unit";
 }
 
 static void print_rules(const json_t *secret, const struct ctl_who *who, const char *unit)
@@ -114,9 +114,9 @@ static void print_rules(const json_t *secret, const struct ctl_who *who, const c
         if (who)
                 ctl_print("  %s %s read it", who->label, json_flag(secret, "may_read") ? "may" : "may not");
         if (who && json_flag(secret, "may_read") && !json_flag(secret, "has_version"))
-                puts("  but there is no version for it now");
+                puts("  but no version is available to it now");
         if (json_array_size(rules) == 0)
-                puts("  no rule: nobody may read it on the socket");
+                puts("  no allow rule: nobody may read it on the socket");
         json_array_foreach (rules, i, rule) {
                 cleanup_buf struct buf text = BUF_INIT;
 
@@ -124,9 +124,10 @@ static void print_rules(const json_t *secret, const struct ctl_who *who, const c
                 if (!who)
                         ctl_print("  may read: %s", buf_text(&text));
                 else if (json_flag(rule, "holds"))
-                        ctl_print("    by the rule: %s", buf_text(&text));
+                        ctl_print("    allowed by the rule: %s", buf_text(&text));
                 else
-                        ctl_print("    not by the rule: %s: %s", buf_text(&text), failure_text(rule, who, unit));
+                        ctl_print("    not allowed by the rule: %s: %s", buf_text(&text),
+                                  failure_text(rule, who, unit));
         }
 }
 
@@ -139,7 +140,7 @@ static void print_files(const json_t *secret)
                 cleanup_free char *user = id_text(file, "user"), *group = id_text(file, "group");
 
                 ctl_print("  written to %s, mode %s, user %s, group %s", json_str(file, "path"), json_str(file, "mode"),
-                          user ? user : "of the agent", group ? group : "of the agent");
+                          user ? user : "same as the agent", group ? group : "same as the agent");
         }
 }
 
@@ -152,7 +153,7 @@ static void print_credentials(const json_t *secret)
                 const char *field = json_str(credential, "field");
 
                 ctl_print("  credential %s of %s: %s%s", json_str(credential, "id"), json_str(credential, "unit"),
-                          field ? "its field " : "all of it, as JSON", field ? field : "");
+                          field ? "its field " : "all fields, as JSON", field ? field : "");
         }
 }
 
@@ -164,7 +165,7 @@ static void print_secret(const json_t *secret, const struct ctl_who *who, const 
         if (expires)
                 ctl_add_when(&when, expires);
         ctl_print("%s: %s, %s%s%s; from %s", json_str(secret, "name"), json_str(secret, "kind"),
-                  json_str(secret, "state"), expires ? ", ends " : "", buf_text(&when), json_str(secret, "path"));
+                  json_str(secret, "state"), expires ? ", expires " : "", buf_text(&when), json_str(secret, "path"));
         print_next(secret);
         print_rules(secret, who, unit);
         print_files(secret);
@@ -180,7 +181,9 @@ static void print_who(const char *socket, const struct ctl_who *who, const json_
         if (unit)
                 ctl_print("%s runs in %s", who->label, unit);
         if (json_flag(told, "operator"))
-                ctl_print("%s is an operator: status, rotate and reload are allowed, reading takes a rule", who->label);
+                ctl_print("%s is an operator: status, rotate and reload are allowed; reading a secret still requires "
+                          "an allow rule",
+                          who->label);
         if (stat(socket, &st) == 0 && !ctl_who_may_connect(who, &st))
                 ctl_print("%s cannot connect to %s: its mode is %04o", who->label, socket,
                           (unsigned)st.st_mode & 07777);
@@ -224,7 +227,7 @@ static int explain(const char *socket, const struct ctl_who *who, const char *na
                 if (told)
                         print_all(socket, told, who);
                 else
-                        code = ctl_fail("the answer is no JSON: %s", error);
+                        code = ctl_fail("the agent's response is not valid JSON: %s", error);
         }
         ctl_reply_done(&r);
         return code;

@@ -13,30 +13,29 @@
 static const char usage[] =
         "usage: leasekeeper [-socket PATH] COMMAND\n"
         "\n"
-        "  status [-json]            what the agent keeps, and what it does next (operators)\n"
+        "  status [-json]            show each secret's state and the agent's next action (operators)\n"
         "  explain [-user USER | -pid PID] [NAME]\n"
-        "                            who may read each secret and by which rule, or why USER may not; what happens to "
-        "it\n"
-        "                            next, when and why (operators)\n"
-        "  get NAME [FIELD]          a secret as JSON, or one field of it as it is\n"
-        "  watch NAME...             a line for each new version, until the agent ends\n"
-        "  rotate [-no-wait] [NAME]  replace secrets now; returns once the new ones are there, with 1 where some wait\n"
-        "                            for their turn (operators)\n"
-        "  reload                    read the agent's configuration again (operators)\n"
-        "  health                    is all well? exit code 0 while each required secret can be served\n"
+        "                            show who may read each secret and by which rule, or why USER may not, and the\n"
+        "                            secret's next action with its time and reason (operators)\n"
+        "  get NAME [FIELD]          print a secret as JSON, or the raw value of one field\n"
+        "  watch NAME...             print a line for each new version until the agent exits\n"
+        "  rotate [-no-wait] [NAME]  rotate secrets now and wait for the new versions; exits with 1 if some\n"
+        "                            rotations are delayed (operators)\n"
+        "  reload                    reload the agent's configuration (operators)\n"
+        "  health                    print the agent's health; exits with 0 if every required secret can be served\n"
         "  exec [OPTION...] -- PROGRAM [ARGUMENT...]\n"
-        "                            runs PROGRAM with secrets in its environment, and restarts it when they change\n"
-        "    -env NAME=SECRET.FIELD  the variable NAME holds that field; may be given again\n"
-        "    -env-all SECRET         each field, named in upper case; may be given again\n"
-        "    -pristine               nothing else is in the environment\n"
-        "    -on-change WHAT         restart (if not given), signal:NAME or ignore\n"
-        "    -kill-after DURATION    on a restart, between SIGTERM and SIGKILL; 30s if not given\n"
+        "                            run PROGRAM with secrets in its environment, and restart it when they change\n"
+        "    -env NAME=SECRET.FIELD  set the variable NAME to that field; repeatable\n"
+        "    -env-all SECRET         set one variable per field, named in upper case; repeatable\n"
+        "    -pristine               do not inherit any other environment variables\n"
+        "    -on-change WHAT         restart (default), signal:NAME or ignore\n"
+        "    -kill-after DURATION    time between SIGTERM and SIGKILL on a restart (default 30s)\n"
         "\n"
-        "  -socket PATH   the agent's socket; else LEASEKEEPER_SOCKET, else " DEFAULT_SOCKET "\n"
+        "  -socket PATH   the agent's socket; default: LEASEKEEPER_SOCKET, or " DEFAULT_SOCKET "\n"
         "  --help, --version\n"
         "\n"
-        "exit codes: 0 done, 1 failed, 2 wrong use; exec: the program's own, 128 + signal, 126 cannot be run, 127 not "
-        "found\n";
+        "exit codes: 0 success, 1 failure, 2 usage error; exec: the program's own, 128 + signal, 126 cannot be run, "
+        "127 not found\n";
 
 struct line { /* what is left of the command line */
         char **args;
@@ -86,14 +85,14 @@ static int run_explain(const char *socket, struct line *l)
 
         if (!take_value(l, "user", &user) || !take_value(l, "pid", &pid) || (user && pid) || l->len > 1 ||
             (l->len == 1 && l->args[0][0] == '-'))
-                return ctl_misuse("explain takes -user USER or -pid PID, and perhaps one NAME", "");
+                return ctl_misuse("explain takes -user USER or -pid PID, and an optional NAME", "");
         return ctl_explain(socket, user, pid, l->len == 1 ? l->args[0] : NULL);
 }
 
 static int run_get(const char *socket, struct line *l)
 {
         if (l->len < 1 || l->len > 2)
-                return ctl_misuse("get takes NAME and perhaps a FIELD", "");
+                return ctl_misuse("get takes a NAME and an optional FIELD", "");
         return ctl_get(socket, l->args[0], l->len == 2 ? l->args[1] : NULL);
 }
 
@@ -108,18 +107,18 @@ static int run_rotate(const char *socket, struct line *l)
         bool wait = !take_option(l, "no-wait");
 
         if (l->len > 1 || (l->len == 1 && l->args[0][0] == '-'))
-                return ctl_misuse("rotate takes -no-wait and perhaps one NAME", "");
+                return ctl_misuse("rotate takes -no-wait and an optional NAME", "");
         return ctl_rotate(socket, l->len == 1 ? l->args[0] : NULL, wait);
 }
 
 static int run_reload(const char *socket, struct line *l)
 {
-        return l->len == 0 ? ctl_reload(socket) : ctl_misuse("reload takes nothing, not ", l->args[0]);
+        return l->len == 0 ? ctl_reload(socket) : ctl_misuse("reload takes no arguments, but got ", l->args[0]);
 }
 
 static int run_health(const char *socket, struct line *l)
 {
-        return l->len == 0 ? ctl_health(socket) : ctl_misuse("health takes nothing, not ", l->args[0]);
+        return l->len == 0 ? ctl_health(socket) : ctl_misuse("health takes no arguments, but got ", l->args[0]);
 }
 
 static int run_exec(const char *socket, struct line *l)
@@ -140,7 +139,7 @@ static int run(const char *socket, struct line *l)
         const char *name = l->len > 0 ? l->args[0] : NULL;
 
         if (!name)
-                return ctl_misuse("which command?", "");
+                return ctl_misuse("no command given", "");
         l->args++;
         l->len--;
         for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
@@ -150,7 +149,7 @@ static int run(const char *socket, struct line *l)
                         harden_process();
                 return commands[i].run(socket, l);
         }
-        return ctl_misuse("there is no command ", name);
+        return ctl_misuse("unknown command ", name);
 }
 
 /* Asked for anywhere, they are all that is done; behind -- they are the program's. */
@@ -199,12 +198,12 @@ int main(int argc, char **argv)
                 if (!take_option(&l, "socket"))
                         return ctl_misuse("unknown option ", l.args[0]);
                 if (l.len == 0)
-                        return ctl_misuse("-socket takes a PATH", "");
+                        return ctl_misuse("-socket requires a PATH", "");
                 socket = l.args[0];
                 l.args++;
                 l.len--;
         }
         if (strlen(socket) > SOCKET_PATH_MAX)
-                return ctl_misuse("a socket's path has at most 107 bytes, unlike ", socket);
+                return ctl_misuse("the socket path is longer than 107 bytes: ", socket);
         return done(run(socket, &l));
 }

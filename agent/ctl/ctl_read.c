@@ -190,7 +190,7 @@ static void say_in_force(const struct ctl_reply *r)
         const json_t *warnings = json_object_get(body, "warnings"), *item;
         size_t i;
 
-        ctl_print("the configuration is read and in force%s", json_array_size(warnings) > 0 ? ", but for this:" : "");
+        ctl_print("configuration reloaded%s", json_array_size(warnings) > 0 ? ", with warnings:" : "");
         json_array_foreach (warnings, i, item) {
                 if (json_is_string(item))
                         ctl_print("  %s", json_string_value(item));

@@ -141,16 +141,16 @@ static char *awaited(const json_t *secret)
         size_t others = first ? json_array_size(holders) - 1 : 0;
 
         if (next && strcmp(next, "wait for Vault") == 0)
-                return error && *error ? mem_printf("Vault, after: %s", error) : mem_strdup("Vault to answer");
+                return error && *error ? mem_printf("Vault (last error: %s)", error) : mem_strdup("Vault to respond");
         if (next && strcmp(next, "wait for the mint budget") == 0)
-                return mem_strdup("the mint budget of its path");
+                return mem_strdup("the rate limit of its path (mint_burst)");
         if (first && others > 0)
-                return mem_printf("the version before, which is held by %s and %zu more", first, others);
+                return mem_printf("the release of the previous version, held by %s and %zu more", first, others);
         if (first)
-                return mem_printf("the version before, which is held by %s", first);
+                return mem_printf("the release of the previous version, held by %s", first);
         if (state && strcmp(state, "replacing") == 0)
-                return mem_strdup("the version before to go");
-        return error && *error ? mem_printf("the next try, after: %s", error) : mem_strdup("its turn");
+                return mem_strdup("the previous version to be retired");
+        return error && *error ? mem_printf("the next attempt (last error: %s)", error) : mem_strdup("its turn");
 }
 
 static void print_waiting(const char *socket, const json_t *waiting)
@@ -167,7 +167,7 @@ static void print_waiting(const char *socket, const json_t *waiting)
                 char until[CLOCK_TEXT_LEN];
 
                 (void)json_u64(item, "retry_after", &seconds);
-                ctl_print("%s: waits for %s, until %s (%" PRIu64 " s); then it is replaced by itself",
+                ctl_print("%s: waiting for %s, until %s (%" PRIu64 " s); it will then be rotated automatically",
                           name ? name : "?", what, clock_rfc3339(clock_realtime_usec() + seconds * USEC_PER_SEC, until),
                           seconds);
         }
@@ -205,7 +205,8 @@ int ctl_rotate(const char *socket, const char *name, bool wait)
                 return ctl_unreachable(socket, err);
         body = read_json(&r);
         if (r.status == 429)
-                code = ctl_fail("nothing can be replaced now; again in %s s", r.retry_after ? r.retry_after : "a few");
+                code = ctl_fail("nothing can be rotated now; try again in %s s",
+                                r.retry_after ? r.retry_after : "a few");
         else if (r.status != 202)
                 code = ctl_refused(&r);
         ctl_reply_done(&r);
@@ -217,6 +218,6 @@ int ctl_rotate(const char *socket, const char *name, bool wait)
         if (json_array_size(rotating) > 0)
                 code = wait_for(socket, before, rotating);
         if (code == CTL_DONE && json_array_size(waiting) > 0)
-                code = ctl_fail("not all are replaced yet: %zu must wait", json_array_size(waiting));
+                code = ctl_fail("not all secrets are rotated yet: %zu must wait", json_array_size(waiting));
         return code;
 }

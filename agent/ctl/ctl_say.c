@@ -115,7 +115,7 @@ int ctl_fail(const char *fmt, ...)
  */
 int ctl_misuse(const char *what, const char *detail)
 {
-        ctl_note("%s%s; leasekeeper --help names the commands", what, detail);
+        ctl_note("%s%s; see leasekeeper --help", what, detail);
         return CTL_MISUSE;
 }
 
@@ -131,12 +131,16 @@ int ctl_unreachable(const char *socket, int err)
         switch (err) {
         case -ENOENT:
         case -ECONNREFUSED:
-                return ctl_fail("%s: nobody listens there; is leasekeeperd running? -socket PATH names another socket",
+                return ctl_fail("%s: nothing is listening on this socket; is leasekeeperd running? Use -socket PATH "
+                                "for another socket",
                                 socket);
-        case -EACCES: return ctl_fail("%s: permission denied; the socket's group may connect", socket);
-        case -ETIMEDOUT: return ctl_fail("%s: the agent does not answer", socket);
+        case -EACCES:
+                return ctl_fail("%s: permission denied; check the socket's mode and that you are in its group", socket);
+        case -ETIMEDOUT: return ctl_fail("%s: timed out waiting for the agent", socket);
         case -EPIPE: return ctl_fail("%s: the agent has closed the connection", socket);
-        case -EPROTO: return ctl_fail("%s: the answer breaks off, or is no HTTP: too many connections?", socket);
+        case -EPROTO:
+                return ctl_fail("%s: the response is truncated or is not HTTP; the agent may have too many connections",
+                                socket);
         default: return ctl_fail("%s: %s", socket, strerror(-err));
         }
 }
@@ -160,7 +164,7 @@ int ctl_refused(const struct ctl_reply *r)
         if (json_array_size(errors) == 0)
                 errors = json_object_get(body, "findings");
         if (json_array_size(errors) == 0)
-                return ctl_fail("the agent answered %d", r->status);
+                return ctl_fail("the agent returned HTTP status %d", r->status);
         json_array_foreach (errors, i, item) {
                 const char *text = json_is_object(item) ? json_str(item, "text") : json_string_value(item);
 

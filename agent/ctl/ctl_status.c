@@ -207,7 +207,7 @@ int ctl_status(const char *socket, bool as_json)
                 if (status)
                         print_status(status);
                 else
-                        code = ctl_fail("the answer is no JSON: %s", error);
+                        code = ctl_fail("the agent's response is not valid JSON: %s", error);
         }
         ctl_reply_done(&r);
         return code;

@@ -17,13 +17,13 @@ static int add_line(struct json_text key, struct json_text value, env_lines_fn a
 
         if (json_object_get(names, name))
                 return format_refuse(ret_error,
-                                     mem_printf("two keys become the variable %s; use format = \"json\"", name));
+                                     mem_printf("two keys map to the variable %s; use format = \"json\"", name));
         json_object_set_new(names, name, json_true());
         (void)secret_append_str(out, name);
         (void)secret_append(out, "=", 1);
         wrong = add_value(out, secret_len(text) ? secret_bytes(text) : "", secret_len(text));
         if (wrong)
-                return format_refuse(ret_error, mem_printf("the value of %s holds %s", name, wrong));
+                return format_refuse(ret_error, mem_printf("the value of %s contains %s", name, wrong));
         return secret_append(out, "\n", 1);
 }
 

@@ -10,11 +10,11 @@
 static const char *add_bare(struct secret *out, const char *text, size_t len)
 {
         if (memchr(text, '\n', len) || memchr(text, '\r', len))
-                return "a line end, which docker's --env-file cannot; use format = \"env\" or \"json\"";
+                return "a line break, which docker's --env-file cannot hold; use format = \"env\" or \"json\"";
         if (memchr(text, '\0', len))
-                return "a NUL character, which no environment can; use format = \"json\"";
+                return "a NUL character, which an environment variable cannot hold; use format = \"json\"";
         if (len > VALUE_MAX)
-                return "more than docker's --env-file takes in a line; use format = \"json\"";
+                return "more bytes than docker's --env-file accepts in a line; use format = \"json\"";
         (void)secret_append(out, text, len);
         return NULL;
 }
@@ -27,6 +27,6 @@ static int build(struct json_text data, const struct format_settings *settings, 
 
 const struct format format_docker_env = {
         .name = "docker-env",
-        .not_for_certificates = "has no room for the lines of a certificate; use \"pem\" or \"json\"",
+        .not_for_certificates = "cannot hold a multi-line certificate; use \"pem\" or \"json\"",
         .build = build,
 };

@@ -23,7 +23,7 @@ static bool has_control(const char *text, size_t len)
 static const char *add_quoted(struct secret *out, const char *text, size_t len)
 {
         if (has_control(text, len))
-                return "a control character, which no environment file can; use format = \"json\"";
+                return "a control character, which an environment file cannot hold; use format = \"json\"";
         (void)secret_append(out, "\"", 1);
         while (*text) {
                 size_t plain = strcspn(text, "\"\\`$");

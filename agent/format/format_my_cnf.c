@@ -50,7 +50,8 @@ static int add_member(struct json_text data, const char *member, const char *opt
         if (len > 0 && memchr(secret_bytes(text), '\0', len))
                 return format_refuse(
                         ret_error,
-                        mem_printf("the value of %s holds a NUL character, which no option file can", member));
+                        mem_printf("the value of %s contains a NUL character, which an option file cannot hold",
+                                   member));
         add_option(out, option, len > 0 ? secret_bytes(text) : "");
         if (secret_len(out) - before > LINE_MAX_LEN)
                 return format_refuse(ret_error, mem_printf("the value of %s is too long for an option file", member));
@@ -83,6 +84,6 @@ static int build(struct json_text data, const struct format_settings *settings, 
 
 const struct format format_my_cnf = {
         .name = "my.cnf",
-        .not_for_certificates = "is for logins; use \"pem\" or \"json\"",
+        .not_for_certificates = "is for database credentials; use \"pem\" or \"json\"",
         .build = build,
 };

@@ -40,7 +40,7 @@ static json_t *read_certificate(struct json_text data, char **ret_error)
         if (obj && json_str(obj, "certificate") && json_str(obj, "private_key"))
                 return obj;
         json_decref(obj);
-        *ret_error = mem_strdup("not a certificate with its key; PEM files and directories hold those alone");
+        *ret_error = mem_strdup("not a certificate with its key; PEM files and directories can hold nothing else");
         return NULL;
 }
 

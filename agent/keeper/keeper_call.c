@@ -56,7 +56,7 @@ bool keeper_call_landed(struct keeper *k, const struct vault_reply *reply)
         if (reply->asked_usec > 0)
                 return true;
         life_on_unsent(&k->life, keeper_now());
-        keeper_fail(k, "Vault cannot be asked: %s", reply->error);
+        keeper_fail(k, "the request could not be sent to Vault: %s", reply->error);
         return false;
 }
 
@@ -96,5 +96,6 @@ void keeper_call_failed(struct keeper *k, const char *what, const struct vault_r
         else if (v)
                 serving = mem_printf("serving version %llu", (unsigned long long)v->number);
         log_warn("%s: %s failed: %s; %s, next try in %.1f s", k->name, what, failure,
-                 serving ? serving : "nothing valid to serve", next_usec > now ? (double)(next_usec - now) / 1e6 : 0.0);
+                 serving ? serving : "no valid version to serve",
+                 next_usec > now ? (double)(next_usec - now) / 1e6 : 0.0);
 }

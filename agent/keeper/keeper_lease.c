@@ -42,12 +42,13 @@ static void looked_up(struct keeper *k, const struct vault_reply *reply)
         if (reply->outcome == VAULT_OK) {
                 life_on_looked_up(&k->life, keeper_now(), reply->asked_usec, reply->lease_usec);
         } else if (reply->outcome == VAULT_REFUSED && reply->lease_word == VAULT_LEASE_INVALID) {
-                keeper_fail(k, "the lease of version %llu is not known to Vault any more", (unsigned long long)number);
+                keeper_fail(k, "Vault no longer knows the lease of version %llu", (unsigned long long)number);
                 life_on_looked_up(&k->life, keeper_now(), reply->asked_usec, 0);
         } else if (reply->outcome == VAULT_FORBIDDEN && auth_token(k->all->ctx.auth) == k->asked_with) {
                 if (!k->all->said_no_look_up)
-                        log_warn("the policy forbids sys/leases/lookup: a revocation is noticed only by renewals and "
-                                 "rejects; add: path \"sys/leases/lookup\" { capabilities = [\"update\"] }");
+                        log_warn("the policy forbids sys/leases/lookup, so a revoked lease is detected only when it is "
+                                 "renewed or a consumer rejects it; add: path \"sys/leases/lookup\" { capabilities = "
+                                 "[\"update\"] }");
                 k->all->said_no_look_up = true;
                 life_on_look_up_forbidden(&k->life, keeper_now());
         } else {
@@ -63,14 +64,13 @@ static void revoke_failed(struct keeper *k, uint64_t number, const struct vault_
         lease = life_find(&k->life, number);
         if (lease && lease->revoke_refused) {
                 if (!k->all->said_no_revoke)
-                        log_warn("the policy forbids sys/leases/revoke: replaced leases live to their own end; add: "
-                                 "path "
-                                 "\"sys/leases/revoke\" { capabilities = [\"update\"] }");
+                        log_warn("the policy forbids sys/leases/revoke, so replaced leases stay valid until they "
+                                 "expire; add: path \"sys/leases/revoke\" { capabilities = [\"update\"] }");
                 k->all->said_no_revoke = true;
         } else if (lease) {
                 cleanup_free char *failure = keeper_call_failure(reply);
 
-                log_warn("%s: revoking the lease of version %llu failed: %s; tried again until its end", k->name,
+                log_warn("%s: revoking the lease of version %llu failed: %s; retrying until it expires", k->name,
                          (unsigned long long)number, failure);
         }
 }

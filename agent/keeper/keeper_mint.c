@@ -31,7 +31,7 @@ static char *with_likely_path(const struct keeper *k, const struct vault_reply *
         rest = strchr(path + k->cfg->namespace_len, '/');
         if (!rest || strstr(rest, "/data/") || strstr(rest, "/metadata/"))
                 return NULL;
-        return mem_printf("%s; on KV version 2 it is %.*s/data%s", reply->error, (int)(rest - path), path, rest);
+        return mem_printf("%s; on KV version 2 the path is %.*s/data%s", reply->error, (int)(rest - path), path, rest);
 }
 
 /* Return: new: the error, with the setting that causes it; NULL: the error is not about the key. */
@@ -74,7 +74,7 @@ static void discard_lease(struct keeper *k, const struct vault_reply *reply)
 
         if (*grant.id == '\0')
                 return;
-        log_warn("%s: the answer cannot be used, but it made a lease: that is revoked", k->name);
+        log_warn("%s: Vault's response cannot be used; revoking the lease that it created", k->name);
         life_discard(&k->life, keeper_now(), &grant);
         keeper_save(k);
 }
@@ -84,7 +84,7 @@ static void mint_unusable(struct keeper *k, const struct vault_reply *answer, ch
         const struct vault_reply reply = {.outcome = VAULT_MALFORMED, .status = 200, .error = error};
 
         discard_lease(k, answer);
-        mint_failed(k, &reply, "using Vault's answer");
+        mint_failed(k, &reply, "processing Vault's response");
         mem_free(error);
 }
 
@@ -93,7 +93,7 @@ static enum keeper_mint mint_impossible(struct keeper *k, char *error)
 {
         const struct vault_reply reply = {.outcome = VAULT_REFUSED, .error = error};
 
-        mint_failed(k, &reply, "making the request");
+        mint_failed(k, &reply, "building the request");
         mem_free(error);
         return KEEPER_MINT_OVER;
 }
@@ -197,7 +197,8 @@ static void take_content(struct keeper *k, const struct vault_reply *reply, cons
         metric_inc(k->all->rotations, 1, k->name, life_why_text(k->why));
         log_info("%s: version %llu (%s, %s)%s", k->name, (unsigned long long)k->life.current.number,
                  secret_kind_text(c->kind), life_why_text(k->why),
-                 k->life.replaced_len > 0 ? "; the replaced one is revoked once its consumers have moved on" : "");
+                 k->life.replaced_len > 0 ? "; the previous version will be revoked once its consumers have switched"
+                                          : "");
 }
 
 static bool is_token(const struct secret *token, const char *text)
@@ -230,7 +231,8 @@ static int read_content(const struct keeper *k, const struct vault_reply *reply,
         *ret = (struct source_content){.grant = {.id = reply->lease_id, .token = k->asked_with}};
         if (reply->data && !tells_own_token(k, reply->data))
                 return k->source->read(&answer, ret, ret_error);
-        *ret_error = mem_strdup(reply->data ? "it gives a token, and tokens are given to nobody" : "it has no data");
+        *ret_error = mem_strdup(reply->data ? "the path returns a Vault token, and the agent never hands out tokens"
+                                            : "it has no data");
         return -1;
 }
 
@@ -281,8 +283,8 @@ static void on_unwanted(struct keeper *k, const struct vault_reply *reply)
                                           .duration_usec = reply->lease_usec};
 
         if (k->cfg)
-                log_info("%s: what came was asked for before the configuration changed: nobody gets it%s", k->name,
-                         *grant.id != '\0' ? ", and its lease is revoked" : "");
+                log_info("%s: discarding a response that was requested before the configuration changed%s", k->name,
+                         *grant.id != '\0' ? ", and revoking its lease" : "");
         k->key = keypair_free(k->key);
         life_on_unwanted(&k->life, keeper_now(), &grant);
         keeper_save(k);
@@ -338,10 +340,10 @@ static void minted(struct keeper *k, const struct vault_reply *reply)
         } else {
                 discard_lease(k, reply);
                 if (made_token(k, reply->auth.token)) {
-                        log_warn("%s: the answer gives a token: that is revoked", k->name);
+                        log_warn("%s: the response contains a Vault token; revoking that token", k->name);
                         stray_tokens_revoke(&k->all->strays, reply->auth.token);
                 }
-                mint_failed(k, reply, life_mints(&k->life) ? "minting" : "reading");
+                mint_failed(k, reply, life_mints(&k->life) ? "requesting a new version" : "reading");
                 if (wanted)
                         lose_deleted(k, reply);
         }
@@ -367,7 +369,7 @@ static bool may_mint(struct keeper *k, struct instant now)
         struct auth *auth = k->all->ctx.auth;
 
         if ((life_mints(&k->life) || k->all->save_failing) && keeper_save(k) < 0) {
-                keeper_fail(k, "the state cannot be written: nothing new is asked of Vault until it can");
+                keeper_fail(k, "the state cannot be written; no new credentials are requested from Vault until it can");
                 life_on_mint_aborted(&k->life, now, now.boot_usec + UNSAVED_RETRY_USEC);
                 return false;
         }
@@ -412,7 +414,7 @@ enum keeper_mint keeper_mint_on_key(struct keeper *k, struct instant now, struct
 {
         k->key = key;
         if (!key)
-                return mint_impossible(k, mem_strdup("a key cannot be made"));
+                return mint_impossible(k, mem_strdup("the private key cannot be generated"));
         if (is_wanted(k))
                 return ask(k, now, ret);
         k->key = keypair_free(k->key); /* another configuration came meanwhile */
@@ -480,7 +482,7 @@ static void mount_told(struct keeper *k, const struct vault_reply *reply)
         bool sent = keeper_call_landed(k, reply), wanted = is_wanted(k), denied = false;
 
         if (sent && is_unanswered(reply)) {
-                mint_failed(k, reply, "asking what is mounted there");
+                mint_failed(k, reply, "looking up the mount");
         } else if (sent) {
                 life_on_mint_aborted(&k->life, keeper_now(),
                                      k->rechecks_mount && !k->tries_config ? k->detour_usec : 0);

@@ -163,8 +163,8 @@ int keeper_save(struct keeper *k)
                 pack_version(k, v, top);
         r = state_save_secret(k->all->ctx.state, k->name, top);
         if (r < 0 && !k->all->save_failing)
-                log_error("%s: the state cannot be written: %s; nothing new is minted until it can: make room in "
-                          "state_dir",
+                log_error("%s: the state cannot be written: %s; no new credentials are requested until it can; free "
+                          "some space in state_dir",
                           k->name, strerror(-r));
         if (r == 0 && k->all->save_failing)
                 log_info("the state can be written again");

@@ -27,9 +27,9 @@ static void stop_serving(struct keeper *k, uint64_t number, const char *why)
 
 static void lose(struct keeper *k, enum life_why why)
 {
-        const char *reason = why != LIFE_WHY_GONE          ? "it has ended"
+        const char *reason = why != LIFE_WHY_GONE          ? "it has expired"
                              : k->life.kind == KIND_STATIC ? STORE_DELETED
-                                                           : "its lease is not known to Vault any more";
+                                                           : "Vault no longer knows its lease";
         uint64_t number = k->life.current.number;
         cleanup_free char *text =
                 k->error && why != LIFE_WHY_GONE ? mem_printf("%s; %s", reason, k->error) : mem_strdup(reason);
@@ -83,7 +83,7 @@ static bool publish(struct keeper *k)
                 end = end_of_served(k, now);
                 if (end <= now.boot_usec)
                         stop_serving(k, store_current(k->secret)->number,
-                                     "it has ended, and the one after it cannot be saved");
+                                     "it has expired, and its replacement cannot be saved");
                 loop_timer_at(k->timer, usec_min(now.boot_usec + SAVE_RETRY_USEC, usec_max(end, now.boot_usec + 1)));
                 return false;
         }
@@ -160,7 +160,8 @@ static void begin(struct keeper *k, struct instant now, const struct life_action
 static void tell_wait(struct keeper *k, const struct life_action *action, struct instant now)
 {
         if (action->budget && !k->said_budget) {
-                log_warn("%s: a new version is wanted (%s), but the mint budget of %s is spent; next in %.1f s",
+                log_warn("%s: a new version is needed (%s), but the rate limit (mint_burst) of %s has been reached; "
+                         "next attempt in %.1f s",
                          k->name, life_why_text(action->why), k->budget->path,
                          (double)(action->at_usec - now.boot_usec) / 1e6);
                 metric_inc(k->all->budget_waits, 1, k->name);
@@ -193,7 +194,7 @@ static void finish(struct keeper *k)
 {
         struct auth *auth = k->all->ctx.auth;
 
-        log_info("%s: removed, and its leases with it", k->name);
+        log_info("%s: removed, together with its leases", k->name);
         if (!k->has_heir)
                 state_remove_secret(k->all->ctx.state, k->name);
         keeper_retire(k);

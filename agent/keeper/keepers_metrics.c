@@ -43,19 +43,21 @@ void keepers_metrics_add(struct keepers *all, struct metrics *m)
                                      "Published new versions, by reason.", "secret,reason", NULL);
         all->renewals = metrics_add(m, METRIC_COUNTER, "leasekeeper_secret_renewals_total",
                                     "Lease renewals, by outcome.", "secret,outcome", NULL);
-        all->mints =
-                metrics_add(m, METRIC_COUNTER, "leasekeeper_mints_total",
-                            "Requests to Vault for new content that makes a lease or a certificate.", "secret", NULL);
-        all->budget_waits = metrics_add(m, METRIC_COUNTER, "leasekeeper_mint_budget_waits_total",
-                                        "Times that a new version had to wait for the mint budget.", "secret", NULL);
+        all->mints = metrics_add(m, METRIC_COUNTER, "leasekeeper_mints_total",
+                                 "Requests to Vault that issue a new lease or certificate.", "secret", NULL);
+        all->budget_waits = metrics_add(
+                m, METRIC_COUNTER, "leasekeeper_mint_budget_waits_total",
+                "Number of times that a new version was delayed by the rate limit of its path (mint_burst).", "secret",
+                NULL);
         all->revocations = metrics_add(m, METRIC_COUNTER, "leasekeeper_revocations_total",
                                        "Revocations of replaced leases, by outcome.", "outcome", NULL);
         for (int outcome = VAULT_OK; outcome <= VAULT_MALFORMED; outcome++)
                 metric_inc(all->revocations, 0, vault_outcome_text((enum vault_outcome)outcome));
         metrics_add_rows(m, METRIC_GAUGE, "leasekeeper_secret_next_action_timestamp_seconds",
-                         "When the agent does something about this secret next; 0: only when something happens.",
-                         "secret", write_next_actions, all);
+                         "Unix time of the next scheduled action for this secret; 0 if none is scheduled.", "secret",
+                         write_next_actions, all);
         metrics_add_rows(m, METRIC_GAUGE, "leasekeeper_secret_life_seconds",
-                         "Length of the life that the current version's end is the end of.", "secret,kind", write_lives,
-                         all);
+                         "Lifetime of the current version: the lease's initial TTL (or its token's, if the token "
+                         "limits it), or a certificate's time from receipt to expiry.",
+                         "secret,kind", write_lives, all);
 }

@@ -183,8 +183,8 @@ bool keepers_all_good(const struct keepers *all, struct health *h)
         bool good = !all->save_failing;
 
         if (all->save_failing)
-                health_of_agent(h, "state", "it cannot be written",
-                                "it cannot be written; nothing new is asked of Vault until it can");
+                health_of_agent(h, "state", "cannot be written",
+                                "cannot be written; no new credentials are requested from Vault until it can");
         for (const struct keeper *k = all->first; k; k = k->next) {
                 enum condition condition = k->cfg ? condition_of(k) : VALID;
 
@@ -194,7 +194,7 @@ bool keepers_all_good(const struct keepers *all, struct health *h)
                         health_of_secret(h, k->cfg, NOTHING_VALID, why_nothing(k));
                 else
                         health_of_secret(h, k->cfg, "not renewed or read again",
-                                         k->error ? k->error : "cannot be renewed or read again");
+                                         k->error ? k->error : "cannot be renewed or refreshed");
                 good = false;
         }
         return good;

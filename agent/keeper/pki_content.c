@@ -80,20 +80,21 @@ int pki_content_read(const struct source_answer *answer, struct source_content *
         if (r < 0)
                 return r;
         if (facts.not_after_usec <= clock_realtime_usec()) {
-                *ret_error = mem_strdup("the certificate has ended already: is a clock wrong?");
+                *ret_error = mem_strdup("the certificate has already expired; check the clocks of this host and Vault");
                 return -EBADMSG;
         }
         if (facts.is_ca) {
-                *ret_error = mem_strdup("it is the certificate of a CA: whoever reads its key could issue others");
+                *ret_error =
+                        mem_strdup("it is a CA certificate, and anyone who reads its key could issue certificates");
                 return -EBADMSG;
         }
         lacking = certificate_lacks(pem, answer->spec->certificate);
         if (lacking)
-                log_warn("%s: the certificate does not hold the name %s that was asked for: clients will refuse it "
-                         "there",
+                log_warn("%s: the certificate does not contain the requested name %s; clients will reject it for that "
+                         "name",
                          answer->name, lacking);
         if (facts.not_before_usec > clock_realtime_usec())
-                log_warn("%s: the certificate begins in the future: is a clock wrong?", answer->name);
+                log_warn("%s: the certificate is not valid yet; check the clocks of this host and Vault", answer->name);
         if (answer->spec->certificate->remove_root)
                 remove_roots(data);
         ret->kind = KIND_CERTIFICATE;

@@ -59,7 +59,7 @@ int source_take_lease(const struct source_answer *answer, struct source_content 
         bool has_lease = *reply->lease_id != '\0';
 
         if (has_lease && usec_add(reply->asked_usec, reply->lease_usec) <= clock_boottime_usec()) {
-                *ret_error = mem_strdup("it came when its lease may have ended already");
+                *ret_error = mem_strdup("it arrived so late that its lease may already have expired");
                 return -ETIME;
         }
         ret->kind = has_lease ? KIND_DYNAMIC : KIND_STATIC;

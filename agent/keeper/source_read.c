@@ -58,7 +58,7 @@ static int read_answer(const struct source_answer *a, struct source_content *ret
         int r;
 
         if (is_kv2 && !reply->inner) { /* {"data": null} can be written */
-                *ret_error = mem_strdup("this version of the secret holds nothing");
+                *ret_error = mem_strdup("this version of the secret has no data");
                 return -ENODATA;
         }
         r = source_take_lease(a, ret, ret_error);

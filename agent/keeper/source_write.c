@@ -73,7 +73,8 @@ static int read_answer(const struct source_answer *a, struct source_content *ret
                 return r;
         if (ret->kind == KIND_STATIC && (is_ssh_certificate(a->reply, &end) || is_x509_certificate(a->reply, &end))) {
                 if (end <= clock_realtime_usec()) {
-                        *ret_error = mem_strdup("the certificate has ended already: is a clock wrong?");
+                        *ret_error = mem_strdup(
+                                "the certificate has already expired; check the clocks of this host and Vault");
                         return -EBADMSG;
                 }
                 ret->kind = KIND_CERTIFICATE;

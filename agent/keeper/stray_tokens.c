@@ -35,7 +35,7 @@ static void try_later(struct stray_token *s, const struct vault_reply *reply)
 {
         uint64_t wait = usec_max(backoff_next(&s->backoff, backoff_random()), reply->retry_after_usec);
 
-        log_warn("revoking a token that nobody gets failed: %s (%ld); next try in %.1f s", reply->error, reply->status,
+        log_warn("revoking an unexpected token failed: %s (%ld); next try in %.1f s", reply->error, reply->status,
                  (double)wait / 1e6);
         loop_timer_in(s->timer, wait);
 }
@@ -101,7 +101,7 @@ bool stray_tokens_in_flight(const struct stray_tokens *all)
 void stray_tokens_done(struct stray_tokens *all)
 {
         if (all->first)
-                log_warn("a token that nobody gets could not be revoked: it lives to its own end");
+                log_warn("an unexpected token could not be revoked; it stays valid until it expires");
         while (all->first)
                 forget(all->first);
 }

@@ -92,9 +92,10 @@ struct auth *auth_new(struct loop *loop, struct vault_link *link, struct state *
                                 "method,outcome", NULL);
         for (size_t i = 0; i < sizeof(outcomes) / sizeof(outcomes[0]); i++)
                 metric_inc(a->logins, 0, a->record.method->config.name, outcomes[i]);
-        a->expiry =
-                metrics_add(metrics, METRIC_GAUGE, "leasekeeper_token_expiry_timestamp_seconds",
-                            "When the current Vault token ends, unless renewed; 0: never, or there is none.", "", NULL);
+        a->expiry = metrics_add(metrics, METRIC_GAUGE, "leasekeeper_token_expiry_timestamp_seconds",
+                                "Unix time at which the current Vault token expires unless renewed; 0 if it never "
+                                "expires or there is no token.",
+                                "", NULL);
         return a;
 }
 
@@ -106,10 +107,10 @@ static void tell_refused_before(void *arg)
 
         if (auth_token(a) || a->record.refusals == 0 || now >= a->record.login_usec)
                 return;
-        set_error(a,
-                  "Vault has refused these credentials already; put fresh ones there, or they are tried again "
-                  "in %.0f s",
-                  (double)(a->record.login_usec - now) / 1e6);
+        set_error(
+                a,
+                "Vault has already refused these credentials; provide new ones, or they will be tried again in %.0f s",
+                (double)(a->record.login_usec - now) / 1e6);
         log_warn("login to Vault (%s): %s", a->record.method->config.name, auth_error(a));
         auth_queue_add(&a->told, AUTH_REFUSED, NULL, auth_error(a));
 }
@@ -161,7 +162,8 @@ static void install(struct auth *a, struct token *t)
         set_error(a, NULL);
         tell_expiry(a, now);
         if (auth_record_save(&a->record) < 0)
-                log_error("the new token cannot be saved in the state: a restart will log in anew");
+                log_error("the new token cannot be saved in state_dir; the agent will have to log in again after a "
+                          "restart");
         auth_queue_add(&a->told, AUTH_TOKEN_NEW, t, NULL);
         step(a);
 }
@@ -265,7 +267,7 @@ static void token_died(struct auth *a)
 {
         struct token *t = a->record.token;
 
-        log_warn("the Vault token (accessor %s) is not known to Vault any more: logging in anew", t->accessor);
+        log_warn("Vault no longer knows the token (accessor %s); logging in again", t->accessor);
         t->dead = true;
         tell_expiry(a, auth_now());
         auth_queue_add(&a->told, AUTH_TOKEN_DEAD, t, NULL);
@@ -332,9 +334,8 @@ static void renew(struct auth *a)
 /* It lives, and a policy forbids to renew it: its end cannot be moved, and another login comes in time (rule 6). */
 static void renew_no_more(struct auth *a)
 {
-        log_warn(
-                "the policy of the token forbids auth/token/renew-self: it is replaced by a login before it ends; add: "
-                "path \"auth/token/renew-self\" { capabilities = [\"update\"] }");
+        log_warn("the token's policy forbids auth/token/renew-self, so the agent will log in again before the token "
+                 "expires; add: path \"auth/token/renew-self\" { capabilities = [\"update\"] }");
         a->renewal_forbidden = false;
         a->record.token->renewable = false;
         a->record.token->renew_usec = auth_now().boot_usec; /* a renewal was due: so is the login */
@@ -418,7 +419,7 @@ void auth_doubt(struct auth *a, struct token *t)
 
 static void token_ended(struct auth *a)
 {
-        log_warn("the Vault token (accessor %s) has ended", a->record.token->accessor);
+        log_warn("the Vault token (accessor %s) has expired", a->record.token->accessor);
         a->record.token->dead = true;
         tell_expiry(a, auth_now());
         auth_queue_add(&a->told, AUTH_TOKEN_DEAD, a->record.token, NULL);

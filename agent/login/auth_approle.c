@@ -40,8 +40,8 @@ static void check(struct config_reader *r, const struct hcl_node *at, const void
                         "the wrapping token");
         if (path[0] == '/' || strncmp(path, "v1/", 3) == 0)
                 config_error(r, at,
-                             "secret_id_response_wrapping_path begins with / or v1/; write it as after /v1/, like "
-                             "auth/approle/role/NAME/secret-id");
+                             "secret_id_response_wrapping_path begins with / or v1/; write only what follows /v1/, "
+                             "like auth/approle/role/NAME/secret-id");
 }
 
 /* Return: is it another than was known? What is wrong with the file is said when a login is due. */
@@ -80,7 +80,7 @@ static int build_login(const struct config_auth *config, const struct auth_crede
         int r = credential_read(own->role_id_file_path, CREDENTIAL_TOKEN, &role_id, &why);
 
         if (r < 0 && c->role) {
-                log_warn("%s: %s; logging in with what was read before", own->role_id_file_path, why);
+                log_warn("%s: %s; logging in with the previously read credentials", own->role_id_file_path, why);
                 role_id = auth_secret_copy(c->role);
         } else if (r < 0) {
                 *ret_error = mem_printf("%s: %s; put the role-id there", own->role_id_file_path, why);

@@ -143,8 +143,8 @@ static struct auth_outlook outlook(const struct config_auth *config, const struc
         else if (wall_usec < soon)
                 o.look_usec = soon;
         else
-                o.trouble = mem_printf("%s: the certificate ends at %s, and the Vault token is renewed no longer than "
-                                       "that; put its successor there",
+                o.trouble = mem_printf("%s: the certificate expires at %s, and the Vault token cannot be renewed "
+                                       "beyond that; put a new certificate there",
                                        own->client_cert, clock_rfc3339(used.not_after_usec, text));
         return o;
 }
@@ -180,17 +180,19 @@ static void complete(struct config_reader *r, struct config_vault *vault, const 
                 vault->ca_cert = mem_strdup(own->ca_cert);
         else if (own->ca_cert && (!vault->ca_cert || strcmp(own->ca_cert, vault->ca_cert) != 0))
                 config_warn_at(r, r->auth_where,
-                               "ca_cert of the method is ignored: that of the vault block counts for the same server; "
-                               "remove one");
+                               "ca_cert of the auth method is ignored because ca_cert of the vault block applies to "
+                               "the same server; remove one");
         if (strncmp(vault->address, "http://", 7) == 0)
-                config_error_at(r, r->auth_where, "cert needs TLS; give the vault block an address of https://");
+                config_error_at(r, r->auth_where,
+                                "the cert method needs TLS; use an https:// address in the vault block");
         if (own->client_cert)
                 check_path(r, "client_cert", own->client_cert);
         if (own->client_key)
                 check_path(r, "client_key", own->client_key);
         if (!own->client_cert || !own->client_key)
-                config_error_at(r, r->auth_where,
-                                "cert needs client_cert and client_key; add them to the method's config block");
+                config_error_at(
+                        r, r->auth_where,
+                        "the cert method needs client_cert and client_key; add them to the method's config block");
         else if (r->depth == CONFIG_FULL && read_pair(a, &found, &error) < 0)
                 config_error_at(r, r->auth_where, "%s", error);
         auth_credentials_done(&found);

@@ -232,7 +232,7 @@ void auth_record_read_again(struct auth_record *r)
         char *error = NULL;
 
         if ((is_due || !auth_record_reads_anew(r)) && r->method->read(r->config, &r->credentials, &error) == 1) {
-                log_info("new login credentials were read; they are used when a login is due");
+                log_info("new login credentials were read; they will be used for the next login");
                 auth_record_save(r);
                 if (is_due || r->credentials.wrapping) {
                         r->refusals = 0;

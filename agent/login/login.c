@@ -108,8 +108,7 @@ static void refuse_limited(struct login *l, uint64_t uses)
         auth_record_retire(r, r->candidate);
         r->candidate = NULL;
         fail(l, LOGIN_REFUSED,
-             "the token may be used %llu times only; leases cannot be kept with it: set token_num_uses = 0 for the "
-             "role",
+             "the token is limited to %llu uses, so it cannot keep leases renewed; set token_num_uses = 0 for the role",
              (unsigned long long)uses);
 }
 
@@ -125,12 +124,13 @@ static void on_looked_up(const struct vault_reply *reply, void *arg)
                 return;
         }
         if (reply->outcome == VAULT_FORBIDDEN && !is_made) {
-                fail(l, LOGIN_REFUSED, "the token in the file is not known to Vault, or may not look itself up");
+                fail(l, LOGIN_REFUSED,
+                     "the token in the file is not known to Vault, or its policy forbids auth/token/lookup-self");
                 return;
         }
         if (reply->outcome == VAULT_FORBIDDEN) {
                 t->refused_lookup = true;
-                log_warn("the policy of the token hides auth/token/lookup-self; add: path \"auth/token/lookup-self\" { "
+                log_warn("the token's policy forbids auth/token/lookup-self; add: path \"auth/token/lookup-self\" { "
                          "capabilities = [\"read\"] }");
         } else if (reply->outcome == VAULT_OK) {
                 token_granted(t, auth_now(), reply->asked_usec, reply->token.ttl_usec, reply->token.renewable,
@@ -167,7 +167,7 @@ static void discard_unusable(struct auth_record *r, const struct vault_reply *re
         t->unwanted = true;
         auth_record_retire(r, t);
         if (auth_record_save(r) < 0)
-                log_error("a token that is to be revoked cannot be saved in the state");
+                log_error("a token that is pending revocation cannot be saved in state_dir");
 }
 
 static void on_logged_in(const struct vault_reply *reply, void *arg)
@@ -179,7 +179,7 @@ static void on_logged_in(const struct vault_reply *reply, void *arg)
         if (reply->outcome != VAULT_OK) {
                 if (reply->auth.token)
                         discard_unusable(r, reply);
-                fail_by_reply(l, reply, "refused or failed");
+                fail_by_reply(l, reply, "the login request failed");
                 return;
         }
         r->candidate = take_token(r, reply);
@@ -193,7 +193,8 @@ static void on_logged_in(const struct vault_reply *reply, void *arg)
                 return;
         }
         if (auth_record_save(r) < 0)
-                log_error("the new token cannot be saved in the state: a restart will log in anew");
+                log_error("the new token cannot be saved in state_dir; the agent will have to log in again after a "
+                          "restart");
         look_up(l);
 }
 
@@ -231,8 +232,8 @@ static const char *wrapping_file(const struct auth_record *r)
 static void lose_wrapping(struct auth_record *r)
 {
         secret_replace(&r->credentials.wrapping, NULL);
-        log_error("%s: the wrapping token was used before or has expired: somebody else may have the secret-id; make "
-                  "sure, and put a fresh one there",
+        log_error("%s: the wrapping token was already used or has expired, so somebody else may have the secret-id; "
+                  "investigate, and put a fresh one there",
                   wrapping_file(r));
 }
 
@@ -267,13 +268,13 @@ static void keep_unwrapped(struct login *l, const char *secret_id)
         secret_replace(&r->credentials.wrapping, NULL);
         r->credentials.from_file = true;
         if (auth_record_save(r) < 0)
-                log_error("the unwrapped secret-id cannot be saved in the state: a restart before the login needs a "
-                          "fresh one");
+                log_error("the unwrapped secret-id cannot be saved in state_dir; a restart before the next login will "
+                          "need a fresh one");
         if (!l->unwrap_only) {
                 log_in(l);
                 return;
         }
-        log_info("the new secret-id is unwrapped and kept until a login is due");
+        log_info("the new secret-id was unwrapped and is kept for the next login");
         finish(l, LOGIN_NOT_WANTED);
 }
 
@@ -290,7 +291,8 @@ static void on_unwrapped(const struct vault_reply *reply, void *arg)
         }
         if (reply->outcome == VAULT_OK || reply->outcome == VAULT_MALFORMED) { /* its one use is over */
                 secret_replace(&r->credentials.wrapping, NULL);
-                fail(l, LOGIN_REFUSED, "%s: what was wrapped is no secret-id; put a fresh one there", wrapping_file(r));
+                fail(l, LOGIN_REFUSED, "%s: the wrapped response does not contain a secret-id; put a fresh one there",
+                     wrapping_file(r));
                 return;
         }
         fail_wrapping(l, reply, "unwrapping the secret-id failed");
@@ -321,8 +323,9 @@ static void on_wrap_looked_up(const struct vault_reply *reply, void *arg)
         if (!want || !reply->creation_path || strcmp(reply->creation_path, want) != 0) {
                 secret_replace(&r->credentials.wrapping, NULL);
                 fail(l, LOGIN_REFUSED,
-                     "the wrapping token was made by %s, not by %s: it may have been swapped; not unwrapped",
-                     reply->creation_path ? reply->creation_path : "nobody knows", want ? want : "anybody");
+                     "the wrapping token was created by %s, not by %s, and may have been substituted; it was not "
+                     "unwrapped",
+                     reply->creation_path ? reply->creation_path : "an unknown path", want ? want : "anybody");
                 return;
         }
         unwrap(l);
@@ -358,11 +361,11 @@ struct login *login_start(struct loop *loop, struct vault_link *link, struct aut
                 return l;
         }
         if (r < 0)
-                log_warn("%s; logging in with what was read before", error);
+                log_warn("%s; logging in with the previously read credentials", error);
         if (r == 1)
                 record->refusals = 0;
         if (r == 1 && auth_record_save(record) < 0)
-                log_error("the login credentials cannot be saved in the state");
+                log_error("the login credentials cannot be saved in state_dir");
         if (c->wrapping)
                 look_at_wrapping(l);
         else

@@ -171,7 +171,7 @@ static void shut(struct vault_link *link, const char *error)
         mem_free(link->error);
         link->error = mem_strdup(error);
         link->probe_wait_usec = PROBE_FAST_USEC;
-        log_warn("Vault at %s: %s; serving what is valid, asking for its health until it answers",
+        log_warn("Vault at %s: %s; still serving valid secrets, and polling Vault's health until it recovers",
                  vault_nodes_address(link->nodes), error);
         probe_next(link, PROBE_FIRST_USEC);
         if (link->on_gate)
@@ -186,7 +186,7 @@ static void open_gate(struct vault_link *link)
                 return;
         link->open = true;
         link->error = mem_free(link->error);
-        log_info("Vault at %s answers again", vault_nodes_address(link->nodes));
+        log_info("Vault at %s is available again", vault_nodes_address(link->nodes));
         loop_timer_cancel(link->probe_timer);
         if (link->on_gate)
                 link->on_gate(true, link->on_gate_arg);
@@ -279,8 +279,8 @@ static void learn_skew(struct vault_link *link, uint64_t date_usec)
         link->skew_usec = (uint64_t)(skew < 0 ? -skew : skew) < SKEW_NOISE_USEC ? 0 : skew;
         metric_set(link->skew, (double)link->skew_usec / 1e6);
         if (is_far(link->skew_usec) && !is_far(before))
-                log_warn("Vault's clock is %.0f s %s ours: leases are counted by ours, certificates may seem to begin "
-                         "or end at the wrong time; set the clocks",
+                log_warn("Vault's clock is %.0f s %s this host's; leases are timed by the local clock, but "
+                         "certificates may appear not yet valid or expired; synchronize the clocks",
                          (double)(skew < 0 ? -skew : skew) / 1e6, skew < 0 ? "behind" : "ahead of");
 }
 
@@ -466,15 +466,18 @@ static void add_metrics(struct vault_link *link, struct metrics *metrics)
         static const double buckets[] = {0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 0};
 
         link->requests = metrics_add(metrics, METRIC_COUNTER, "leasekeeper_vault_requests_total",
-                                     "Requests to Vault by operation and HTTP status (none: no answer).",
+                                     "Requests to Vault by operation and HTTP status (none: no response).",
                                      "operation,code", NULL);
         for (int op = 0; op < VAULT_OPS; op++)
                 for (size_t i = 0; i < sizeof(failures) / sizeof(failures[0]); i++)
                         metric_inc(link->requests, 0, vault_op_text((enum vault_op)op), failures[i]);
         link->durations = metrics_add(metrics, METRIC_HISTOGRAM, "leasekeeper_vault_request_duration_seconds",
-                                      "Time from sending a request to Vault to its whole answer.", "", buckets);
-        link->skew = metrics_add(metrics, METRIC_GAUGE, "leasekeeper_vault_clock_skew_seconds",
-                                 "Vault's clock minus ours, by the Date of its answers; 0 below 2 s.", "", NULL);
+                                      "Time from sending a request to Vault until the complete response is received.",
+                                      "", buckets);
+        link->skew = metrics_add(
+                metrics, METRIC_GAUGE, "leasekeeper_vault_clock_skew_seconds",
+                "Vault's clock minus the local clock, from the Date header of its responses; 0 if below 2 s.", "",
+                NULL);
 }
 
 /**

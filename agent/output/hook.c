@@ -66,11 +66,11 @@ static void give_up(const struct hook *k)
 
 static void fail(struct hook *k, const char *trouble)
 {
-        const char *kept = k->cfg->on_failure ? "" : "the version before is kept while it lives, ";
+        const char *kept =
+                k->cfg->on_failure ? "" : "the last version that it succeeded with is kept until it expires; ";
 
         if (target_fail(k->target, mem_printf("%s \"%s\" failed: %s", kind_of(k), k->cfg->text, trouble)))
-                log_error("%s: %s; %strying again every minute or sooner", k->all->name, target_trouble(k->target),
-                          kept);
+                log_error("%s: %s; %sretrying at least once a minute", k->all->name, target_trouble(k->target), kept);
         if (++k->failures >= TRIES_MAX && k->all->ctx.ends_once_current)
                 give_up(k);
 }
@@ -87,7 +87,7 @@ static void log_output(const struct hook *k, const struct runner_end *end)
                 if (last)
                         len = (size_t)(last - text) + 1;
                 shown = text[len - 1] == '\n' ? len - 1 : len;
-                log_info("%s: %s \"%s\" says: %.*s", k->all->name, kind_of(k), k->cfg->text, (int)shown, text);
+                log_info("%s: %s \"%s\" output: %.*s", k->all->name, kind_of(k), k->cfg->text, (int)shown, text);
                 text += len;
                 left -= len;
         }
@@ -108,7 +108,7 @@ static void on_end(const struct runner_end *end, void *arg)
         }
         (void)target_succeed(k->target, k->running);
         k->failures = 0;
-        log_info("%s: %s \"%s\" is done", h->name, kind_of(k), k->cfg->text);
+        log_info("%s: %s \"%s\" succeeded", h->name, kind_of(k), k->cfg->text);
         pursue(k);
         if (is_change)
                 h->on_done(h->arg);

@@ -28,7 +28,7 @@ static const struct listener_kind *find_kind(struct config_reader *r, const stru
                 if (strcmp(kinds[i]->name, name) == 0)
                         return kinds[i];
         if (!name)
-                config_error(r, body, "the listener has no kind; write listener \"unix\" { ... }");
+                config_error(r, body, "the listener has no type; write listener \"unix\" { ... }");
         else
                 unknown_kind(r, body, name);
         return NULL;

@@ -78,16 +78,16 @@ void listener_check_credentials(struct config_reader *r, const struct listeners 
                         s->is_credential = listener != NULL;
                 else
                         config_error_at(r, rule->where,
-                                        "credential \"%s\" is of \"%.64s\", and there is no such secret", rule->id,
+                                        "credential \"%s\" refers to \"%.64s\", but there is no such secret", rule->id,
                                         rule->secret);
         }
         if (all->rules_len > 0 && !listener)
                 config_error_at(r, all->rules[0].where,
-                                "no unit can ask for credential \"%s\"; add listener \"credential\" { address = \"/run/"
-                                "leasekeeper/credential.sock\" }",
+                                "no unit can load credential \"%s\"; add listener \"credential\" { address = "
+                                "\"/run/leasekeeper/credential.sock\" }",
                                 all->rules[0].id);
         if (all->rules_len == 0 && listener)
-                config_warn_at(r, listener->where, "no unit gets anything here; add credential blocks");
+                config_warn_at(r, listener->where, "this listener has no credentials to serve; add credential blocks");
 }
 
 void listener_free_credentials(const struct listeners *all)
@@ -105,7 +105,7 @@ static void check(struct config_reader *r, const struct hcl_node *node, struct l
 
         if (l->socket_user || l->socket_group || l->socket_mode != MODE_UNSET || block->role)
                 config_error(r, node,
-                             "listener \"credential\" is for the service manager alone; remove role, socket_mode, "
+                             "listener \"credential\" is only for the service manager; remove role, socket_mode, "
                              "socket_user and socket_group");
         l->socket_mode = 0600; /* whose it is does not matter: root connects anyway, and nobody else is served */
         listener_check_path(r, node, block);

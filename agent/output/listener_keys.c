@@ -56,13 +56,13 @@ static void say_ignored(struct config_reader *r, const struct listener_block *bl
 }
 
 #define AT(field)     offsetof(struct listener_block, field)
-#define NO_TLS_WHY    "listeners speak no TLS here: the socket is local, metrics are plain HTTP"
-#define BY_KERNEL_WHY "the kernel says who the peer is; remove it"
+#define NO_TLS_WHY    "listeners do not support TLS; the socket is local, and metrics use plain HTTP"
+#define BY_KERNEL_WHY "the kernel identifies the peer; remove it"
 #define TLS_FILE      CONFIG_KEY_BUILT, read_tls_file, AT(tls_files), NULL
 #define NO_TLS        CONFIG_KEY_IGNORED, NULL, 0, NO_TLS_WHY
-#define BOUNDED       CONFIG_KEY_IGNORED, NULL, 0, "the limits are fixed, docs/PROTOCOL.md names them; remove it"
+#define BOUNDED       CONFIG_KEY_IGNORED, NULL, 0, "the limits are fixed (see docs/PROTOCOL.md); remove it"
 #define BY_KERNEL     CONFIG_KEY_IGNORED, NULL, 0, BY_KERNEL_WHY
-#define NO_API        CONFIG_KEY_IGNORED, NULL, 0, "the agent has its own API, docs/PROTOCOL.md; remove it"
+#define NO_API        CONFIG_KEY_IGNORED, NULL, 0, "the agent has its own API (see docs/PROTOCOL.md); remove it"
 static const struct config_key keys[] = {
         {"type", CONFIG_KEY_BUILT, config_read_string, AT(type), NULL},
         {"address", CONFIG_KEY_BUILT, config_read_string, AT(l.address), NULL},

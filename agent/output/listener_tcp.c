@@ -53,8 +53,8 @@ static void refuse_tls_files(struct config_reader *r, const struct listener_bloc
         for (size_t i = 0; i < LISTENER_TLS_FILES; i++)
                 if (block->tls_files[i])
                         config_error(r, block->tls_files[i],
-                                     "\"%s\" in listener \"tcp\" cannot be honoured: on a loopback address it speaks "
-                                     "plain HTTP; remove it",
+                                     "\"%s\" in listener \"tcp\" is not supported: a loopback listener uses plain "
+                                     "HTTP; remove it",
                                      block->tls_files[i]->key);
 }
 
@@ -84,21 +84,22 @@ static void check(struct config_reader *r, const struct hcl_node *node, struct l
                 check_role(r, node, block);
         else
                 config_error(r, node,
-                             "\"%.100s\" is no address for listener \"tcp\"; write it like 127.0.0.1:8201 or "
+                             "\"%.100s\" is not a valid address for listener \"tcp\"; write it like 127.0.0.1:8201 or "
                              "[::1]:8201",
                              l->address);
         if (l->socket_user || l->socket_group || l->socket_mode != MODE_UNSET)
-                config_warn(r, node,
-                            "socket_mode, socket_user and socket_group mean nothing to listener \"tcp\"; remove them");
+                config_warn(
+                        r, node,
+                        "socket_mode, socket_user and socket_group have no effect on listener \"tcp\"; remove them");
         if (block->wants_tls)
                 config_warn(r, block->wants_tls,
-                            "listener \"tcp\" speaks plain HTTP whatever tls_disable says; set it to true");
+                            "listener \"tcp\" uses plain HTTP regardless of tls_disable; set it to true");
         l->socket_mode = 0;
 }
 
 #define UNTOLD                                                                                                         \
-        "the kernel does not tell here who connects to a port: %s; restart leasekeeperd.socket, load the module "      \
-        "tcp_diag, or use listener \"unix\""
+        "the kernel cannot identify the user behind a TCP connection: %s; restart leasekeeperd.socket, load the "      \
+        "tcp_diag module, or use listener \"unix\""
 
 static void check_machine(struct config_reader *r, const struct listener *l)
 {

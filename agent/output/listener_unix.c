@@ -32,10 +32,10 @@ void listener_check_path(struct config_reader *r, const struct hcl_node *node, s
                 config_error(r, node, "the socket's path is longer than %zu bytes; shorten it",
                              sizeof(((struct sockaddr_un *)0)->sun_path) - 1);
         if (l->socket_group && (l->socket_mode & 0020) == 0)
-                config_warn(r, node,
-                            "socket_mode %04o lets nobody of group %.60s connect, which takes the right to write; use "
-                            "0660",
-                            (unsigned)l->socket_mode, l->socket_group);
+                config_warn(
+                        r, node,
+                        "socket_mode %04o does not let group %.60s connect, which requires write permission; use 0660",
+                        (unsigned)l->socket_mode, l->socket_group);
 }
 
 /* An anonymous socket shows what the kernel lets us do with one that has a name. */
@@ -52,11 +52,12 @@ static bool may_give(uid_t uid, gid_t gid)
 static void check_owner(struct config_reader *r, const struct listener *l)
 {
         if (l->socket_gid != (gid_t)-1 && !may_give((uid_t)-1, l->socket_gid))
-                config_error_at(r, l->where,
-                                "the agent may not give its socket to group %.60s; add its user to that group",
-                                l->socket_group);
+                config_error_at(
+                        r, l->where,
+                        "the agent may not change its socket's group to %.60s; add the agent's user to that group",
+                        l->socket_group);
         if (l->socket_uid != (uid_t)-1 && !may_give(l->socket_uid, (gid_t)-1))
-                config_error_at(r, l->where, "the agent may not give its socket to user %.60s; use socket_group",
+                config_error_at(r, l->where, "the agent may not change its socket's owner to %.60s; use socket_group",
                                 l->socket_user);
 }
 
@@ -69,10 +70,13 @@ static void check_folder(struct config_reader *r, const struct listener *l)
             config_lies_in(r->config->state_dir, folder))
                 return; /* the start makes it, on the way to state_dir */
         if (access(folder, W_OK | X_OK) < 0)
-                config_error_at(r, l->where,
-                                "no socket can be made in %.200s: %m; make that folder, writable by the agent", folder);
+                config_error_at(
+                        r, l->where,
+                        "the socket cannot be created in %.200s: %m; create that directory, writable by the agent",
+                        folder);
         else if ((st.st_mode & S_IWOTH) && !(st.st_mode & S_ISVTX))
-                config_error_at(r, l->where, "anybody may replace the socket in %.200s; chmod o-w that folder", folder);
+                config_error_at(r, l->where, "any user can replace the socket in %.200s; chmod o-w that directory",
+                                folder);
 }
 
 void listener_check_machine(struct config_reader *r, const struct listener *l)
@@ -85,12 +89,12 @@ void listener_check_machine(struct config_reader *r, const struct listener *l)
                 check_folder(r, l);
                 check_owner(r, l);
         } else if (!S_ISSOCK(st.st_mode)) {
-                config_error_at(r, l->where, "%.200s is no socket; remove it, or give the socket another path",
+                config_error_at(r, l->where, "%.200s is not a socket; remove it, or give the socket another path",
                                 l->address);
         } else if (st.st_uid != geteuid() && geteuid() != 0) {
                 config_warn_at(r, l->where,
-                               "%.200s is a socket of user %u; where no .socket unit made it, remove it, or give this "
-                               "agent's socket another path",
+                               "%.200s is a socket owned by user %u; unless a .socket unit created it, remove it, or "
+                               "give this agent's socket another path",
                                l->address, (unsigned)st.st_uid);
         } else if (st.st_uid == geteuid() && st.st_gid != l->socket_gid) { /* not one that a .socket unit made */
                 check_owner(r, l);
@@ -113,10 +117,10 @@ static int take_over(const struct listener *l, int *ret_fd)
         if (err < 0)
                 return err;
         if (stat(l->address, &st) == 0 && (st.st_mode & 07777) != l->socket_mode)
-                log_warn("%s: the socket has mode %04o, as the service manager made it, not %04o: SocketMode= in its "
-                         ".socket unit counts",
+                log_warn("%s: the service manager created the socket with mode %04o, not %04o; SocketMode= in the "
+                         ".socket unit takes precedence",
                          l->where, (unsigned)(st.st_mode & 07777), (unsigned)l->socket_mode);
-        log_info("listening on %s, which the service manager handed over", l->address);
+        log_info("listening on %s (socket passed by the service manager)", l->address);
         return 0;
 }
 
@@ -126,13 +130,14 @@ static void say_refused(const struct listener *l, int err)
         struct stat st;
 
         if (err == -EADDRINUSE)
-                advice = mem_strdup("; another agent runs there");
+                advice = mem_strdup("; another agent is listening there");
         else if ((err == -EACCES || err == -EPERM) && lstat(l->address, &st) == 0 && st.st_uid != geteuid())
-                advice = mem_printf("; what is there belongs to user %u: remove it, or give this agent another path",
-                                    (unsigned)st.st_uid);
+                advice =
+                        mem_printf("; the existing file belongs to user %u: remove it, or give this agent another path",
+                                   (unsigned)st.st_uid);
         else if (err == -EACCES || err == -EPERM)
                 advice = mem_strdup(
-                        "; its folder must be one that the agent's user can write in, and not everybody else");
+                        "; its directory must be writable by the agent's user and must not be world-writable");
         log_error("%s: cannot listen on %s: %s%s", l->where, l->address, strerror(-err), advice ? advice : "");
 }
 
@@ -144,7 +149,7 @@ static int give_to_user(const struct listener *l)
         if (l->socket_uid == (uid_t)-1 || lchown(l->address, l->socket_uid, (gid_t)-1) == 0)
                 return 0;
         err = -errno;
-        log_error("%s: cannot give %s to its user: %s", l->where, l->address, strerror(-err));
+        log_error("%s: cannot change the owner of %s: %s", l->where, l->address, strerror(-err));
         return err;
 }
 

@@ -68,14 +68,14 @@ static void fail(struct block *b, const struct store_version *v, int err, const 
 {
         if (target_fail(b->target, mem_printf("writing %s for version %" PRIu64 " failed: %s", b->path, v->number,
                                               error ? error : strerror(-err))))
-                log_error("%s: %s: %s; what was there stays, trying again every minute or sooner", b->cfg->where,
+                log_error("%s: %s: %s; the previous file is kept; retrying at least once a minute", b->cfg->where,
                           b->secret, target_trouble(b->target));
 }
 
 static void succeed(struct block *b, const struct store_version *v)
 {
         if (target_succeed(b->target, v->number))
-                log_info("%s: %s is written again", b->secret, b->path);
+                log_info("%s: %s written after an earlier failure", b->secret, b->path);
 }
 
 static bool is_noted(const struct block *b)
@@ -114,8 +114,8 @@ static void note(struct block *b)
                 return;
         b->noted_at = written_add(b->out->ctx.config->state_dir, &file);
         if (!is_noted(b))
-                log_warn("%s: the state cannot remember that %s is written: if it leaves the configuration while the "
-                         "agent is down, remove it by hand",
+                log_warn("%s: cannot record %s in state_dir; if its block is removed while the "
+                         "agent is stopped, delete the file by hand",
                          b->secret, b->path);
 }
 
@@ -124,8 +124,8 @@ static void drop_note(const struct output_file *out, const struct written_file *
         int err = file->at >= 0 ? written_drop(out->ctx.config->state_dir, file) : 0;
 
         if (err < 0)
-                log_warn("%s: the state cannot forget %s: %s; put nothing there before the next start, which may "
-                         "remove it",
+                log_warn("%s: cannot remove the record of %s from state_dir: %s; the next start may "
+                         "delete any file at that path",
                          file->secret, file->path, strerror(-err));
 }
 

@@ -297,7 +297,7 @@ static int hook_start(const struct output_context *ctx, void **ret_self)
         if (ctx->metrics)
                 metrics_add_rows(
                         ctx->metrics, METRIC_GAUGE, "leasekeeper_hook_up",
-                        "0 while a hook of a secret or a template fails: on_change or on_failure, counted from 0.",
+                        "0 while an on_change or on_failure hook is failing, otherwise 1. The index starts at 0.",
                         "name,kind,index", write_rows, out);
         *ret_self = out;
         return 0;
@@ -330,7 +330,7 @@ static void hook_troubles(void *self, struct health *h)
                 const struct store_secret *s = trouble ? store_find(out->ctx.store, w->name) : NULL;
 
                 if (s)
-                        health_of_secret(h, store_config(s), "a hook of it fails", trouble);
+                        health_of_secret(h, store_config(s), "a hook is failing", trouble);
         }
 }
 

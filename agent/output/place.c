@@ -17,7 +17,7 @@ static int check_memory(const struct place *p, char **ret_error)
         err = fs_is_memory(p->path, &memory);
         if (err < 0 || memory)
                 return err;
-        *ret_error = mem_strdup("it lies on a disk; put it on a tmpfs, or say allow_disk = true");
+        *ret_error = mem_strdup("it is on a disk; put it on a tmpfs, or set allow_disk = true");
         return -EXDEV;
 }
 
@@ -79,5 +79,5 @@ void place_sweep(json_t *swept, const char *path)
                 return;
         json_object_set_new_nocheck(swept, folder, json_true());
         if (fs_sweep(folder) < 0)
-                log_warn("%s: half-written files of a killed agent cannot be removed", folder);
+                log_warn("%s: temporary files left by a previous run cannot be removed", folder);
 }

@@ -48,7 +48,7 @@ struct socket_audit *socket_audit_new(const struct output_context *ctx)
         struct socket_audit *a = mem_new(sizeof(*a));
 
         a->denials = metric_series(metrics_add(ctx->metrics, METRIC_COUNTER, "leasekeeper_reads_denied_total",
-                                               "Reads of secrets that were refused to whoever asked.", "", NULL));
+                                               "Requests to read a secret that were denied.", "", NULL));
         for (size_t i = 0; i < LISTS; i++)
                 TAILQ_INIT(&a->readers[i].all);
         TAILQ_INIT(&a->denied.all);

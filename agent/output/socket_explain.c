@@ -141,10 +141,9 @@ void socket_explain(const struct socket_call *call)
         }
         r = read_peer(call, &about);
         if (r == -ESRCH)
-                socket_reply_error(call, 404, "pid: there is no such process here");
+                socket_reply_error(call, 404, "pid: there is no such process");
         else if (r < 0)
-                socket_reply_error(call, 400,
-                                   "uid, gid, groups and pid are numbers, and uid is needed with the others");
+                socket_reply_error(call, 400, "uid, gid, groups and pid must be numbers, and the others require uid");
         else if (call->name && !only)
                 socket_reply_error(call, 404, "%s: no such secret", call->name);
         else

@@ -127,15 +127,16 @@ struct socket_metrics *socket_metrics_new(const struct output_context *ctx)
         m->consumers = metrics_add(ctx->metrics, METRIC_GAUGE, "leasekeeper_consumers",
                                    "Named consumers that hold a version or an open stream.", "", NULL);
         metrics_add_rows(ctx->metrics, METRIC_GAUGE, "leasekeeper_secret_version",
-                         "Number of the current version, or of the last one where there is none.", "secret",
+                         "Number of the current version, or of the last version if there is no current one.", "secret",
                          version_rows, m);
         metrics_add_rows(ctx->metrics, METRIC_GAUGE, "leasekeeper_secret_expiry_timestamp_seconds",
-                         "When the current version ends, as Unix time.", "secret", expiry_rows, m);
+                         "Unix time at which the current version expires.", "secret", expiry_rows, m);
         metrics_add_rows(ctx->metrics, METRIC_GAUGE, "leasekeeper_secret_stale",
                          "1 while the current version is served although a renewal has failed.", "secret", stale_rows,
                          m);
         metrics_add_rows(ctx->metrics, METRIC_GAUGE, "leasekeeper_health",
-                         "What GET /agent/v1/health answers: 1 for the state it is in.", "state", health_rows, m);
+                         "Health as reported by GET /agent/v1/health: 1 for the current state.", "state", health_rows,
+                         m);
         metrics_on_collect(ctx->metrics, on_collect, m);
         return m;
 }

@@ -55,7 +55,7 @@ static const char *find_stranger(const struct http_request *req)
                 return "X-Forwarded-...";
         if (site && strcasecmp(site, "none") != 0) /* none: a person typed the address */
                 return "Sec-Fetch-Site";
-        return host && socket_port_is_local(host) ? NULL : "a Host that is not this machine's loopback name";
+        return host && socket_port_is_local(host) ? NULL : "a Host header that is not a loopback name or address";
 }
 
 static bool is_for_probes(const struct http_request *req)
@@ -70,8 +70,7 @@ bool socket_port_admits(const struct socket_port *port, const struct socket_call
         const char *stranger = find_stranger(call->req), *header = http_request_header(call->req, "X-Vault-Request");
 
         if (stranger) {
-                socket_reply_error(call, 403,
-                                   "refused: the request has %s, and this port is for programs of this machine",
+                socket_reply_error(call, 403, "refused: the request has %s, and this port is only for local programs",
                                    stranger);
                 return false;
         }

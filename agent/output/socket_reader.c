@@ -65,7 +65,7 @@ int socket_consumer(const struct socket_call *call, char **ret_consumer)
 
         if (consumer && !parse_is_name(consumer, strlen(consumer))) {
                 mem_free(consumer);
-                socket_reply_error(call, 400, "consumer: 1 to 64 characters of A-Z a-z 0-9 _ . - are a name");
+                socket_reply_error(call, 400, "consumer: the ID must be 1 to 64 characters of A-Z a-z 0-9 _ . -");
                 return -EINVAL;
         }
         *ret_consumer = consumer;
@@ -74,8 +74,10 @@ int socket_consumer(const struct socket_call *call, char **ret_consumer)
 
 void socket_reply_crowded(const struct socket_call *call)
 {
-        socket_reply_error(call, 429, "consumer: %d of uid %u are known already; use their names again",
-                           CONSUMERS_PER_UID, (unsigned)call->peer->uid);
+        socket_reply_error(
+                call, 429,
+                "consumer: the limit of %d consumers for uid %u has been reached; reuse an existing consumer ID",
+                CONSUMERS_PER_UID, (unsigned)call->peer->uid);
 }
 
 static void set_etag(const struct socket_call *call, const struct store_version *v)

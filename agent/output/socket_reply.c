@@ -142,7 +142,7 @@ void socket_reply_nothing(const struct socket_call *call, const struct store_sec
 
         snprintf(seconds, sizeof(seconds), "%d", SOCKET_RETRY_AFTER_S);
         http_reply_header(call->req, "Retry-After", seconds);
-        socket_reply_error(call, 503, "%s: nothing valid to give: %s", store_name(s), store_reason(s));
+        socket_reply_error(call, 503, "%s: no valid version is available: %s", store_name(s), store_reason(s));
 }
 
 /**

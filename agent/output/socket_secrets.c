@@ -76,11 +76,12 @@ static int read_query(const struct socket_call *call, struct read_query *ret)
         after = http_request_param(call->req, "after");
         wait = http_request_param(call->req, "wait");
         if (after && parse_u64(after, strlen(after), UINT64_MAX, &q.after) < 0) {
-                socket_reply_error(call, 400, "after: a version is a number");
+                socket_reply_error(call, 400, "after: must be a version number");
                 return -EINVAL;
         }
         if (wait && parse_duration(wait, &q.wait_usec) < 0) {
-                socket_reply_error(call, 400, "wait: a duration is \"30s\", \"1m\" or a number of seconds");
+                socket_reply_error(call, 400,
+                                   "wait: must be a duration such as \"30s\", \"1m\" or a number of seconds");
                 return -EINVAL;
         }
         if (q.wait_usec > WAIT_MAX_USEC)
@@ -160,9 +161,9 @@ static int read_report(const struct socket_call *call, struct report *ret)
         }
         r.consumer = json_str(r.body, "consumer");
         if (!json_u64(r.body, "version", &r.version))
-                socket_reply_error(call, 400, "version: a number is needed");
+                socket_reply_error(call, 400, "version: a number is required");
         else if (!r.consumer || !parse_is_name(r.consumer, strlen(r.consumer)))
-                socket_reply_error(call, 400, "consumer: 1 to 64 characters of A-Z a-z 0-9 _ . - are a name");
+                socket_reply_error(call, 400, "consumer: the ID must be 1 to 64 characters of A-Z a-z 0-9 _ . -");
         else {
                 *ret = r;
                 return 0;

@@ -132,7 +132,7 @@ static void dispatch(struct socket_call *call, const struct route *routes, size_
         call->endpoint = route->endpoint;
         if (!allows(route->methods, http_request_method(call->req))) {
                 http_reply_header(call->req, "Allow", route->methods);
-                socket_reply_error(call, 405, "%s takes %s", path, route->methods);
+                socket_reply_error(call, 405, "%s accepts only %s", path, route->methods);
                 return;
         }
         if (segment)

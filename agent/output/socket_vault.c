@@ -289,7 +289,7 @@ void socket_vault(const struct socket_call *call)
         s = find_readable(call);
         if (!s && is_written(call)) {
                 http_reply_header(call->req, "Allow", ""); /* none: it is for the agent alone to ask */
-                socket_reply_error(call, 405, "%s is asked with parameters: read it at /agent/v1/secrets/NAME",
+                socket_reply_error(call, 405, "%s is configured with parameters; read it at /agent/v1/secrets/NAME",
                                    call->name);
                 return;
         }

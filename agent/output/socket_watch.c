@@ -222,7 +222,7 @@ static int read_names(const struct socket_call *call, struct store_secret ***ret
                 secrets[len++] = s;
         }
         if (len == 0) {
-                socket_reply_error(call, 400, "name: which secrets? watch?name=db&name=tls");
+                socket_reply_error(call, 400, "name: at least one secret is required, as in watch?name=db&name=tls");
                 return -EINVAL;
         }
         *ret_secrets = secrets;

@@ -99,7 +99,7 @@ static struct secret *text_of(const struct credential_rule *rule, const struct s
         *ret_why = s ? store_reason(s) : "it is not configured";
         if (!v)
                 return NULL;
-        *ret_why = "a version of its new configuration is not there yet";
+        *ret_why = "no version has been fetched since its configuration changed";
         if (v->before)
                 return NULL;
         if (!rule->field)
@@ -167,7 +167,7 @@ static void go_on_sending(int fd, unsigned what, void *arg)
 static void wait_for_it(struct waiting *w, const struct credential_rule *rule, const char *why)
 {
         if (!w->why) {
-                log_info("%s: %s waits for it as credential %s: %s", rule->secret, w->unit, w->id, why);
+                log_info("%s: %s is waiting for it as credential %s: %s", rule->secret, w->unit, w->id, why);
                 sdnotify_keep(w->fd, KEPT_NAME);
                 look_later(w->all);
         }
@@ -184,7 +184,7 @@ static void answer(struct waiting *w)
         const char *why;
 
         if (!rule) {
-                log_warn("credential %s: denied to %s: no credential block is for it", w->id, w->unit);
+                log_warn("credential %s: denied to %s: no credential block matches", w->id, w->unit);
                 socket_audit_count_denied(w->all->audit);
                 finish(w);
                 return;
@@ -253,13 +253,13 @@ static bool read_caller(int fd, char **ret_unit, char **ret_id)
                 return false;
         peer_done(&peer);
         if (peer.uid != 0)
-                log_warn("credentials: denied to uid %u: they are for the service manager", (unsigned)peer.uid);
+                log_warn("credentials: denied to uid %u: only the service manager may connect", (unsigned)peer.uid);
         else if (getpeername(fd, (struct sockaddr *)&name, &len) == 0 && name.sun_family == AF_UNIX &&
                  unit_credentials_read_name(&name, len, ret_unit, ret_id))
                 return true;
         else
-                log_warn("credentials: denied to pid %d of root: LoadCredential= names unit and credential, and it "
-                         "does not",
+                log_warn("credentials: denied to root process %d: its socket address does not name a unit and a "
+                         "credential, as LoadCredential= does",
                          (int)peer.pid);
         return false;
 }
@@ -319,7 +319,7 @@ static void fail(struct waiting *w)
                 if (poll(&p, 1, FAIL_WAIT_MSEC) != 1 || send(w->fd, nothing, sizeof(nothing), MSG_NOSIGNAL) < 0)
                         break;
         }
-        log_warn("credential %s: the agent ends, and the start of %s fails by that", w->id, w->unit);
+        log_warn("credential %s: the agent is shutting down, so %s will fail to start", w->id, w->unit);
         finish(w);
 }
 
@@ -352,7 +352,7 @@ void unit_credentials_troubles(const struct unit_credentials *c, struct health *
 
                 if (!s || !w->why)
                         continue;
-                detail = mem_printf("%s waits for it as credential %s: %s", w->unit, w->id, w->why);
-                health_of_secret(h, store_config(s), "a unit waits for it", detail);
+                detail = mem_printf("%s is waiting for it as credential %s: %s", w->unit, w->id, w->why);
+                health_of_secret(h, store_config(s), "a unit is waiting for it", detail);
         }
 }

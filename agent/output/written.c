@@ -107,7 +107,7 @@ static bool read_item(const json_t *item, const char *secret, struct written_fil
 
 static void warn_damaged(const char *path)
 {
-        log_warn("%s: damaged: files that left the configuration may not be found by it; remove them by hand", path);
+        log_warn("%s: damaged; the files of removed blocks may remain, so delete them by hand", path);
 }
 
 static bool load_line(const char *line, size_t len, off_t at, written_fn fn, void *arg)
@@ -128,8 +128,8 @@ static void set_aside(const char *path, int err)
         cleanup_free char *aside = mem_printf("%s.aside", path);
 
         if (rename(path, aside) == 0)
-                log_warn("%s: %s; set aside as %s and not used: remove by hand the files that left the configuration",
-                         path, strerror(-err), aside);
+                log_warn("%s: %s; renamed to %s and ignored; delete the files of removed blocks by hand", path,
+                         strerror(-err), aside);
         else
                 warn_damaged(path);
 }
@@ -170,7 +170,7 @@ static void load_old(const char *state_dir, const char *secret, written_fn fn, v
                 if (file.at < 0 && unlink(path) == 0) /* that makes room */
                         file.at = written_add(state_dir, &file);
                 if (file.at < 0)
-                        log_warn("%s: the state cannot remember %s any more: remove it by hand when it is not needed",
+                        log_warn("%s: cannot record %s in state_dir; delete it by hand when it is no longer needed",
                                  secret, file.path);
                 fn(&file, arg);
         }

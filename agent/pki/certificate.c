@@ -58,7 +58,7 @@ static char *read_x509(const char *what, const char *pem, X509 **ret_cert)
 
                 error = keypair_error(step);
         } else if (!only_blanks_left(bio)) {
-                error = mem_printf("%s: more than one PEM block, or text behind it", what);
+                error = mem_printf("%s: more than one PEM block, or trailing text", what);
                 X509_free(cert);
         } else {
                 *ret_cert = cert;
@@ -100,12 +100,12 @@ static char *facts_of(X509 *cert, struct certificate_facts *ret)
         if (!time_of(X509_get0_notBefore(cert), &facts.not_before_usec) ||
             !time_of(X509_get0_notAfter(cert), &facts.not_after_usec)) {
                 ERR_clear_error();
-                return mem_strdup("the certificate's notBefore or notAfter is no time");
+                return mem_strdup("the certificate's notBefore or notAfter is not a valid time");
         }
         if (facts.not_after_usec <= facts.not_before_usec)
-                return mem_strdup("the certificate ends before it begins");
+                return mem_strdup("the certificate's notAfter is not later than its notBefore");
         if (!serial_of(cert, facts.serial, sizeof(facts.serial)))
-                return mem_strdup("the certificate's serial number is no sane number");
+                return mem_strdup("the certificate's serial number is invalid");
         facts.is_ca = X509_check_ca(cert) == 1;
         *ret = facts;
         return NULL;
@@ -181,10 +181,10 @@ static char *check_chain(X509 *leaf, const json_t *data)
                         break;
                 any = true;
                 error = json_is_string(item) ? check_issuer(what, json_string_value(item), leaf, &issued)
-                                             : mem_printf("%s is no text", what);
+                                             : mem_printf("%s is not a string", what);
         }
         if (!error && any && !issued)
-                error = mem_strdup("none of the CA certificates that came with the certificate has issued it");
+                error = mem_strdup("the certificate was not issued by any of the CA certificates that came with it");
         return error;
 }
 

@@ -104,12 +104,12 @@ static char *set_names(X509_REQ *req, const struct spec_certificate *c)
         char *error;
 
         if (!names)
-                return keypair_error("the names");
+                return keypair_error("the alternative names cannot be encoded");
         error = add_names(names, c);
         if (!error && sk_GENERAL_NAME_num(names) > 0 &&
             (!X509V3_add1_i2d(&extensions, NID_subject_alt_name, names, 0, X509V3_ADD_DEFAULT) ||
              !X509_REQ_add_extensions(req, extensions)))
-                error = keypair_error("the names");
+                error = keypair_error("the alternative names cannot be encoded");
         sk_X509_EXTENSION_pop_free(extensions, X509_EXTENSION_free);
         sk_GENERAL_NAME_pop_free(names, GENERAL_NAME_free);
         return error;
@@ -148,7 +148,7 @@ int keypair_csr(const struct keypair *k, const struct spec_certificate *c, char 
         char *error = NULL;
 
         if (!req || !X509_REQ_set_version(req, X509_REQ_VERSION_1) || !X509_REQ_set_pubkey(req, k->pkey))
-                error = keypair_error("the certificate request cannot be made");
+                error = keypair_error("the certificate request cannot be created");
         if (!error)
                 error = set_subject(req, c->common_name);
         if (!error)

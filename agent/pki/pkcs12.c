@@ -168,7 +168,7 @@ int pkcs12_from_pem(const struct secret *pem, const struct secret *password, str
         if (der)
                 *ret = der;
         else
-                *ret_error = keypair_error("the PKCS#12 file cannot be made");
+                *ret_error = keypair_error("the PKCS#12 file cannot be created");
         PKCS12_free(whole);
         sk_X509_pop_free(certs, X509_free);
         EVP_PKEY_free(key);

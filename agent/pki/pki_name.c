@@ -14,18 +14,18 @@
 static const char *label_fault(const char *label, size_t len)
 {
         if (len == 0)
-                return "has an empty part: a dot stands in front, at the end, or behind another dot";
+                return "has an empty label: a leading, trailing or repeated dot";
         if (len > 63)
-                return "has a part of more than 63 letters between two dots (RFC 1035 2.3.4)";
+                return "has a label longer than 63 characters (RFC 1035 2.3.4)";
         if (label[0] == '-' || label[len - 1] == '-')
-                return "has a part that begins or ends with a hyphen";
+                return "has a label that begins or ends with a hyphen";
         for (size_t i = 0; i < len; i++) {
                 if (label[i] == ':')
-                        return "has a port; leave it out: a certificate is for the name";
+                        return "has a port; remove it, because a certificate names only the host";
                 if (label[i] == '*')
-                        return "has a * elsewhere than as the whole first part";
+                        return "has a * that is not the entire first label";
                 if (!isalnum((unsigned char)label[i]) && label[i] != '-' && label[i] != '_')
-                        return "is neither a DNS name nor a mail address";
+                        return "is neither a DNS name nor an email address";
         }
         return NULL;
 }
@@ -38,7 +38,7 @@ static const char *dns_fault(const char *name)
         if (!*name)
                 return "is empty";
         if (strlen(name) > DNS_NAME_MAX)
-                return "is longer than 253 letters (RFC 1035 3.1)";
+                return "is longer than 253 characters (RFC 1035 3.1)";
         for (;; label++) {
                 size_t len = strcspn(label, ".");
 
@@ -82,11 +82,11 @@ static const char *alt_fault(const char *name)
         int len;
 
         if (pki_name_is_ip(name, ip, &len))
-                return "is an IP address; it belongs into ip_sans";
+                return "is an IP address; put it in ip_sans";
         if (strpbrk(name, ", \t\r\n\"\\"))
-                return "is no single name; write each into quotes of its own";
+                return "is not a single name; quote each name separately";
         if (has_byte(name, 0x80, 0xff))
-                return "has letters beyond ASCII; write it as certificates have it, in Punycode: xn--...";
+                return "has non-ASCII characters; write it in Punycode: xn--...";
         if (at && at > name && parse_is_printable(name))
                 return dns_fault(at + 1);
         return dns_fault(name);
@@ -98,7 +98,7 @@ static const char *ip_fault(const char *text)
         int len;
 
         return pki_name_is_ip(text, ip, &len) ? NULL
-                                              : "is no IP address; names belong into alt_names, and ports nowhere";
+                                              : "is not an IP address; put names in alt_names, and omit any port";
 }
 
 /* "[::1]": in brackets, where a name would stand. ret_len: its bytes */
@@ -129,12 +129,12 @@ static const char *host_fault(const char *uri)
                 host = ++at;
         len = strcspn(host, ":/?#");
         if (*host == '[' && !is_bracketed_ip(host, &len))
-                return "is no URI: an IPv6 address belongs into [ ], and nothing else does";
+                return "is not a valid URI: [ ] must enclose an IPv6 address and nothing else";
         port = host + len;
         if (port < end && (*port != ':' || port + 1 + strspn(port + 1, "0123456789") != end))
-                return "is no URI: its port is no number";
+                return "is not a valid URI: its port is not a number";
         if (len > 0 && (*host == '.' || port[-1] == '.' || memmem(host, len, "..", 2)))
-                return "is no URI: its host has an empty part";
+                return "is not a valid URI: its host has an empty label";
         return NULL;
 }
 
@@ -144,22 +144,22 @@ static const char *uri_fault(const char *uri)
         size_t scheme = strspn(uri, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+.-");
 
         if (!isalpha((unsigned char)*uri) || uri[scheme] != ':' || uri[scheme + 1] == '\0')
-                return "is no URI; names belong into alt_names";
+                return "is not a URI; put names in alt_names";
         if (!parse_is_printable(uri) || strpbrk(uri, ",\"\\<>^`{|}"))
-                return "is no URI: it holds a character that must be percent-encoded";
+                return "is not a valid URI: it contains a character that must be percent-encoded";
         for (const char *p = strchr(uri, '%'); p; p = strchr(p + 1, '%'))
                 if (parse_hex_digit(p[1]) < 0 || parse_hex_digit(p[2]) < 0)
-                        return "is no URI: two hexadecimal digits belong behind each %";
+                        return "is not a valid URI: two hexadecimal digits must follow each %";
         return host_fault(uri);
 }
 
 static const char *common_fault(const char *name)
 {
         if (!*name)
-                return "is empty; leave it out, or name somebody";
+                return "is empty; remove it, or set a name";
         if (has_byte(name, 0, 0x1f) || has_byte(name, 0x7f, 0x7f))
-                return "holds a control character";
-        return parse_is_utf8(name, strlen(name)) ? NULL : "is no UTF-8";
+                return "contains a control character";
+        return parse_is_utf8(name, strlen(name)) ? NULL : "is not valid UTF-8";
 }
 
 /* As Vault takes it: OID;UTF8:VALUE, several of them with a comma between. */
@@ -169,8 +169,8 @@ static const char *other_fault(const char *name)
 
         if (len < 3 || !strchr(name, '.') || name[0] == '.' || name[len - 1] == '.' ||
             (strncmp(name + len, ";UTF8:", 6) != 0 && strncmp(name + len, ";UTF-8:", 7) != 0))
-                return "is no other name; write it like 1.3.6.1.4.1.311.20.2.3;UTF8:me@example";
-        return strchr(name, ',') ? "has a comma, which Vault takes for the end of a name" : common_fault(name);
+                return "is not a valid otherName; write it like 1.3.6.1.4.1.311.20.2.3;UTF8:me@example";
+        return strchr(name, ',') ? "has a comma, which Vault treats as a separator between names" : common_fault(name);
 }
 
 const char *pki_name_fault(enum pki_name kind, const char *name)

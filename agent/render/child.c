@@ -40,12 +40,13 @@ int child_set_variable(struct render *r, const struct secret *value, char **ret_
         cleanup_secret struct secret *entry = secret_new(VARIABLE_MAX);
 
         if (len > 0 && memchr(secret_bytes(value), '\0', len)) {
-                *ret_error = mem_printf("the value of %s holds a NUL character, which no environment can", name);
+                *ret_error = mem_printf(
+                        "the value of %s contains a NUL character, which an environment variable cannot hold", name);
                 return -EINVAL;
         }
         if (secret_append_str(entry, name) < 0 || secret_append_str(entry, "=") < 0 ||
             (len > 0 && secret_append(entry, secret_bytes(value), len) < 0) || secret_append(entry, "", 1) < 0) {
-                *ret_error = mem_printf("the value of %s is too long for an environment", name);
+                *ret_error = mem_printf("the value of %s is too long for an environment variable", name);
                 return -E2BIG;
         }
         secret_replace(&r->variable, entry);
@@ -139,7 +140,7 @@ static void on_end(const struct runner_end *end, void *arg)
                 child_look(c);
                 return;
         }
-        log_info("exec: %s has ended%s%s; so does the agent", c->program, trouble ? ": " : "", trouble ? trouble : "");
+        log_info("exec: %s exited%s%s; the agent exits too", c->program, trouble ? ": " : "", trouble ? trouble : "");
         c->is_leaving = true;
         ctx->on_program_end(code, ctx->agent);
 }
@@ -178,7 +179,7 @@ static void act_on_change(struct child *c, struct secret **variables)
                 stop(c);
                 return;
         }
-        log_info("exec: secrets have changed; %s goes on with those that it has", c->program);
+        log_info("exec: secrets have changed; %s keeps running with the old values", c->program);
         secret_replace(&c->variables, *variables);
         *variables = NULL;
 }
@@ -224,7 +225,7 @@ static void on_timer(void *arg)
                 look(c, true);
                 return;
         }
-        log_warn("exec: %s does not end; killing it", c->program);
+        log_warn("exec: %s did not exit in time; killing it", c->program);
         runner_signal(c->run, SIGKILL);
 }
 

@@ -50,7 +50,7 @@ static void read_signal(struct config_reader *r, const struct hcl_node *value, v
         if (signo)
                 *(int *)field = signo;
         else
-                config_error(r, value, "\"%s\" names no signal; write it like \"SIGTERM\"", value->key);
+                config_error(r, value, "\"%s\" is not a signal name; write it like \"SIGTERM\"", value->key);
 }
 
 #define AT(field) offsetof(struct child_config, field)
@@ -70,7 +70,7 @@ static void read_body(struct config_reader *r, const char *label, const struct h
 
         (void)label;
         if (c->where) {
-                config_error(r, body, "\"exec\" stands twice; keep one block");
+                config_error(r, body, "\"exec\" appears twice; keep one block");
                 return;
         }
         *c = (struct child_config){.restarts = true,
@@ -100,7 +100,8 @@ static void check_variables(struct config_reader *r, const struct renders_config
                                            *first = c->is_variable ? name_map_get(names, c->destination) : NULL;
 
                 if (first)
-                        config_error_at(r, c->where, "a second env_template \"%.100s\" (the first: %s); remove one",
+                        config_error_at(r, c->where,
+                                        "duplicate env_template \"%.100s\" (first defined at %s); remove one",
                                         c->destination, first->where);
                 else if (c->is_variable)
                         name_map_put(names, c->destination, &all->items[i]);
@@ -113,7 +114,7 @@ static void check_owner(struct config_reader *r, struct child_config *c)
         const struct passwd *pw = c->uid != (uid_t)-1 && r->depth == CONFIG_FULL ? getpwuid(c->uid) : NULL;
 
         if (c->uid == (uid_t)-1 && c->gid != (gid_t)-1)
-                config_error_at(r, c->where, "exec: a group alone is not enough; add user = \"...\"");
+                config_error_at(r, c->where, "exec: group requires user; add user = \"...\"");
         if (c->gid == (gid_t)-1 && pw)
                 c->gid = pw->pw_gid;
         if (r->depth != CONFIG_FULL)
@@ -123,7 +124,7 @@ static void check_owner(struct config_reader *r, struct child_config *c)
                                "exec: the program runs as the agent's own user, who can read the agent's token; add "
                                "user = \"...\"");
         else if (c->gid == (gid_t)-1)
-                config_error_at(r, c->where, "exec: user %u has no group of his own; add group = \"...\"",
+                config_error_at(r, c->where, "exec: user %u has no primary group; add group = \"...\"",
                                 (unsigned)c->uid);
 }
 
@@ -132,9 +133,9 @@ static void check_child(struct config_reader *r, struct child_config *c)
         if (!c->command)
                 config_error_at(r, c->where, "exec has no command; add command = [\"/path\", ...]");
         if (r->has_api_proxy)
-                config_error_at(r, c->where, "exec and api_proxy do not go together; remove api_proxy");
+                config_error_at(r, c->where, "exec and api_proxy cannot be combined; remove api_proxy");
         if (r->config->process.exit_after_auth)
-                config_warn_at(r, c->where, "exit_after_auth is ignored: the agent ends with the program of exec");
+                config_warn_at(r, c->where, "exit_after_auth is ignored: the agent exits when the exec program exits");
         check_owner(r, c);
 }
 
@@ -149,13 +150,13 @@ void child_config_check(struct config_reader *r, struct renders_config *all)
                 check_child(r, &all->child);
         if (variable && !all->child.where)
                 config_error_at(r, variable->where,
-                                "env_template has no program to give variables to; add exec { command = [\"/path\", "
-                                "...] }");
+                                "env_template requires an exec block; add exec { command = [\"/path\", ...] }");
         if (all->child.where && !variable)
-                config_error_at(r, all->child.where,
-                                "exec has no variables to give; add env_template \"NAME\" { contents = \"...\" }");
+                config_error_at(
+                        r, all->child.where,
+                        "exec requires an env_template block; add env_template \"NAME\" { contents = \"...\" }");
         if (file && variable)
                 config_error_at(r, file->where,
-                                "template and env_template do not go together; give each an agent of its own");
+                                "template and env_template cannot be combined; run a separate agent for each");
         check_variables(r, all);
 }

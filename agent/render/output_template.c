@@ -209,7 +209,8 @@ static int start(const struct output_context *ctx, void **ret_self)
         refresh_wanted(all);
         store_subscribe(ctx->store, on_store, all);
         metrics_add_rows(ctx->metrics, METRIC_GAUGE, "leasekeeper_template_up",
-                         "Is the file of this template as its secrets are now?", "template", write_up, all);
+                         "1 if the template was rendered with the current versions of its secrets.", "template",
+                         write_up, all);
         for (size_t i = 0; i < all->len; i++)
                 render_now(all->items[i]);
         loop_timer_in(all->timer, 0);
@@ -335,16 +336,16 @@ static void troubles(void *self, struct health *h)
                            *failure = r->command ? target_trouble(r->command) : NULL;
 
                 if (trouble && ++n <= NAMED_MAX)
-                        health_of_agent(h, "template", "one is not written", trouble);
+                        health_of_agent(h, "template", "a template cannot be rendered", trouble);
                 if (failure && ++n <= NAMED_MAX)
-                        health_of_agent(h, "template", "a command fails", failure);
+                        health_of_agent(h, "template", "a command is failing", failure);
                 failure = r->hooks ? hooks_trouble(r->hooks) : NULL;
                 if (failure && ++n <= NAMED_MAX)
-                        health_of_agent(h, "template", "a hook fails", failure);
+                        health_of_agent(h, "template", "a hook is failing", failure);
         }
         if (n > NAMED_MAX)
-                health_of_agent(h, "template", "more are not written",
-                                "more are not written; see leasekeeper_template_up");
+                health_of_agent(h, "template", "more templates are failing",
+                                "more templates are failing; see leasekeeper_template_up");
 }
 
 static bool is_busy(const struct render *r)

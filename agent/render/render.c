@@ -60,7 +60,7 @@ static void fail(struct render *r, char *trouble)
         r->complete = false;
         if (!target_fail(r->target, trouble))
                 return;
-        log_error("template %s: %s; what was there stays, trying again every minute or sooner", r->cfg->destination,
+        log_error("template %s: %s; the previous output is kept; retrying at least once a minute", r->cfg->destination,
                   trouble);
         render_on_failing(r);
 }
@@ -89,9 +89,9 @@ static void write_output(struct render *r, const struct secret *output)
         }
         r->complete = true;
         if (target_succeed(r->target, 1))
-                log_info("template %s is written again", c->destination);
+                log_info("template %s rendered after an earlier failure", c->destination);
         else if (err != RENDER_FILE_SAME)
-                log_info("template %s is written", c->destination);
+                log_info("template %s rendered", c->destination);
         if (err != RENDER_FILE_SAME) {
                 render_command_due(r);
                 render_hooks_due(r);
@@ -111,7 +111,7 @@ static void set_variable(struct render *r, const struct secret *output)
         }
         r->complete = true;
         if (target_succeed(r->target, 1))
-                log_info("env_template %s is there again", r->cfg->destination);
+                log_info("env_template %s rendered after an earlier failure", r->cfg->destination);
 }
 
 static bool same_files(char *const *a, char *const *b)

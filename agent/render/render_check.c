@@ -32,7 +32,7 @@ static bool read_text(struct config_reader *r, struct render_config *c)
         err = fs_read_whole(c->source, TEMPLATE_SOURCE_MAX, &c->text, &c->text_len);
         if (err < 0 && r->depth == CONFIG_FULL)
                 config_error_at(r, c->where,
-                                "template: reading source \"%.200s\" failed: %s; correct the path, or its rights",
+                                "template: reading source \"%.200s\" failed: %s; correct the path or its permissions",
                                 c->source, err == -EMSGSIZE ? "more than 1 MiB" : strerror(-err));
         return err >= 0;
 }
@@ -72,11 +72,10 @@ static void check_calls(struct config_reader *r, struct render_config *c, struct
                         continue;
                 spec.path = spec_clean_path(path, true);
                 if (spec_gives_token(&spec))
-                        config_error_at(
-                                r, c->where,
-                                "%s:%u:%u: secret \"%.200s\" gives a token, and the agent gives none to anybody; "
-                                "read what the program needs",
-                                c->name, calls[i].line, calls[i].column, path);
+                        config_error_at(r, c->where,
+                                        "%s:%u:%u: secret \"%.200s\" returns a Vault token, and the agent never hands "
+                                        "out tokens; read the secrets that the program needs instead",
+                                        c->name, calls[i].line, calls[i].column, path);
                 spec_done(&spec);
         }
 }
@@ -246,8 +245,7 @@ static void check_one(struct config_reader *r, struct render_config *c)
         if (!c->source == !c->contents)
                 config_error_at(r, c->where, "%stemplate: %s; write source = \"/etc/...\", or contents",
                                 c->is_variable ? "env_" : "",
-                                c->source ? "source and contents are both there"
-                                          : "there is neither source nor contents");
+                                c->source ? "both source and contents are set" : "neither source nor contents is set");
         if (!c->destination) {
                 config_error_at(r, c->where, "template: there is no destination; add destination = \"/run/...\"");
                 return;

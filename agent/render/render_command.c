@@ -135,11 +135,11 @@ static void on_end(const struct runner_end *end, void *arg)
                 r->owes_command = false;
                 render_settle(r);
                 if (target_succeed(r->command, 1))
-                        log_info("template %s: its command succeeds again", r->cfg->destination);
+                        log_info("template %s: the command succeeded after an earlier failure", r->cfg->destination);
         }
         if (first && target_fail(first->command,
                                  mem_printf("the command of template %s failed: %s", first->cfg->destination, trouble)))
-                log_error("%s; trying again every minute or sooner", target_trouble(first->command));
+                log_error("%s; retrying at least once a minute", target_trouble(first->command));
         render_command_next(all);
         if (render_may_give_up(all))
                 loop_timer_in(all->judge, 0);

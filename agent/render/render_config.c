@@ -25,7 +25,7 @@ static void read_wait_max(struct config_reader *r, const struct hcl_node *value,
 static const struct config_key wait_keys[] = {
         {"min", CONFIG_KEY_BUILT, read_wait_min, 0, NULL},
         {"max", CONFIG_KEY_BUILT, read_wait_max, 0, NULL},
-        {"enabled", CONFIG_KEY_IGNORED, NULL, 0, "min says it; write min = \"0s\" for no wait"},
+        {"enabled", CONFIG_KEY_IGNORED, NULL, 0, "min controls the wait; write min = \"0s\" for no wait"},
 };
 static const struct config_schema wait_schema = {wait_keys, array_len(wait_keys)};
 
@@ -34,7 +34,7 @@ static void check_wait(struct config_reader *r, const struct hcl_node *at, struc
         if (c->latest_usec == 0)
                 c->latest_usec = QUIET_TIMES * c->quiet_usec;
         if (c->latest_usec < c->quiet_usec)
-                config_error(r, at, "wait: max is less than min; make it larger");
+                config_error(r, at, "wait: max is less than min; raise max");
 }
 
 static void read_wait_body(struct config_reader *r, const char *label, const struct hcl_node *body, void *render)
@@ -55,7 +55,7 @@ static void read_wait_text(struct config_reader *r, const struct hcl_node *value
 
         c->quiet_usec = c->latest_usec = 0;
         if (parse_duration(min, &c->quiet_usec) < 0 || (colon && parse_duration(colon + 1, &c->latest_usec) < 0))
-                config_error(r, value, "\"wait\" is no duration, nor two; write \"5s:20s\"");
+                config_error(r, value, "\"wait\" must be a duration or MIN:MAX; write it like \"5s:20s\"");
         else
                 check_wait(r, value, c);
 }
@@ -71,7 +71,7 @@ static void read_wait(struct config_reader *r, const struct hcl_node *value, voi
 /* --- exec --- */
 
 #define AT(field) offsetof(struct render_config, field)
-#define NO_CHILD  CONFIG_KEY_IGNORED, NULL, 0, "a template's command ends by itself, or at its timeout; remove it"
+#define NO_CHILD  CONFIG_KEY_IGNORED, NULL, 0, "a template's command runs until it exits or times out; remove it"
 static const struct config_key exec_keys[] = {
         {"command", CONFIG_KEY_BUILT, child_config_read_command, AT(command), NULL},
         {"timeout", CONFIG_KEY_BUILT, config_read_duration, AT(command_usec), NULL},
@@ -219,7 +219,7 @@ static void read_template(struct config_reader *r, const struct hcl_node *value,
 static void read_variable_body(struct config_reader *r, const char *label, const struct hcl_node *body, void *renders)
 {
         if (!label || !*label || strchr(label, '=') || !parse_is_printable(label))
-                config_error(r, body, "env_template has no variable's name; write env_template \"NAME\" { ... }");
+                config_error(r, body, "env_template has no valid variable name; write env_template \"NAME\" { ... }");
         else
                 add(r, body, label, renders);
 }
@@ -236,9 +236,10 @@ static void read_variable(struct config_reader *r, const struct hcl_node *value,
 static const struct config_key common_keys[] = {
         {"static_secret_render_interval", CONFIG_KEY_BUILT, config_read_duration, AT(refresh_usec), NULL},
         {"exit_on_retry_failure", CONFIG_KEY_BUILT, config_read_bool, AT(exit_on_failure), NULL},
-        {"max_connections_per_host", CONFIG_KEY_IGNORED, NULL, 0, "few connections are held, and reused; remove it"},
+        {"max_connections_per_host", CONFIG_KEY_IGNORED, NULL, 0,
+         "the agent keeps only a few connections and reuses them; remove it"},
         {"lease_renewal_threshold", CONFIG_KEY_IGNORED, NULL, 0,
-         "leases are renewed by rules of their own, docs/LEASES.md; remove it"},
+         "the agent schedules lease renewals itself (see docs/LEASES.md); remove it"},
         CONFIG_KEY_OTHERS,
 };
 static const struct config_schema common_schema = {common_keys, array_len(common_keys)};
@@ -252,7 +253,7 @@ static void read_common_body(struct config_reader *r, const char *label, const s
 static void read_common(struct config_reader *r, const struct hcl_node *value, void *config)
 {
         if (config_each_body(r, value, false, NULL, read_common_body, config_part(config, &render_part)) > 1)
-                config_error(r, value, "\"template_config\" stands twice; keep one block");
+                config_error(r, value, "\"template_config\" appears twice; keep one block");
 }
 
 /* --- all of it --- */

@@ -112,7 +112,7 @@ static int make_folders(const struct render_file *f, char **ret_error)
                 return 0;
         if (f->create_folders)
                 return fs_mkdir_parents(folder, FOLDER_MODE);
-        *ret_error = mem_printf("the folder %s is not there; make it, or say create_dest_dirs = true", folder);
+        *ret_error = mem_printf("the directory %s does not exist; create it, or set create_dest_dirs = true", folder);
         return -ENOENT;
 }
 
@@ -148,7 +148,8 @@ static int replace(const struct render_file *f, const struct stat *st, const cha
                 r = exists && f->append ? append(f, bytes, len, &owner)
                                         : write_as(f->path, bytes, len, owner, &f->owner);
         if (r == -ELOOP && !*ret_error)
-                *ret_error = mem_strdup("a symbolic link of another user stands in its path; make it root's");
+                *ret_error = mem_strdup(
+                        "its path contains a symbolic link owned by another user; change the link's owner to root");
         return r;
 }
 
@@ -178,7 +179,7 @@ int render_file_write(const struct render_file *f, const void *bytes, size_t len
         if (fs_is_null(f->path))
                 return len > 0 ? 0 : RENDER_FILE_SAME;
         if (fs_is_device(f->path)) {
-                *ret_error = mem_printf("%s is a device; name a file, or /dev/null", f->path);
+                *ret_error = mem_printf("%s is a device; specify a regular file or /dev/null", f->path);
                 return -EINVAL;
         }
         return write_at_link(f, bytes, len, ret_error);

@@ -105,7 +105,7 @@ void render_owed_save(struct render *r, bool is_written)
         path = path_of(r->all, key);
         err = write_owed(path, top);
         if (err < 0) {
-                log_warn("%s: %s; after a restart a template's command may be missing, or its lease be revoked early",
+                log_warn("%s: %s; after a restart, a template's command may be skipped or its lease revoked early",
                          path, strerror(-err));
                 return;
         }

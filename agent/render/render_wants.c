@@ -231,7 +231,7 @@ static struct want *find(struct render_wants *w, const struct template_ask *ask,
                 *ret_error = mem_printf("%s: the arguments are longer than 1 MiB; shorten them", ask->path);
                 mem_free(identity);
         } else if (spec_gives_token(&spec)) {
-                *ret_error = mem_printf("%s gives a token, and the agent gives none to anybody", ask->path);
+                *ret_error = mem_printf("%s returns a Vault token, and the agent never hands out tokens", ask->path);
                 mem_free(identity);
         } else {
                 want = want_new(w, &spec, identity);

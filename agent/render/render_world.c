@@ -104,9 +104,9 @@ static bool is_inside(const char *real, const char *folder)
 static char *what_forbids(const struct render_pass *p, const char *path, const char *real)
 {
         if (p->cfg->sandbox && (!real || !is_inside(real, p->cfg->sandbox)))
-                return mem_printf("%s lies outside of sandbox_path %s", path, p->cfg->sandbox);
+                return mem_printf("%s is outside sandbox_path %s", path, p->cfg->sandbox);
         if (real && is_inside(real, p->state_dir)) /* the token is there */
-                return mem_printf("%s lies in the agent's own state_dir, which is given to nobody", path);
+                return mem_printf("%s is inside the agent's state_dir, which templates may not access", path);
         return NULL;
 }
 
@@ -158,11 +158,11 @@ static int write_file(void *context, const struct template_write *w, char **ret_
                 f.path = path;
         }
         if (!config_find_user(w->user, &f.owner.uid) || !config_find_group(w->group, &f.owner.gid)) {
-                *ret_error = mem_printf("%s: there is no user \"%s\", or no group \"%s\"", w->path, w->user, w->group);
+                *ret_error = mem_printf("%s: unknown user \"%s\" or group \"%s\"", w->path, w->user, w->group);
                 return -EINVAL;
         }
         if (!*path) {
-                *ret_error = mem_strdup("there is no path");
+                *ret_error = mem_strdup("the path is empty");
                 return -EINVAL;
         }
         behind = fs_follow_links(path);

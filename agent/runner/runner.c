@@ -138,8 +138,9 @@ static void on_closed(void *arg)
         (void)kill(r->pid, SIGKILL);
         (void)waitpid(r->pid, NULL, 0);
         r->pid = 0;
-        r->trouble = mem_strdup("the helper that runs programs has died: restart the agent to have another one");
-        log_error("%s; secrets are kept and served on", r->trouble);
+        r->trouble =
+                mem_strdup("the helper process that runs programs has died; restart the agent to run programs again");
+        log_error("%s; secrets are still renewed and served", r->trouble);
         for (struct runner_run *run = r->runs; run; run = run->next)
                 fail_soon(run, -EPIPE);
 }
@@ -236,7 +237,7 @@ char *runner_end_trouble(const struct runner_end *end)
                                                                          ? "the helper that runs programs is gone"
                                                                          : strerror(-end->error));
         if (end->timed_out)
-                what = mem_strdup("it did not end in time");
+                what = mem_strdup("timed out");
         else if (end->signo)
                 what = mem_printf("killed by signal %d", end->signo);
         else if (end->exit_code)

@@ -83,7 +83,7 @@ static int become(const struct runner_command *c, pid_t helper, int output_fd)
                 return fail("start", 126);
         umask(022);
         if (set_owner(c) < 0)
-                return fail("taking on its user", 126);
+                return fail("switching to its user", 126);
         if (!c->shares_folder && chdir("/") < 0)
                 return fail("/", 126);
         /* After the change of user, which forgets it: a killed helper takes its programs with it. */

@@ -35,7 +35,7 @@ static int read_pid(const char *path, struct named *ret)
         }
         text[len] = '\0';
         if (parse_u64(text, strcspn(text, " \t\r\n"), INT_MAX, &number) < 0 || number == 0) {
-                dprintf(STDERR_FILENO, "%s: no process id stands in it\n", path);
+                dprintf(STDERR_FILENO, "%s: does not contain a process ID\n", path);
                 return -EINVAL;
         }
         *ret = (struct named){.pid = (pid_t)number, .owner = st.st_uid};
@@ -67,11 +67,11 @@ int program_signal(const char *pid_file, int signo)
         if (read_pid(pid_file, &again) < 0)
                 return 1;
         if (again.pid != n.pid) {
-                dprintf(STDERR_FILENO, "%s: it names another process now\n", pid_file);
+                dprintf(STDERR_FILENO, "%s: the process ID in the file has changed\n", pid_file);
                 return 1;
         }
         if (!may_name(&again)) {
-                dprintf(STDERR_FILENO, "%s: its owner is another user than that of process %d\n", pid_file, (int)n.pid);
+                dprintf(STDERR_FILENO, "%s: the file's owner is not the user of process %d\n", pid_file, (int)n.pid);
                 return 1;
         }
         if (pidfd_send_signal(fd, signo, NULL, 0) < 0) {

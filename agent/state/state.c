@@ -61,7 +61,7 @@ int state_open(const char *dir, const char *identity, struct state **ret_state)
         if (r < 0)
                 return r;
         if (fs_sweep(dir) < 0) /* they hold secrets, and a kill in a loop would fill the memory with them */
-                log_warn("%s: what a killed agent left half-written cannot be removed", dir);
+                log_warn("%s: temporary files left by a previous run cannot be removed", dir);
         *ret_state = state_new(dir, identity, fd);
         return 0;
 }
@@ -99,9 +99,9 @@ static int set_aside(const char *path, const char *what)
 {
         cleanup_free char *aside = mem_printf("%s.aside", path);
 
-        log_warn("%s: %s; set aside as %s and not used", path, what, aside);
+        log_warn("%s: %s; moving it to %s and ignoring it", path, what, aside);
         if (rename(path, aside) < 0)
-                log_warn("%s: cannot be set aside: %s", path, strerror(errno));
+                log_warn("%s: cannot be renamed: %s", path, strerror(errno));
         return -ENOENT;
 }
 
@@ -132,9 +132,9 @@ static int read_file(struct state *st, const char *file, json_t **ret_content)
         if (!identity || !boot || !json_is_object(content))
                 return set_aside(path, "damaged");
         if (!state_identity_fits(identity, st->identity))
-                return set_aside(path, "made for another Vault address, namespace, login method or mount");
+                return set_aside(path, "written for another Vault address, namespace, login method or mount");
         if (strcmp(boot, clock_boot_id()) != 0)
-                return set_aside(path, "made before this boot");
+                return set_aside(path, "written before the last reboot");
         *ret_content = json_incref(content);
         return 0;
 }

@@ -27,7 +27,8 @@ static struct value eval_call(struct run *r, struct value dot, const struct node
 static void deeper(struct run *r)
 {
         if (++r->nesting > RUN_DEPTH_MAX)
-                run_fail_bound(r, "templates and blocks nest deeper than %d; does one call itself?", RUN_DEPTH_MAX);
+                run_fail_bound(r, "templates and blocks are nested deeper than %d; does a template call itself?",
+                               RUN_DEPTH_MAX);
 }
 
 /* Protect values from run_collect() until release(). */
@@ -107,10 +108,9 @@ static struct value member(struct run *r, struct value dot, const struct node *a
         if (of.type == VALUE_NONE && !r->error_on_missing_key)
                 return of;
         if (of.type == VALUE_NONE || of.type == VALUE_NIL || of.type == VALUE_NIL_POINTER)
-                run_fail(r, "there is nothing that could have a member \"%.*s\": what stands before it is missing",
-                         (int)name.len, name.p);
+                run_fail(r, "cannot read field \"%.*s\": the value before it is nil or missing", (int)name.len, name.p);
         if (c.len || c.piped)
-                run_fail(r, "\"%.*s\" is no function and takes no argument", (int)name.len, name.p);
+                run_fail(r, "\"%.*s\" is not a function and takes no argument", (int)name.len, name.p);
         if (of.type == VALUE_MAP || of.type == VALUE_STRING_MAP)
                 return member_of_map(r, of, name);
         found = of.type == VALUE_RECORD ? value_member(of.record, name) : NULL;
@@ -118,7 +118,7 @@ static struct value member(struct run *r, struct value dot, const struct node *a
                 return *found;
         if (of.type == VALUE_RECORD && of.record->has_itself && text_is(name, "Data"))
                 return of;
-        run_fail(r, "there is no member \"%.*s\" in a value of type %s", (int)name.len, name.p, value_type_name(of));
+        run_fail(r, "there is no field \"%.*s\" in a value of type %s", (int)name.len, name.p, value_type_name(of));
 }
 
 /* .a.b.c: the last one gets the arguments. */
@@ -134,7 +134,7 @@ static void no_function(struct run *r, const struct node *n, struct call c)
 {
         r->at = n;
         if (c.len || c.piped)
-                run_fail(r, "this is no function and takes no argument");
+                run_fail(r, "this is not a function and takes no argument");
 }
 
 static struct value constant(struct run *r, const struct node *n)
@@ -194,12 +194,12 @@ static struct value fit(struct run *r, const struct function *f, char type, stru
                 char letter;
                 enum value_type type;
                 const char *text;
-        } wanted[] = {{'s', VALUE_STRING, "a text"},
-                      {'i', VALUE_INT, "a whole number (int)"},
+        } wanted[] = {{'s', VALUE_STRING, "a string"},
+                      {'i', VALUE_INT, "an integer (int)"},
                       {'m', VALUE_MAP, "a map"},
-                      {'l', VALUE_STRINGS, "a list of texts ([]string)"},
+                      {'l', VALUE_STRINGS, "a list of strings ([]string)"},
                       {'L', VALUE_LIST, "a list ([]interface {})"}};
-        const char *advice = v.type == VALUE_NUMBER ? "; `print` makes a text of it" : "";
+        const char *advice = v.type == VALUE_NUMBER ? "; convert it to a string with `print`" : "";
 
         if (type == 'a' || type == 'v')
                 return v;
@@ -209,8 +209,8 @@ static struct value fit(struct run *r, const struct function *f, char type, stru
                 if (wanted[i].letter != type || wanted[i].type == v.type)
                         continue;
                 r->function = f->name;
-                run_fail(r, "wrong type: %s is wanted, this is %s%s", wanted[i].text,
-                         v.type == VALUE_NONE || v.type == VALUE_NIL ? "nothing: a key is missing, or null"
+                run_fail(r, "wrong type: expected %s, got %s%s", wanted[i].text,
+                         v.type == VALUE_NONE || v.type == VALUE_NIL ? "no value (a key is missing or null)"
                                                                      : value_type_name(v),
                          advice);
         }
@@ -260,8 +260,8 @@ static void check_count(struct run *r, const struct function *f, size_t len)
         if (any)
                 fixed--;
         if (len < fixed || (len > fixed && !any))
-                run_fail(r, "it takes %s%zu argument%s, here are %zu", any ? "at least " : "", fixed,
-                         fixed == 1 ? "" : "s", len);
+                run_fail(r, "expected %s%zu argument%s, got %zu", any ? "at least " : "", fixed, fixed == 1 ? "" : "s",
+                         len);
 }
 
 static struct value eval_call(struct run *r, struct value dot, const struct node *at, const struct function *f,
@@ -307,7 +307,7 @@ static struct value eval_command(struct run *r, struct value dot, const struct n
                 return eval_call(r, dot, n, n->items[0]->function, c);
         r->at = n;
         if (n->items[0]->kind == NODE_NIL)
-                run_fail(r, "nil alone is no value to work with");
+                run_fail(r, "nil cannot be used as a command");
         return eval_operand(r, dot, n->items[0], c);
 }
 
@@ -412,10 +412,10 @@ static bool walk_all(struct run *r, const struct node *n, struct value v)
         case VALUE_UINT8:
         case VALUE_UINT64:
                 if (n->pipe->names_len > 1)
-                        run_fail(r, "a range over a number has one variable");
+                        run_fail(r, "a range over a number takes only one variable");
                 walk_numbers(r, n, 0, v.i, v, false);
                 return v.i > 0;
-        default: run_fail(r, "range goes through lists, maps and whole numbers, this is %s", value_type_name(v));
+        default: run_fail(r, "range requires a list, a map or an integer, got %s", value_type_name(v));
         }
 }
 

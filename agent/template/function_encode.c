@@ -48,7 +48,7 @@ static struct value decode(struct run *r, struct text t, const char *letters)
                         padding++;
                         bits <<= 6;
                 } else if (!letter || padding)
-                        run_fail(r, "the text is not in this form of base64");
+                        run_fail(r, "the string is not valid in this base64 encoding");
                 else
                         bits = bits << 6 | (uint32_t)(letter - letters);
                 if (++count % 4 == 0) {
@@ -59,7 +59,7 @@ static struct value decode(struct run *r, struct text t, const char *letters)
                 }
         }
         if (count % 4)
-                run_fail(r, "the text is not in this form of base64: its end is missing");
+                run_fail(r, "the string is not valid in this base64 encoding: it is truncated");
         return value_text(build_done(&b));
 }
 
@@ -151,7 +151,7 @@ struct value function_parse_bool(struct run *r, struct value *a, size_t len)
                 for (int i = 0; i < 6; i++)
                         if (text_is(a[0].text, words[truth][i]))
                                 return value_bool(truth);
-        run_fail(r, "the text is neither true nor false");
+        run_fail(r, "the string is neither true nor false");
 }
 
 struct value function_parse_int(struct run *r, struct value *a, size_t len)
@@ -160,7 +160,7 @@ struct value function_parse_int(struct run *r, struct value *a, size_t len)
 
         (void)len;
         if (a[0].text.len && number_read_int(a[0].text, 10, &i) < 0)
-                run_fail(r, "the text is no whole number that fits 64 bits");
+                run_fail(r, "the string is not a 64-bit integer");
         return value_int64(i);
 }
 
@@ -170,7 +170,7 @@ struct value function_parse_uint(struct run *r, struct value *a, size_t len)
 
         (void)len;
         if (a[0].text.len && number_read_uint(a[0].text, 10, &u) < 0)
-                run_fail(r, "the text is no whole number without a sign that fits 64 bits");
+                run_fail(r, "the string is not an unsigned 64-bit integer");
         return (struct value){.type = VALUE_UINT64, .u = u};
 }
 
@@ -180,7 +180,7 @@ struct value function_parse_float(struct run *r, struct value *a, size_t len)
 
         (void)len;
         if (a[0].text.len && !number_read_float(a[0].text, &f))
-                run_fail(r, "the text is no number that fits");
+                run_fail(r, "the string is not a number, or is out of range");
         return value_float(f);
 }
 

@@ -31,7 +31,7 @@ _Noreturn static void different_types(struct run *r, struct value a, struct valu
 {
         run_fail(r, "%s and %s cannot be compared%s", value_type_name(a), value_type_name(b),
                  a.type == VALUE_NUMBER || b.type == VALUE_NUMBER
-                         ? "; a number of a secret is a text: write it as \"8080\""
+                         ? "; a number in a secret compares as a string: write it as \"8080\""
                          : "");
 }
 
@@ -75,7 +75,7 @@ static bool equal(struct run *r, struct value a, struct value b)
         }
         if (value_is_nil(a) || value_is_nil(b))
                 return value_is_nil(a) == value_is_nil(b);
-        run_fail(r, "lists and maps cannot be compared; compare their len, or what toJSON makes of them");
+        run_fail(r, "lists and maps cannot be compared; compare their len or their toJSON output");
 }
 
 static bool less(struct run *r, struct value a, struct value b)
@@ -85,7 +85,7 @@ static bool less(struct run *r, struct value a, struct value b)
         if (are_mixed(ka, kb))
                 return compare_mixed(a, b) < 0;
         if (ka == BASIC_OTHER || kb == BASIC_OTHER || ka == BASIC_BOOL)
-                run_fail(r, "what is missing, true, false, lists and maps have no order");
+                run_fail(r, "missing values, booleans, lists and maps cannot be ordered");
         if (ka != kb)
                 different_types(r, a, b);
         switch (ka) {
@@ -99,7 +99,7 @@ static bool less(struct run *r, struct value a, struct value b)
 struct value function_eq(struct run *r, struct value *a, size_t len)
 {
         if (len < 2)
-                run_fail(r, "there is nothing to compare with");
+                run_fail(r, "missing argument for comparison");
         for (size_t i = 1; i < len; i++)
                 if (equal(r, a[0], a[i]))
                         return value_bool(true);
@@ -150,7 +150,7 @@ struct value function_len(struct run *r, struct value *a, size_t len)
 {
         (void)len;
         if (basic_of(a[0]) != BASIC_TEXT && !is_list(a[0]) && !is_map(a[0]) && a[0].type != VALUE_COUNT)
-                run_fail(r, "%s has no length", is_nothing(a[0]) ? "what is missing" : value_type_name(a[0]));
+                run_fail(r, "%s has no length", is_nothing(a[0]) ? "a missing value" : value_type_name(a[0]));
         return value_int((int64_t)value_len(a[0]));
 }
 
@@ -159,9 +159,9 @@ static size_t position(struct run *r, struct value v, size_t most)
         enum basic kind = basic_of(v);
 
         if (kind != BASIC_INT && kind != BASIC_UINT)
-                run_fail(r, "a position is a whole number, this is %s", value_type_name(v));
+                run_fail(r, "an index must be an integer, got %s", value_type_name(v));
         if ((kind == BASIC_INT && v.i < 0) || v.u > most)
-                run_fail(r, "the position is out of range: there are %zu", most);
+                run_fail(r, "index out of range: the length is %zu", most);
         return (size_t)v.u;
 }
 
@@ -173,17 +173,17 @@ static struct value item_of(struct run *r, struct value of, struct value key)
         run_check_time(r);
         if (is_map(of)) {
                 if (key.type != VALUE_STRING)
-                        run_fail(r, "a key is a text, this is %s", value_type_name(key));
+                        run_fail(r, "a map key must be a string, got %s", value_type_name(key));
                 found = value_find(of.map, key.text);
                 return found                         ? *found
                        : of.type == VALUE_STRING_MAP ? value_text(TEXT(""))
                                                      : (struct value){.type = VALUE_NIL};
         }
         if (!is_list(of) && basic_of(of) != BASIC_TEXT)
-                run_fail(r, "%s has no items", is_nothing(of) ? "what is missing" : value_type_name(of));
+                run_fail(r, "%s cannot be indexed", is_nothing(of) ? "a missing value" : value_type_name(of));
         at = position(r, key, value_len(of));
         if (at == value_len(of))
-                run_fail(r, "the position is out of range: there are %zu", at);
+                run_fail(r, "index out of range: the length is %zu", at);
         return is_list(of) ? of.list->items[at]
                            : (struct value){.type = VALUE_UINT8, .u = (unsigned char)of.text.p[at]};
 }
@@ -193,7 +193,7 @@ struct value function_index(struct run *r, struct value *a, size_t len)
         struct value v = a[0];
 
         if (is_nothing(v))
-                run_fail(r, "what is missing has no items");
+                run_fail(r, "a missing value cannot be indexed");
         for (size_t i = 1; i < len; i++)
                 v = item_of(r, v, a[i]);
         return v;
@@ -206,11 +206,11 @@ struct value function_slice(struct run *r, struct value *a, size_t len)
         struct value part = a[0];
 
         if (!is_list(part) && basic_of(part) != BASIC_TEXT)
-                run_fail(r, "%s has no parts", is_nothing(part) ? "what is missing" : value_type_name(part));
+                run_fail(r, "%s cannot be sliced", is_nothing(part) ? "a missing value" : value_type_name(part));
         if (len > 4 || (len == 4 && !is_list(part)))
-                run_fail(r, "too many positions");
+                run_fail(r, "too many slice indexes");
         if (from > to || (len == 4 && position(r, a[3], most) < to))
-                run_fail(r, "the part ends before it begins");
+                run_fail(r, "the slice ends before it begins");
         if (is_list(part)) {
                 part = value_list(r, a[0].type, 0);
                 part.list->items = a[0].list->items + from;

@@ -83,7 +83,7 @@ static void write_members(struct json *j, const struct value_entry *entries, con
 {
         build_char(&j->b, entries ? '{' : '[');
         if (++j->depth > RUN_NESTING_MAX)
-                run_fail_bound(j->b.run, "a value that is nested deeper than %d", RUN_NESTING_MAX);
+                run_fail_bound(j->b.run, "the value is nested deeper than %d", RUN_NESTING_MAX);
         for (size_t i = 0; i < len; i++) {
                 if (i > 0)
                         build_char(&j->b, ',');
@@ -103,7 +103,7 @@ static void write_members(struct json *j, const struct value_entry *entries, con
 static void write_float(struct json *j, double f)
 {
         if (isnan(f) || isinf(f))
-                run_fail(j->b.run, "JSON has no word for this number");
+                run_fail(j->b.run, "JSON cannot represent NaN or infinity");
         number_write_json(&j->b, f);
 }
 
@@ -130,7 +130,7 @@ static void write_value(struct json *j, struct value v)
         case VALUE_MAP:
         case VALUE_STRING_MAP: write_members(j, v.map->len ? v.map->entries : none, NULL, v.map->len); break;
         case VALUE_RECORD: write_members(j, v.record->members, NULL, v.record->len); break;
-        default: run_fail(j->b.run, "this is nothing that JSON could hold");
+        default: run_fail(j->b.run, "this value cannot be encoded as JSON");
         }
 }
 

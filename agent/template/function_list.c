@@ -24,7 +24,7 @@ static void check_there(struct run *r, struct value beside, struct value v)
 {
         if ((beside.type == VALUE_STRING || beside.type == VALUE_NUMBER) &&
             (v.type == VALUE_NONE || v.type == VALUE_NIL))
-                run_fail(r, "what it should look for is missing");
+                run_fail(r, "the value to search for is missing");
 }
 
 static bool search(struct run *r, struct value list, struct value v)
@@ -101,7 +101,7 @@ static int64_t bound(struct run *r, struct value v)
         case VALUE_UINT64: return v.i;
         case VALUE_STRING:
         case VALUE_NUMBER: return function_parse_int(r, &v, 1).i;
-        default: run_fail(r, "wrong type: a whole number is wanted, this is %s", value_type_name(v));
+        default: run_fail(r, "wrong type: expected an integer, got %s", value_type_name(v));
         }
 }
 
@@ -110,7 +110,7 @@ struct value function_loop(struct run *r, struct value *a, size_t len)
         struct value made = {.type = VALUE_COUNT};
 
         if (len < 1 || len > 2)
-                run_fail(r, "it takes one or two numbers, here are %zu", len);
+                run_fail(r, "expected one or two numbers, got %zu", len);
         made.count.from = len == 2 ? bound(r, a[0]) : 0;
         made.count.to = bound(r, a[len - 1]);
         return made;
@@ -134,7 +134,7 @@ struct value function_explode_map(struct run *r, struct value *a, size_t len)
 
                         run_check_time(r);
                         if (inner && inner->type != VALUE_MAP)
-                                run_fail(r, "the part \"%.*s\" of a key is a key with a value of its own",
+                                run_fail(r, "the key component \"%.*s\" already has a value that is not a map",
                                          (int)(part.len < 60 ? part.len : 60), part.p);
                         if (!inner) {
                                 value_set(r, m, part, value_map(r, VALUE_MAP));
@@ -153,7 +153,7 @@ struct value function_explode_map(struct run *r, struct value *a, size_t len)
 static void merge(struct run *r, struct value_map *into, const struct value_map *from, unsigned depth)
 {
         if (depth > RUN_NESTING_MAX)
-                run_fail_bound(r, "a value that is nested deeper than %d", RUN_NESTING_MAX);
+                run_fail_bound(r, "the value is nested deeper than %d", RUN_NESTING_MAX);
         for (size_t i = 0; i < from->len; i++) {
                 const struct value *had = value_find(into, from->entries[i].key), *v = &from->entries[i].value;
 
@@ -219,7 +219,7 @@ static struct value_map *scratch_map(struct run *r, struct text key)
                 v = value_find(&r->scratch, key);
         }
         if (v->type != VALUE_MAP)
-                run_fail(r, "what the scratch holds there is no map");
+                run_fail(r, "the scratch value under this key is not a map");
         return v->map;
 }
 

@@ -14,7 +14,7 @@ static enum sort sort_of(struct run *r, struct value v)
         case VALUE_UINT64: return SORT_UINT;
         case VALUE_FLOAT: return SORT_FLOAT;
         default:
-                run_fail(r, "wrong type: a number is wanted, this is %s%s",
+                run_fail(r, "wrong type: expected a number, got %s%s",
                          v.type == VALUE_NONE || v.type == VALUE_NIL ? "nothing" : value_type_name(v),
                          v.type == VALUE_NUMBER   ? "; write: print .x | parseInt"
                          : v.type == VALUE_STRING ? "; use parseInt"
@@ -34,7 +34,7 @@ static double on_floats(struct run *r, char op, double a, double b)
         case '-': return a - b;
         case '*': return a * b;
         case '/': return a / b;
-        default: run_fail(r, "modulo is for whole numbers");
+        default: run_fail(r, "modulo requires integers");
         }
 }
 

@@ -187,7 +187,7 @@ struct value function_indent(struct run *r, struct value *a, size_t len)
 
         (void)len;
         if (a[0].i < 0)
-                run_fail(r, "the number of blanks is negative");
+                run_fail(r, "the number of spaces is negative");
         for (size_t i = 0; i < t.len; i++) {
                 if (t.p[i] != '\n' && (i == 0 || t.p[i - 1] == '\n'))
                         build_repeat(&b, ' ', (size_t)a[0].i);
@@ -247,6 +247,6 @@ struct value function_join(struct run *r, struct value *a, size_t len)
 struct value function_execute_template(struct run *r, struct value *a, size_t len)
 {
         if (len > 2)
-                run_fail(r, "it takes a name and one value");
+                run_fail(r, "expected a name and one value");
         return value_text(r->execute(r, a[0].text, len > 1 ? value_plain(a[1]) : (struct value){.type = VALUE_NONE}));
 }

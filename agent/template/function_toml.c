@@ -64,7 +64,7 @@ static int nested_kind_of(struct run *r, struct value v, unsigned depth)
         bool tables;
 
         if (depth > RUN_NESTING_MAX)
-                run_fail_bound(r, "a value that is nested deeper than %d", RUN_NESTING_MAX);
+                run_fail_bound(r, "the value is nested deeper than %d", RUN_NESTING_MAX);
         run_check_time(r);
         if (v.type == VALUE_MAP || v.type == VALUE_STRING_MAP || v.type == VALUE_RECORD)
                 return value_is_nil(v) ? TOML_PLAIN : TOML_TABLE;
@@ -73,7 +73,7 @@ static int nested_kind_of(struct run *r, struct value v, unsigned depth)
         tables = true;
         for (size_t i = 0; i < v.list->len; i++) {
                 if (value_is_nil(v.list->items[i]))
-                        run_fail(r, "TOML has no null, and one stands in a list");
+                        run_fail(r, "a list contains null, which TOML cannot represent");
                 tables = tables && nested_kind_of(r, v.list->items[i], depth + 1) == TOML_TABLE;
         }
         return tables ? TOML_TABLES : TOML_PLAIN;
@@ -137,7 +137,7 @@ static void write_inline(struct toml *t, struct value v, unsigned depth)
 static void write_element(struct toml *t, struct value v, unsigned depth)
 {
         if (depth > RUN_NESTING_MAX)
-                run_fail_bound(t->b.run, "a value that is nested deeper than %d", RUN_NESTING_MAX);
+                run_fail_bound(t->b.run, "the value is nested deeper than %d", RUN_NESTING_MAX);
         run_step(t->b.run, 1);
         switch (v.type) {
         case VALUE_BOOL: build_str(&t->b, v.flag ? "true" : "false"); break;
@@ -161,7 +161,7 @@ static void write_element(struct toml *t, struct value v, unsigned depth)
         case VALUE_MAP:
         case VALUE_STRING_MAP:
         case VALUE_RECORD: write_inline(t, v, depth); break;
-        default: run_fail(t->b.run, "this is nothing that TOML could hold");
+        default: run_fail(t->b.run, "this value cannot be encoded as TOML");
         }
 }
 
@@ -187,7 +187,7 @@ static void write_head(struct toml *t, const char *open, const char *close)
 static void write_member(struct toml *t, struct text key, struct value v, int kind)
 {
         if (t->keys_len == RUN_NESTING_MAX)
-                run_fail_bound(t->b.run, "a value that is nested deeper than %d", RUN_NESTING_MAX);
+                run_fail_bound(t->b.run, "the value is nested deeper than %d", RUN_NESTING_MAX);
         t->keys[t->keys_len++] = key;
         if (kind == TOML_TABLE) {
                 if (t->keys_len == 1)
@@ -235,7 +235,7 @@ struct value function_to_toml(struct run *r, struct value *a, size_t len)
         if (value_is_nil(a[0]) && a[0].type != VALUE_MAP)
                 run_fail(r, "TOML has no null");
         if (kind == TOML_TABLES)
-                run_fail(r, "a TOML document is a map, this is a list of maps");
+                run_fail(r, "a TOML document must be a map, got a list of maps");
         if (kind == TOML_TABLE)
                 write_table(t, a[0]);
         else if (!value_is_nil(a[0]))

@@ -95,7 +95,7 @@ struct value function_timestamp(struct run *r, struct value *a, size_t len)
         struct build b = {.run = r};
 
         if (len > 1)
-                run_fail(r, "it takes one layout, here are %zu", len);
+                run_fail(r, "expected one layout, got %zu", len);
         if (len && text_is(a[0].text, "unix"))
                 return value_text(run_printf(r, "%llu", (unsigned long long)(now / 1000000)));
         go_time_write(&b, now, len ? a[0].text : TEXT("2006-01-02T15:04:05Z07:00"));
@@ -121,8 +121,7 @@ static void read_address(struct run *r, struct text t, char name[ADDRESS_MAX], c
         for (end = from + 1; end < t.len && t.p[end] != '"' && t.p[end] != '`' && t.p[end] != '\\'; end++)
                 continue;
         if ((t.p[from] != '"' && t.p[from] != '`') || end + 1 != t.len || t.p[end] != t.p[from])
-                run_fail(r, "this expression is not understood; there are: GetPrivateIP, GetPublicIP, GetInterfaceIP "
-                            "\"eth0\"");
+                run_fail(r, "unsupported expression; use GetPrivateIP, GetPublicIP or GetInterfaceIP \"eth0\"");
         memcpy(argument, t.p + from + 1, end - from - 1);
         argument[end - from - 1] = '\0';
 }
@@ -157,10 +156,10 @@ struct value function_sockaddr(struct run *r, struct value *a, size_t len)
         read_address(r, function_trim_space(r, &all, 1).text, name, argument);
         check_interface_pattern(r, argument);
         if (!r->world->address)
-                run_fail(r, "no address is looked up here");
+                run_fail(r, "address lookups are not available here");
         got = r->world->address(r->world->context, name, argument, found, sizeof(found));
         if (got < 0)
-                run_fail(r, "this is not looked up; there are: GetPrivateIP, GetPublicIP, GetInterfaceIP \"eth0\"");
+                run_fail(r, "unsupported address lookup; use GetPrivateIP, GetPublicIP or GetInterfaceIP \"eth0\"");
         return copied(r, found);
 }
 
@@ -173,7 +172,7 @@ struct value function_write_to_file(struct run *r, struct value *a, size_t len)
         uint64_t mode;
 
         if (number_read_uint(a[3].text, 8, &mode) < 0 || mode > 07777)
-                run_fail(r, "the mode is no octal number such as \"0640\"");
+                run_fail(r, "the mode must be an octal number such as \"0640\"");
         build_text(&content, a[len - 1].text);
         if (text_find(flags, TEXT("newline")))
                 build_char(&content, '\n');

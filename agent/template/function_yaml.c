@@ -462,7 +462,7 @@ static void write_value(struct yaml *y, struct value v, bool in_map)
         struct run *r = y->b.run;
 
         if (y->indent > RUN_NESTING_MAX * 2)
-                run_fail_bound(r, "a value that is nested deeper than %d", RUN_NESTING_MAX);
+                run_fail_bound(r, "the value is nested deeper than %d", RUN_NESTING_MAX);
         run_step(r, 8);
         switch (v.type) {
         case VALUE_NONE:
@@ -481,7 +481,7 @@ static void write_value(struct yaml *y, struct value v, bool in_map)
         case VALUE_MAP:
         case VALUE_STRING_MAP:
         case VALUE_RECORD: write_map(y, v); break;
-        default: run_fail(r, "this is nothing that YAML could hold");
+        default: run_fail(r, "this value cannot be encoded as YAML");
         }
 }
 

@@ -134,8 +134,7 @@ static struct token name(struct lexer *l, enum token_kind kind, size_t from, siz
         size_t to = word_end(l, at);
 
         if (!ends_name(l, to))
-                return error(l, to,
-                             "a character that cannot stand in a name; for such a key write: index .Map \"the-key\"");
+                return error(l, to, "invalid character in a name; for such a key write: index .Map \"the-key\"");
         return token(l, kind, from, to);
 }
 
@@ -180,7 +179,7 @@ static struct token quoted(struct lexer *l, size_t from, enum token_kind kind)
         }
         return error(l, from,
                      quote == '"' ? "a string is not closed; end it with \" on the same line"
-                                  : "a character is not closed; text stands between \" and \"");
+                                  : "a character constant is not closed; write a string in double quotes");
 }
 
 static struct token number(struct lexer *l, size_t from)
@@ -216,7 +215,7 @@ static struct token sign(struct lexer *l, size_t from)
         case '(': l->parentheses++; return token(l, TOKEN_OPEN, from, from + 1);
         case ')':
                 if (l->parentheses == 0)
-                        return error(l, from, "a \")\" that nothing opened; take it out, or write the \"(\"");
+                        return error(l, from, "unmatched \")\"; remove it, or add the \"(\"");
                 l->parentheses--;
                 return token(l, TOKEN_CLOSE, from, from + 1);
         default: return token(l, TOKEN_OTHER, from, from + 1);

@@ -346,9 +346,9 @@ static const char *floating(struct text t, struct number *n)
         for (size_t i = 0; i < t.len; i++)
                 has_point = has_point || t.p[i] == '.' || (t.p[i] | 32) == 'e' || (t.p[i] | 32) == 'p';
         if (!number_read_float(t, &n->f))
-                return "this is no number that fits; a text stands between \" and \"";
+                return "invalid or out-of-range number; write a string in double quotes";
         if (!has_point)
-                return "this number is too large for 64 bits; a text stands between \" and \"";
+                return "this number is too large for 64 bits; write a string in double quotes";
         n->is_float = true;
         n->looks_float = true;
         if (fabs(n->f) < 9e18 && (double)(int64_t)n->f == n->f) {
@@ -366,7 +366,7 @@ const char *number_constant(struct text t, bool is_character, struct number *n)
 
         if (is_character) {
                 if (!lexer_character(t, &c))
-                        return "between ' and ' stands one character; a text stands between \" and \"";
+                        return "single quotes must enclose exactly one character; write a string in double quotes";
                 *n = (struct number){.is_int = true, .is_uint = true, .is_float = true, .i = c, .u = c, .f = c};
                 return NULL;
         }

@@ -352,7 +352,7 @@ static void print_members(struct build *b, struct print_options *f, struct value
 static void print_value(struct build *b, struct print_options *f, struct value v, uint32_t verb, unsigned depth)
 {
         if (depth > RUN_NESTING_MAX)
-                run_fail_bound(b->run, "a value that is nested deeper than %d", RUN_NESTING_MAX);
+                run_fail_bound(b->run, "the value is nested deeper than %d", RUN_NESTING_MAX);
         run_step(b->run, 1);
         switch (v.type) {
         case VALUE_NONE:
@@ -418,7 +418,7 @@ void print_result(struct build *b, struct value v)
         else if (v.type == VALUE_NONE)
                 build_str(b, "<no value>");
         else if (v.type == VALUE_COUNT || v.type == VALUE_SCRATCH)
-                run_fail(b->run, "this is nothing that can be printed; range over it, or name a member");
+                run_fail(b->run, "this value cannot be printed; range over it, or select a field");
         else
                 print_value(b, &f, v, 'v', 0);
 }

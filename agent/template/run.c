@@ -153,7 +153,7 @@ struct text run_copy(struct run *r, struct text t)
 const char *run_cstr(struct run *r, struct text t)
 {
         if (t.len && memchr(t.p, '\0', t.len))
-                run_fail(r, "a NUL stands in a name");
+                run_fail(r, "a name contains a NUL character");
         return run_copy(r, t).p;
 }
 
@@ -167,7 +167,7 @@ struct text run_printf(struct run *r, const char *fmt, ...)
         len = vsnprintf(small, sizeof(small), fmt, args);
         va_end(args);
         if (len < 0 || (size_t)len >= sizeof(small))
-                run_fail(r, "a text is too long");
+                run_fail(r, "a string is too long");
         return run_copy(r, (struct text){small, (size_t)len});
 }
 
@@ -176,7 +176,7 @@ static char *make_room(struct build *b, size_t more)
         size_t room = b->room * 2;
 
         if (more > TEMPLATE_OUTPUT_MAX - b->len)
-                run_fail_bound(b->run, "a text is longer than %zu MiB", TEMPLATE_OUTPUT_MAX >> 20);
+                run_fail_bound(b->run, "a string is longer than %zu MiB", TEMPLATE_OUTPUT_MAX >> 20);
         if ((b->len + more) / 4096 != b->len / 4096)
                 run_check_time(b->run);
         if (b->len + more < b->room)

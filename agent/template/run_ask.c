@@ -26,7 +26,8 @@ static void read_parameters(struct run *r, struct template_ask *ask, struct valu
                 if (!equals)
                         run_fail(r, "argument %zu is not \"key=value\"", i + 2);
                 if (!parse_is_utf8(t.p, t.len))
-                        run_fail(r, "argument %zu is no UTF-8, so JSON cannot carry it; use base64Encode", i + 2);
+                        run_fail(r, "argument %zu is not valid UTF-8, so it cannot be sent as JSON; use base64Encode",
+                                 i + 2);
                 key = value_text((struct text){t.p, (size_t)(equals - t.p)});
                 value = value_text((struct text){equals + 1, t.len - key.text.len - 1});
                 value_set(r, all.map, function_trim_space(r, &key, 1).text, function_trim_space(r, &value, 1));
@@ -142,7 +143,7 @@ static struct value texts_of(struct run *r, struct value list)
         list.type = VALUE_STRINGS;
         for (size_t i = 0; i < list.list->len; i++)
                 if (list.list->items[i].type != VALUE_STRING)
-                        run_fail(r, "the answer is no list of names");
+                        run_fail(r, "the response is not a list of names");
         return list;
 }
 
@@ -235,7 +236,7 @@ static char *with_path(const char *path, char *error)
 
         if (error && strstr(error, path))
                 return error;
-        named = mem_printf("%s: %s", path, error ? error : "there is no answer");
+        named = mem_printf("%s: %s", path, error ? error : "there is no response");
         mem_free(error);
         return named;
 }
@@ -256,7 +257,7 @@ struct value run_answer(struct run *r, enum template_ask_kind kind, struct value
         if (known)
                 return *known;
         if (!r->world->answer)
-                run_fail(r, "there is nobody to ask for secrets");
+                run_fail(r, "secrets are not available here");
         got = r->world->answer(r->world->context, &ask, &reply, &error);
         if (got < 0)
                 run_refuse(r, got, with_path(ask.path, error));
@@ -282,7 +283,7 @@ struct value run_file(struct run *r, struct text path)
         if (known)
                 return *known;
         if (!r->world->file)
-                run_fail(r, "no file is read here");
+                run_fail(r, "files cannot be read here");
         got = r->world->file(r->world->context, key.p + 1, &content, &error);
         if (got < 0)
                 run_refuse(r, got, error);
@@ -320,7 +321,7 @@ void run_write_all(struct run *r)
                 r->function = "writeToFile";
                 run_check_time(r);
                 if (!r->world->write)
-                        run_fail(r, "no file is written here");
+                        run_fail(r, "files cannot be written here");
                 wrote = r->world->write(r->world->context, &w->what, &error);
                 if (wrote < 0)
                         run_refuse(r, wrote, error);

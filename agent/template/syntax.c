@@ -127,8 +127,8 @@ _Noreturn static void unexpected(struct parser *p, struct token t, const char *w
         struct text s = shown(p, t);
 
         if (t.kind == TOKEN_END)
-                fail(p, t.from, "the text ends within %s; an {{ end }} is missing", where);
-        fail(p, t.from, "\"%.*s\" cannot stand here, in %s", (int)s.len, s.p, where);
+                fail(p, t.from, "the template ends inside %s; an {{ end }} is missing", where);
+        fail(p, t.from, "unexpected \"%.*s\" in %s", (int)s.len, s.p, where);
 }
 
 static struct token expect(struct parser *p, enum token_kind kind, const char *where)
@@ -209,7 +209,7 @@ static struct text unquoted(struct parser *p, struct token t)
 
         if (!lexer_unquote(token_text(p, t), out, &len))
                 fail(p, t.from,
-                     "a string with an escape that there is not; write \\\\ for a backslash, or put it between ` and "
+                     "unknown escape sequence in a string; write \\\\ for a backslash, or put the string between ` and "
                      "`");
         return (struct text){out, len};
 }
@@ -222,7 +222,7 @@ static void check_variable(struct parser *p, struct token t, struct text name)
                 if (text_compare(p->variables[i - 1].name, name) == 0)
                         return;
         fail(p, t.from,
-             "the variable %.*s is not defined here; declare it with := before, outside of the block that ended",
+             "the variable %.*s is not defined here; declare it with := earlier, in this block or an enclosing one",
              (int)name.len, name.p);
 }
 
@@ -238,7 +238,7 @@ static void members(struct parser *p, struct node *n, struct text first)
                 struct text field = token_text(p, p->now);
 
                 if (len == array_len(names))
-                        fail(p, p->now.from, "more than %zu members one in the other", array_len(names));
+                        fail(p, p->now.from, "more than %zu chained fields", array_len(names));
                 names[len++] = (struct text){field.p + 1, field.len - 1};
                 n->to = p->now.to;
                 advance(p);
@@ -322,7 +322,7 @@ static struct node *operand(struct parser *p)
         if (p->now.kind != TOKEN_FIELD)
                 return n;
         if (n->kind != NODE_FUNCTION && n->kind != NODE_PIPE)
-                fail(p, p->now.from, "a literal has no members; put a blank before the \".\"");
+                fail(p, p->now.from, "a literal has no fields; put a space before the \".\"");
         chain = node(p, NODE_CHAIN, n->from, n->to);
         chain->items = take(p, sizeof(struct node *));
         chain->items[0] = n;
@@ -362,7 +362,7 @@ static void declarations(struct parser *p, struct node *pipe, bool is_range)
         skip_blanks(p);
         if (p->now.kind == TOKEN_COMMA) {
                 if (!is_range)
-                        fail(p, p->now.from, "two variables are for range alone");
+                        fail(p, p->now.from, "only range can declare two variables");
                 advance(p);
                 skip_blanks(p);
                 if (p->now.kind != TOKEN_VARIABLE)
@@ -409,7 +409,7 @@ static struct node *pipeline(struct parser *p, const char *where, enum token_kin
                 if (c->len == 0)
                         fail(p, p->now.from, "a value is missing in %s", where);
                 if (p->pile_len > from && (c->items[0]->kind >= NODE_DOT && c->items[0]->kind <= NODE_STRING))
-                        fail(p, c->from, "behind a \"|\" stands a function");
+                        fail(p, c->from, "a function must follow \"|\"");
                 pile(p, c);
         } while (p->now.kind == TOKEN_PIPE);
         if (p->now.kind != end)
@@ -448,7 +448,7 @@ static struct node *control(struct parser *p, enum node_kind kind, struct token 
                 expect(p, TOKEN_RIGHT, "else");
                 n->otherwise = list(p, &end);
                 if (end.kind != TOKEN_END_WORD)
-                        fail(p, end.from, "a second else; one of them is too much");
+                        fail(p, end.from, "more than one else; remove one");
         }
         forget(p, variables);
         p->nesting--;
@@ -538,7 +538,7 @@ static struct node *call_template(struct parser *p, struct token word)
 static struct node *jump(struct parser *p, struct token word)
 {
         if (p->loops == 0)
-                fail(p, word.from, "break and continue stand in a range alone");
+                fail(p, word.from, "break and continue are allowed only inside range");
         expect(p, TOKEN_RIGHT, "break or continue");
         return node(p, word.kind == TOKEN_BREAK ? NODE_BREAK : NODE_CONTINUE, word.from, word.to);
 }
@@ -629,7 +629,7 @@ static void top(struct parser *p)
                 if (!n)
                         fail(p, end.from,
                              end.kind == TOKEN_ELSE ? "an else without its if"
-                                                    : "an end that closes nothing; take it out");
+                                                    : "an end without an open block; remove it");
                 pile(p, n);
         }
         close_list(p, made, from);

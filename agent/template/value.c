@@ -240,7 +240,7 @@ static struct value from_json(struct run *r, struct json_text v, bool numbers_st
         struct value made;
 
         if (depth > RUN_NESTING_MAX)
-                run_fail_bound(r, "JSON that is nested deeper than %d", RUN_NESTING_MAX);
+                run_fail_bound(r, "the JSON is nested deeper than %d", RUN_NESTING_MAX);
         run_step(r, 1);
         switch (v.kind) {
         case JSON_TEXT_OBJECT:

@@ -9,7 +9,7 @@
 
 #define DURATION_MAX_SEC (INT64_C(10) * 366 * 86400)
 #define TOKEN_LEN_MAX    16384 /* batch tokens are long */
-#define UNWANTED_WRAP    "the answer is wrapped: there is nothing to use in it"
+#define UNWANTED_WRAP    "the response is wrapped, so it has no usable data"
 
 /* Each reader below returns NULL, or what is wrong: a fixed text, for a value may be secret. */
 
@@ -63,13 +63,13 @@ static bool text(const json_t *obj, const char *key, char **ret_text)
 static const char *read_lease_fields(const json_t *body, struct vault_reply *r)
 {
         if (!text(body, "lease_id", &r->lease_id))
-                return "lease_id is no text";
+                return "lease_id is not a string";
         if (!duration(body, "lease_duration", &r->lease_usec))
-                return "lease_duration is no sane number of seconds";
+                return "lease_duration is not a valid number of seconds";
         if (!flag(body, "renewable", &r->renewable))
                 return "renewable is neither true nor false";
         if (!text(body, "mount_type", &r->mount_type))
-                return "mount_type is no text";
+                return "mount_type is not a string";
         return NULL;
 }
 
@@ -92,7 +92,7 @@ static const char *read_content(const json_t *body, struct vault_reply *r)
         if (there(body, "wrap_info"))
                 return UNWANTED_WRAP;
         if (!json_is_object(data))
-                return "data is no object";
+                return "data is not an object";
         r->data = json_incref(data);
         return NULL;
 }
@@ -107,7 +107,7 @@ static const char *read_secret(const json_t *body, struct vault_reply *r)
         if (!wrong && *r->lease_id && r->lease_usec == 0)
                 wrong = "lease_duration of a lease is missing or 0";
         if (!wrong && !json_is_object(data))
-                wrong = "data is no object";
+                wrong = "data is not an object";
         if (wrong)
                 return wrong;
         if (json_str(body, "request_id"))
@@ -122,7 +122,8 @@ static const char *read_secret(const json_t *body, struct vault_reply *r)
 /* Whoever got a token would have what the agent keeps from everybody. */
 static const char *read_written(const json_t *body, struct vault_reply *r)
 {
-        return there(body, "auth") ? "it gives a token, and tokens are given to nobody" : read_secret(body, r);
+        return there(body, "auth") ? "the path returns a Vault token, and the agent never hands out tokens"
+                                   : read_secret(body, r);
 }
 
 bool vault_fields_are_texts(const json_t *value)
@@ -149,14 +150,14 @@ static const char *read_certificate(const json_t *body, struct vault_reply *r)
         if (wrong)
                 return wrong;
         if (!certificate || !*certificate)
-                return "certificate is missing or no text";
+                return "certificate is missing or not a string";
         if (there(data, "ca_chain") && !vault_fields_are_texts(json_object_get(data, "ca_chain")))
-                return "ca_chain is no list of texts";
+                return "ca_chain is not a list of strings";
         if (there(data, "expiration") && (!json_is_integer(expiration) || json_integer_value(expiration) <= 0))
-                return "expiration is no time";
+                return "expiration is not a valid time";
         for (size_t i = 0; i < array_len(texts); i++) {
                 if (there(data, texts[i]) && !json_is_string(json_object_get(data, texts[i])))
-                        return "issuing_ca, private_key or serial_number is no text";
+                        return "issuing_ca, private_key or serial_number is not a string";
         }
         return read_content(body, r);
 }
@@ -179,16 +180,16 @@ static const char *read_token_life(const json_t *body, struct vault_reply *r)
         const char *type = json_str(auth, "token_type");
 
         if (!json_is_object(auth))
-                return "auth is no object";
+                return "auth is not an object";
         r->auth.is_batch = type && strcmp(type, "batch") == 0;
         if (!there(auth, "lease_duration") || !duration(auth, "lease_duration", &r->auth.ttl_usec))
-                return "auth.lease_duration is no sane number of seconds";
+                return "auth.lease_duration is not a valid number of seconds";
         if (!flag(auth, "renewable", &r->auth.renewable))
                 return "auth.renewable is neither true nor false";
         if (!text(auth, "accessor", &r->auth.accessor))
-                return "auth.accessor is no text";
+                return "auth.accessor is not a string";
         if (!count(auth, "num_uses", &r->auth.num_uses))
-                return "auth.num_uses is no number";
+                return "auth.num_uses is not a number";
         return NULL;
 }
 
@@ -203,10 +204,10 @@ static const char *read_login(const json_t *body, struct vault_reply *r)
         } else if (there(auth, "mfa_requirement")) {
                 r->outcome =
                         VAULT_REFUSED; /* the same is said to the next one, and each leaves a request waiting at Vault */
-                return "the login wants a second factor, which the agent has not: leave its role out of the MFA "
-                       "enforcement";
+                return "the login requires a second factor, which the agent cannot provide; exclude its role from the "
+                       "MFA enforcement";
         } else if (json_is_object(auth)) {
-                return "auth.client_token is no token";
+                return "auth.client_token is not a valid token";
         }
         return read_token_life(body, r);
 }
@@ -219,17 +220,17 @@ static const char *read_token(const json_t *body, struct vault_reply *r)
         size_t i;
 
         if (!json_is_object(data))
-                return "data is no object";
+                return "data is not an object";
         if (!there(data, "ttl") || !duration(data, "ttl", &t->ttl_usec))
-                return "ttl is no sane number of seconds";
+                return "ttl is not a valid number of seconds";
         if (!duration(data, "creation_ttl", &t->creation_ttl_usec) ||
             !duration(data, "explicit_max_ttl", &t->explicit_max_ttl_usec) ||
             !duration(data, "period", &t->period_usec))
-                return "creation_ttl, explicit_max_ttl or period is no sane number of seconds";
+                return "creation_ttl, explicit_max_ttl or period is not a valid number of seconds";
         if (!flag(data, "renewable", &t->renewable))
                 return "renewable is neither true nor false";
         if (!count(data, "num_uses", &t->num_uses))
-                return "num_uses is no number";
+                return "num_uses is not a number";
         if (json_is_object(json_object_get(data, "meta")))
                 r->token_meta = json_incref(json_object_get(data, "meta"));
         t->is_batch = type && strcmp(type, "batch") == 0;
@@ -256,9 +257,9 @@ static const char *read_lease_lookup(const json_t *body, struct vault_reply *r)
         const json_t *data = json_object_get(body, "data"), *ttl = json_object_get(data, "ttl");
 
         if (!json_is_integer(ttl))
-                return "ttl is no sane number of seconds";
+                return "ttl is not a valid number of seconds";
         if (json_integer_value(ttl) > 0 && !duration(data, "ttl", &r->lease_usec)) /* below 0 it is as dead as at 0 */
-                return "ttl is no sane number of seconds";
+                return "ttl is not a valid number of seconds";
         if (!flag(data, "renewable", &r->renewable))
                 return "renewable is neither true nor false";
         return NULL;
@@ -269,7 +270,7 @@ static const char *read_wrapping(const json_t *body, struct vault_reply *r)
         const char *path = json_str(json_object_get(body, "data"), "creation_path");
 
         if (!path || !*path)
-                return "creation_path is missing or no text";
+                return "creation_path is missing or not a string";
         r->creation_path = mem_strdup(path);
         return NULL;
 }
@@ -281,9 +282,9 @@ static const char *read_mount(const json_t *body, struct vault_reply *r)
         const char *slash = path ? strrchr(path, '/') : NULL;
 
         if (!slash || slash[1] != '\0')
-                return "path is missing or no path of a mount";
+                return "path is missing or not a mount path";
         if (!there(data, "type") || !text(data, "type", &r->mount_type))
-                return "type is missing or no text";
+                return "type is missing or not a string";
         r->mount_path = mem_strdup(path);
         if (strcmp(r->mount_type, "kv") == 0 || strcmp(r->mount_type, "generic") == 0)
                 r->kv_version = version && strcmp(version, "2") == 0 ? 2 : 1;
@@ -293,7 +294,7 @@ static const char *read_mount(const json_t *body, struct vault_reply *r)
 static const char *read_health(const json_t *body, struct vault_reply *r)
 {
         if (!json_is_boolean(json_object_get(body, "sealed")))
-                return "the answer does not say whether Vault is sealed";
+                return "the response does not say whether Vault is sealed";
         if (json_flag(body, "sealed"))
                 r->outcome = VAULT_SEALED;
         r->is_standby = json_flag(body, "standby");

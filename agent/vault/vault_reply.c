@@ -35,14 +35,14 @@ static const char *bare_reason(enum vault_outcome outcome)
 {
         switch (outcome) {
         case VAULT_OK: return "";
-        case VAULT_UNREACHABLE: return "no answer";
+        case VAULT_UNREACHABLE: return "no response";
         case VAULT_UNAVAILABLE: return "Vault is not available";
         case VAULT_SEALED: return "Vault is sealed or not initialized";
         case VAULT_THROTTLED: return "too many requests";
         case VAULT_FORBIDDEN: return "permission denied";
         case VAULT_NOT_FOUND: return "there is nothing at this path, or it is hidden";
         case VAULT_REFUSED: return "refused without a reason";
-        case VAULT_MALFORMED: return "the answer cannot be used";
+        case VAULT_MALFORMED: return "the response cannot be used";
         }
         return "";
 }
@@ -137,7 +137,7 @@ static enum vault_lease_word lease_word_of(enum vault_op op, long status, const 
 
 static const char *type_of(const struct http_client_reply *http)
 {
-        return *http->content_type ? http->content_type : "of no type";
+        return *http->content_type ? http->content_type : "no content type";
 }
 
 /* The reason that Vault gives, or ours for the status. New. */
@@ -198,23 +198,23 @@ static void read_foreign(enum vault_op op, const struct http_client_reply *http,
         r->outcome = VAULT_UNREACHABLE;
         r->turned_away = was_turned_away(op, http);
         if (r->node_word == VAULT_NODE_NO_LEADER)
-                said = mem_printf(
-                        "Vault sends us on to %s: it is a standby, and no leader answers it; if it is none, set "
-                        "that as vault.address",
-                        http->location);
-        else if (http->status >= 300 && http->status < 400 && *http->location)
-                said = mem_printf("Vault sends us on to %s; redirects are not followed: set that as vault.address",
+                said = mem_printf("Vault redirects to %s: this node is a standby without a reachable leader; if it is "
+                                  "not a standby, set vault.address to that address",
                                   http->location);
-        else if (secret_len(http->body) > 0)
+        else if (http->status >= 300 && http->status < 400 && *http->location)
                 said = mem_printf(
-                        "the answer is not Vault's own, or no JSON that can be read here (%.60s): look at the "
-                        "proxies on the way to it",
-                        type_of(http));
+                        "Vault redirects to %s; redirects are not followed, so set vault.address to that address",
+                        http->location);
+        else if (secret_len(http->body) > 0)
+                said = mem_printf("the response is not from Vault, or is not readable JSON (%.60s); check the proxies "
+                                  "between the agent and Vault",
+                                  type_of(http));
         else if (op == VAULT_WRITE && http->status == 204)
-                said = mem_strdup("the answer is empty: what is written to this path gives nothing that could be kept, "
-                                  "or it is not Vault's own");
+                said = mem_strdup("the response is empty: a write to this path returns no data, or the response is not "
+                                  "from Vault");
         else
-                said = mem_strdup("the answer is not Vault's own (it is empty): look at the proxies on the way to it");
+                said = mem_strdup(
+                        "the response is not from Vault (it is empty); check the proxies between the agent and Vault");
         r->error = vault_error_line(said);
 }
 
@@ -237,7 +237,7 @@ static char *read_success(enum vault_op op, const json_t *body, struct vault_rep
                 return mem_strdup(bare_reason(r->outcome));
         if (r->outcome == VAULT_OK) {
                 r->outcome = VAULT_MALFORMED;
-                return mem_printf("the answer cannot be used: %s", wrong);
+                return mem_printf("the response cannot be used: %s", wrong);
         }
         return mem_strdup(wrong);
 }
@@ -319,7 +319,7 @@ static void heed_node(struct vault_reply *r)
                 said = "Vault has no leader";
         } else if (r->node_word == VAULT_NODE_LAGS) {
                 r->outcome = VAULT_UNAVAILABLE;
-                said = "this standby of Vault has not yet seen what was written before";
+                said = "this Vault standby has not yet replicated an earlier write";
         }
         if (!said)
                 return;

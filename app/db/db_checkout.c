@@ -153,7 +153,7 @@ bool db_checkout_probed(struct db_checkout *c, bool is_read_only)
         } else if (!is_read_only && s->write_fault == DB_READ_ONLY) {
                 set_write_fault(s, 0, "");
         } else if (is_read_only && !s->write_fault) {
-                set_write_fault(s, DB_READ_ONLY, "it says that it is read-only");
+                set_write_fault(s, DB_READ_ONLY, "the server reports that it is read-only");
         }
         pthread_mutex_unlock(&s->lock);
         db_session_close(s, &demoted);
@@ -201,9 +201,8 @@ static void never_worked(struct db_checkout *c, struct db_generation *g, int fau
                 c->shared->probe_usec = 0; /* what is in use has failed: now is the time to probe what was offered */
         end = db_repeat_tell(&c->failed, c->backoff.failures == 1, now);
         if (end)
-                log_warn("db: a session of login version %llu was proved and then failed in use: %s (%s: %s); next in "
-                         "%llu "
-                         "ms%s",
+                log_warn("db: a session with credentials version %llu passed its check and then failed in use: %s (%s: "
+                         "%s); next try in %llu ms%s",
                          (unsigned long long)g->login->version, db_fault_text((enum db_fault)fault), host, error,
                          (unsigned long long)(wait_usec / USEC_PER_MSEC), end);
 }
@@ -214,7 +213,7 @@ static void tell_lost(struct db_checkout *c, const struct db_session *lost)
         cleanup_free char *host = db_place_host_name(lost->generation->place, lost->generation->host);
 
         if (end)
-                log_info("db: a session of login version %llu was lost (%s: %s)%s",
+                log_info("db: a session with credentials version %llu was lost (%s: %s)%s",
                          (unsigned long long)lost->generation->login->version, host, db_conn_error(lost->conn), end);
 }
 

@@ -56,7 +56,7 @@ static pthread_once_t library_once = PTHREAD_ONCE_INIT;
 static void library_begin(void)
 {
         if (mysql_library_init(0, NULL, NULL) != 0) {
-                log_error("db: the MySQL client library cannot be set up");
+                log_error("db: the MySQL client library cannot be initialized");
                 exit(1);
         }
 }
@@ -79,7 +79,7 @@ static int fault(struct db_conn *c, unsigned code, const char *text)
         /* No code means that the library gave up without saying why: what the server did is unknown. */
         int r = code ? (int)db_fault_of(code, false) : DB_DEAD;
 
-        snprintf(c->error, sizeof(c->error), "%u: %s", code, code ? text : "no answer");
+        snprintf(c->error, sizeof(c->error), "%u: %s", code, code ? text : "no response");
         c->has_hung = r == DB_DEAD && clock_monotonic_usec() - c->begin_usec >= HUNG_USEC;
         c->blames_host = db_fault_is_hosts(code) || c->has_hung;
         return r;
@@ -187,7 +187,7 @@ int db_conn_open(const struct db_login *login, const struct db_place *place, siz
         c->text = mem_new(TEXT_ROOM);
         c->mysql = mysql_init(NULL);
         if (!c->mysql) {
-                snprintf(error, DB_ERROR_LEN, "the client library gives no session");
+                snprintf(error, DB_ERROR_LEN, "the client library cannot allocate a session");
                 db_conn_close(c);
                 return DB_UNREACHABLE;
         }
@@ -255,7 +255,7 @@ bool db_conn_is_gone(struct db_conn *c)
 
         if (poll(&p, 1, 0) <= 0)
                 return false;
-        snprintf(c->error, sizeof(c->error), "the server closed it while it was idle");
+        snprintf(c->error, sizeof(c->error), "the server closed the idle connection");
         c->blames_host = c->has_hung = false;
         return true;
 }

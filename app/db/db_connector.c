@@ -51,7 +51,7 @@ static void supply_failed(struct db_shared *s, struct db_generation *g, int faul
         else if (is_news && db_shared_wants_probe(s))
                 s->probe_usec = 0; /* what is in use has failed: now is the time to probe what was offered */
         if (is_news)
-                log_warn("db: no session with login version %llu: %s (%s); next try in %llu ms",
+                log_warn("db: cannot connect with credentials version %llu: %s (%s); next try in %llu ms",
                          (unsigned long long)g->login->version, db_fault_text((enum db_fault)fault), error,
                          (unsigned long long)(wait_usec / USEC_PER_MSEC));
         g->is_told = true;
@@ -60,7 +60,7 @@ static void supply_failed(struct db_shared *s, struct db_generation *g, int faul
 static void supply_worked(struct db_shared *s, struct db_generation *g)
 {
         if (g->fault && g->is_told)
-                log_info("db: login version %llu works again", (unsigned long long)g->login->version);
+                log_info("db: credentials version %llu works again", (unsigned long long)g->login->version);
         g->fault = 0;
         g->is_told = false;
         g->retry_usec = 0;

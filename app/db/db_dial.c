@@ -83,7 +83,8 @@ int db_dial(MYSQL *mysql, const struct db_login *login, const struct db_place *p
         if (place->ca_cert) {
                 r = db_ca_open(place->ca_cert, path, &ca_fd);
                 if (r < 0) {
-                        snprintf(error, DB_ERROR_LEN, "the CA certificate cannot be handed over: %s", strerror(-r));
+                        snprintf(error, DB_ERROR_LEN, "the CA certificate cannot be passed to the client library: %s",
+                                 strerror(-r));
                         return DB_SETUP;
                 }
         }

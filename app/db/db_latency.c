@@ -172,7 +172,7 @@ void db_latency_setup(const struct db_latency *l, struct metrics *m)
         injected.queries_total = metrics_add(m, METRIC_COUNTER, "notesd_injected_latency_queries_total",
                                              "Queries that waited for added latency.", "", NULL);
         injected.seconds_total = metrics_add(m, METRIC_COUNTER, "notesd_injected_latency_seconds_total",
-                                             "Seconds of latency added before queries, all together.", "", NULL);
+                                             "Total latency added before queries, in seconds.", "", NULL);
         metrics_on_collect(m, collect, NULL);
 }
 

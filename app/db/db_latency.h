@@ -16,7 +16,7 @@ struct db_latency {
 };
 
 #define DB_LATENCY_EXPECTS                                                                                                \
-        "fixed:20ms, uniform:5ms-50ms or normal:20ms,5ms, each at most 10s, and perhaps \",p=0.01:500ms\" after it"
+        "fixed:20ms, uniform:5ms-50ms or normal:20ms,5ms, each at most 10s, optionally followed by \",p=0.01:500ms\""
 
 int db_latency_parse(const char *text, struct db_latency *ret_latency); /* 0, -EINVAL */
 uint64_t db_latency_draw(const struct db_latency *l, double (*random)(void)); /* random: uniform in [0,1). usec */

@@ -43,14 +43,14 @@ static bool is_newest(const struct db_shared *s)
 static const char *why_not(const struct db_shared *s)
 {
         if (!s->login)
-                return "no database login was given yet";
+                return "no database credentials have been received yet";
         if (!s->place)
-                return "no place of the database was given yet";
+                return "no database endpoint has been received yet";
         if (s->generation && s->generation->fault && (is_newest(s) || !s->probe_fault))
                 return s->generation->error;
         if (s->probe_fault)
                 return s->probe_error;
-        return s->generation ? "" : "the database is being dialled";
+        return s->generation ? "" : "connecting to the database";
 }
 
 /* A worker without a session counts too: where notes are read nevertheless, it is the writer that has none. */
@@ -138,10 +138,10 @@ static void add_metrics(struct db_pool *p, struct metrics *metrics)
 
         p->current_gauge = metric_series(f, "current");
         p->old_gauge = metric_series(f, "old");
-        f = metrics_add(
-                metrics, METRIC_GAUGE, "notesd_db_read_only",
-                "1 while the database takes no notes (read-only, full, a right is missing), though it may give them.",
-                "", NULL);
+        f = metrics_add(metrics, METRIC_GAUGE, "notesd_db_read_only",
+                        "1 while the database rejects writes (read-only, full, or a privilege is missing); reads may "
+                        "still work.",
+                        "", NULL);
         p->read_only_gauge = metric_series(f, NULL);
 }
 
@@ -178,8 +178,8 @@ struct db_pool *db_pool_free(struct db_pool *p)
         pthread_cond_signal(&p->shared->cond);
         pthread_mutex_unlock(&p->shared->lock);
         if (!thread_join(p->connector, DIAL_END_USEC))
-                log_warn(
-                        "db: the database is still being dialled (its name is looked up, or it hangs); not waited for");
+                log_warn("db: a connection attempt is still in progress (a name lookup or the server hangs); not "
+                         "waiting for it");
         pthread_mutex_lock(&p->shared->lock);
         p->shared->loop = NULL;
         pthread_mutex_unlock(&p->shared->lock);

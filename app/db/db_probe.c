@@ -82,10 +82,11 @@ static void newest_failed(struct db_shared *s, const struct round *r)
                 wait_usec = DB_DENIED_RETRY_USEC;
         s->probe_usec = clock_monotonic_usec() + wait_usec;
         if (is_news)
-                log_warn("db: login version %llu at place version %llu does not work: %s (%s); %s, next try in %llu ms",
+                log_warn("db: credentials version %llu with endpoint version %llu does not work: %s (%s); %s, next try "
+                         "in %llu ms",
                          (unsigned long long)s->login->version, (unsigned long long)s->place->version,
                          db_fault_text((enum db_fault)r->faults[0]), r->error,
-                         s->generation ? "keeping what works" : "nothing works yet",
+                         s->generation ? "keeping the previous versions" : "there is no working connection yet",
                          (unsigned long long)(wait_usec / USEC_PER_MSEC));
 }
 

@@ -18,5 +18,5 @@ const char *db_repeat_tell(struct db_repeat *r, bool is_first, uint64_t now_usec
         if (r->is_row_told || r->told >= DB_REPEAT_MAX)
                 return NULL;
         r->is_row_told = true;
-        return ++r->told == DB_REPEAT_MAX ? "; more of this is not logged for up to a minute" : "";
+        return ++r->told == DB_REPEAT_MAX ? "; similar messages are suppressed for up to a minute" : "";
 }

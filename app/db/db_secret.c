@@ -43,9 +43,9 @@ int db_secret_login(const json_t *data, uint64_t version, struct db_login *ret_l
         const char *username = text_of(data, "username"), *password = text_of(data, "password");
 
         if (!username || username[0] == '\0')
-                return refuse(ret_error, "the secret has no text \"username\"");
+                return refuse(ret_error, "the secret has no string field \"username\"");
         if (!password)
-                return refuse(ret_error, "the secret has no text \"password\"");
+                return refuse(ret_error, "the secret has no string field \"password\"");
         *ret_login = (struct db_login){
                 .version = version,
                 .username = secret_new_from(username, strlen(username)),
@@ -99,15 +99,14 @@ static int check_where(const json_t *data, char **ret_error)
 
         if (has_host == has_socket)
                 return refuse(ret_error,
-                              has_host ? "give either \"host\" or \"socket\", not both"
-                                       : "give \"host\" (and \"port\") or \"socket\": where is the database?");
+                              has_host ? "set either \"host\" or \"socket\", not both"
+                                       : "the database address is missing; set \"host\" (and \"port\") or \"socket\"");
         if (has_host && (!host || !is_host(host)))
-                return refuse(ret_error, "\"host\" must be a name, an address, or a list as db1:3306,db2:3306");
+                return refuse(ret_error, "\"host\" must be a name, an address, or a list such as db1:3306,db2:3306");
         if (has_socket && (!socket || socket[0] != '/'))
                 return refuse(ret_error, "\"socket\" must be an absolute path");
         if (has_socket && strlen(socket) >= sizeof(((struct sockaddr_un *)NULL)->sun_path))
-                return refuse(ret_error,
-                              "\"socket\" must be a path of 107 bytes at most: the kernel takes no longer one");
+                return refuse(ret_error, "\"socket\" must be a path of at most 107 bytes, the kernel's limit");
         return 0;
 }
 
@@ -125,7 +124,7 @@ static int read_ca_cert(const json_t *data, const char **ret_pem, char **ret_err
                                          "without one");
         /* Without this check a typo would mean an unprotected connection. */
         if (!pem || !strstr(pem, "-----BEGIN CERTIFICATE-----"))
-                return refuse(ret_error, "\"ca_cert\" must be a certificate in PEM text");
+                return refuse(ret_error, "\"ca_cert\" must be a certificate in PEM format");
         for (size_t i = strlen(pem); i < len; i++)
                 if (pem[i] != '\0' && !isspace((unsigned char)pem[i]))
                         return refuse(
@@ -176,7 +175,7 @@ int db_secret_place(const json_t *data, uint64_t version, struct db_place *ret_p
         if (r < 0)
                 return r;
         if (!database || database[0] == '\0')
-                return refuse(ret_error, "the secret has no text \"database\"");
+                return refuse(ret_error, "the secret has no string field \"database\"");
         r = read_ca_cert(data, &ca_cert, ret_error);
         if (r == 0)
                 r = read_ssl_mode(data, ca_cert != NULL, &ssl_mode, ret_error);

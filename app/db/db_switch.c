@@ -46,8 +46,8 @@ static void tell(struct db_shared *s, const struct db_generation *from, const st
                 host = db_host_pick(to->place->host, to->host, to->place->port, &port);
                 at = mem_printf(", host %s port %u", host, port);
         }
-        log_info("db: in use: login version %llu, place version %llu%s%s", (unsigned long long)to->login->version,
-                 (unsigned long long)to->place->version, at ? at : "", end);
+        log_info("db: in use: credentials version %llu, endpoint version %llu%s%s",
+                 (unsigned long long)to->login->version, (unsigned long long)to->place->version, at ? at : "", end);
 }
 
 void db_switch_report_fallback(struct db_shared *s, const struct db_generation *from, const struct db_generation *to)

@@ -140,7 +140,7 @@ void db_worker_failed(struct db_worker *w, const struct db_conn *conn, int fault
         end = db_repeat_tell(&w->failed, w->backoff.failures == 1, now);
         /* The server's message about a refused row quotes the row: its number alone is logged. */
         if (end)
-                log_warn("db: %s (%s: %.*s); trying again%s until the calls have waited too long%s",
+                log_warn("db: %s (%s: %.*s); trying again%s until the requests time out%s",
                          db_fault_text((enum db_fault)fault), host, (int)strcspn(error, fault == DB_ROW ? ":" : ""),
                          error, leaves ? " at the next host" : "", end);
 }

@@ -41,7 +41,7 @@ static void refusal_text(struct lk *lk, char *text, size_t size)
                 errors = lk_members_find(&m, "errors");
         if (errors && errors->len > 4 && errors->text[0] == '[' && errors->text[1] == '"')
                 len = (int)strcspn(errors->text + 2, "\"\\");
-        snprintf(text, size, "the agent answers %d%s%.*s", lk->watch.reply.status, len ? ": " : "", len,
+        snprintf(text, size, "the agent returned HTTP status %d%s%.*s", lk->watch.reply.status, len ? ": " : "", len,
                  len ? errors->text + 2 : "");
         lk_members_done(&m);
 }
@@ -53,7 +53,7 @@ void lk_watch_end(struct lk *lk, int error)
         if (lk->watch.fd >= 0 && lk->watch.reply.status != 0 && lk->watch.reply.status != 200)
                 refusal_text(lk, text, sizeof(text));
         else if (error == -ETIMEDOUT)
-                snprintf(text, sizeof(text), "the agent is silent");
+                snprintf(text, sizeof(text), "timed out waiting for the agent");
         else if (error == 0 || error == -ECONNRESET)
                 snprintf(text, sizeof(text), "the agent closed the connection");
         else
@@ -225,7 +225,7 @@ void lk_watch_open(struct lk *lk, uint64_t now)
 /* A damaged event is passed over: to connect again would only bring the same one, in a circle. */
 static int skip(struct lk *lk, struct lk_event *ret)
 {
-        snprintf(lk->skipped, sizeof(lk->skipped), "an event of type %s (id %s) cannot be understood", lk->stream.type,
+        snprintf(lk->skipped, sizeof(lk->skipped), "an event of type %s (id %s) cannot be parsed", lk->stream.type,
                  lk->stream.id);
         *ret = (struct lk_event){
                 .type = LK_SKIPPED, .name = "", .kind = "", .reason = lk->skipped, .expires_at = LK_NEVER};

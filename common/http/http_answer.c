@@ -27,7 +27,7 @@ static void send_parts(struct http_conn *c, struct iovec *iov, int n)
         r = io_write(&c->io, iov, n);
         state_count_held(c);
         if (r < 0)
-                state_doom(c, r == -ENOMEM ? "no memory" : "sending failed");
+                state_doom(c, r == -ENOMEM ? "out of memory" : "sending failed");
         if (r <= 0)
                 return;
         progress_look(c);

@@ -231,7 +231,7 @@ static void finish_curl(struct http_call *call, CURLcode code)
         const char *detail = *call->detail ? call->detail : curl_easy_strerror(code);
 
         if (call->is_lost)
-                detail = "the connection was closed before an answer came";
+                detail = "the connection was closed before a response arrived";
         if (error == -EMSGSIZE)
                 detail = call->head_len > HEAD_MAX ? "the response headers are larger than 64 KiB"
                                                    : "the response is larger than 32 MiB";
@@ -292,7 +292,7 @@ static void on_deadline(void *arg)
                 finish(call, -EINVAL, call->refused);
                 return;
         }
-        snprintf(text, sizeof(text), "no answer within %.3g s", (double)call->timeout_usec / (double)USEC_PER_SEC);
+        snprintf(text, sizeof(text), "timed out after %.3g s", (double)call->timeout_usec / (double)USEC_PER_SEC);
         finish(call, -ETIMEDOUT, text);
 }
 
@@ -403,7 +403,7 @@ struct http_client *http_client_new(struct loop *loop, const struct http_client_
         error = http_client_model_make(&c->model, config);
         c->multi = curl_multi_init();
         if (!error && !c->multi)
-                error = mem_printf("%s: libcurl cannot be set up", config->address);
+                error = mem_printf("%s: libcurl cannot be initialized", config->address);
         if (error) {
                 *ret_error = error;
                 return http_client_free(c);
@@ -461,7 +461,7 @@ static const char *set_headers(struct http_call *call, const struct http_client_
 
         for (const char *const *h = request->headers; h && *h; h++) {
                 if (!is_field_text(*h, strlen(*h)))
-                        return "a header field of the request holds a control character";
+                        return "a header field of the request contains a control character";
                 has_type = has_type || strncasecmp(*h, "Content-Type:", 13) == 0;
                 good = good && add_header(call, *h);
         }
@@ -476,7 +476,7 @@ static const char *set_headers(struct http_call *call, const struct http_client_
                 size_t len = secret_len(request->secret_value);
 
                 if (len == 0 || !is_field_text(secret_bytes(request->secret_value), len))
-                        return "the secret header field of the request is empty or holds a control character";
+                        return "the secret header field of the request is empty or contains a control character";
                 line = secret_new(strlen(request->secret_header) + 2 + len);
                 good = good && secret_append_str(line, request->secret_header) == 0 &&
                        secret_append_str(line, ": ") == 0 &&
@@ -485,7 +485,7 @@ static const char *set_headers(struct http_call *call, const struct http_client_
         }
         if (good)
                 good = curl_easy_setopt(call->easy, CURLOPT_HTTPHEADER, call->headers) == CURLE_OK;
-        return good ? NULL : "the header fields of the request cannot be made";
+        return good ? NULL : "the header fields of the request cannot be built";
 }
 
 static CURLcode set_method(struct http_call *call, const struct http_client_request *request)
@@ -557,7 +557,7 @@ static const char *begin(struct http_call *call, const struct http_client_reques
                 return "the path of the request is not percent-encoded";
         call->easy = curl_easy_duphandle(c->model.easy);
         if (!call->easy)
-                return "libcurl gave no handle";
+                return "libcurl cannot allocate a handle";
         if (curl_easy_setopt(call->easy, CURLOPT_URL, url) != CURLE_OK || set_method(call, request) != CURLE_OK ||
             curl_easy_setopt(call->easy, CURLOPT_PRIVATE, call) != CURLE_OK ||
             curl_easy_setopt(call->easy, CURLOPT_WRITEFUNCTION, on_curl_body) != CURLE_OK ||
@@ -569,14 +569,14 @@ static const char *begin(struct http_call *call, const struct http_client_reques
         if (request->identity && !set_identity(call, request->identity))
                 return "libcurl refuses the client certificate";
         if (request->once && !set_once(call))
-                return "libcurl refuses to send it once";
+                return "libcurl refuses the options that prevent resending the request";
         if (request->identity && (curl_easy_setopt(call->easy, CURLOPT_FRESH_CONNECT, 1L) != CURLE_OK ||
                                   curl_easy_setopt(call->easy, CURLOPT_FORBID_REUSE, 1L) != CURLE_OK))
-                return "libcurl refuses a connection of its own";
+                return "libcurl refuses the options for a dedicated connection";
         refused = set_headers(call, request);
         if (refused)
                 return refused;
-        return curl_multi_add_handle(c->multi, call->easy) == CURLM_OK ? NULL : "libcurl refuses the call";
+        return curl_multi_add_handle(c->multi, call->easy) == CURLM_OK ? NULL : "libcurl cannot start the request";
 }
 
 struct http_call *http_client_send(struct http_client *c, const struct http_client_request *request,

@@ -83,7 +83,7 @@ static char *check_file(const char *what, const char *path, const char *wanted)
         if (encoding)
                 return mem_printf("%s %s: %s", what, path, encoding);
         if (!memmem(secret_bytes(content), secret_len(content), wanted, strlen(wanted)))
-                return mem_printf("%s %s: holds no PEM block that ends in \"%s\"", what, path, wanted);
+                return mem_printf("%s %s: contains no PEM block that ends in \"%s\"", what, path, wanted);
         return NULL;
 }
 
@@ -173,9 +173,9 @@ static char *set_address(struct http_client_model *m, const struct http_client_c
                 error = mem_strdup("is not of the form https://HOST:PORT");
         else if (has_part(url, CURLUPART_USER) || has_part(url, CURLUPART_PASSWORD) || has_part(url, CURLUPART_QUERY) ||
                  has_part(url, CURLUPART_FRAGMENT))
-                error = mem_strdup("may hold neither user, password, query nor fragment");
+                error = mem_strdup("must not contain a user, password, query or fragment");
         else if (config->server_name && strcmp(scheme, "https") == 0 && !use_server_name(m, url, config->server_name))
-                error = mem_printf("the TLS server name \"%s\" is no host name", config->server_name);
+                error = mem_printf("the TLS server name \"%s\" is not a valid host name", config->server_name);
         else if (curl_url_get(url, CURLUPART_URL, &text, 0) != CURLUE_OK)
                 error = mem_strdup("cannot be used");
         if (!error) {

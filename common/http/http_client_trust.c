@@ -226,7 +226,7 @@ static char *parse_source(const struct source *s, STACK_OF(X509) * certs)
                 return NULL;
         if (text[0] == '\x30' && text[1] == '\x82')
                 return mem_strdup("is DER, not PEM; convert it with `openssl x509 -inform der`");
-        return mem_strdup("holds no PEM certificate (\"-----BEGIN CERTIFICATE-----\")");
+        return mem_strdup("contains no PEM certificate (\"-----BEGIN CERTIFICATE-----\")");
 }
 
 static void parse_sources(struct http_trust *t, const struct sources *all)

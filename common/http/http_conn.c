@@ -88,7 +88,7 @@ bool conn_ends(const struct http_conn *c)
 static void close_orderly(struct http_conn *c)
 {
         if (c->eof) {
-                state_doom(c, "its last request is answered");
+                state_doom(c, "its last request was answered");
                 return;
         }
         state_set(c, CONN_LINGER);
@@ -163,10 +163,10 @@ static bool fill(struct http_conn *c)
         ssize_t n = receive_fill(c);
 
         if (n == -ENOBUFS) {
-                conn_refuse(c, 503, "too much is being received at once");
+                conn_refuse(c, 503, "too much request data is being received at once");
         } else if (n == 0) {
                 c->eof = true;
-                state_doom(c, c->state == CONN_IDLE ? "the peer closed it" : "the peer closed it amid a request");
+                state_doom(c, c->state == CONN_IDLE ? "the peer closed it" : "the peer closed it during a request");
         } else if (n < 0 && n != -EAGAIN) {
                 state_doom(c, "receiving failed");
         }
@@ -226,7 +226,7 @@ static void drop_lingering(struct http_conn *c)
                         c->lingered_len += (size_t)n;
         } while (n > 0 && c->lingered_len < LINGER_MAX);
         if (n != -EAGAIN)
-                state_doom(c, n == 0 ? "the peer closed it too" : "lingered long enough");
+                state_doom(c, n == 0 ? "the peer closed it too" : "the linger timeout expired");
 }
 
 static void on_readable(struct http_conn *c)
@@ -305,8 +305,8 @@ static void on_timer(void *arg)
         case CONN_HEAD:
         case CONN_BODY: conn_refuse(c, 408, "the request took too long to arrive"); break;
         case CONN_BUSY: conn_refuse(c, 503, "the request took too long to answer"); break;
-        case CONN_FLUSH: state_doom(c, "the answer was not read in time"); break;
-        default: state_doom(c, "lingered long enough"); break;
+        case CONN_FLUSH: state_doom(c, "the response was not read in time"); break;
+        default: state_doom(c, "the linger timeout expired"); break;
         }
 }
 
@@ -347,7 +347,7 @@ void conn_free(struct http_conn *c)
 {
         struct http_server *s = c->server;
 
-        state_doom(c, "the server ends"); /* whatever the callbacks below still say to it is ignored */
+        state_doom(c, "the server is shutting down"); /* whatever the callbacks below still say to it is ignored */
         tell_gone(c);
         if (c->accepted && s->handler.on_close)
                 s->handler.on_close(c, s->arg);

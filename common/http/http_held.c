@@ -17,7 +17,8 @@ static bool is_over(struct http_server *s)
         if (max == 0 || s->held <= max)
                 return false;
         if (state_may_say(&s->held_said_usec))
-                log_warn("http: more than %zu KiB wait for slow clients; the slowest make way", max >> 10);
+                log_warn("http: more than %zu KiB are buffered for slow clients; closing the slowest connections",
+                         max >> 10);
         return true;
 }
 
@@ -38,7 +39,7 @@ bool held_has_room(struct http_conn *c)
                 for (other = TAILQ_FIRST(lists[i]); other && is_over(s); other = next) {
                         next = TAILQ_NEXT(other, link);
                         if (other != c && is_slow(other, now))
-                                state_doom(other, "it sent too slowly while too much was held");
+                                state_doom(other, "it sent too slowly while the buffers were full");
                 }
         }
         return !is_over(s);
@@ -54,12 +55,12 @@ void held_trim(struct http_conn *c)
         struct http_conn *other, *next;
 
         while (is_over(s) && (other = progress_find_slowest(s, c)))
-                state_doom(other, "it read too slowly while too much was held");
+                state_doom(other, "it read too slowly while the buffers were full");
         for (other = TAILQ_FIRST(&s->busy); other && is_over(s); other = next) {
                 next = TAILQ_NEXT(other, link);
                 if (other != c && other->held > 0)
-                        state_doom(other, "it sent too much ahead while too much was held");
+                        state_doom(other, "it pipelined too much while the buffers were full");
         }
         if (is_over(s) && c->state == CONN_FLUSH)
-                state_doom(c, "it read too slowly while too much was held");
+                state_doom(c, "it read too slowly while the buffers were full");
 }

@@ -62,10 +62,9 @@ static char *explain(const char *address, int error)
 {
         switch (-error) {
         case EADDRINUSE:
-                return mem_printf("%s: the port is taken by another program; stop that or choose another port",
+                return mem_printf("%s: the port is in use by another program; stop that program or choose another port",
                                   address);
-        case EACCES:
-                return mem_printf("%s: this port needs a right (CAP_NET_BIND_SERVICE); choose one above 1023", address);
+        case EACCES: return mem_printf("%s: this port requires CAP_NET_BIND_SERVICE; choose one above 1023", address);
         case EAFNOSUPPORT: return mem_printf("%s: this machine has no IPv6; leave that address out", address);
         case EADDRNOTAVAIL: return mem_printf("%s: this machine has no such address", address);
         default: return mem_printf("%s: %s", address, strerror(-error));
@@ -82,12 +81,12 @@ int http_listen_tcp(const char *address, int backlog, int *ret_fd, char **ret_er
 
         if (split(address, &host, &port) < 0 || getaddrinfo(host, port, &hints, &ai) != 0) {
                 *ret_error =
-                        mem_printf("\"%s\" is no address to listen on; write 127.0.0.1:5000 or [::1]:5000", address);
+                        mem_printf("\"%s\" is not a valid listen address; write 127.0.0.1:5000 or [::1]:5000", address);
                 return -EINVAL;
         }
         r = sdnotify_listen_socket(ai->ai_addr, ai->ai_addrlen, &fd);
         if (r == 0)
-                log_info("%s: the service manager handed this socket over", address);
+                log_info("%s: using the socket passed by the service manager", address);
         else
                 fd = r == -ENOENT ? open_listener(ai, backlog) : r;
         freeaddrinfo(ai);
@@ -108,8 +107,8 @@ static void warn_unused(const struct sockaddr *addr, socklen_t len, void *arg)
         if (addr->sa_family == AF_UNIX ||
             getnameinfo(addr, len, host, sizeof(host), port, sizeof(port), NI_NUMERICHOST | NI_NUMERICSERV) != 0)
                 return;
-        log_warn("the service manager listens on %s%s%s:%s for us, but no listener of ours has that address: who "
-                 "connects there is never answered; make ListenStream= of the .socket unit agree",
+        log_warn("the service manager passed a socket for %s%s%s:%s, but no listener has that address, so its clients "
+                 "will get no response; make ListenStream= in the .socket unit match a listener",
                  open, host, shut, port);
 }
 

@@ -32,7 +32,7 @@ static void evict_slowest(struct http_server *s)
         struct http_conn *c = TAILQ_FIRST(&s->shaking);
 
         if (c && clock_boottime_usec() - c->moved_usec >= SLOW_USEC)
-                state_doom(c, "its handshake made way for another");
+                state_doom(c, "its slow handshake was dropped for a new connection");
 }
 
 /* Return: false: there are too many. */

@@ -134,12 +134,12 @@ static bool check_target(const char *from, const char *to, struct http_fault *fa
 {
         for (const char *p = from; p < to; p++) {
                 if (!is(*p, IS_TARGET))
-                        return refuse(fault, 400, "the request target holds a character that may not stand there");
+                        return refuse(fault, 400, "the request target contains an invalid character");
                 if (*p != '%')
                         continue;
                 if (to - p < 3 || parse_hex_digit(p[1]) < 0 || parse_hex_digit(p[2]) < 0 ||
                     (p[1] == '0' && p[2] == '0'))
-                        return refuse(fault, 400, "the request target holds a bad percent-encoding");
+                        return refuse(fault, 400, "the request target contains an invalid percent-encoding");
                 p += 2;
         }
         return true;
@@ -184,7 +184,7 @@ static bool parse_version(const char *p, size_t len, struct http_head *h, struct
             p[7] > '9')
                 return refuse(fault, 400, "the request line does not end in an HTTP version");
         if (p[5] != '1' || p[7] > '1')
-                return refuse(fault, 505, "only HTTP/1.0 and HTTP/1.1 are spoken here");
+                return refuse(fault, 505, "only HTTP/1.0 and HTTP/1.1 are supported");
         h->minor = (unsigned)(p[7] - '0');
         return true;
 }
@@ -223,7 +223,7 @@ static bool parse_field(const char *bytes, const char *p, const char *end, struc
                 ;
         for (const char *v = value; v < end; v++)
                 if (!is(*v, IS_VALUE))
-                        return refuse(fault, 400, "a header field holds a control character");
+                        return refuse(fault, 400, "a header field contains a control character");
         while (end > value && (end[-1] == ' ' || end[-1] == '\t'))
                 end--;
         if (h->fields_len == HTTP_FIELDS_MAX)
@@ -322,11 +322,11 @@ static bool take_encoding(const char *p, size_t len, struct seen *seen, struct h
         while (p) {
                 p = list_element(p, end, &word, &word_len);
                 if (h->chunked || !is_token(word, word_len))
-                        return refuse(fault, 400, "Transfer-Encoding does not end in chunked alone");
+                        return refuse(fault, 400, "Transfer-Encoding must end in a single chunked");
                 h->chunked = equals(word, word_len, "chunked");
                 seen->unknown_coding = seen->unknown_coding || !h->chunked;
         }
-        return h->chunked || refuse(fault, 400, "Transfer-Encoding does not end in chunked alone");
+        return h->chunked || refuse(fault, 400, "Transfer-Encoding must end in a single chunked");
 }
 
 static bool take_field(const char *bytes, const struct http_field *f, struct seen *seen, struct http_head *h,
@@ -345,7 +345,7 @@ static bool take_field(const char *bytes, const struct http_field *f, struct see
                 if (!equals(name, 6, "Expect"))
                         return true;
                 if (!equals(value, f->value.len, "100-continue"))
-                        return refuse(fault, 417, "only 100-continue can be expected");
+                        return refuse(fault, 417, "only Expect: 100-continue is supported");
                 h->expect_continue = true;
                 return true;
         case 10: return !equals(name, 10, "Connection") || take_connection(value, f->value.len, h);
@@ -373,7 +373,7 @@ static bool check_framing(const struct seen *seen, struct http_head *h, struct h
         if (seen->encoding && h->minor == 0)
                 return refuse(fault, 400, "HTTP/1.0 has no Transfer-Encoding");
         if (seen->unknown_coding) /* RFC 9112 6.1 */
-                return refuse(fault, 501, "chunked is the one transfer coding that is known here");
+                return refuse(fault, 501, "only the chunked transfer coding is supported");
         h->has_length = seen->encoding || seen->length;
         if (h->minor == 0)
                 h->keep_alive = h->expect_continue = false;
@@ -408,7 +408,7 @@ bool http_parse_head(const char *bytes, size_t len, struct http_head *ret_head, 
                     !take_field(bytes, &h->fields[h->fields_len - 1], &seen, h, ret_fault))
                         return false;
         }
-        return refuse(ret_fault, 400, "the header has no end");
+        return refuse(ret_fault, 400, "the header is not terminated");
 }
 
 /* --- chunked bodies --- */

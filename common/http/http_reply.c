@@ -17,7 +17,7 @@ static bool may_answer(const struct http_request *r, enum conn_state state)
         if (r->open && c->state == state)
                 return true;
         if (!r->open || c->state != CONN_DOOMED)
-                log_error("http: a request is answered twice, or after it was gone");
+                log_error("http: a request was answered twice, or after it was closed");
         return false;
 }
 
@@ -33,7 +33,7 @@ void http_reply_header(struct http_request *r, const char *name, const char *val
         for (const char *p = value; *p; p++) {
                 if (((unsigned char)*p >= ' ' && *p != 0x7f) || *p == '\t')
                         continue;
-                log_error("http: header field %s holds a control character; it is left out", name);
+                log_error("http: header field %s contains a control character and is omitted", name);
                 return;
         }
         buf_str(&r->extra, name);

@@ -118,7 +118,7 @@ static int look_up_peer(const struct http_listener *l, int fd, struct peer **ret
                 *ret_peer = p;
                 return 0;
         }
-        log_debug("http: connection refused: its peer cannot be told: %s", strerror(-r));
+        log_debug("http: connection refused: its peer cannot be identified: %s", strerror(-r));
         mem_free(p);
         return r;
 }

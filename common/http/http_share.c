@@ -111,7 +111,7 @@ static bool evict_one(struct http_server *s, const struct peer *peer, enum http_
                 c = find_greedy(s, peer);
         if (!c)
                 return false;
-        state_doom(c, "it made way for a new one");
+        state_doom(c, "it was evicted for a new connection");
         return true;
 }
 
@@ -127,7 +127,7 @@ static bool has_kept_place(struct http_server *s, enum http_rank rank)
         TAILQ_FOREACH (c, &s->idle, link)
                 if (c->is_kept && c->rank != HTTP_RANK_KEPT &&
                     clock_boottime_usec() - c->request_usec >= KEPT_USEC / 2) {
-                        state_doom(c, "it made way for a new one");
+                        state_doom(c, "it was evicted for a new connection");
                         return true;
                 }
         return false;
@@ -142,7 +142,7 @@ enum share_place share_find(struct http_server *s, const struct peer *peer, enum
                 return SHARE_COMMON;
         if (state_may_say(&s->full_said_usec))
                 log_warn("http: all %u connections are in use; %s", s->limits.conns_max,
-                         s->limits.evict_idle ? "those that take nothing and the longest silent ones make way"
+                         s->limits.evict_idle ? "closing stalled connections and those idle the longest"
                                               : "new ones are refused");
         if (rank != HTTP_RANK_KEPT && evict_one(s, peer, rank))
                 return SHARE_COMMON;

@@ -83,7 +83,7 @@ static void enter_list(struct http_conn *c, struct conn_list *list)
         if (s->draining)
                 state_run_later(s); /* it may have been the last */
         if (s->lingering_len > LINGERING_MAX)
-                state_doom(TAILQ_FIRST(&s->lingering), "too many are on their way out");
+                state_doom(TAILQ_FIRST(&s->lingering), "too many connections are closing");
 }
 
 void state_set_turn(struct http_conn *c, enum conn_turn turn)

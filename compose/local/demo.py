@@ -1,11 +1,11 @@
-"""make demo: the whole chain on this machine, real in every link, until Ctrl-C; and the commands against it.
+"""make demo: runs the whole stack on this machine with real servers until Ctrl-C, and provides commands to inspect it.
 
-demo.py               starts everything, prints the URLs, follows what happens. DEMO_SECONDS=N ends by itself and fails
-                      on any failed request; DEMO_PORT and DEMO_TLS_PORT move the two ports.
+demo.py               starts everything, prints the URLs and follows the events. DEMO_SECONDS=N exits after N s and fails
+                      on any failed request; DEMO_PORT and DEMO_TLS_PORT set the two ports.
                       VAULT=vault|PATH runs HashiCorp Vault instead of OpenBao, DB=mysql|PATH MySQL instead of MariaDB.
 demo.py db-users      the database's users: root, Vault's own, and the short-lived ones
-demo.py db-query-logs follows the statements that the database gets, until Ctrl-C
-demo.py rotate        replaces all credentials now, as an operator would
+demo.py db-query-logs follows the database's query log until Ctrl-C
+demo.py rotate        rotates all credentials now, as an operator would
 demo.py vault-revoke  revokes the database leases at Vault, without telling the agent: the app recovers by itself
 """
 
@@ -48,7 +48,7 @@ def numbers_from_environment():
     for name, default in (("DEMO_PORT", 5000), ("DEMO_TLS_PORT", 5443), ("DEMO_SECONDS", 0)):
         text = os.environ.get(name) or str(default)
         if not text.isdigit() or int(text) > 65535:
-            raise Failed(f"{name}={text} is no number that can be used")
+            raise Failed(f"{name}={text} is not a valid number")
         values.append(int(text))
     return values[0], values[1], values[2] or None
 
@@ -74,7 +74,7 @@ def check_port(port, variable):
                 s.bind((host.strip("[]"), port))
             except OSError as e:
                 raise Failed(f"port {port} on {host} is unavailable ({e.strerror}); "
-                             f"take another: make demo {variable}=...") from None
+                             f"use another: make demo {variable}=...") from None
 
 
 class Demo:
@@ -89,7 +89,7 @@ class Demo:
     def start(self):
         self.scratch = Scratch(NAME)
         if not self.scratch.ids.enforced:
-            say("note: not root, so all runs under your own user id: the boundary is shown, not enforced")
+            say("note: not running as root, so everything runs as your user and the app is not isolated from the agent")
         say("starting MySQL ..." if is_mysql() else "starting MariaDB ...")
         self.mariadb = new_database(self.scratch)
         self.started.append(self.mariadb)
@@ -131,7 +131,7 @@ class Demo:
         sudo = "" if os.geteuid() == 0 else "   (as the same user)"
         say(f"""
 The notes page:     http://localhost:{self.port}
-with TLS:           https://localhost:{self.tls_port}   (authority: {self.root_ca_file})
+with TLS:           https://localhost:{self.tls_port}   (CA certificate: {self.root_ca_file})
 agent's metrics:    http://127.0.0.1:{self.agent.metrics_port}/metrics
 logs:               {self.agent.log}
                     {self.app.log}
@@ -139,20 +139,20 @@ logs:               {self.agent.log}
 To watch, in another terminal{sudo}:
   make db-users        the database's users: the short-lived ones come and go
   make db-query-logs   the database's query log, until Ctrl-C
-  make rotate          replace all credentials now
+  make rotate          rotate all credentials now
   make vault-revoke    revoke the database user at Vault, without telling the agent
-  kill -HUP {agent_pid:<10} the same as rotate, and the configuration is read again
+  kill -HUP {agent_pid:<10} reload the configuration and rotate all credentials
 
-What the agent keeps, and what it does next:
+To see each secret's state and the agent's next action:
   {os.path.relpath(os.path.join(bin_dir(), "leasekeeper"))} -socket {self.agent.socket} status
 
-Ctrl-C ends it.
+Press Ctrl-C to stop the demo.
 """)
 
     def check_alive(self):
         for part in self.started:
             if not part.process.running():
-                raise Failed(f"{part.process.name} ended by itself:\n{part.process.tail()}")
+                raise Failed(f"{part.process.name} exited unexpectedly:\n{part.process.tail()}")
 
     def stop(self):
         for part in reversed(self.started):
@@ -219,7 +219,7 @@ class Watcher:
         for text in self.texts:
             if stored.count(text) != 1:
                 self.failed += 1
-                say(f"FAILED: \"{text}\" stands in the table {stored.count(text)} times")
+                say(f"FAILED: \"{text}\" is in the table {stored.count(text)} times")
 
 
 def run_for(demo, seconds):

@@ -291,8 +291,8 @@ def provision(vault, names, settings, run_sql, schema, policy):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--address", default="https://127.0.0.1:8200")
-    parser.add_argument("--ca-cert", help="PEM file of the authority of the server's certificate")
-    parser.add_argument("--token-file", required=True, help="file with a token that may do all this")
+    parser.add_argument("--ca-cert", help="PEM file of the CA that issued the server's certificate")
+    parser.add_argument("--token-file", required=True, help="file with a Vault administrator token")
     parser.add_argument("--prefix", default="")
     parser.add_argument("--default-ttl", default="1h")
     parser.add_argument("--max-ttl", default="24h")
@@ -301,7 +301,7 @@ def main():
     parser.add_argument("--database-kind", choices=("mariadb", "mysql"), help="default: ask the server for its version")
     parser.add_argument("--dbinfo", required=True, help='JSON for the app: {"host", "port", "database", ...}')
     parser.add_argument("--schema", required=True, help="app/schema.sql")
-    parser.add_argument("--policy", required=True, help="file with what `leasekeeperd policy -config PATH` prints")
+    parser.add_argument("--policy", required=True, help="file with the output of `leasekeeperd policy -config PATH`")
     parser.add_argument("--sql-command", default=f"{'mariadb' if shutil.which('mariadb') else 'mysql'} --no-auto-rehash",
                         help="a command that runs the SQL on its input as the database's administrator (default: %(default)s)")
     parser.add_argument("--no-quota", action="store_true")

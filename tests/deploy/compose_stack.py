@@ -105,7 +105,7 @@ class Stack:
     def rotate(self):
         """Replace the login and the certificate. The mint budget may hold one back: its turn comes by itself."""
         before, done = self.versions(), self.try_make("rotate")
-        if done.returncode and "mint budget" not in done.stdout:
+        if done.returncode and "(mint_burst)" not in done.stdout:
             raise Failed(f"rotate ended with {done.returncode}: {(done.stdout + done.stderr)[-3000:]}\n{self.tails()}")
         wait_until("new versions", lambda: all(self.versions()[n] != before[n] for n in ("db", "tls")), 90, 0.3)
 

@@ -108,14 +108,14 @@ tests:
         eval_time: 170s
         exp_alerts:
           - exp_labels: {severity: critical, job: vault, instance: v}
-            exp_annotations: {summary: "v: Vault does not answer", runbook: "docs/MONITORING.md#vaultdown"}
+            exp_annotations: {summary: "v: Vault is not responding", runbook: "docs/MONITORING.md#vaultdown"}
       - {alertname: LeaseNotRenewed, eval_time: 395s, exp_alerts: []}
       - alertname: LeaseNotRenewed
         eval_time: 415s
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, secret: db, kind: dynamic}
             exp_annotations:
-              summary: "db: in its last third, and its renewals fail"
+              summary: "db: renewals are failing and less than a third of the TTL remains"
               runbook: docs/MONITORING.md#leasenotrenewed
       - {alertname: SecretAboutToEnd, eval_time: 535s, exp_alerts: []}
       - alertname: SecretAboutToEnd
@@ -123,7 +123,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, secret: db, kind: dynamic}
             exp_annotations:
-              summary: "db: its end is near and nothing has followed"
+              summary: "db: about to expire and not yet replaced"
               runbook: docs/MONITORING.md#secretabouttoend
       - {alertname: CertificateNotRenewed, eval_time: 570s, exp_alerts: []}
       - alertname: CertificateNotRenewed
@@ -131,7 +131,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, secret: web, kind: certificate}
             exp_annotations:
-              summary: "web: the certificate is well inside its last third and was not replaced"
+              summary: "web: the certificate is overdue for replacement; less than 28 % of its lifetime remains"
               runbook: docs/MONITORING.md#certificatenotrenewed
       - {alertname: AgentDegraded, eval_time: 400s, exp_alerts: []}
       - alertname: AgentDegraded
@@ -139,7 +139,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, state: degraded}
             exp_annotations:
-              summary: "a: something fails at the agent; what is good is still served"
+              summary: "a: the agent is degraded; valid secrets are still served"
               runbook: docs/MONITORING.md#agentdegraded
       - {alertname: AgentFailing, eval_time: 600s, exp_alerts: []}
       - alertname: AgentFailing
@@ -147,7 +147,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, state: failing}
             exp_annotations:
-              summary: "a: the agent is failing: a required secret has nothing valid to give"
+              summary: "a: the agent is failing: a required secret has no valid version"
               runbook: docs/MONITORING.md#agentfailing
 
   # Each of the rest, from 60 s on.
@@ -192,12 +192,12 @@ tests:
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, job: leasekeeperd, instance: a}
-            exp_annotations: {summary: "a: the agent does not answer", runbook: "docs/MONITORING.md#agentdown"}
+            exp_annotations: {summary: "a: the agent is not responding", runbook: "docs/MONITORING.md#agentdown"}
       - alertname: NotesDown
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, job: notesd, instance: n}
-            exp_annotations: {summary: "n: notesd does not answer", runbook: "docs/MONITORING.md#notesdown"}
+            exp_annotations: {summary: "n: notesd is not responding", runbook: "docs/MONITORING.md#notesdown"}
       - alertname: VaultSealed
         eval_time: 130s
         exp_alerts:
@@ -207,48 +207,48 @@ tests:
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, outcome: refused}
-            exp_annotations: {summary: "a: logins to Vault fail (refused)", runbook: "docs/MONITORING.md#loginfailures"}
+            exp_annotations: {summary: "a: logins to Vault are failing (refused)", runbook: "docs/MONITORING.md#loginfailures"}
       - alertname: MintBudgetReached
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, secret: db}
             exp_annotations:
-              summary: "db: a replacement had to wait for the mint budget"
+              summary: "db: a rotation was delayed by the rate limit for new credentials (mint_burst)"
               runbook: docs/MONITORING.md#mintbudgetreached
       - alertname: CredentialRefused
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: warning, instance: n, secret: db, outcome: denied}
             exp_annotations:
-              summary: "n: a new db could not be put to use (denied)"
+              summary: "n: a new db could not be used (denied)"
               runbook: docs/MONITORING.md#credentialrefused
       - alertname: VaultRateLimit
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: warning, name: database-creds}
             exp_annotations:
-              summary: "somebody ran into Vault's rate limit database-creds"
+              summary: "a client exceeded Vault's rate limit database-creds"
               runbook: docs/MONITORING.md#vaultratelimit
       - alertname: NotesNoDatabase
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, instance: n}
             exp_annotations:
-              summary: "n: notesd has no session at the database"
+              summary: "n: notesd has no database connection"
               runbook: docs/MONITORING.md#notesnodatabase
       - alertname: NotesReadOnly
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, instance: r}
             exp_annotations:
-              summary: "r: notes can be read and not written"
+              summary: "r: notes can be read but not written"
               runbook: docs/MONITORING.md#notesreadonly
       - alertname: ServedCertificateAboutToEnd
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, instance: n}
             exp_annotations:
-              summary: "n: the certificate that notesd serves ends within the hour"
+              summary: "n: the certificate that notesd serves expires within an hour"
               runbook: docs/MONITORING.md#servedcertificateabouttoend
 
   # What an agent and a notesd have counted by their first scrape is heard of while they are young, also where the process before
@@ -278,20 +278,20 @@ tests:
         eval_time: 70s
         exp_alerts:
           - exp_labels: {severity: critical, instance: young, outcome: refused}
-            exp_annotations: {summary: "young: logins to Vault fail (refused)", runbook: "docs/MONITORING.md#loginfailures"}
+            exp_annotations: {summary: "young: logins to Vault are failing (refused)", runbook: "docs/MONITORING.md#loginfailures"}
       - alertname: MintBudgetReached
         eval_time: 70s
         exp_alerts:
           - exp_labels: {severity: warning, instance: young, secret: db}
             exp_annotations:
-              summary: "db: a replacement had to wait for the mint budget"
+              summary: "db: a rotation was delayed by the rate limit for new credentials (mint_burst)"
               runbook: docs/MONITORING.md#mintbudgetreached
       - alertname: CredentialRefused
         eval_time: 70s
         exp_alerts:
           - exp_labels: {severity: warning, instance: n, secret: db, outcome: denied}
             exp_annotations:
-              summary: "n: a new db could not be put to use (denied)"
+              summary: "n: a new db could not be used (denied)"
               runbook: docs/MONITORING.md#credentialrefused
 
   # Two requests in a hundred fail, and three in a hundred are slow. What asks for readiness does not count.

@@ -299,13 +299,13 @@ def test_a_port_that_is_taken_is_said_in_one_line(stack):
     other = {"COMPOSE_PROJECT_NAME": "leasekeeper-other", "NOTES_TLS_PORT": str(free_port()), "PROMETHEUS_PORT": str(free_port())}
     said = refused(stack, NOTES_PORT=taken, **other)
     assert f"port {taken} on 127.0.0.1" in said and "make up NOTES_PORT=" in said
-    assert "no port" in refused(stack, NOTES_PORT="http", **other)
+    assert "not a port number" in refused(stack, NOTES_PORT="http", **other)
     assert not run("docker", "ps", "-aq", "--filter", "label=com.docker.compose.project=leasekeeper-other")
 
 
 def test_an_engine_that_does_not_run_is_said_in_one_line(stack):
     said = refused(stack, DOCKER_HOST="unix:///nonexistent/docker.sock")
-    assert "Docker does not answer at unix:///nonexistent/docker.sock" in said and "systemctl start docker" in said
+    assert "Docker is not responding at unix:///nonexistent/docker.sock" in said and "systemctl start docker" in said
     nobody = {"COMPOSE_PROJECT_NAME": "leasekeeper-none"}
     said = refused(stack, "db-users", **nobody) if not demo_runs() else "make demo, or make up"
     assert "make demo, or make up" in said
@@ -339,7 +339,7 @@ def test_no_right_to_the_engine_is_said_in_one_line(stack):
     finally:
         shutil.rmtree(folder)
     assert done.returncode == 1
-    assert "you may not talk to Docker" in one_line(done.stderr)
+    assert "permission denied on the Docker socket" in one_line(done.stderr)
 
 
 # The older Compose, and what stays

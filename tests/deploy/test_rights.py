@@ -144,7 +144,7 @@ def test_a_start_waits_for_a_secret_that_comes_late(rights, how):
     put_unit(d, "reader.service", "late")
     began = len(said_by(d, "reader"))
     d.box.sh("systemctl start --no-block reader")
-    wait_until("health to say so", lambda: "reader.service waits for it as credential late" in d.box.sh("leasekeeper health"))
+    wait_until("health to say so", lambda: "reader.service is waiting for it as credential late" in d.box.sh("leasekeeper health"))
     if how != "nothing":
         pid = d.box.pid("leasekeeperd")
         d.box.sh(f"systemctl {how} leasekeeperd")

@@ -95,8 +95,8 @@ def test_a_connect_starts_the_app(deployed):
     finally:
         deployed.box.sh("systemctl disable notesd.socket")
     said = deployed.box.sh("journalctl -q --no-pager _PID=%d" % deployed.box.pid("notesd"))
-    assert said.count("handed this socket over") == 2
-    assert "never answered" not in said
+    assert said.count("using the socket passed by the service manager") == 2
+    assert "will get no response" not in said
 
 
 def test_a_port_of_the_unit_that_nobody_serves_is_named(deployed):
@@ -106,7 +106,7 @@ def test_a_port_of_the_unit_that_nobody_serves_is_named(deployed):
         deployed.box.sh("systemctl daemon-reload && systemctl stop notesd && systemctl start notesd")
         deployed.wait_ready()
         said = deployed.box.sh("journalctl -q --no-pager _PID=%d" % deployed.box.pid("notesd"))
-        assert f"127.0.0.1:{other} for us, but no listener of ours has that address" in said
+        assert f"127.0.0.1:{other}, but no listener has that address" in said
     finally:
         deployed.box.sh("rm /etc/systemd/system/notesd.socket.d/zz-more.conf && systemctl daemon-reload && systemctl stop notesd")
 
@@ -146,7 +146,7 @@ def test_restart_of_the_app_under_load(deployed):
         load.wait_enough()
     load.check(deployed.stand)
     assert deployed.box.pid("notesd") not in (0, pid)
-    assert "connections open" not in deployed.box.sh(f"journalctl -q --no-pager _PID={pid}")
+    assert "connections still open" not in deployed.box.sh(f"journalctl -q --no-pager _PID={pid}")
 
 
 def test_a_stop_of_the_app_waits_ten_seconds_at_most(deployed):

@@ -62,7 +62,7 @@ class Jwt(Method):
     """Signed by a key of the test."""
 
     kind = "jwt"
-    refusal = "refused or failed: error validating token"
+    refusal = "the login request failed: error validating token"
     keep = "remove_jwt_after_reading = false"
 
     def set_up(self, vault):
@@ -120,7 +120,7 @@ class Kubernetes(Jwt):
     """Service account tokens, with a stand-in for TokenReview."""
 
     kind = "kubernetes"
-    refusal = "refused or failed: "
+    refusal = "the login request failed: "
     keep = ""
 
     def set_up(self, vault):
@@ -155,7 +155,7 @@ class UserPass(Method):
     """A user of Vault's own."""
 
     kind = "userpass"
-    refusal = "refused or failed: invalid username or password"
+    refusal = "the login request failed: invalid username or password"
     keep = "remove_password_after_reading = false"
 
     def set_up(self, vault):
@@ -183,7 +183,7 @@ class Cert(Method):
     """A client certificate of the PKI engine. Its key follows it in the credential, and has a file of its own."""
 
     kind = "cert"
-    refusal = "refused or failed: " + ("failed to match all constraints" if is_vault() else
+    refusal = "the login request failed: " + ("failed to match all constraints" if is_vault() else
                                        "invalid certificate or no client certificate supplied")
 
     def set_up(self, vault):

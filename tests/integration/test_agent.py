@@ -73,7 +73,7 @@ def test_a_wrapped_secret_id_that_somebody_unwrapped_first_is_told(stand):
     # The words that docs/TROUBLESHOOTING.md tells operators to take for an intrusion.
     said = wait_until("the agent to say so", lambda: [
         line for line in agent.process.log_text()[size:].splitlines()
-        if "the wrapping token was used before or has expired" in line], 15)
+        if "the wrapping token was already used or has expired" in line], 15)
     assert len(said) == 1 and " error " in said[0] and "somebody else may have the secret-id" in said[0]
     assert agent.health() == 503
     assert agent.process.running()
@@ -364,7 +364,7 @@ def test_a_dead_socket_of_somebody_else_is_named(stand):
     said = f"belongs to user {stand.ids.app}: remove it, or give this agent another path"
     assert said in agent.process.log_text()
     code, text = run_leasekeeperd(agent, "-check", "-config", agent.config_file)
-    assert f"is a socket of user {stand.ids.app};" in text, (code, text)
+    assert f"is a socket owned by user {stand.ids.app};" in text, (code, text)
     agent.process = None
 
 
@@ -378,7 +378,7 @@ def test_a_state_of_somebody_else_is_named(stand):
     ran = subprocess.run([os.path.join(bin_dir(), "leasekeeperd"), "-config", agent.config_file], capture_output=True, text=True,
                          check=False, cwd="/", timeout=20, env=base_env())
     assert ran.returncode != 0
-    assert f"belongs to user {stand.ids.agent}, and only that one can start the agent on it" in ran.stdout + ran.stderr
+    assert f"belongs to user {stand.ids.agent}, and only that user can start the agent with it" in ran.stdout + ran.stderr
 
 
 @pytest.mark.fault(26)

@@ -82,7 +82,7 @@ def test_a_program_that_is_never_restarted_keeps_its_login(stand, child):
     agent = child(SERVICE, 'restart_on_secret_changes = "never"')
     old = stand.users()
     rotate(agent)
-    wait_for_line(agent, "goes on with those that it has")
+    wait_for_line(agent, "keeps running with the old values")
     time.sleep(2)  # twice the grace
     assert old < stand.users() and len(lines(agent, "started v-")) == 1
 
@@ -90,7 +90,7 @@ def test_a_program_that_is_never_restarted_keeps_its_login(stand, child):
 def test_a_program_that_ignores_its_signal_is_killed(child):
     agent = child("trap 'echo ignored' USR1; " + SERVICE.partition("; ")[2], 'restart_stop_signal = "SIGUSR1"\n kill_after = "1s"')
     rotate(agent)
-    wait_for_line(agent, "does not end; killing it")
+    wait_for_line(agent, "did not exit in time; killing it")
     wait_for_line(agent, "started v-", 2)
     assert len(lines(agent, "ignored")) == 1 and not lines(agent, "term")
 

@@ -13,27 +13,27 @@ WRONG = {
         (["-config=a.hcl", "b.hcl"], "unexpected argument b.hcl"),
         (["-config", "a.hcl", "-log-level", "loud"], "-log-level takes error, warn, info or debug, not loud"),
         (["-config", "a.hcl", "--log-format=xml"], "-log-format takes standard or json, not xml"),
-        (["-config", "a.hcl", "-check=all"], "-check takes nothing or =syntax, not =all"),
+        (["-config", "a.hcl", "-check=all"], "-check takes no value or =syntax, not =all"),
         (["-config", "a.hcl", "-exit-after-auth=yes"], "unknown option -exit-after-auth=yes"),
         (["-configs", "a.hcl"], "unknown option -configs"),
         (["policy", "-config", "a.hcl", "-check"], "policy takes only -config PATH"),
     ],
     "leasekeeper": [
-        ([], "which command?"),
-        (["frobnicate"], "there is no command frobnicate"),
+        ([], "no command given"),
+        (["frobnicate"], "unknown command frobnicate"),
         (["-sockets"], "unknown option -sockets"),
-        (["-socket"], "-socket takes a PATH"),
-        (["-socket=/" + "a" * 107, "status"], "a socket's path has at most 107 bytes"),
+        (["-socket"], "-socket requires a PATH"),
+        (["-socket=/" + "a" * 107, "status"], "the socket path is longer than 107 bytes"),
         (["status", "db"], "status takes only -json, not db"),
-        (["get"], "get takes NAME"),
-        (["get", "db", "user", "password"], "get takes NAME"),
+        (["get"], "get takes a NAME"),
+        (["get", "db", "user", "password"], "get takes a NAME"),
         (["watch"], "watch takes at least one NAME"),
         (["rotate", "-now"], "rotate takes -no-wait"),
-        (["reload", "db"], "reload takes nothing, not db"),
-        (["health", "db"], "health takes nothing, not db"),
+        (["reload", "db"], "reload takes no arguments, but got db"),
+        (["health", "db"], "health takes no arguments, but got db"),
         (["explain", "-user"], "explain takes -user USER or -pid PID"),
         (["explain", "-user", "root", "-pid", "1"], "explain takes -user USER or -pid PID"),
-        (["exec", "-env-all", "db"], "exec takes -- and a program at its end"),
+        (["exec", "-env-all", "db"], "exec requires -- followed by a program"),
     ],
     "notesd": [
         (["--listen"], "--listen"),
@@ -60,7 +60,7 @@ def test_a_wrong_command_line_is_named(program, words, says):
 def test_without_an_agent_each_command_says_so(words):
     ran = run("leasekeeper", "--socket=/none/such", *words)
     assert (ran.returncode, ran.stdout) == (1, "")
-    assert ran.stderr.startswith("leasekeeper: /none/such: nobody listens there")
+    assert ran.stderr.startswith("leasekeeper: /none/such: nothing is listening on this socket")
 
 
 @pytest.mark.parametrize("program", WRONG)

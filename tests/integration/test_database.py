@@ -68,5 +68,5 @@ def test_the_end_waits_ten_seconds_for_a_request_and_no_longer(stand):
     process.popen.terminate()
     assert process.popen.wait(20) == 0
     assert time.monotonic() - began >= 10
-    assert "connections open: 10 s are over" in process.log_text()
+    assert "connections still open after 10 s" in process.log_text()
     connection.close()

@@ -111,7 +111,7 @@ def test_the_commands_against_a_running_demo_and_ctrl_c(tmp_path):
     try:
         def up():
             assert demo.poll() is None, log.read_text()
-            return "Ctrl-C ends it" in log.read_text()
+            return "Press Ctrl-C to stop" in log.read_text()
         wait_until("the demo to be up", up, 90)
         with a_newer_demo_of_another_clone():
             users = command("db-users")

@@ -152,7 +152,7 @@ def test_rotate_tells_who_has_to_wait(stand, agent):
     again = operator(agent, "rotate", "db")
     assert again.returncode == 1
     assert re.search(r"again in \d+ s", again.stderr), again.stderr
-    assert "db: waits" in again.stdout
+    assert "db: waiting for" in again.stdout
 
 
 def test_reload_and_health_on_the_command_line(stand, agent):

@@ -107,7 +107,7 @@ def test_a_bad_configuration_is_refused_as_a_whole(stand):
         "no_such_key" in reason for reason in agent.status()["health"]["reasons"]), 10, 0.1)
     assert agent.status()["health"]["status"] == "degraded"
     assert agent.health() == 200
-    wait_for_log(agent, "nothing has changed")
+    wait_for_log(agent, "the previous configuration stays in effect")
     assert versions(stand) == before
     assert not made.asked()
     agent.config.secrets = ""
@@ -144,7 +144,7 @@ def test_a_reload_tells_what_waits_for_a_restart(stand):
         assert "listeners" in listeners and "restart" in listeners
         for warning in (vault, listeners):
             wait_for_log(agent, warning)
-        due = {"status": "ok", "reasons": ["restart due: " + vault, "restart due: " + listeners]}  # nothing fails
+        due = {"status": "ok", "reasons": ["restart required: " + vault, "restart required: " + listeners]}  # nothing fails
         assert agent.status()["health"] == due and agent.ask("GET", "/agent/v1/health").json() == due
     told = subprocess.run([os.path.join(bin_dir(), "leasekeeper"), "-socket", agent.socket, "reload"], check=False,
                           capture_output=True, text=True)

@@ -139,7 +139,7 @@ def test_a_second_agent_on_the_same_state_is_refused(stand):
     before, made = versions(stand), Made(stand)
     code, said = run_leasekeeperd(stand.agent)
     assert code == 1
-    assert "another leasekeeperd runs on this state" in said
+    assert "another leasekeeperd is using this state directory" in said
     assert stand.agent.health() == 200
     assert versions(stand) == before
     assert not made.asked()
@@ -225,7 +225,7 @@ def test_a_damaged_file_of_the_state_is_set_aside_alone(stand):
     assert (after["dbinfo"], after["tls"]) == (before["dbinfo"], before["tls"])
     assert (made.logins(), made.leases()) == (0, 1)
     assert os.path.exists(os.path.join(stand.agent.state, "secret-db.json.aside"))
-    wait_for_log(stand.agent, "secret-db.json: damaged; set aside")
+    wait_for_log(stand.agent, "secret-db.json: damaged; moving it to")
 
     with under_load(stand, "tokens-damaged"):
         stand.agent.stop(signal.SIGKILL)
@@ -263,7 +263,7 @@ def test_an_agent_that_cannot_save_says_so_and_does_not_mint(stand):
         wait_until("it in the status", lambda: "cannot be written" in (status_of(agent, "db")["last_error"] or ""), 10)
         health = agent.ask("GET", "/agent/v1/health")
         assert health.status == 200 and health.json()["status"] == "degraded"
-        assert any(reason.startswith("state: it cannot be written") for reason in health.json()["reasons"])
+        assert any(reason.startswith("state: cannot be written") for reason in health.json()["reasons"])
         assert stand.secret("db")["version"] == before["db"]
         assert made.leases() == 0
         os.unlink(filler)

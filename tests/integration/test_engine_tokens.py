@@ -154,7 +154,7 @@ def test_a_token_for_a_few_uses_is_refused_with_a_clear_word(stand):
     agent.start(ready=False)
     wait_until("the refusal in the status", lambda: agent.health() == 503
                and "token_num_uses = 0" in agent.status()["token"]["error"], 10, step=0.1)
-    assert "10 times only" in agent.status()["token"]["error"]
+    assert "limited to 10 uses" in agent.status()["token"]["error"]
     assert (made.logins(), made.leases()) == (1, 0)
 
 
@@ -240,7 +240,7 @@ def test_a_swapped_wrapping_token_is_not_unwrapped_and_what_is_kept_stays_good(s
     old, made = accessor(stand), Made(stand)
     other = stand.vault.call("GET", stand.names.kv1_path, headers={"X-Vault-Wrap-TTL": "60s"})["wrap_info"]["token"]
     put_file(stand.agent, "secret-id", other)
-    wait_for_log(stand.agent, "may have been swapped; not unwrapped")
+    wait_for_log(stand.agent, "may have been substituted; it was not unwrapped")
     assert stand.vault.with_token(other).raw("POST", "sys/wrapping/unwrap")[0] == 200
     assert stand.agent.status()["token"]["login_refusals"] == 0
     stand.vault.write("auth/token/revoke-accessor", {"accessor": old})

@@ -170,7 +170,7 @@ def test_exec_starts_nothing_with_a_secret_that_is_forbidden(shell):
     ids = shell.stand.ids
     process = shell.start("leasekeeper exec -env-all db -- echo started", ids.prefix(ids.stranger, [ids.app_group]))
     assert process.popen.wait(20) == 1
-    assert process.log_text() == "leasekeeper: db: permission denied; nothing is started\n"
+    assert process.log_text() == "leasekeeper: db: permission denied; the program was not started\n"
 
 
 @pytest.mark.root

@@ -143,7 +143,7 @@ def test_a_mint_that_cannot_be_used_changes_nothing(scene):
 def test_a_mint_that_breaks_on_the_wire_changes_nothing(scene):
     """And no path that breaks makes the whole Vault pass for away."""
     mint_badly(scene, BAD_WIRE, recovers=True)
-    assert "answers again" not in scene.agent.process.log_text()
+    assert "is available again" not in scene.agent.process.log_text()
 
 
 @scene_of
@@ -219,7 +219,7 @@ def test_a_redirect_is_not_followed(scene):
     still_there(scene, before, contents)
     scene.vault.script("auth/approle/login", forever({**away, "status": 307}))
     scene.model.revoke_all_tokens()
-    scene.wait_log("login to Vault (approle): refused or failed: Vault sends us on to", 15)
+    scene.wait_log("login to Vault (approle): the login request failed: Vault redirects to", 15)
     assert elsewhere.connects == 0
 
 
@@ -256,7 +256,7 @@ def test_rotate_while_vault_is_sealed_says_that_it_waits(scene):
     assert answer.json()["rotating"] == [] and {w["name"] for w in answer.json()["waiting"]} == {"db", "info"}
     said = subprocess.run([os.path.join(bin_dir(), "leasekeeper"), "-socket", scene.agent.socket, "rotate", "db"],
                           capture_output=True, text=True, check=False, timeout=20)
-    assert said.returncode == 1 and "db: waits for Vault" in said.stdout, said
+    assert said.returncode == 1 and "db: waiting for Vault" in said.stdout, said
     scene.vault.unseal()
     scene.wait_other("db", before)
 
@@ -300,7 +300,7 @@ def test_what_the_policy_forbids_to_all_is_said_once_a_token(scene):
     scene.vault.wait_for("sys/leases/revoke", 20, 15)
 
     def said(path):
-        return scene.agent.process.log_text().count(f"the policy forbids {path}: ")
+        return scene.agent.process.log_text().count(f"the policy forbids {path}, ")
     assert (said("sys/leases/lookup"), said("sys/leases/revoke")) == (1, 1)
     before = scene.versions()
     wait_until("another token", lambda: scene.count("auth/approle/login") >= 2, 20, 0.1)
@@ -324,7 +324,7 @@ def test_one_path_that_always_resets_is_no_outage(scene):
     assert 2 <= tries <= 6 + (time.monotonic() - began) / 1.5
     assert scene.count("sys/health") <= scene.count("kv/notes/dbinfo")
     assert scene.status_of("db")["state"] == "valid" and scene.health()["status"] == "degraded"
-    assert "answers again" not in scene.agent.process.log_text()
+    assert "is available again" not in scene.agent.process.log_text()
     scene.vault.script("kv/notes/dbinfo", [])
     scene.wait_other("odd", 0, 20)
 

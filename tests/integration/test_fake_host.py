@@ -366,7 +366,7 @@ def test_the_state_of_another_boot_is_not_trusted(scene):
     scene.agent.stop()
     change_state(scene, lambda content: content.update(boot_id="00000000-0000-0000-0000-000000000000"))
     scene.relaunch()
-    scene.wait_log("made before this boot")
+    scene.wait_log("written before the last reboot")
     assert scene.versions()["db"] > before
     assert scene.count("auth/approle/login") == 2 and scene.model.counts["mint"] == 2
 
@@ -462,7 +462,7 @@ def test_the_wall_clock_is_set(scene):
             asked = scene.count("sys/leases/lookup")
             clock.set(seconds)
             scene.vault.wait_for("sys/leases/lookup", asked + 1, 10)
-            text = f"the wall clock was set by {seconds - (3600 if number else 0)} s"
+            text = f"the wall clock jumped by {seconds - (3600 if number else 0)} s"
             assert text in re.sub(r"by (-?\d+) s", lambda m: f"by {round(int(m[1]), -1)} s", scene.agent.process.log_text())
             passed(0.5)
             assert scene.versions() == before and scene.count("sys/leases/lookup") == asked + 1

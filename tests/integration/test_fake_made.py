@@ -1,4 +1,4 @@
-"""What an answer made at Vault is ours, also where the answer cannot be used: it is revoked before the next try."""
+"""What an answer made at Vault is ours, also where the response cannot be used: it is revoked before the next try."""
 
 import os
 import sys

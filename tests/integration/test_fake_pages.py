@@ -53,7 +53,7 @@ def test_pages_in_front_of_vault_cost_no_login_and_no_lease(scene):
         scene.wait_good(BACK_SECONDS)
     assert scene.count("auth/approle/login") == logins
     assert scene.model.counts["mint"] == mints
-    assert "not Vault's own" in scene.agent.process.log_text()
+    assert "not from Vault" in scene.agent.process.log_text()
 
 
 @scene_of

@@ -53,9 +53,9 @@ def bad_answers(scene):
     of_ca, ca_key = scene.vault.authority.make_for("notes.localhost", stamp(-1), stamp(1), "basicConstraints=CA:TRUE")
     return {
         "other-key": (with_data(private_key=other_key), "does not belong"),
-        "no-intermediate": (with_data(issuing_ca=foreign_ca, ca_chain=[foreign_ca]), "has issued it"),
-        "ended": (with_data(certificate=ended, private_key=ended_key), "ended already"),
-        "of-a-ca": (with_data(certificate=of_ca, private_key=ca_key), "certificate of a CA"),
+        "no-intermediate": (with_data(issuing_ca=foreign_ca, ca_chain=[foreign_ca]), "was not issued by any"),
+        "ended": (with_data(certificate=ended, private_key=ended_key), "already expired"),
+        "of-a-ca": (with_data(certificate=of_ca, private_key=ca_key), "is a CA certificate"),
         "no-certificate": (with_data(certificate=None), ""),
         "no-key": (with_data(private_key=None), "no private key"),
         "empty": (with_data(certificate=""), ""),
@@ -126,8 +126,8 @@ def test_a_certificate_of_tomorrow_is_published_with_a_warning(scene):
     scene.vault.script("pki/issue/later", [with_data(certificate=later, private_key=key)])
     scene.start(certificate("later", "pki/issue/later"))
     assert scene.data("later")["data"]["certificate"] == later
-    scene.wait_log("later: the certificate begins in the future: is a clock wrong?")
-    scene.wait_log("later: the certificate does not hold the name notes.localhost")
+    scene.wait_log("later: the certificate is not valid yet; check the clocks of this host and Vault")
+    scene.wait_log("later: the certificate does not contain the requested name notes.localhost")
 
 
 def start_with_a_held_key(scene, bits):

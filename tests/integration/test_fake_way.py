@@ -48,7 +48,7 @@ def test_a_read_follows_one_redirect_within_its_node(scene):
     scene.vault.script("kv/notes/further", forever(to("kv/notes/twice")))
     scene.start(secret("moved", "kv/notes/moved"), secret("far", "kv/notes/far", "required = false"))
     assert scene.data("moved")["data"] == {"value": "found"}
-    scene.wait_status("far", "an error", lambda s: "sends us on" in (s["last_error"] or ""))
+    scene.wait_status("far", "an error", lambda s: "Vault redirects to" in (s["last_error"] or ""))
     assert not scene.vault.requests("kv/notes/twice")
 
 

@@ -174,7 +174,7 @@ def test_a_mint_is_not_sent_twice_for_a_connection_that_dies(scene):
     before = scene.versions()["db"]
     scene.vault.script("database/creds/db", [{"raw": ""}])
     scene.rotate("db")
-    scene.wait_log("db: minting failed")
+    scene.wait_log("db: requesting a new version failed")
     scene.wait_other("db", before)
 
 
@@ -330,7 +330,7 @@ def test_a_standby_and_a_sealed_vault(scene):
     scene.vault.script("sys/leases/renew", [{"reset": "request", "times": 2}])
     scene.vault.wait_for("sys/leases/renew", 3, 25)  # stale in between, for a second or two: other tests look at that
     scene.wait_status("db", "valid", lambda s: s["state"] == "valid")
-    assert scene.count("sys/health") >= 1 and "answers again" not in scene.agent.process.log_text()
+    assert scene.count("sys/health") >= 1 and "is available again" not in scene.agent.process.log_text()
     scene.vault.script("sys/health", [])
     scene.vault.seal()
     scene.vault.wait_for("sys/health", scene.count("sys/health") + 2, 20)

@@ -147,7 +147,7 @@ def test_an_agent_that_hangs_is_missed_in_time(stand):
             wait_until("its silence to be noticed", lambda: "notesd_agent_connected 0\n" in stand.app.metrics(), 70, 0.5)
             ready = stand.app.ask("GET", "/readyz")
             assert ready.status == 200 and "agent: not connected since" in ready.text
-            wait_until("the warning", lambda: "agent: away for" in stand.app.process.log_text(), 60, 0.5)
+            wait_until("the warning", lambda: "agent: unreachable for" in stand.app.process.log_text(), 60, 0.5)
         finally:
             stand.agent.process.send(signal.SIGCONT)
         wait_until("the agent", lambda: "notesd_agent_connected 1\n" in stand.app.metrics(), 20)

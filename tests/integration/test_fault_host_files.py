@@ -39,7 +39,7 @@ def read_only(folder):
 
 def expect_alarm(scene, reason):
     """In health and log."""
-    wait_until("the alarm", lambda: "state: it cannot be written" in str(scene.health()["reasons"]), 10, 0.05)
+    wait_until("the alarm", lambda: "state: cannot be written" in str(scene.health()["reasons"]), 10, 0.05)
     scene.wait_log(f"the state cannot be written: {reason}")
 
 

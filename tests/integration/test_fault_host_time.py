@@ -62,7 +62,7 @@ def test_an_agent_that_slept_for_two_hours(scene):
     assert max(first[:len(short)]) < sorted(first[len(short):])[-10], "what had ended did not go first"
     now = scene.versions()
     assert all(now[name] == before[name] for name in long)
-    assert scene.count("auth/approle/login") == 1 and "the wall clock was set" not in scene.agent.process.log_text()
+    assert scene.count("auth/approle/login") == 1 and "the wall clock jumped" not in scene.agent.process.log_text()
     scene.wait_good()
 
 
@@ -104,7 +104,7 @@ def test_a_second_sighup_amid_the_first(stand):
         wait_for_other_version(stand, before["db"])
         put_file(agent, "agent.hcl", "secret {\n")
         agent.process.send(signal.SIGHUP)
-        wait_for_log(agent, "nothing has changed")
+        wait_for_log(agent, "the previous configuration stays in effect")
         end = time.monotonic() + 5
         while time.monotonic() < end or len(stand.users()) > 1:
             most = max(most, len(stand.users()))

@@ -166,7 +166,7 @@ def test_what_docker_cannot_read_is_refused_by_name(wall):
     wall.add("odd", f"{wall.mount}/data/odd", ("odd.env", 'format = "docker-env"'))
     wall.agent.start(ready=False)
     reasons = wall.agent.process.wait_for("the word of it", lambda: [
-        line for line in wall.agent.process.log_text().splitlines() if "KEY holds a line end" in line])
+        line for line in wall.agent.process.log_text().splitlines() if "KEY contains a line break" in line])
     assert "docker" in reasons[0] and not os.path.exists(wall.path("odd.env"))
 
 

@@ -133,7 +133,7 @@ def test_a_restart_repeats_only_the_hook_that_was_cut_off(stand):
     agent.config.db_extra = shell("on_change", f"echo begun >>{log}; while test -e {slow}; do sleep 0.1; done; echo done >>{log}")
     agent.start()
     wait_until("the first hook", lambda: lines(log) == ["begun", "done"])
-    wait_for_log(agent, '" is done')  # the agent may hear of it later than we
+    wait_for_log(agent, '" succeeded')  # the agent may hear of it later than we
     agent.stop()
     relaunch(agent)
 

@@ -432,7 +432,7 @@ def test_connections_leave_descriptors_for_the_rest(tmp_path):
             s.close()
         process.terminate()
         assert process.wait(15) == 0
-    assert "--max-connections: 200 is taken" in (tmp_path / "log").read_text("utf-8")
+    assert "--max-connections: lowered to 200" in (tmp_path / "log").read_text("utf-8")
 
 
 def test_at_the_limit_of_connections_the_longest_idle_one_goes(stand):

@@ -319,9 +319,9 @@ def test_an_agent_that_is_away_is_missed_aloud_and_does_no_harm(stand):
     assert body["agent"] == "not connected"
     assert abs(time.time() - unix_time(body["agent_since"])) < 10
     assert any(reason.startswith(f"agent: not connected since {body['agent_since']}") for reason in body["reasons"])
-    wait_until("the warning", lambda: "agent: away for" in app.process.log_text(), 25, step=0.2)
-    warning = next(line for line in app.process.log_text().splitlines() if "agent: away for" in line)
-    away, left = (int(warning.split(word)[1].split(" s")[0]) for word in ("away for ", ", in "))
+    wait_until("the warning", lambda: "agent: unreachable for" in app.process.log_text(), 25, step=0.2)
+    warning = next(line for line in app.process.log_text().splitlines() if "agent: unreachable for" in line)
+    away, left = (int(warning.split(word)[1].split(" s")[0]) for word in ("unreachable for ", ", in "))
     assert abs(away - left) <= 3, warning
     app.add("without an agent")
     stand.agent.launch()

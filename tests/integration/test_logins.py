@@ -189,12 +189,12 @@ def test_cert_that_ends(stand):
     agent.launch()
     agent.wait_ready(10)
     first = accessor(stand)
-    wait_until("the word of it", lambda: "put its successor there" in agent.ask("GET", "/agent/v1/health").text, 15, 0.1)
+    wait_until("the word of it", lambda: "put a new certificate there" in agent.ask("GET", "/agent/v1/health").text, 15, 0.1)
     assert accessor(stand) == first and agent.health() == 200 and logins(made, method) == 1
     method.put(agent, method.good())
     wait_until("another token", lambda: accessor(stand) != first, 5, 0.05)
     wait_until("the old one to be gone", lambda: not token_lives(stand, first), 15, 0.1)
-    assert "successor" not in agent.ask("GET", "/agent/v1/health").text
+    assert "put a new certificate there" not in agent.ask("GET", "/agent/v1/health").text
     assert logins(made, method) == 2
 
 

@@ -75,10 +75,10 @@ def test_rotate_that_leaves_something_waiting_is_no_success(stand, agent):
     before = agent.versions()
     again = rotate(stand)
     assert again.returncode == 1
-    assert again.stderr == "leasekeeper: not all are replaced yet: 2 must wait\n"
-    until = r"until \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ \(\d+ s\); then it is replaced by itself$"
-    assert re.search(r"^db: waits for the version before, which is held by \d+/slow, " + until, again.stdout, re.M)
-    assert re.search(r"^tls: waits for the mint budget of its path, " + until, again.stdout, re.M)
+    assert again.stderr == "leasekeeper: not all secrets are rotated yet: 2 must wait\n"
+    until = r"until \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ \(\d+ s\); it will then be rotated automatically$"
+    assert re.search(r"^db: waiting for the release of the previous version, held by \d+/slow, " + until, again.stdout, re.M)
+    assert re.search(r"^tls: waiting for the rate limit of its path \(mint_burst\), " + until, again.stdout, re.M)
     assert re.search(r"^dbinfo: version \d+$", again.stdout, re.M)
     assert rotate(stand, "-no-wait").returncode == 0
     assert agent.versions() == before

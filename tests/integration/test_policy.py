@@ -154,4 +154,4 @@ template {
   destination = "/run/web.conf"
 }
 """)
-    assert '# /run/web.conf:2: the path of "secret" is put together' in policy_of(path)
+    assert '# /run/web.conf:2: the path of "secret" is computed' in policy_of(path)

@@ -290,7 +290,7 @@ def test_no_template_reads_the_state(run):
     agent = run(template("stolen", '{{ file "@DIR@/run/state/tokens.json" }}') + template("good", "x")
                 + "template_config {\n exit_on_retry_failure = false\n}\n")
     agent.wait_for("good")
-    wait_until("the refusal", lambda: "given to nobody" in agent.log())
+    wait_until("the refusal", lambda: "templates may not access" in agent.log())
     assert agent.read("stolen") is None
 
 
@@ -378,18 +378,18 @@ def test_no_spelling_of_a_path_gives_or_revokes_the_agents_token(run, servers):
     asks = [f'(print "{mount}/lookup-self")' for mount in ("auth//token", "kv1/../auth/token", "below/auth/token")]
     asks += ['"below/auth/token/renew-self" "increment=1h"']
     agent = run(ONCE + "".join(template(i, "{{ (secret %s).Data }}" % ask, "required = false") for i, ask in enumerate(asks))).ended()
-    assert not agent.out() and "revoked" not in agent.log()
-    assert len(set(re.findall(r"(\S+-self)(?:\S*: .*| )gives a token", agent.log()))) == len(asks), agent.log()
+    assert not agent.out() and "revoking that token" not in agent.log()
+    assert len(set(re.findall(r"(\S+-self)(?:\S*: .*| )returns a Vault token", agent.log()))) == len(asks), agent.log()
 
 
 def test_a_template_that_renews_a_token_is_refused(run):
     agent = run(ONCE + template("a", '{{ secret "auth/token/renew" "token=x" }}', "required = false"))
-    assert agent.process.wait(60) != 0 and "gives a token" in agent.log()
+    assert agent.process.wait(60) != 0 and "returns a Vault token" in agent.log()
 
 
 def test_no_write_is_sent_without_an_argument_that_is_no_text(run):
     agent = run(ONCE + template("a", '{{ secret "kv1/binary" (print "a=" (base64Decode "/w==")) "b=1" }}')).ended(1)
-    assert "no UTF-8" in agent.log()
+    assert "not valid UTF-8" in agent.log()
 
 
 def test_no_write_is_sent_without_arguments_that_are_too_long(run):
@@ -507,7 +507,7 @@ def test_a_command_is_told_the_way_to_vault(run):
 
 def test_log_file_may_be_a_folder_and_log_keys_empty(run):
     agent = run(ONCE + 'log_file = "@DIR@/out/"  log_level = ""  log_format = ""\n' + template("a", "x")).ended()
-    assert "is written" in agent.read("leasekeeperd.log")
+    assert " rendered" in agent.read("leasekeeperd.log")
 
 
 @pytest.mark.root

@@ -112,7 +112,7 @@ def test_nothing_written_is_nothing_or_content_as_the_mount_has_it(scene):
     scene.vault.script("kv2/data/odd", forever({"body": {"request_id": "r", "lease_id": "", "data": content}}))
     scene.start(secret("one", "kv/odd"), secret("two", "kv2/data/odd", "required = false"))
     assert scene.data("one")["data"] == content
-    scene.wait_status("two", "an error", lambda s: "holds nothing" in (s["last_error"] or ""))
+    scene.wait_status("two", "an error", lambda s: "has no data" in (s["last_error"] or ""))
     assert scene.read("two").status == 503
 
 
@@ -240,4 +240,4 @@ def test_a_404_under_a_hidden_mount_names_the_likely_path(scene):
     scene.vault.script("sys/internal/ui/mounts/*", forever({"status": 403, "body": {"errors": ["preflight"]}}))
     scene.vault.script("kv2/a", forever({"status": 404, "body": {"errors": []}}))
     scene.start(secret("short", "kv2/a", "required = false"), secret("db"))
-    wait_until("the hint", lambda: "it is kv2/data/a" in scene.agent.process.log_text())
+    wait_until("the hint", lambda: "the path is kv2/data/a" in scene.agent.process.log_text())

@@ -120,7 +120,7 @@ def test_check_reports_bad_and_ignored_variables(scene):
     assert_refused(scene, "are reserved", VAULT_HEADERS='{"x-vault-token": "t"}')
     assert_refused(scene, "not a string", VAULT_HEADERS='{"A": 1}')
     assert_refused(scene, "control character", VAULT_HEADERS='{"A": "b\\r\\nC: d"}')
-    assert_refused(scene, "VAULT_CACERT_BYTES: CA certificate text: holds no PEM", VAULT_CACERT_BYTES="/etc/ca.pem")
+    assert_refused(scene, "VAULT_CACERT_BYTES: CA certificate text: contains no PEM", VAULT_CACERT_BYTES="/etc/ca.pem")
     code, output = check(scene, VAULT_MAX_RETRIES="3", VAULT_SERVICE_HOST="10.0.0.1")
     assert code == 0 and "VAULT_MAX_RETRIES is ignored" in output and "VAULT_SERVICE_HOST" not in output
 

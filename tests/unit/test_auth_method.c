@@ -339,7 +339,7 @@ static void a_successor_is_used_from_the_last_third_on(void **state)
                         clock_realtime_usec() + (uint64_t)(2.01 * 86400e6));
         o = look(s, used, 2.1);
         assert_false(o.is_outdated);
-        assert_non_null(strstr(o.trouble, "put its successor there"));
+        assert_non_null(strstr(o.trouble, "put a new certificate there"));
         mem_free(o.trouble);
         make_pair(s, 2); /* another one, which ends sooner */
         assert_int_equal(read_file(s, ""), 1);

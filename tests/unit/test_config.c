@@ -349,7 +349,7 @@ static void a_missing_file_is_a_finding(void **state)
         assert_int_equal(f.len, 3);
         assert_string_equal(f.items[0].text,
                             DIR_NAME "/not-there.hcl:1: reading the configuration failed: No such file or directory; "
-                                     "correct the path, or its rights");
+                                     "correct the path or its permissions");
         config_findings_done(&f);
         assert_null(config_load(NULL, 0, CONFIG_SYNTAX, &f));
         assert_int_equal(f.len, 1);
@@ -569,9 +569,9 @@ static void users_and_groups_must_exist(void **state)
         assert_null(load_text(s->memory, CONFIG_FULL, &f, text));
         assert_int_equal(f.len, 2);
         assert_non_null(strstr(f.items[0].text,
-                               "agent.hcl:2: there is no group \"no-such-group\"; create it, or write its number"));
+                               "agent.hcl:2: unknown group \"no-such-group\"; create it, or use its numeric ID"));
         assert_non_null(strstr(f.items[1].text,
-                               "agent.hcl:3: there is no user \"no-such-user\"; create it, or write its number"));
+                               "agent.hcl:3: unknown user \"no-such-user\"; create it, or use its numeric ID"));
         config_findings_done(&f);
 
         c = load_text(s->memory, CONFIG_SYNTAX, &f, text);
@@ -627,7 +627,7 @@ static void disk_is_refused_unless_allowed(void **state)
         assert_int_equal(f.len, 2);
         assert_non_null(strstr(f.items[0].text, "agent.hcl:3: file \""));
         assert_non_null(strstr(f.items[0].text,
-                               "does not lie on tmpfs or ramfs; move it below /run, or set allow_disk = true in it"));
+                               "is not on tmpfs or ramfs; move it below /run, or set allow_disk = true in its block"));
         assert_non_null(strstr(f.items[1].text, "agent.hcl:7: state_dir "));
         config_findings_done(&f);
         config_free(load_text(s->memory, CONFIG_SYNTAX, &f, text));
@@ -747,20 +747,21 @@ static void a_socket_can_be_made(void **state)
         write_file(s->memory, "token", "x", 0400);
         write_file(s->memory, "text", "x", 0400);
         accepts(s, "@/state", "listener \"unix\" { address = \"@/a.sock\" }");
-        refuses(s, "@/state", "listener \"unix\" { address = \"@/none/a.sock\" }", "No such file or directory; make");
+        refuses(s, "@/state", "listener \"unix\" { address = \"@/none/a.sock\" }", "No such file or directory; create");
         accepts(s, "@/new/state", "listener \"unix\" { address = \"@/new/a.sock\" }"); /* made with state_dir */
-        refuses(s, "@/state", "listener \"unix\" { address = \"/proc/a.sock\" }", "no socket can be made in /proc: ");
-        refuses(s, "@/state", "listener \"unix\" { address = \"@/text\" }", "is no socket; remove it");
+        refuses(s, "@/state", "listener \"unix\" { address = \"/proc/a.sock\" }",
+                "the socket cannot be created in /proc: ");
+        refuses(s, "@/state", "listener \"unix\" { address = \"@/text\" }", "is not a socket; remove it");
         refuses(s, "@/state", "listener \"unix\" { address = \"@/a.sock\" socket_group = 0 }",
-                "agent.hcl:3: the agent may not give its socket to group 0; ");
-        refuses(s, "@/state", "listener \"unix\" { address = \"@/a.sock\" socket_user = 0 }", "to user 0; ");
+                "agent.hcl:3: the agent may not change its socket's group to 0; ");
+        refuses(s, "@/state", "listener \"unix\" { address = \"@/a.sock\" socket_user = 0 }", "owner to 0; ");
         assert_int_equal(unixsock_listen(path, 0600, (gid_t)-1, 1, &fd), 0);
         accepts(s, "@/state", "listener \"unix\" { address = \"@/a.sock\" }"); /* that of the agent that runs */
-        refuses(s, "@/state", "listener \"unix\" { address = \"@/a.sock\" socket_group = 0 }", "to group 0; ");
+        refuses(s, "@/state", "listener \"unix\" { address = \"@/a.sock\" socket_group = 0 }", "group to 0; ");
         close(fd);
         assert_int_equal(chmod(s->memory, 0777), 0);
         assert_int_equal(unlink(path), 0);
-        refuses(s, "@/state", "listener \"unix\" { address = \"@/a.sock\" }", "anybody may replace the socket in ");
+        refuses(s, "@/state", "listener \"unix\" { address = \"@/a.sock\" }", "any user can replace the socket in ");
 }
 
 static void handed_over_sockets_are_the_service_managers(void **state)
@@ -786,13 +787,13 @@ static void a_state_dir_is_the_agents_own(void **state)
         write_file(s->memory, "token", "x", 0400);
         write_file(s->memory, "text", "x", 0400);
         accepts(s, "@/a/b/state", "");
-        refuses(s, "@/text", "", "text is no folder; remove what is there");
+        refuses(s, "@/text", "", "text is not a directory; remove the file that is there");
         if (is_root)
                 refuses(s, "@/folder", "", "belongs to user 0; ");
         assert_int_equal(rmdir(folder), 0);
         assert_int_equal(mkdir(folder, 0500), 0);
         accepts(s, "@/folder", "");
-        refuses(s, "@/folder/a/state", "", "cannot be made in ");
+        refuses(s, "@/folder/a/state", "", "cannot be created in ");
         if (is_root) { /* and root, who looks on behalf of the agent, is told */
                 assert_int_equal(setresuid(0, 0, 0), 0);
                 config_free(load_text(s->memory, CONFIG_FULL, &f, text));
@@ -813,7 +814,7 @@ static void many_findings_end_somewhere(void **state)
                 buf_printf(&b, "\"line\\nbreak%d\" = 1\n", i);
         assert_null(load_text(s->memory, CONFIG_SYNTAX, &f, buf_text(&b)));
         assert_int_equal(f.len, 201);
-        assert_non_null(strstr(f.items[200].text, "too many findings"));
+        assert_non_null(strstr(f.items[200].text, "too many errors and warnings"));
         for (size_t i = 0; i < f.len; i++)
                 assert_null(strchr(f.items[i].text, '\n'));
         config_findings_done(&f);

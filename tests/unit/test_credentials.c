@@ -399,7 +399,7 @@ static void a_refusal_is_told_in_the_agents_words_and_tried_again(void **state)
 
         s->watch_answer =
                 "HTTP/1.1 403 Forbidden\r\nContent-Length: 36\r\n\r\n{\"errors\":[\"db: permission denied\"]}";
-        until_told(s, "no connection: the agent answers 403: db: permission denied;");
+        until_told(s, "no connection: the agent returned HTTP status 403: db: permission denied;");
         s->watch_answer = NULL;
         until_told(s, "connected;");
         /* Tried more than once, told once. */

@@ -136,12 +136,13 @@ static void refusals_are_said_in_one_line(void **state)
 
         assert_run(w, get_all, "no/such", CTL_FAILED, "", "leasekeeper: no/such: permission denied\n");
         world_add(w, "db", "database/creds/notes", getuid());
-        assert_run(w, get_all, "db", CTL_FAILED, "", "leasekeeper: db: nothing valid to give: not fetched yet\n");
+        assert_run(w, get_all, "db", CTL_FAILED, "",
+                   "leasekeeper: db: no valid version is available: not fetched yet\n");
         world_stop(w);
-        nobody =
-                mem_printf("leasekeeper: %s: nobody listens there; is leasekeeperd running? -socket PATH names another "
-                           "socket\n",
-                           w->path);
+        nobody = mem_printf("leasekeeper: %s: nothing is listening on this socket; is leasekeeperd running? Use "
+                            "-socket PATH for another "
+                            "socket\n",
+                            w->path);
         assert_run(w, get_all, "db", CTL_FAILED, "", nobody);
         world_start(w);
 }
@@ -253,19 +254,20 @@ static void rotate_names_what_has_to_wait(void **state)
         w->waiting = "tls";
         set_two(w, 7, "wait for the mint budget", NULL);
         begin(w, &r, rotate, NULL);
-        wait_for_text(w, &r, "tls: waits for the mint budget of its path, until 20");
+        wait_for_text(w, &r, "tls: waiting for the rate limit of its path (mint_burst), until 20");
         set_two(w, 8, "wait for the mint budget", NULL);
         finish(w, &r);
         assert_int_equal(r.code, CTL_FAILED);
-        assert_non_null(strstr(buf_text(&r.text[0]), "Z (90 s); then it is replaced by itself\n"));
+        assert_non_null(strstr(buf_text(&r.text[0]), "Z (90 s); it will then be rotated automatically\n"));
         assert_non_null(strstr(buf_text(&r.text[0]), "db: version 8\n"));
-        assert_string_equal(buf_text(&r.text[1]), "leasekeeper: not all are replaced yet: 1 must wait\n");
+        assert_string_equal(buf_text(&r.text[1]), "leasekeeper: not all secrets are rotated yet: 1 must wait\n");
         run_done(&r);
         set_two(w, 8, "revoke", "1000/app");
         begin(w, &r, rotate_no_wait, NULL);
         finish(w, &r);
         assert_int_equal(r.code, CTL_DONE);
-        assert_non_null(strstr(buf_text(&r.text[0]), "tls: waits for the version before, which is held by 1000/app, "));
+        assert_non_null(strstr(buf_text(&r.text[0]),
+                               "tls: waiting for the release of the previous version, held by 1000/app, "));
         run_done(&r);
 }
 
@@ -275,12 +277,12 @@ static void rotate_tells_what_is_waited_for(void **state)
                 const char *status, *text;
         } cases[] = {
                 {"{}", "its turn"},
-                {"{\"last_error\":\"Vault is sealed\"}", "the next try, after: Vault is sealed"},
-                {"{\"next_action\":\"wait for Vault\"}", "Vault to answer"},
-                {"{\"next_action\":\"wait for Vault\",\"last_error\":\"timeout\"}", "Vault, after: timeout"},
-                {"{\"state\":\"replacing\"}", "the version before to go"},
+                {"{\"last_error\":\"Vault is sealed\"}", "the next attempt (last error: Vault is sealed)"},
+                {"{\"next_action\":\"wait for Vault\"}", "Vault to respond"},
+                {"{\"next_action\":\"wait for Vault\",\"last_error\":\"timeout\"}", "Vault (last error: timeout)"},
+                {"{\"state\":\"replacing\"}", "the previous version to be retired"},
                 {"{\"state\":\"replacing\",\"held_by\":[\"1/a\",\"2/b\",\"3/c\"]}",
-                 "the version before, which is held by 1/a and 2 more"},
+                 "the release of the previous version, held by 1/a and 2 more"},
         };
         struct world *w = *state;
 
@@ -288,7 +290,7 @@ static void rotate_tells_what_is_waited_for(void **state)
         world_add(w, "tls", "pki/sign/notes", getuid());
         w->waiting = "tls";
         for (size_t i = 0; i < array_len(cases); i++) {
-                cleanup_free char *expected = mem_printf("tls: waits for %s, until 20", cases[i].text);
+                cleanup_free char *expected = mem_printf("tls: waiting for %s, until 20", cases[i].text);
                 char error[64];
                 json_t *tls = json_read(cases[i].status, strlen(cases[i].status), error, sizeof(error));
                 struct run r;
@@ -313,7 +315,7 @@ static void rotate_that_cannot_says_when(void **state)
         assert_run(w, rotate_no_wait, NULL, CTL_DONE, "", "");
         assert_string_equal(w->rotated, "");
         w->rotate_status = 429;
-        assert_run(w, rotate, NULL, CTL_FAILED, NULL, "leasekeeper: nothing can be replaced now; again in 3 s\n");
+        assert_run(w, rotate, NULL, CTL_FAILED, NULL, "leasekeeper: nothing can be rotated now; try again in 3 s\n");
         assert_run(w, rotate, "none", CTL_FAILED, "", "leasekeeper: none: no such secret\n");
 }
 

@@ -84,20 +84,20 @@ static void options_are_read(void **state)
 static void wrong_options_are_named(void **state)
 {
         (void)state;
-        assert_refused("exec takes at least one -env or -env-all", "--", "ls");
-        assert_refused("exec takes -- and a program at its end", "-env-all", "db");
-        assert_refused("exec takes -- and a program at its end", "-env-all", "db", "--");
-        assert_refused("exec has no option ls; -- stands before the program", "-env-all", "db", "ls");
-        assert_refused("exec has no option -envy; -- stands before the program", "-envy", "db", "--", "ls");
+        assert_refused("exec requires at least one -env or -env-all", "--", "ls");
+        assert_refused("exec requires -- followed by a program", "-env-all", "db");
+        assert_refused("exec requires -- followed by a program", "-env-all", "db", "--");
+        assert_refused("exec has no option ls; put -- before the program", "-env-all", "db", "ls");
+        assert_refused("exec has no option -envy; put -- before the program", "-envy", "db", "--", "ls");
         assert_refused("-env takes NAME=SECRET.FIELD, not A=db", "-env", "A=db", "--", "ls");
         assert_refused("-env takes NAME=SECRET.FIELD, not db.user", "-env", "db.user", "--", "ls");
-        assert_refused("\"1A\" cannot be the name of a variable", "-env", "1A=db.user", "--", "ls");
+        assert_refused("\"1A\" is not a valid variable name", "-env", "1A=db.user", "--", "ls");
         assert_refused("-env-all takes the name of a secret, not a b", "-env-all", "a b", "--", "ls");
-        assert_refused("there is no signal NONE", "-on-change", "signal:NONE", "--", "ls");
+        assert_refused("unknown signal NONE", "-on-change", "signal:NONE", "--", "ls");
         assert_refused("-on-change takes restart, signal:NAME or ignore, not reload", "-on-change", "reload", "--",
                        "ls");
-        assert_refused("-kill-after takes a duration as 30s, not soon", "-kill-after", "soon", "--", "ls");
-        assert_refused("-env takes a value", "-env");
+        assert_refused("-kill-after takes a duration such as 30s, not soon", "-kill-after", "soon", "--", "ls");
+        assert_refused("-env requires a value", "-env");
 }
 
 /* --- variables --- */
@@ -156,13 +156,14 @@ static void what_does_not_fit_an_environment_is_refused(void **state)
         (void)state;
         assert_int_equal(READ(&o, &error, "-env-all", "a", "-env", "B=b.x", "-env-all", "c", "--", "ls"), 0);
         env = exec_env_new(&o);
-        take(env, "a", "{\"x\":\"1\\u00002\"}", "the value of X holds a NUL character, which no environment can");
-        take(env, "a", "{\"x-y\":\"1\",\"x_y\":\"2\"}", "the variable X_Y would be given twice");
+        take(env, "a", "{\"x\":\"1\\u00002\"}",
+             "the value of X contains a NUL character, which an environment variable cannot hold");
+        take(env, "a", "{\"x-y\":\"1\",\"x_y\":\"2\"}", "the variable X_Y would be set twice");
         take(env, "b", "{\"y\":\"1\"}", "there is no field x");
         assert_false(exec_env_has_news(env));
         take(env, "a", "{\"x\":\"two\\nlines\"}", NULL);
         take(env, "b", "{\"x\":\"1\"}", NULL);
-        take(env, "c", "{\"b\":\"1\"}", "the variable B would come from b, too");
+        take(env, "c", "{\"b\":\"1\"}", "the variable B would also be set by b");
         assert_false(exec_env_is_whole(env));
         take(env, "c", "{}", NULL);
         assert_true(exec_env_is_whole(env));
@@ -290,15 +291,15 @@ static void without_its_right_or_its_field_nothing_is_started(void **state)
 
         add_db(w);
         world_add(w, "other", "kv/other", NOBODY);
-        assert_exec(w, CTL_FAILED, "", "leasekeeper: other: permission denied; nothing is started\n", "-env-all", "db",
-                    "-env-all", "other", "--", "echo", "x");
-        assert_exec(w, CTL_FAILED, "", "leasekeeper: none: permission denied; nothing is started\n", "-env", "A=none.x",
-                    "--", "echo", "x");
-        assert_exec(w, CTL_FAILED, "", "leasekeeper: db: there is no field port; nothing is started\n", "-env",
+        assert_exec(w, CTL_FAILED, "", "leasekeeper: other: permission denied; the program was not started\n",
+                    "-env-all", "db", "-env-all", "other", "--", "echo", "x");
+        assert_exec(w, CTL_FAILED, "", "leasekeeper: none: permission denied; the program was not started\n", "-env",
+                    "A=none.x", "--", "echo", "x");
+        assert_exec(w, CTL_FAILED, "", "leasekeeper: db: there is no field port; the program was not started\n", "-env",
                     "A=db.port", "--", "echo", "x");
         assert_exec(w, CTL_MISUSE, "",
-                    "leasekeeper: exec takes at least one -env or -env-all; leasekeeper --help names the commands\n",
-                    "--", "echo", "x");
+                    "leasekeeper: exec requires at least one -env or -env-all; see leasekeeper --help\n", "--", "echo",
+                    "x");
 }
 
 static void agent_and_secret_are_waited_for(void **state)
@@ -421,7 +422,7 @@ static void a_program_that_does_not_end_is_killed(void **state)
         world_publish(w, "db", "{\"username\":\"u2\"}", 60);
         finish(w, &r);
         assert_int_equal(r.code, 5);
-        assert_non_null(strstr(buf_text(&r.text[1]), "leasekeeper: sh does not end; killing it\n"));
+        assert_non_null(strstr(buf_text(&r.text[1]), "leasekeeper: sh did not exit in time; killing it\n"));
         run_done(&r);
 }
 

@@ -95,7 +95,7 @@ static void the_pair_is_proved_when_both_are_known(void **state)
         assert_int_equal(d.status.login_version, 0);
         assert_false(d.status.old_closed);
         assert_int_equal(d.status.offered_login, 7);
-        assert_non_null(strstr(d.error, "place"));
+        assert_non_null(strstr(d.error, "endpoint"));
         desk_place(&d, 3, NULL, false);
         desk_until_version(&d, 7, 3);
         assert_string_equal(d.username, "app");

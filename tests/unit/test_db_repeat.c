@@ -19,7 +19,7 @@ static void the_last_line_of_a_minute_says_so(void **state)
         (void)state;
         for (unsigned i = 1; i < DB_REPEAT_MAX; i++)
                 assert_string_equal(db_repeat_tell(&r, true, BEGIN_USEC + i), "");
-        assert_non_null(strstr(db_repeat_tell(&r, true, BEGIN_USEC + 10), "not logged"));
+        assert_non_null(strstr(db_repeat_tell(&r, true, BEGIN_USEC + 10), "suppressed"));
         assert_null(db_repeat_tell(&r, true, BEGIN_USEC + 59 * USEC_PER_SEC));
         assert_string_equal(db_repeat_tell(&r, true, BEGIN_USEC + 61 * USEC_PER_SEC), "");
 }

@@ -93,9 +93,9 @@ static void a_wrong_place_is_named(void **state)
         static const struct {
                 const char *text, *says;
         } wrong[] = {
-                {"{}", "where is the database"},
-                {"{\"database\":\"n\"}", "where is the database"},
-                {"{\"host\":\"\",\"database\":\"n\"}", "where is the database"},
+                {"{}", "the database address is missing"},
+                {"{\"database\":\"n\"}", "the database address is missing"},
+                {"{\"host\":\"\",\"database\":\"n\"}", "the database address is missing"},
                 {"{\"host\":\"db\",\"socket\":\"/s\",\"database\":\"n\"}", "not both"},
                 {"{\"host\":5,\"database\":\"n\"}", "\"host\""},
                 {"{\"host\":\"a b\",\"database\":\"n\"}", "\"host\""},

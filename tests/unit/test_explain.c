@@ -71,9 +71,9 @@ static void who_may_read_and_what_comes_next(void **state)
         add_db(w);
         run(w, &r, explain, NULL);
         assert_says(&r, "db: dynamic, valid; from database/creds/notes\n  next: renew ");
-        assert_says(&r, " ago: a lease is renewed when 60 to 70 % of what remained is over\n  may read: user ");
+        assert_says(&r, " ago: a lease is renewed after 60 to 70 % of its remaining TTL\n  may read: user ");
         assert_says(&r, "\n  may read: group 64099, unit notesd.service\n");
-        assert_says(&r, "\n  written to /run/db.json, mode 0640, user of the agent, group 64099\n");
+        assert_says(&r, "\n  written to /run/db.json, mode 0640, user same as the agent, group 64099\n");
         run_done(&r);
         assert_run(w, explain, "none", CTL_FAILED, "", "leasekeeper: none: no such secret\n");
 }
@@ -93,7 +93,7 @@ static void units_that_load_it_as_a_credential_are_told(void **state)
         w->listeners.rules_len = array_len(rules);
         run(w, &r, explain, "db");
         assert_says(&r, "\n  credential db-password of notesd@*.service: its field password\n"
-                        "  credential db of notesd@*.service: all of it, as JSON\n");
+                        "  credential db of notesd@*.service: all fields, as JSON\n");
         run_done(&r);
 }
 
@@ -104,10 +104,9 @@ static void why_somebody_may_not(void **state)
 
         add_db(w);
         run(w, &r, explain_nobody, "db");
-        assert_says(&r, "  " NOBODY_ID " may not read it\n    not by the rule: user ");
-        assert_says(
-                &r,
-                ": that is another user\n    not by the rule: group 64099, unit notesd.service: not in that group\n");
+        assert_says(&r, "  " NOBODY_ID " may not read it\n    not allowed by the rule: user ");
+        assert_says(&r, ": the user does not match\n    not allowed by the rule: group 64099, unit notesd.service: not "
+                        "in that group\n");
         run_done(&r);
 }
 
@@ -131,10 +130,11 @@ static void what_else_is_in_the_way_is_told(void **state)
         run(w, &r, explain_nobody, NULL);
         assert_says(&r, NOBODY_ID " cannot connect to ");
         assert_says(&r, ": its mode is 0600\n");
-        assert_says(&r, "  no rule: nobody may read it on the socket\n");
-        assert_says(&r, "db: dynamic, valid, ends in ");
-        assert_says(&r, "  next: mint: the last one has ended\n  last error: Vault is sealed\n");
-        assert_says(&r, "    not by the rule: unit notesd.service: only a process is in a unit: see -pid\n");
+        assert_says(&r, "  no allow rule: nobody may read it on the socket\n");
+        assert_says(&r, "db: dynamic, valid, expires in ");
+        assert_says(&r, "  next: mint: the last version has expired\n  last error: Vault is sealed\n");
+        assert_says(&r,
+                    "    not allowed by the rule: unit notesd.service: a unit rule matches only a process; use -pid\n");
         run_done(&r);
 }
 
@@ -146,7 +146,7 @@ static void a_process_is_asked_about_by_its_number(void **state)
 
         add_db(w);
         run(w, &r, explain_process, pid);
-        assert_says(&r, " may read it\n  but there is no version for it now\n    by the rule: user ");
+        assert_says(&r, " may read it\n  but no version is available to it now\n    allowed by the rule: user ");
         run_done(&r);
         assert_run(w, explain_process, "x", CTL_FAILED, "", "leasekeeper: x: there is no such process\n");
 }

@@ -133,9 +133,9 @@ static void env_values_survive_the_shell(void **state)
 static void env_refuses_control_characters_and_clashes(void **state)
 {
         (void)state;
-        assert_refused(&format_env, &none, "{\"pem\":\"a\\rb\"}", "PEM holds a control character");
-        assert_refused(&format_env, &none, "{\"pem\":\"a\\u0000b\"}", "PEM holds a control character");
-        assert_refused(&format_env, &none, "{\"a-b\":\"1\",\"a_b\":\"2\"}", "two keys become the variable A_B");
+        assert_refused(&format_env, &none, "{\"pem\":\"a\\rb\"}", "PEM contains a control character");
+        assert_refused(&format_env, &none, "{\"pem\":\"a\\u0000b\"}", "PEM contains a control character");
+        assert_refused(&format_env, &none, "{\"a-b\":\"1\",\"a_b\":\"2\"}", "two keys map to the variable A_B");
 }
 
 /* As docker's reader has it: whatever stands behind the first "=" of a line. */
@@ -149,9 +149,9 @@ static void docker_env_has_no_quotes(void **state)
 static void docker_env_refuses_line_ends_by_name(void **state)
 {
         (void)state;
-        assert_refused(&format_docker_env, &none, "{\"pem\":\"a\\nb\"}", "PEM holds a line end");
-        assert_refused(&format_docker_env, &none, "{\"pem\":\"a\\r\"}", "PEM holds a line end");
-        assert_refused(&format_docker_env, &none, "{\"pem\":\"a\\u0000b\"}", "PEM holds a NUL");
+        assert_refused(&format_docker_env, &none, "{\"pem\":\"a\\nb\"}", "PEM contains a line break");
+        assert_refused(&format_docker_env, &none, "{\"pem\":\"a\\r\"}", "PEM contains a line break");
+        assert_refused(&format_docker_env, &none, "{\"pem\":\"a\\u0000b\"}", "PEM contains a NUL");
 }
 
 /* --- my.cnf --- */
@@ -175,7 +175,7 @@ static void option_files_say_where_the_server_is(void **state)
                      "[client]\nuser=\"u\"\npassword=\"p\"\nhost=\"h\"\nport=\"3307\"\nsocket=\"/s\"\n");
         assert_built(&format_my_cnf, "{\"user\":\"u\",\"password\":\"p\"}", "[client]\nuser=\"u\"\npassword=\"p\"\n");
         assert_refused(&format_my_cnf, &none, "{\"username\":\"u\"}", "no password");
-        assert_refused(&format_my_cnf, &none, "{\"password\":\"a\\u0000\"}", "password holds a NUL");
+        assert_refused(&format_my_cnf, &none, "{\"password\":\"a\\u0000\"}", "password contains a NUL");
 }
 
 /* --- raw --- */
@@ -233,7 +233,7 @@ static void a_locked_key_makes_no_pkcs12(void **state)
         assert_non_null(made);
         write_file("password", "p", 1);
         data = json_write(obj, false);
-        assert_refused(&format_pkcs12, &settings, data, "the PKCS#12 file cannot be made");
+        assert_refused(&format_pkcs12, &settings, data, "the PKCS#12 file cannot be created");
 }
 
 static void pkcs12_files_open_with_their_password(void **state)

@@ -123,7 +123,7 @@ static void json_gives_the_same_tree(void **state)
         (void)state;
         expect("{}", "{}");
         expect(" { \"x\": {\"a\": {\"b\": [true, \"c\", null_]}}}",
-               "f:1: null_ is no value; put it into quotes: \"null_\"");
+               "f:1: null_ is not a valid value; put it in quotes: \"null_\"");
         expect("{\"x\": {\"a\": {\"b\": [true, \"c\"]}}, \"n\": null, \"y\": 1}", "{x={a={b=[true 'c']}} y=1}");
         expect("{\"x\": 1, \"x\": 2}", "{x=1 x=2}");
 }
@@ -153,36 +153,36 @@ static void faults_name_their_line_and_what_to_do(void **state)
         static const struct {
                 const char *text, *wanted;
         } cases[] = {
-                {"a", "f:1: the text ends where \"=\" or \"{\" should stand; add it"},
-                {"a =\n", "f:2: the text ends where a value should stand; add it"},
-                {"\na {\n", "f:2: a block that begins here has no end; add \"}\""},
-                {"a = 5m", "f:1: not a number; put durations, modes and names into quotes"},
-                {"a = -", "f:1: not a number; put durations, modes and names into quotes"},
-                {"a = 0x", "f:1: not a number; put durations, modes and names into quotes"},
-                {"a = yes", "f:1: yes is no value; put it into quotes: \"yes\""},
-                {"a = \"x\ny\"", "f:1: a string without its end; close it with \" on the same line"},
-                {"a = \"${x\"", "f:1: a \"${\" without its end; close it with }"},
-                {"a = \"\\q\"", "f:1: a string with an unknown escape; write a backslash as \\\\"},
-                {"a = \"\\u0000\"", "f:1: a string with an unknown escape; write a backslash as \\\\"},
-                {"a = \"\\ud800\"", "f:1: a string with an unknown escape; write a backslash as \\\\"},
-                {"a = \"\\xff\"", "f:1: a string with an unknown escape; write a backslash as \\\\"},
-                {"a = <<EOF\nx\n", "f:1: a heredoc without its end; repeat its word on a line of its own"},
-                {"a = << EOF\nx\n", "f:1: << without a word and a line end after it; write <<EOF"},
-                {"/* x", "f:1: a comment without its end; close it with */"},
-                {"a \"b\" = 1", "f:1: \"=\" after a label; a block has none: a \"b\" { ... }"},
-                {"a = [1 2]", "f:1: \"2\" where \",\" or \"]\" should stand; correct the line"},
-                {"a = 1\n}", "f:2: \"}\" where a key should stand; correct the line"},
-                {"a = 1\n@", "f:2: a character that has no meaning here; remove it, or put the value into quotes"},
+                {"a", "f:1: unexpected end of file; expected \"=\" or \"{\""},
+                {"a =\n", "f:2: unexpected end of file; expected a value"},
+                {"\na {\n", "f:2: the block that begins here is not closed; add \"}\""},
+                {"a = 5m", "f:1: not a number; put durations, modes and names in quotes"},
+                {"a = -", "f:1: not a number; put durations, modes and names in quotes"},
+                {"a = 0x", "f:1: not a number; put durations, modes and names in quotes"},
+                {"a = yes", "f:1: yes is not a valid value; put it in quotes: \"yes\""},
+                {"a = \"x\ny\"", "f:1: unterminated string; close it with \" on the same line"},
+                {"a = \"${x\"", "f:1: \"${\" is not closed; close it with }"},
+                {"a = \"\\q\"", "f:1: unknown escape sequence in a string; write a backslash as \\\\"},
+                {"a = \"\\u0000\"", "f:1: unknown escape sequence in a string; write a backslash as \\\\"},
+                {"a = \"\\ud800\"", "f:1: unknown escape sequence in a string; write a backslash as \\\\"},
+                {"a = \"\\xff\"", "f:1: unknown escape sequence in a string; write a backslash as \\\\"},
+                {"a = <<EOF\nx\n", "f:1: unterminated heredoc; repeat its marker on a line of its own"},
+                {"a = << EOF\nx\n", "f:1: << must be followed by a marker and a newline; write <<EOF"},
+                {"/* x", "f:1: unterminated comment; close it with */"},
+                {"a \"b\" = 1", "f:1: unexpected \"=\" after a label; write a block without it: a \"b\" { ... }"},
+                {"a = [1 2]", "f:1: unexpected \"2\"; expected \",\" or \"]\""},
+                {"a = 1\n}", "f:2: unexpected \"}\"; expected a key"},
+                {"a = 1\n@", "f:2: unexpected character; remove it, or put the value in quotes"},
                 {"a b c d e f {}", "f:1: more than 4 labels; a block has one"},
-                {"{\"a\": 01}", "f:1: not a number; put durations, modes and names into quotes"},
+                {"{\"a\": 01}", "f:1: not a number; put durations, modes and names in quotes"},
                 {"{\"a\": 1,}", "f:1: JSON does not allow a comma before \"}\"; remove it"},
                 {"{\"a\": [1,]}", "f:1: JSON does not allow a comma before \"]\"; remove it"},
-                {"{\"a\": 1} x", "f:1: \"x\" where the end of the text should stand; correct the line"},
-                {"{\"a\" = 1}", "f:1: \"=\" where \":\" should stand; correct the line"},
-                {"{a: 1}", "f:1: \"a\" where a key in quotes should stand; correct the line"},
-                {"{\"a\": 1 \"b\": 2}", "f:1: \"b\" where \",\" or \"}\" should stand; correct the line"},
-                {"{\"a\": \"\\x41\"}", "f:1: a string with an unknown escape; write a backslash as \\\\"},
-                {"{\"a\": \"\t\"}", "f:1: a string with a bare control character; write it as \\u00XX"},
+                {"{\"a\": 1} x", "f:1: unexpected \"x\"; expected the end of the file"},
+                {"{\"a\" = 1}", "f:1: unexpected \"=\"; expected \":\""},
+                {"{a: 1}", "f:1: unexpected \"a\"; expected a key in quotes"},
+                {"{\"a\": 1 \"b\": 2}", "f:1: unexpected \"b\"; expected \",\" or \"}\""},
+                {"{\"a\": \"\\x41\"}", "f:1: unknown escape sequence in a string; write a backslash as \\\\"},
+                {"{\"a\": \"\t\"}", "f:1: unescaped control character in a string; write it as \\u00XX"},
                 {"{ # no\n}", "f:1: JSON does not allow comments; remove the comment"},
                 {"// no\n{}", "f:2: JSON does not allow comments; remove the comment before \"{\""},
                 {"```hcl\n", "f:1: a Markdown code fence (```); remove this line"},
@@ -218,7 +218,8 @@ static void depth_and_size_have_an_end(void **state)
                 for (int depth = 0; depth < 100000; depth++)
                         buf_str(&b, i == 1 && depth > 0 ? "[" : openers[i]);
                 assert_int_equal(hcl_parse("f", b.data, b.len, &f, &error), -EBADMSG);
-                assert_string_equal(error, "f:1: more than 32 blocks and lists in each other; write it flatter");
+                assert_string_equal(error,
+                                    "f:1: blocks and lists are nested more than 32 levels deep; reduce the nesting");
                 mem_free(error);
         }
         {

@@ -276,11 +276,11 @@ static void bad_configuration_is_explained(void **state)
                 {{.address = "127.0.0.1:8200"}, "https://HOST:PORT"},
                 {{.address = "ftp://127.0.0.1"}, "https://HOST:PORT"},
                 {{.address = "https://"}, "https://HOST:PORT"},
-                {{.address = "https://u:p@h:8200"}, "may hold neither"},
-                {{.address = "https://h:8200/?x=1"}, "may hold neither"},
-                {{.address = "https://h:8200", .server_name = "no host"}, "\"no host\" is no host name"},
+                {{.address = "https://u:p@h:8200"}, "must not contain"},
+                {{.address = "https://h:8200/?x=1"}, "must not contain"},
+                {{.address = "https://h:8200", .server_name = "no host"}, "\"no host\" is not a valid host name"},
                 {{.address = "https://h:8200", .ca_cert = "/nowhere/ca.pem"}, "CA file /nowhere/ca.pem: No such file"},
-                {{.address = "https://h:8200", .ca_cert = "/etc/passwd"}, "CA file /etc/passwd: holds no PEM"},
+                {{.address = "https://h:8200", .ca_cert = "/etc/passwd"}, "CA file /etc/passwd: contains no PEM"},
                 {{.address = "https://h:8200", .ca_cert = marked}, "begins with a byte order mark; save it as"},
                 {{.address = "https://h:8200", .ca_cert = utf16}, "begins with a byte order mark; save it as"},
                 {{.address = "https://h:8200", .ca_path = "/etc/passwd"},
@@ -375,7 +375,7 @@ static void on_timeout_stop(const struct http_client_reply *reply, void *arg)
         struct scene *s = arg;
 
         assert_int_equal(reply->error, -ETIMEDOUT);
-        assert_non_null(strstr(reply->error_text, "within 0.1 s"));
+        assert_non_null(strstr(reply->error_text, "after 0.1 s"));
         s->replies++;
         loop_stop(fake_loop);
 }

@@ -67,7 +67,7 @@ static void half_open_calls_end_at_their_deadline(void **state)
         fake_run_loop();
         assert_int_equal(a.error, -ETIMEDOUT);
         assert_int_equal(a.status, 0);
-        assert_non_null(strstr(a.text, "no answer within 0.4 s"));
+        assert_non_null(strstr(a.text, "timed out after 0.4 s"));
         assert_in_range(clock_monotonic_usec() - start_usec, 400 * USEC_PER_MSEC, 5 * USEC_PER_SEC);
         secret_free(a.body);
 

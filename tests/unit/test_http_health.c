@@ -43,7 +43,8 @@ static void a_database_that_can_only_be_read_is_named_and_we_are_in_use(void **s
         (void)state;
         stand.rotation.write_problem = "1290: --read-only";
         assert_int_equal(ask("GET /readyz", "", NULL), 200);
-        assert_body_has("\"status\":\"read-only\",\"reasons\":[\"database: it takes no notes: 1290: --read-only\"]");
+        assert_body_has(
+                "\"status\":\"read-only\",\"reasons\":[\"database: notes cannot be written: 1290: --read-only\"]");
         assert_body_has("\"database\":\"read-only\"");
         stand.outcome = NOTE_UNAVAILABLE;
         assert_int_equal(ask("GET /readyz", "", NULL), 503);
@@ -58,7 +59,7 @@ static void a_database_that_is_silent_is_not_waited_for(void **state)
         (void)state;
         stand.silent = true;
         assert_int_equal(ask("GET /readyz", "", NULL), 503);
-        assert_body_has("did not answer in time");
+        assert_body_has("timed out");
         assert_int_equal(stand.cancelled, 1);
         assert_true(clock_monotonic_usec() - begin_usec >= PROBE_USEC);
 }
@@ -67,12 +68,12 @@ static void what_is_missing_is_named(void **state)
 {
         (void)state;
         stand.rotation.has_db = stand.rotation.usable = stand.rotation.agent_connected = false;
-        stand.rotation.secrets[1].problem = "the agent gave none yet";
+        stand.rotation.secrets[1].problem = "not received from the agent yet";
         stand.rotation.agent_problem = "no such socket";
         stand.rotation.agent_since_usec = ADDED_USEC;
         assert_int_equal(ask("GET /readyz", "", NULL), 503);
         assert_asked("");
-        assert_body_has("\"dbinfo: the agent gave none yet\"");
+        assert_body_has("\"dbinfo: not received from the agent yet\"");
         assert_body_has("\"agent: not connected since 2026-11-24T06:40:00Z: no such socket\"");
         assert_body_has("\"agent\":\"not connected\",\"agent_since\":\"2026-11-24T06:40:00Z\"");
         json_decref(body_json());
@@ -104,7 +105,7 @@ static void a_certificate_that_has_ended_is_named(void **state)
         stand.rotation.usable = false;
         stand.rotation.not_after_usec = ADDED_USEC;
         assert_int_equal(ask("GET /readyz", "", NULL), 503);
-        assert_body_has("https: the certificate in use has ended at 2026-11-24T");
+        assert_body_has("https: the certificate in use expired at 2026-11-24T");
         stand.rotation.not_after_usec = 0;
         assert_int_equal(ask("GET /readyz", "", NULL), 503);
         assert_body_has("https: there is no certificate in use");

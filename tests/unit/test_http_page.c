@@ -94,7 +94,7 @@ static void without_credentials_the_page_works_and_waits_for_nothing(void **stat
 {
         (void)state;
         stand.rotation = (struct rotation_status){
-                .secrets = {{"db", 0, 0, USEC_NEVER, false, "the agent gave none yet"}},
+                .secrets = {{"db", 0, 0, USEC_NEVER, false, "not received from the agent yet"}},
                 .secrets_len = 1,
                 .username = "",
                 .agent_problem = "no such socket",
@@ -102,7 +102,7 @@ static void without_credentials_the_page_works_and_waits_for_nothing(void **stat
         };
         assert_int_equal(ask("GET /", "", NULL), 200);
         assert_asked("");
-        assert_body_has("the agent gave none yet");
+        assert_body_has("not received from the agent yet");
         assert_body_has("no such socket");
         assert_body_has("Add task");
 }

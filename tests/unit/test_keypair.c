@@ -216,15 +216,15 @@ static void bad_names_are_refused_by_name(void **state)
                 const char *text;
         } cases[] = {
                 {{.common_name = long_name}, "longer than 64"},
-                {{.alt_names = LIST(comma)}, "alt_names: \"a.example,DNS:evil.example\" is no single name"},
-                {{.alt_names = LIST(ip_as_dns)}, "belongs into ip_sans"},
-                {{.alt_names = LIST(dash)}, "\"-a.example\" has a part that begins"},
-                {{.alt_names = LIST(dots)}, "\"a..b\" has an empty part"},
+                {{.alt_names = LIST(comma)}, "alt_names: \"a.example,DNS:evil.example\" is not a single name"},
+                {{.alt_names = LIST(ip_as_dns)}, "put it in ip_sans"},
+                {{.alt_names = LIST(dash)}, "\"-a.example\" has a label that begins"},
+                {{.alt_names = LIST(dots)}, "\"a..b\" has an empty label"},
                 {{.alt_names = LIST(umlaut)}, "Punycode"},
                 {{.alt_names = LIST(mail)}, "is neither"},
                 {{.alt_names = LIST(none)}, "is empty"},
-                {{.ip_sans = LIST(octets)}, "ip_sans: \"10.0.0.256\" is no IP address"},
-                {{.uri_sans = LIST(uri)}, "uri_sans: \"no uri\" is no URI"},
+                {{.ip_sans = LIST(octets)}, "ip_sans: \"10.0.0.256\" is not an IP address"},
+                {{.uri_sans = LIST(uri)}, "uri_sans: \"no uri\" is not a URI"},
         };
         struct keypair *k = key_of(KEY_EC_P256);
 
@@ -407,16 +407,16 @@ static void what_does_not_belong_together_is_refused(void **state)
         refuse(half, key, b.data, "the certificate cannot be read");
         refuse(twice, key, b.data, "more than one PEM block");
         refuse(before, key, b.data, "does not begin with a PEM block");
-        refuse(after, key, b.data, "more than one PEM block, or text behind it");
+        refuse(after, key, b.data, "more than one PEM block, or trailing text");
 
         data = json_pack("{s:s}", "issuing_ca", stranger);
-        refuse(b.pem, key, data, "has issued it");
+        refuse(b.pem, key, data, "was not issued by any");
         json_decref(data);
         data = json_pack("{s:[s,s]}", "ca_chain", stranger, "junk");
         refuse(b.pem, key, data, "certificate 2 of the chain does not begin with a PEM block");
         json_decref(data);
         data = json_pack("{s:[i]}", "ca_chain", 7);
-        refuse(b.pem, key, data, "certificate 1 of the chain is no text");
+        refuse(b.pem, key, data, "certificate 1 of the chain is not a string");
         json_decref(data);
 
         mem_free(twice);
@@ -467,12 +467,12 @@ static void a_certificate_that_says_nonsense_is_refused(void **state)
         char *serial = NULL, *room = mem_new(70000);
 
         (void)state;
-        refuse(backwards, key, b.data, "the certificate ends before it begins");
-        refuse(no_time, key, b.data, "the certificate's notBefore or notAfter is no time");
+        refuse(backwards, key, b.data, "the certificate's notAfter is not later than its notBefore");
+        refuse(no_time, key, b.data, "the certificate's notBefore or notAfter is not a valid time");
         free(shell("openssl x509 -req -in t.csr -CA ca.pem -CAkey ca.key -days 1 -set_serial 0x7$(printf %0100d 7) "
                    "-out t3.pem"));
         serial = load("t3.pem");
-        refuse(serial, key, b.data, "the certificate's serial number is no sane number");
+        refuse(serial, key, b.data, "the certificate's serial number is invalid");
         memset(room, ' ', 69999);
         refuse(room, key, b.data, "the certificate is longer than 64 KiB");
         mem_free(backwards);

@@ -257,7 +257,7 @@ static void unread_stderr_stops_nothing(void **state)
         logged();
         log_info("after");
         after = logged();
-        assert_matches(after, "warn log: [1-9][0-9]* lines lost: nobody read stderr\n.* info after\n$");
+        assert_matches(after, "warn log: [1-9][0-9]* lines lost: stderr was not being read\n.* info after\n$");
 }
 
 static void errno_is_kept(void **state)

@@ -445,7 +445,7 @@ static void without_credentials_calls_wait_and_then_fail(void **state)
                 assert_int_equal(o[i].outcome, NOTE_UNAVAILABLE);
                 assert_true(o[i].done_usec >= begin + hurried.wait_usec);
                 assert_true(o[i].done_usec < begin + hurried.wait_usec + 5 * USEC_PER_SEC);
-                assert_non_null(strstr(o[i].reason, "login"));
+                assert_non_null(strstr(o[i].reason, "credentials"));
         }
         desk_end(&d);
 }

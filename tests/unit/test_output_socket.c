@@ -114,7 +114,7 @@ static void nothing_valid_is_503_with_the_reason(void **state)
         after = client_get(w, "/agent/v1/secrets/db");
         assert_status(after, 503);
         assert_string_equal(answer_body(after),
-                            "{\"errors\":[\"db: nothing valid to give: the lease has ended while Vault "
+                            "{\"errors\":[\"db: no valid version is available: the lease has ended while Vault "
                             "was sealed\"]}");
 }
 
@@ -392,7 +392,7 @@ static void a_consumer_with_a_stream_keeps_its_place(void **state)
         }
         one_more = client_get(w, "/agent/v1/secrets/db?consumer=c64");
         assert_status(one_more, 429);
-        assert_non_null(strstr(one_more, "64 of uid "));
+        assert_non_null(strstr(one_more, "64 consumers for uid "));
         known = client_get(w, "/agent/v1/secrets/db?consumer=c63");
         assert_status(known, 200);
         for (int i = 0; i < 64; i++)

@@ -380,7 +380,7 @@ static void a_version_has_not_failed_while_it_is_being_proved(void **state)
         gives_login(8);
         scene.db.error = "1045: access denied";
         scene.on_db(&scene.db, scene.db_arg);
-        assert_string_equal(status().secrets[0].problem, "not proved yet");
+        assert_string_equal(status().secrets[0].problem, "not verified yet");
         db_says(8, 1, true, false, "");
         assert_metric("notesd_credential_swaps_total{secret=\"db\",outcome=\"failed\"} 0\n");
         assert_metric("notesd_credential_swaps_total{secret=\"db\",outcome=\"ok\"} 2\n");
@@ -455,7 +455,7 @@ static void malformed_content_is_named_and_never_offered(void **state)
         assert_non_null(strstr(status().secrets[0].problem, "password"));
         assert_non_null(strstr(status().secrets[1].problem, "database"));
         /* What the database says of earlier ones does not hide it. */
-        db_says(0, 0, false, false, "no database login was given yet");
+        db_says(0, 0, false, false, "no database credentials have been received yet");
         assert_non_null(strstr(status().secrets[0].problem, "password"));
         assert_metric("notesd_credential_swaps_total{secret=\"db\",outcome=\"invalid\"} 1\n");
 }

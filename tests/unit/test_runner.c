@@ -257,7 +257,7 @@ static void each_way_to_fail_has_its_words(void **state)
                 {{.output = "all is well", .output_len = 11}, NULL},
                 {{.error = -EPIPE}, "it could not be started: the helper that runs programs is gone"},
                 {{.error = -EAGAIN}, "it could not be started: Resource temporarily unavailable"},
-                {{.timed_out = true, .signo = SIGKILL, .output = ""}, "it did not end in time"},
+                {{.timed_out = true, .signo = SIGKILL, .output = ""}, "timed out"},
                 {{.exit_code = 2, .output = "usage\nno file \n\n", .output_len = 16}, "exit code 2: no file"},
                 {{.exit_code = 2, .output = "\n \n", .output_len = 3}, "exit code 2"},
         };
@@ -485,7 +485,7 @@ static void a_pid_file_without_a_number_signals_nobody(void **state)
                 assert_int_equal(fs_write_whole(file, texts[i], strlen(texts[i]), &owner), 0);
                 run(w, &(struct runner_command){.pid_file = file, .signo = SIGURG}, &e);
                 assert_int_equal(e.end.exit_code, 1);
-                assert_non_null(strstr(e.output, "no process id stands in it"));
+                assert_non_null(strstr(e.output, "does not contain a process ID"));
         }
 }
 
@@ -504,7 +504,7 @@ static void a_pid_file_speaks_for_its_owner_alone(void **state)
         assert_int_equal(fs_write_whole(file, ours, strlen(ours), &owner), 0);
         run(w, &urgent, &e);
         assert_int_equal(e.end.exit_code, 1);
-        assert_non_null(strstr(e.output, "another user"));
+        assert_non_null(strstr(e.output, "is not the user of process"));
 
         assert_int_equal(unlink(file), 0);
         assert_int_equal(chmod(w->folder, 0777), 0);

@@ -211,19 +211,19 @@ static void certificates_end_with_a_line_end(void **state)
 static void faults_of_a_text_name_their_place(void **state)
 {
         static const char *const cases[][2] = {
-                {"a\n b {{ end }}", "2:7: an end that closes nothing"},
-                {"{{ if 1 }}a", "1:12: the text ends within a block; an {{ end }} is missing"},
+                {"a\n b {{ end }}", "2:7: an end without an open block"},
+                {"{{ if 1 }}a", "1:12: the template ends inside a block; an {{ end }} is missing"},
                 {"x {{ \"a }}", "1:6: a string is not closed"},
                 {"{{ .a", "1:6: an action is not closed"},
                 {"{{ (1 }}", "1:7: a \"(\" is not closed"},
                 {"{{ $x }}", "1:4: the variable $x is not defined"},
-                {"{{ .a-b }}", "1:6: a character that cannot stand in a name; for such a key write: index"},
-                {"{{ 1 | 2 }}", "1:8: behind a \"|\" stands a function"},
+                {"{{ .a-b }}", "1:6: invalid character in a name; for such a key write: index"},
+                {"{{ 1 | 2 }}", "1:8: a function must follow \"|\""},
                 {"{{ toUper \"a\" }}", "1:4: there is no function toUper; did you mean toUpper?"},
-                {"{{ key \"a\" }}", "1:4: there is no function key; Consul is not asked"},
+                {"{{ key \"a\" }}", "1:4: there is no function key; Consul is not supported"},
                 {"{{ sprig_upper \"a\" }}",
                  "1:4: there is no function sprig_upper; use the function of the same purpose"},
-                {"{{ break }}", "1:4: break and continue stand in a range"},
+                {"{{ break }}", "1:4: break and continue are allowed only inside range"},
                 {"{{/* a }}", "1:3: a comment is not closed"},
                 {"{{ 99999999999999999999 }}", "1:4: this number is too large"},
         };

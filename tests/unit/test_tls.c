@@ -359,7 +359,7 @@ static void what_cannot_be_used_leaves_the_old_certificate_in_place(void **state
         const struct {
                 const char *cert, *key, *says;
         } wrong[] = {
-                {good.cert_pem, other.key_pem, "does not fit"},
+                {good.cert_pem, other.key_pem, "does not match"},
                 {expired.cert_pem, expired.key_pem, "expired"},
                 {"no certificate", good.key_pem, "certificate cannot be read"},
                 {"", good.key_pem, "certificate cannot be read"},

@@ -183,8 +183,8 @@ static void health_says_who_waits(void **state)
         all = health_reasons(&told_all);
         some = health_reasons(&stranger);
         assert_string_equal(json_string_value(json_array_get(all, 0)),
-                            "db: notesd.service waits for it as credential password: not fetched yet");
-        assert_string_equal(json_string_value(json_array_get(some, 0)), "1 not named here: a unit waits for it");
+                            "db: notesd.service is waiting for it as credential password: not fetched yet");
+        assert_string_equal(json_string_value(json_array_get(some, 0)), "1 not named here: a unit is waiting for it");
         world_publish(w, "db", DB_DATA, 60);
         assert_given(w, fd, "p\"Oe4");
         output_socket.troubles(w->output, &told_all);

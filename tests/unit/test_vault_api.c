@@ -194,7 +194,7 @@ static void status_and_text_tell_the_outcome(void **state)
                  "{\"errors\":[\"request path \\\"database/creds/notes\\\": rate limit quota exceeded\"]}",
                  VAULT_THROTTLED, "request path \"database/creds/notes\": rate limit quota exceeded"},
                 {VAULT_READ, 429, "{\"errors\":[]}", VAULT_UNAVAILABLE,
-                 "this standby of Vault has not yet seen what was written before"},
+                 "this Vault standby has not yet replicated an earlier write"},
                 {VAULT_LOGIN, 500, "{\"errors\":[\"local node not active but active cluster node not found\"]}",
                  VAULT_UNREACHABLE, "Vault has no leader"},
                 {VAULT_READ, 503, "{\"errors\":[\"Vault is sealed\"]}", VAULT_SEALED, "Vault is sealed"},
@@ -215,7 +215,7 @@ static void status_and_text_tell_the_outcome(void **state)
                 {VAULT_READ, 472, "{\"errors\":[]}", VAULT_UNAVAILABLE, "Vault is not available"},
                 {VAULT_READ, 473, "{\"errors\":[]}", VAULT_UNAVAILABLE, "Vault is not available"},
                 {VAULT_READ, 502, "{\"errors\":[]}", VAULT_UNAVAILABLE, "Vault is not available"},
-                {VAULT_READ, 600, "{\"errors\":[]}", VAULT_MALFORMED, "the answer cannot be used"},
+                {VAULT_READ, 600, "{\"errors\":[]}", VAULT_MALFORMED, "the response cannot be used"},
                 {VAULT_ISSUE, 400, "{\"errors\":[\"common name x not allowed by this role\"]}", VAULT_REFUSED,
                  "common name x not allowed by this role"},
                 {VAULT_LEASE_REVOKE, 204, "", VAULT_OK, ""},
@@ -494,7 +494,7 @@ static void a_write_gives_what_its_engine_makes(void **state)
         vault_reply_done(&r);
         r = read_reply(VAULT_WRITE, 204, "");
         assert_int_equal(r.outcome, VAULT_UNREACHABLE); /* rule 9: anybody may have said that */
-        assert_non_null(strstr(r.error, "gives nothing that could be kept"));
+        assert_non_null(strstr(r.error, "returns no data"));
         vault_reply_done(&r);
 }
 
@@ -519,7 +519,7 @@ static void a_write_that_gives_a_token_gives_nothing(void **state)
 
         (void)state;
         assert_int_equal(r.outcome, VAULT_MALFORMED);
-        assert_non_null(strstr(r.error, "gives a token"));
+        assert_non_null(strstr(r.error, "returns a Vault token"));
         assert_string_equal(secret_bytes(r.auth.token), "hvs.x");
         assert_null(r.data);
         vault_reply_done(&r);
@@ -810,7 +810,7 @@ static void answers_of_others_are_no_answers(void **state)
                                 if (r.outcome != VAULT_UNREACHABLE)
                                         fail_msg("%s, %ld, %s: %s", vault_op_text((enum vault_op)op), statuses[s],
                                                  pages[p].body, vault_outcome_text(r.outcome));
-                                assert_non_null(strstr(r.error, "not Vault's own"));
+                                assert_non_null(strstr(r.error, "not from Vault"));
                                 assert_null(strchr(r.error, 0x1b));
                                 assert_null(strstr(r.error, "hunter2"));
                                 assert_int_equal(r.lease_word, VAULT_LEASE_UNKNOWN);

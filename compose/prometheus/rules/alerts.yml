@@ -9,7 +9,7 @@ groups:
         expr: leasekeeper:secret_remaining:ratio < 1/3 and on (instance, secret) leasekeeper_secret_stale == 1
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.secret }}: in its last third, and its renewals fail"
+          summary: "{{ $labels.secret }}: renewals are failing and less than a third of the TTL remains"
           runbook: docs/MONITORING.md#leasenotrenewed
       # Nothing is planned later than at a tenth of the life (leases) or about a third (certificates).
       - alert: SecretAboutToEnd
@@ -17,7 +17,7 @@ groups:
         for: 5s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.secret }}: its end is near and nothing has followed"
+          summary: "{{ $labels.secret }}: about to expire and not yet replaced"
           runbook: docs/MONITORING.md#secretabouttoend
       # A certificate is asked for anew at two thirds of its life, give or take 5 %.
       - alert: CertificateNotRenewed
@@ -25,7 +25,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.secret }}: the certificate is well inside its last third and was not replaced"
+          summary: "{{ $labels.secret }}: the certificate is overdue for replacement; less than 28 % of its lifetime remains"
           runbook: docs/MONITORING.md#certificatenotrenewed
       # Certificates that live for less than three hours need a smaller number.
       - alert: ServedCertificateAboutToEnd
@@ -33,28 +33,28 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: the certificate that notesd serves ends within the hour"
+          summary: "{{ $labels.instance }}: the certificate that notesd serves expires within an hour"
           runbook: docs/MONITORING.md#servedcertificateabouttoend
       - alert: AgentDown
         expr: up{job="leasekeeperd"} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: the agent does not answer"
+          summary: "{{ $labels.instance }}: the agent is not responding"
           runbook: docs/MONITORING.md#agentdown
       - alert: AgentDegraded
         expr: leasekeeper_health{state="degraded"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: something fails at the agent; what is good is still served"
+          summary: "{{ $labels.instance }}: the agent is degraded; valid secrets are still served"
           runbook: docs/MONITORING.md#agentdegraded
       - alert: AgentFailing
         expr: leasekeeper_health{state=~"starting|failing"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: the agent is {{ $labels.state }}: a required secret has nothing valid to give"
+          summary: "{{ $labels.instance }}: the agent is {{ $labels.state }}: a required secret has no valid version"
           runbook: docs/MONITORING.md#agentfailing
       - alert: LoginFailures
         expr: >
@@ -63,7 +63,7 @@ groups:
           and on (instance) time() - process_start_time_seconds{job="leasekeeperd"} < 600) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: logins to Vault fail ({{ $labels.outcome }})"
+          summary: "{{ $labels.instance }}: logins to Vault are failing ({{ $labels.outcome }})"
           runbook: docs/MONITORING.md#loginfailures
       - alert: MintBudgetReached
         expr: >
@@ -72,7 +72,7 @@ groups:
           and on (instance) time() - process_start_time_seconds{job="leasekeeperd"} < 600) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.secret }}: a replacement had to wait for the mint budget"
+          summary: "{{ $labels.secret }}: a rotation was delayed by the rate limit for new credentials (mint_burst)"
           runbook: docs/MONITORING.md#mintbudgetreached
       - alert: CredentialRefused
         expr: >
@@ -83,7 +83,7 @@ groups:
           unless notesd_credential_swaps_total offset 10m) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: a new {{ $labels.secret }} could not be put to use ({{ $labels.outcome }})"
+          summary: "{{ $labels.instance }}: a new {{ $labels.secret }} could not be used ({{ $labels.outcome }})"
           runbook: docs/MONITORING.md#credentialrefused
 
   - name: vault
@@ -93,7 +93,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: Vault does not answer"
+          summary: "{{ $labels.instance }}: Vault is not responding"
           runbook: docs/MONITORING.md#vaultdown
       - alert: VaultSealed
         # What was counted before Vault knew its cluster's name stays at 0 for an hour: the best one tells.
@@ -109,7 +109,7 @@ groups:
           or sum by (name) (vault_quota_rate_limit_violation unless vault_quota_rate_limit_violation offset 10m) > 0
         labels: {severity: warning}
         annotations:
-          summary: "somebody ran into Vault's rate limit {{ $labels.name }}"
+          summary: "a client exceeded Vault's rate limit {{ $labels.name }}"
           runbook: docs/MONITORING.md#vaultratelimit
 
   - name: notesd
@@ -119,21 +119,21 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: notesd does not answer"
+          summary: "{{ $labels.instance }}: notesd is not responding"
           runbook: docs/MONITORING.md#notesdown
       - alert: NotesNoDatabase
         expr: sum by (instance) (notesd_db_connections) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: notesd has no session at the database"
+          summary: "{{ $labels.instance }}: notesd has no database connection"
           runbook: docs/MONITORING.md#notesnodatabase
       - alert: NotesReadOnly
         expr: notesd_db_read_only == 1 and on (instance) sum by (instance) (notesd_db_connections) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: notes can be read and not written"
+          summary: "{{ $labels.instance }}: notes can be read but not written"
           runbook: docs/MONITORING.md#notesreadonly
       - alert: NotesErrors
         expr: notesd:http_errors:ratio5m > 0.01

@@ -1,5 +1,5 @@
 # bao agent: starts
-# leasekeeperd: refuses, there is no secret and no certificate
+# leasekeeperd: refuses, no secret or certificate is configured
 # MIGRATING.md: whose only output is a `sink`
 
 pid_file = "./agent.pid"

@@ -1,5 +1,5 @@
 # bao agent: refuses
-# leasekeeperd: refuses, env_template has no program
+# leasekeeperd: refuses, env_template requires an exec block
 
 auto_auth {
   method "approle" {

@@ -1,5 +1,5 @@
 # bao agent: refuses
-# leasekeeperd: refuses, env_template has no variable's name
+# leasekeeperd: refuses, env_template has no valid variable name
 
 auto_auth {
   method "approle" {

@@ -1,5 +1,5 @@
 # bao agent: refuses
-# leasekeeperd: refuses, names no signal
+# leasekeeperd: refuses, is not a signal name
 
 auto_auth {
   method "approle" {

@@ -1,5 +1,5 @@
 # bao agent: refuses
-# leasekeeperd: refuses, exec and api_proxy do not go together
+# leasekeeperd: refuses, exec and api_proxy cannot be combined
 
 auto_auth {
   method "approle" {

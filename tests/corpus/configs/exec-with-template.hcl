@@ -1,5 +1,5 @@
 # bao agent: refuses
-# leasekeeperd: refuses, template and env_template do not go together
+# leasekeeperd: refuses, template and env_template cannot be combined
 
 auto_auth {
   method "approle" {

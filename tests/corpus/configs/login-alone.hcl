@@ -1,5 +1,5 @@
 # bao agent: refuses
-# leasekeeperd: refuses, there is no secret and no certificate
+# leasekeeperd: refuses, no secret or certificate is configured
 
 auto_auth {
   method "approle" {

@@ -1,4 +1,4 @@
-# expect warning 16: exit_after_auth is ignored: the agent ends with the program of exec
+# expect warning 16: exit_after_auth is ignored: the agent exits when the exec program exits
 
 vault { address = "https://127.0.0.1:8200" }
 auto_auth { method "approle" { config { role_id_file_path = "/etc/r" secret_id_file_path = "/run/s" } } }

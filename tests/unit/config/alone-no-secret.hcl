@@ -1,3 +1,3 @@
-# expect error 1: there is no secret and no certificate; add secret "NAME"
+# expect error 1: no secret or certificate is configured; add secret "NAME"
 auto_auth { method "token_file" { config { token_file_path = "/run/t" } } }
 listener "unix" { address = "/run/a.sock" }

@@ -1,16 +1,16 @@
-# expect error 15: alt_names: "müller.example" has letters beyond ASCII; write it as certificates have it, in Punycode: xn--...
-# expect error 16: alt_names: "a b.example" is no single name
-# expect error 17: alt_names: "a..example" has an empty part
-# expect error 18: alt_names: "a.example." has an empty part: a dot stands in front, at the end
-# expect error 19: uri_sans: "spiffe://a/b c" is no URI: it holds a character that must be percent-encoded
-# expect error 20: ip_sans: "10.0.0.1:443" is no IP address; names belong into alt_names, and ports nowhere
-# expect error 21: uri_sans: "spiffe://a/%zz" is no URI: two hexadecimal digits belong behind each %
-# expect error 22: uri_sans: "spiffe://a/%4" is no URI: two hexadecimal digits belong behind each %
-# expect error 23: has a part of more than 63 letters between two dots
-# expect error 24: alt_names: "*.*.a" has a * elsewhere than as the whole first part
-# expect error 25: alt_names: "a.example:443" has a port; leave it out
-# expect error 26: alt_names: "-a.example" has a part that begins or ends with a hyphen
-# expect error 27: alt_names: "x@a..b" has an empty part
+# expect error 15: alt_names: "müller.example" has non-ASCII characters; write it in Punycode: xn--...
+# expect error 16: alt_names: "a b.example" is not a single name
+# expect error 17: alt_names: "a..example" has an empty label
+# expect error 18: alt_names: "a.example." has an empty label: a leading, trailing
+# expect error 19: uri_sans: "spiffe://a/b c" is not a valid URI: it contains a character that must be percent-encoded
+# expect error 20: ip_sans: "10.0.0.1:443" is not an IP address; put names in alt_names, and omit any port
+# expect error 21: uri_sans: "spiffe://a/%zz" is not a valid URI: two hexadecimal digits must follow each %
+# expect error 22: uri_sans: "spiffe://a/%4" is not a valid URI: two hexadecimal digits must follow each %
+# expect error 23: has a label longer than 63 characters
+# expect error 24: alt_names: "*.*.a" has a * that is not the entire first label
+# expect error 25: alt_names: "a.example:443" has a port; remove it
+# expect error 26: alt_names: "-a.example" has a label that begins or ends with a hyphen
+# expect error 27: alt_names: "x@a..b" has an empty label
 # (common_name is any text: whether it is a name is for the role to say)
 certificate "n1" { path = "pki/sign/x1" common_name = "x" alt_names = ["xn--mller-kva.example", "müller.example"] allow { user = 1 } }
 certificate "n2" { path = "pki/sign/x2" common_name = "x" alt_names = ["a b.example"] allow { user = 1 } }

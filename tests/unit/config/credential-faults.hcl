@@ -1,13 +1,13 @@
 # expect error 12: there is no such secret
 # expect error 13: credential "b" has no secret; add the name of a secret or certificate
 # expect error 14: credential "c" has no unit; add unit = "NAME.service"
-# expect error 15: "notesd" fits no unit that takes credentials; write notesd.service, or notesd@*.service for all instances
+# expect error 15: "notesd" does not match a unit that can load credentials; write notesd.service, or notesd@*.service for all instances
 # expect error 16: credential "a/b": its label must be the ID of LoadCredential=ID:PATH
 # expect error 18: unknown key "units" in credential "e"; did you mean "unit"?
-# expect error 19: listener "credential" is for the service manager alone
-# expect error 20: listener "credential" is for the service manager alone
+# expect error 19: listener "credential" is only for the service manager
+# expect error 20: listener "credential" is only for the service manager
 # expect error 21: the path of the socket, "e.sock", is relative
-# expect warning 22: nobody gets "unread"
+# expect warning 22: "unread" is not delivered anywhere
 listener "credential" { address = "/run/leasekeeper/credential.sock" tls_disable = true }
 credential "a" { unit = "notesd.service" secret = "nothing" field = "password" }
 credential "b" { unit = "notesd.service" }

@@ -1,13 +1,13 @@
-# expect error 13: template and env_template do not go together
-# expect error 14: env_template has no variable's name
+# expect error 13: template and env_template cannot be combined
+# expect error 14: env_template has no valid variable name
 # expect error 15: unknown key "destination" in env_template
-# expect error 15: env_template: there is neither source nor contents
-# expect error 16: a second env_template "A" (the first: tests/unit/config/exec-faults.hcl:15)
+# expect error 15: env_template: neither source nor contents is set
+# expect error 16: duplicate env_template "A" (first defined at tests/unit/config/exec-faults.hcl:15)
 # expect error 17: exec has no command
-# expect error 17: exec and api_proxy do not go together
+# expect error 17: exec and api_proxy cannot be combined
 # expect error 19: "restart_on_secret_changes" is sometimes; it must be "never" or "always"
-# expect error 20: "restart_stop_signal" names no signal
-# expect error 17: exec: a group alone is not enough
+# expect error 20: "restart_stop_signal" is not a signal name
+# expect error 17: exec: group requires user
 # expect warning 23: "api_proxy" is ignored
 
 template { contents = "x" destination = "/run/x" }

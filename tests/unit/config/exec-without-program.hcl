@@ -1,3 +1,3 @@
-# expect error 3: env_template has no program to give variables to; add exec
+# expect error 3: env_template requires an exec block; add exec
 
 env_template "A" { contents = "x" }

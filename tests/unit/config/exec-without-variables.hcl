@@ -1,3 +1,3 @@
-# expect error 3: exec has no variables to give; add env_template "NAME"
+# expect error 3: exec requires an env_template block; add env_template "NAME"
 
 exec { command = ["/path/to/child"] }

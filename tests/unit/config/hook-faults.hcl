@@ -1,15 +1,15 @@
-# expect error 15: on_change does not say one thing to do; write exec = ["/path", ...], or signal with pid_file, or unit
-# expect error 16: on_change does not say one thing to do
-# expect error 17: on_change does not say one thing to do
-# expect error 18: on_change does not say one thing to do
-# expect error 19: there is no signal "HUPP"; write it like "HUP"
-# expect error 20: the path of pid_file, "nginx.pid", is relative; write it from / on
-# expect error 21: on_change: unit "nginx" has no type; write it like nginx.service
+# expect error 15: on_change must specify exactly one action; write exec = ["/path", ...], or signal with pid_file, or unit
+# expect error 16: on_change must specify exactly one action
+# expect error 17: on_change must specify exactly one action
+# expect error 18: on_change must specify exactly one action
+# expect error 19: unknown signal "HUPP"; write it like "HUP"
+# expect error 20: the path of pid_file, "nginx.pid", is relative; use an absolute path
+# expect error 21: on_change: unit "nginx" has no type suffix; write it like nginx.service
 # expect error 22: "action" is stop; it must be "reload-or-restart"
-# expect error 23: on_change: exec begins with "bin/reload"; write the program's path from / on
+# expect error 23: on_change: exec begins with "bin/reload"; use the program's absolute path
 # expect error 24: on_change: timeout is less than 1s; raise it
 # expect error 25: unknown key "signal" in on_failure
-# expect error 26: on_failure does not say one thing to do; write exec = ["/path", ...]
+# expect error 26: on_failure must specify exactly one action; write exec = ["/path", ...]
 secret "x" { path = "kv/x" allow { user = 1 }
   on_change { exec = ["true"] }
   on_change { }

@@ -1,12 +1,12 @@
 # expect error 10: listener "tcp" on 0.0.0.0:8300 would hand secrets to other machines; give it a loopback address
 # expect error 11: listener "tcp" on [::]:8301 would hand secrets to other machines
 # expect error 12: listener "tcp" on [::ffff:127.0.0.1]:8302 would hand secrets
-# expect error 14: "tls_cert_file" in listener "tcp" cannot be honoured: on a loopback address it speaks plain HTTP
-# expect error 15: "tls_key_file" in listener "tcp" cannot be honoured
-# expect error 16: "tls_client_ca_file" in listener "tcp" cannot be honoured
-# expect error 18: "vault.localhost:8304" is no address for listener "tcp"
+# expect error 14: "tls_cert_file" in listener "tcp" is not supported: a loopback listener uses plain HTTP
+# expect error 15: "tls_key_file" in listener "tcp" is not supported
+# expect error 16: "tls_client_ca_file" in listener "tcp" is not supported
+# expect error 18: "vault.localhost:8304" is not a valid address for listener "tcp"
 # expect error 20: two listeners on 127.0.0.1:8305; remove one
-# expect error 21: "127.0.0.1:" is no address
+# expect error 21: "127.0.0.1:" is not a valid address
 listener "tcp" { address = "0.0.0.0:8300" tls_disable = true }
 listener "tcp" { address = "[::]:8301" role = "default" tls_disable = true }
 listener "tcp" { address = "[::ffff:127.0.0.1]:8302" tls_disable = true }

@@ -1,3 +1,3 @@
-# expect error 3: a method's namespace that is not Vault's own
+# expect error 3: the auth method's namespace differs from vault.namespace
 vault { namespace = "org/a" }
 auto_auth { method "token_file" { namespace = "org/b" config { token_file_path = "/run/t" } } }

@@ -1,4 +1,4 @@
-# expect error 5: min_backoff is more than max_backoff; exchange them
+# expect error 5: min_backoff is greater than max_backoff; swap them
 # expect error 7: "exit_on_err" is
 auto_auth {
   method "token_file" {

@@ -1,2 +1,2 @@
-# expect warning 2: nobody gets "draft"; add an allow or a file block
+# expect warning 2: "draft" is not delivered anywhere; add an allow or a file block
 secret "draft" { path = "kv/draft" }

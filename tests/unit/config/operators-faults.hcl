@@ -1,2 +1,2 @@
-# expect error 2: operators names nobody; add group = "..."
+# expect error 2: the operators block is empty; add group = "..."
 operators { }

@@ -1,15 +1,15 @@
-# expect error 20: the path of file, "out/x", is relative; write it from / on
-# expect error 21: the path of file, "/run//x", is written with an empty part
-# expect error 22: the path of file, "/run/a/../x", is written with a . or .. part
-# expect error 23: file "/run/x1": perms 0644 open it to every user; name a group and use 0440
-# expect error 24: "perms" is no file mode; write it in octal and in quotes, like "0440"
-# expect error 25: a directory is written for certificates alone; use a file
+# expect error 20: the path of file, "out/x", is relative; use an absolute path
+# expect error 21: the path of file, "/run//x", is invalid because it has an empty component
+# expect error 22: the path of file, "/run/a/../x", is invalid because it has a . or .. component
+# expect error 23: file "/run/x1": perms 0644 give every user access; set a group and use 0440
+# expect error 24: "perms" is not a file mode; write it in octal and in quotes, like "0440"
+# expect error 25: a directory block is only for certificates; use a file block
 # expect error 26: file "/run/x3": format "pem" is for certificates
 # expect error 27: "format" is yaml; it must be "json", "env", "docker-env", "my.cnf", "raw", "pem" or "pkcs12"
 # expect error 29: file "/run/x5" is also file (
 # expect error 30: file "/run/leasekeeper/agent.sock" is also the socket (
-# expect error 31: file "/run/leasekeeper/state/x" lies in state_dir "/run/leasekeeper/state"
-# expect error 33: file "/run/out/tls/inner" lies in directory "/run/out/tls"
+# expect error 31: file "/run/leasekeeper/state/x" is inside state_dir "/run/leasekeeper/state"
+# expect error 33: file "/run/out/tls/inner" is inside directory "/run/out/tls"
 # expect error 35: directory "/run/out/tls2": perms 0440 make a directory that cannot be entered
 # expect error 36: file "/run/leasekeeper/token" is also token_file_path (
 # expect error 37: the file has no path; write file "/run/..." { ... }

@@ -1,3 +1,3 @@
-# expect error 4: the text ends where "=" or "{" should stand; add it
+# expect error 4: unexpected end of file; expected "=" or "{"
 vault {}
 secret

@@ -1,10 +1,10 @@
-# expect error 13: there is neither source nor contents
+# expect error 13: neither source nor contents is set
 # expect error 14: there is no destination
-# expect error 15: source and contents are both there
-# expect error 16: "perms" is no file mode
+# expect error 15: both source and contents are set
+# expect error 16: "perms" is not a file mode
 # expect error 17: contents:1:
 # expect error 18: byKey
-# expect error 19: gives a token
+# expect error 19: returns a Vault token
 # expect error 20: max is less than min
 # expect error 21: unknown key "source_path" in template
 # expect error 21: is also file

@@ -1,5 +1,5 @@
-# expect warning 4: "cache" is ignored: what the agent holds is served from its socket
-# expect warning 13: "api_proxy" is ignored: the socket serves the configured secrets alone
+# expect warning 4: "cache" is ignored: the agent always serves its secrets from memory on its socket
+# expect warning 13: "api_proxy" is ignored: the socket serves only the configured secrets
 
 cache {
   use_auto_auth_token = "force"

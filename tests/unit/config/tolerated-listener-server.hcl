@@ -1,14 +1,14 @@
-# expect warning 41: "tls_acme_cache_path" in listener "tcp" is ignored: listeners speak no TLS here
-# expect warning 42: "tls_acme_ca_directory" in listener "tcp" is ignored: listeners speak no TLS here
-# expect warning 43: "tls_acme_test_ca_directory" in listener "tcp" is ignored: listeners speak no TLS here
-# expect warning 44: "tls_acme_ca_root" in listener "tcp" is ignored: listeners speak no TLS here
-# expect warning 45: "tls_acme_eab_key_id" in listener "tcp" is ignored: listeners speak no TLS here
-# expect warning 46: "tls_acme_eab_mac_key" in listener "tcp" is ignored: listeners speak no TLS here
-# expect warning 47: "tls_acme_key_type" in listener "tcp" is ignored: listeners speak no TLS here
-# expect warning 48: "tls_acme_email" in listener "tcp" is ignored: listeners speak no TLS here
-# expect warning 49: "tls_acme_domains" in listener "tcp" is ignored: listeners speak no TLS here
-# expect warning 50: "tls_acme_disable_http_challenge" in listener "tcp" is ignored: listeners speak no TLS here
-# expect warning 51: "tls_acme_disable_alpn_challenge" in listener "tcp" is ignored: listeners speak no TLS here
+# expect warning 41: "tls_acme_cache_path" in listener "tcp" is ignored: listeners do not support TLS
+# expect warning 42: "tls_acme_ca_directory" in listener "tcp" is ignored: listeners do not support TLS
+# expect warning 43: "tls_acme_test_ca_directory" in listener "tcp" is ignored: listeners do not support TLS
+# expect warning 44: "tls_acme_ca_root" in listener "tcp" is ignored: listeners do not support TLS
+# expect warning 45: "tls_acme_eab_key_id" in listener "tcp" is ignored: listeners do not support TLS
+# expect warning 46: "tls_acme_eab_mac_key" in listener "tcp" is ignored: listeners do not support TLS
+# expect warning 47: "tls_acme_key_type" in listener "tcp" is ignored: listeners do not support TLS
+# expect warning 48: "tls_acme_email" in listener "tcp" is ignored: listeners do not support TLS
+# expect warning 49: "tls_acme_domains" in listener "tcp" is ignored: listeners do not support TLS
+# expect warning 50: "tls_acme_disable_http_challenge" in listener "tcp" is ignored: listeners do not support TLS
+# expect warning 51: "tls_acme_disable_alpn_challenge" in listener "tcp" is ignored: listeners do not support TLS
 # expect warning 52: "max_request_json_memory" in listener "tcp" is ignored: the limits are fixed
 # expect warning 53: "max_request_json_strings" in listener "tcp" is ignored: the limits are fixed
 # expect warning 54: "max_json_depth" in listener "tcp" is ignored: the limits are fixed
@@ -29,14 +29,14 @@
 # expect warning 69: "redact_version" in listener "tcp" is ignored: the agent has its own API
 # expect warning 70: "disable_replication_status_endpoints" in listener "tcp" is ignored: the agent has its own API
 # expect warning 71: "disable_unauthed_rekey_endpoints" in listener "tcp" is ignored: the agent has its own API
-# expect warning 72: "proxy_protocol_behavior" in listener "tcp" is ignored: the kernel says who the peer is
-# expect warning 73: "proxy_protocol_authorized_addrs" in listener "tcp" is ignored: the kernel says who the peer is
-# expect warning 74: "x_forwarded_for_authorized_addrs" in listener "tcp" is ignored: the kernel says who the peer is
-# expect warning 75: "x_forwarded_for_hop_skips" in listener "tcp" is ignored: the kernel says who the peer is
-# expect warning 76: "x_forwarded_for_reject_not_present" in listener "tcp" is ignored: the kernel says who the peer is
-# expect warning 77: "x_forwarded_for_reject_not_authorized" in listener "tcp" is ignored: the kernel says who the peer is
-# expect warning 78: "x_forwarded_for_client_cert_header" in listener "tcp" is ignored: the kernel says who the peer is
-# expect warning 79: "x_forwarded_for_client_cert_header_decoders" in listener "tcp" is ignored: the kernel says who the peer is
+# expect warning 72: "proxy_protocol_behavior" in listener "tcp" is ignored: the kernel identifies the peer
+# expect warning 73: "proxy_protocol_authorized_addrs" in listener "tcp" is ignored: the kernel identifies the peer
+# expect warning 74: "x_forwarded_for_authorized_addrs" in listener "tcp" is ignored: the kernel identifies the peer
+# expect warning 75: "x_forwarded_for_hop_skips" in listener "tcp" is ignored: the kernel identifies the peer
+# expect warning 76: "x_forwarded_for_reject_not_present" in listener "tcp" is ignored: the kernel identifies the peer
+# expect warning 77: "x_forwarded_for_reject_not_authorized" in listener "tcp" is ignored: the kernel identifies the peer
+# expect warning 78: "x_forwarded_for_client_cert_header" in listener "tcp" is ignored: the kernel identifies the peer
+# expect warning 79: "x_forwarded_for_client_cert_header_decoders" in listener "tcp" is ignored: the kernel identifies the peer
 listener "tcp" { address = "127.0.0.1:8300" role = "metrics_only"
   tls_acme_cache_path = "x"
   tls_acme_ca_directory = "x"

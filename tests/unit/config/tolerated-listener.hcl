@@ -1,7 +1,7 @@
-# expect warning 8: "require_request_header" in listener "unix" is ignored: the kernel says who the peer is
-# expect warning 11: "tls_cert_file" in listener "tcp" is ignored: listeners speak no TLS here
+# expect warning 8: "require_request_header" in listener "unix" is ignored: the kernel identifies the peer
+# expect warning 11: "tls_cert_file" in listener "tcp" is ignored: listeners do not support TLS
 # expect warning 12: "tls_key_file" in listener "tcp" is ignored
-# expect warning 13: listener "tcp" speaks plain HTTP whatever tls_disable says
+# expect warning 13: listener "tcp" uses plain HTTP regardless of tls_disable
 # expect warning 17: "agent_api" in listener is ignored
 listener "unix" {
   address = "/run/leasekeeper/vault.sock" tls_disable = "true" socket_mode = "0660"
