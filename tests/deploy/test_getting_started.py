@@ -10,7 +10,6 @@ from servers import free_port
 DOC = "/usr/share/doc/leasekeeper"
 
 
-@pytest.mark.vault
 @pytest.mark.parametrize("route", ["steps", "shortcut"])
 def test_getting_started_works_from_the_package(own_box, deb, scratch, pair, route):
     box = own_box.box
