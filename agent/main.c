@@ -136,10 +136,8 @@ static void read_environment(struct command_line *cl)
 
         if (level)
                 cl->has_level = log_level_parse(level, &cl->level) == 0;
-        if (format) {
-                cl->json = strcasecmp(format, "json") == 0;
-                cl->has_format = cl->json || strcasecmp(format, "standard") == 0;
-        }
+        if (format)
+                cl->has_format = log_format_parse(format, &cl->json) == 0;
         log_setup("leasekeeperd", cl->level, cl->json);
         if (level && !cl->has_level)
                 log_warn("VAULT_LOG_LEVEL or BAO_LOG_LEVEL is ignored: use error, warn, info, debug or trace");

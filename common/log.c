@@ -60,6 +60,19 @@ int log_level_parse(const char *text, enum log_level *ret_level)
         return -EINVAL;
 }
 
+int log_format_parse(const char *text, bool *ret_json)
+{
+        static const char *const names[] = {"standard", "json", "vault_json", "vault-json", "vaultjson"};
+
+        for (size_t i = 0; i < array_len(names); i++) {
+                if (strcasecmp(text, names[i]) == 0) {
+                        *ret_json = i > 0;
+                        return 0;
+                }
+        }
+        return -EINVAL;
+}
+
 /* systemd names the journal's stream by device and inode, since stderr may have been redirected later (systemd.exec(5)). */
 static bool stderr_is_journal(void)
 {

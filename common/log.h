@@ -16,6 +16,7 @@ struct log_field {
 
 /* "error" "err" "warn" "info" "debug" "trace", in any case; -EINVAL */
 int log_level_parse(const char *text, enum log_level *ret_level);
+int log_format_parse(const char *text, bool *ret_json); /* "standard" or "json", in any case; -EINVAL */
 /* Before there is a second thread, and again to change the level. program: copied, for the JSON form. Without it: text, INFO. */
 void log_setup(const char *program, enum log_level level, bool json);
 /* Each line goes there, too; made with mode 0600. path: copied; NULL: nowhere. -errno: it goes on as before. */

@@ -7,26 +7,36 @@
 #include "common/log.h"
 #include "common/mem.h"
 
+/* Return: new: the value without surrounding spaces, as Vault Agent reads it. */
+static char *trimmed(const struct hcl_node *value)
+{
+        const char *text = value->text ? value->text + strspn(value->text, " \t") : "?";
+        size_t len = strlen(text);
+
+        while (len > 0 && (text[len - 1] == ' ' || text[len - 1] == '\t'))
+                len--;
+        return mem_strndup(text, len);
+}
+
+/* 0.1.0 started with any value in the two log keys, so an unknown one is only a warning. */
 void config_read_log_level(struct config_reader *r, const struct hcl_node *value, void *field)
 {
+        cleanup_free char *text = trimmed(value);
         struct config_process *p = field;
         enum log_level level = LOG_LEVEL_INFO;
 
-        if (value->text && !*value->text)
-                return;
-        if (!value->text || log_level_parse(value->text, &level) < 0)
-                config_error(r, value, "\"log_level\" must be error, warn, info, debug or trace; correct it");
-        p->has_log_level = true;
+        p->has_log_level = log_level_parse(text, &level) == 0;
         p->log_level = level;
+        if (*text && !p->has_log_level)
+                config_warn(r, value, "\"log_level\" is ignored: use error, warn, info, debug or trace");
 }
 
 void config_read_log_format(struct config_reader *r, const struct hcl_node *value, void *field)
 {
-        static const char *const words[] = {"standard", "json"};
+        cleanup_free char *text = trimmed(value);
 
-        if (value->text && !*value->text)
-                return;
-        ((struct config_process *)field)->log_json = config_read_choice(r, value, words, array_len(words)) == 1;
+        if (*text && log_format_parse(text, &((struct config_process *)field)->log_json) < 0)
+                config_warn(r, value, "\"log_format\" is ignored: use \"standard\" or \"json\"");
 }
 
 static void check_file(struct config_reader *r, char **path, const char *what)

@@ -9,8 +9,8 @@ from typing import Any
 TOP = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(TOP / "compose" / "local"), str(TOP / "tests" / "fakes")]
 
-import daemons  # noqa: E402
-import servers  # noqa: E402
+import daemons
+import servers
 
 _numbers = itertools.count(1)
 

@@ -145,7 +145,7 @@ def test_state_dir_in_the_shared_memory_of_a_pod_is_warned_about(agent):
 @pytest.mark.parametrize("name, text", [
     ("tokens.json", '{"format":2,"content":{}}'),
     ("secret-db.json", '{"content":{"format":1},\n "format": 2}'),
-    ("outputs.jsonl", '{"format":2}\n{"key":"x"}\n'),
+    ("files.jsonl", '{"format":2}\n{"key":"x"}\n'),
     ("unknown.json", '{ "format": 30 }'),
 ])
 def test_later_format_refuses_the_start_and_touches_nothing(agent, vault, name, text):
@@ -261,6 +261,17 @@ def test_socket_with_mode_0_is_replaced_unless_it_is_in_use(scratch, agent, is_a
 @pytest.mark.parametrize("level", ["warning", "WARNING", "err", "notice"])
 def test_log_levels_of_vault_agent_are_accepted(agent, level):
     assert agent.configure(DB + f'log_level = "{level}"').run("-check", "-log-level", level) == 0
+
+
+@pytest.mark.parametrize("line, ignored", [
+    ('log_level = " info "', "nothing"),
+    ('log_format = "JSON"', "nothing"),
+    ('log_level = "off"', "log_level"),
+    ('log_format = "text"', "log_format"),
+])
+def test_log_settings_that_0_1_0_accepted_do_not_stop_the_start(agent, line, ignored):
+    assert agent.configure(DB + line).run("-check") == 0
+    assert agent.log().endswith(f"Ignored: {ignored}.\n")
 
 
 def test_log_variables_rank_between_the_flag_and_the_file(agent):
