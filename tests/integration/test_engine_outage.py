@@ -149,7 +149,7 @@ def test_mariadb_restarted(stand, number):
 
 
 def test_a_hung_vault_does_not_hold_up_the_end(stand):
-    """on_stop = revoke, and nobody answers: 10 s at most; the files and the state are gone all the same."""
+    """on_stop = revoke, and nobody answers: 10 s at most; the files are removed, and the state is kept."""
     stand.provision(**CALM)
     agent = stand.make_agent()
     agent.config.top_extra = 'on_stop = "revoke"'
@@ -169,8 +169,8 @@ def test_a_hung_vault_does_not_hold_up_the_end(stand):
         os.kill(stand.bao.process.pid, signal.SIGCONT)
     assert [lost["reason"] for lost in watch.of("lost", "db")] == ["agent stopping"]
     assert not os.path.exists(path)
-    assert not [name for name in os.listdir(agent.state) if name.endswith((".json", ".jsonl"))]
-    assert "did not answer in time" in agent.process.log_text()
+    assert "tokens.json" in os.listdir(agent.state)
+    assert "were not revoked" in agent.process.log_text()
 
 
 @pytest.mark.fault(3)

@@ -14,7 +14,8 @@ def ask(path, field):
 
 
 def template(path, field):
-    return f'template {{\n destination = "@/out"\n contents = {ask(path, field)}\n command = "cat @/out >> @/seen; echo >> @/seen"\n}}\n'
+    command = "cat @/out >> @/seen; echo >> @/seen"
+    return f'template {{\n destination = "@/out"\n contents = {ask(path, field)}\n command = "{command}"\n}}\n'
 
 
 def job(path, field):
