@@ -11,7 +11,8 @@
 #include "agent/template/unicode.h"
 #include "common/mem.h"
 
-#define SHOWN_MAX 160
+#define SHOWN_MAX          160
+#define ANSWER_CHARGE_NSEC UINT64_C(50000000)
 
 /*
  * The text of the template itself: where it is a literal, it names path and key. Of "key=value" the key alone is shown: somebody
@@ -101,6 +102,21 @@ static uint64_t cpu_nsec(void)
 void run_start_clock(struct run *r)
 {
         r->cpu_deadline_nsec = cpu_nsec() + UINT64_C(1000000) * RUN_CPU_MSEC;
+}
+
+/*
+ * The agent saves a secret when it first hands it out, which is slow for a very large one and is not the template's fault. Only the
+ * beginning of each call counts against the limit, which is enough to stop a template that asks for secrets without end.
+ */
+int run_call_answer(struct run *r, const struct template_ask *ask, struct template_reply *ret, char **ret_error)
+{
+        uint64_t before = cpu_nsec();
+        int got = r->world->answer(r->world->context, ask, ret, ret_error);
+        uint64_t spent = cpu_nsec() - before;
+
+        if (spent > ANSWER_CHARGE_NSEC)
+                r->cpu_deadline_nsec += spent - ANSWER_CHARGE_NSEC;
+        return got;
 }
 
 /* Reading the CPU clock is a system call, so it is read only once per tick of the coarse clock, which costs nanoseconds. */

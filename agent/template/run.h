@@ -81,6 +81,7 @@ void run_collect(struct run *r);            /* frees unreachable memory if enoug
 
 /* The CPU time limit. run_step(), run_take() and the build functions check it; a loop that calls none of them must do so itself. */
 void run_start_clock(struct run *r);
+int run_call_answer(struct run *r, const struct template_ask *ask, struct template_reply *ret, char **ret_error); /* world->answer() */
 bool run_is_late(struct run *r);    /* for code that must not be left by longjmp(), such as a qsort() comparison */
 void run_check_time(struct run *r); /* fails past RUN_CPU_MSEC */
 

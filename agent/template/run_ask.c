@@ -258,7 +258,7 @@ struct value run_answer(struct run *r, enum template_ask_kind kind, struct value
                 return *known;
         if (!r->world->answer)
                 run_fail(r, "secrets are not available here");
-        got = r->world->answer(r->world->context, &ask, &reply, &error);
+        got = run_call_answer(r, &ask, &reply, &error);
         if (got < 0)
                 run_refuse(r, got, with_path(ask.path, error));
         if (got > 0)

@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include <string.h>
+#include <time.h>
 
 #include "agent/template/template.h"
 #include "common/buf.h"
@@ -127,6 +128,32 @@ static void a_secret_of_20_mib_is_rendered(void **state)
         template_free(t);
 }
 
+static int answer_slowly(void *context, const struct template_ask *ask, struct template_reply *ret, char **ret_error)
+{
+        clock_t until = clock() + CLOCKS_PER_SEC * 8 / 10;
+
+        while (clock() < until)
+                continue;
+        return answer(context, ask, ret, ret_error);
+}
+
+/* The agent saves its state when it first hands out a version, which takes this long for a very large secret. */
+static void one_slow_response_does_not_use_up_the_time_limit(void **state)
+{
+        static const char text[] = "{{(secret `p`).Data.k}}";
+        const struct template_world world = {.answer = answer_slowly};
+        struct template_findings findings;
+        struct template *t =
+                template_parse(&(struct template_source){.name = "t", .text = text, .len = strlen(text)}, &findings);
+        cleanup_secret struct secret *output = NULL;
+        cleanup_free char *error = NULL;
+
+        (void)state;
+        assert_int_equal(template_execute(t, &world, NULL, &output, &error), 0);
+        assert_string_equal(secret_bytes(output), "value");
+        template_free(t);
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -134,6 +161,7 @@ int main(void)
                 cmocka_unit_test(values_of_unfinished_expressions_survive_a_collection),
                 cmocka_unit_test(a_map_that_contains_itself_is_collected_safely),
                 cmocka_unit_test(a_secret_of_20_mib_is_rendered),
+                cmocka_unit_test(one_slow_response_does_not_use_up_the_time_limit),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
