@@ -17,6 +17,7 @@
 #define MINT_WAIT_USEC      (3 * USEC_PER_SEC)
 #define CONSUMERS_WAIT_USEC (5 * USEC_PER_SEC)
 #define AUTO_WAIT_USEC      (3 * USEC_PER_SEC) /* Nomad kills a task after 5 s by default */
+#define AUTO_IDLE_USEC      USEC_PER_SEC
 #define CHECK_USEC          (50 * USEC_PER_MSEC)
 #define REVOKE_WAIT_USEC    (3 * USEC_PER_SEC)
 
@@ -75,7 +76,7 @@ static void revoke_all(struct agent *a)
         keepers_revoke_rest(a->keepers, on_leases_revoked, a);
 }
 
-/* With "auto", one empty check is not enough: a consumer may be between two long polls. */
+/* With "auto", one empty check is not enough: a consumer may be reconnecting, or between two long polls. */
 static void check_consumers(void *arg)
 {
         struct agent *a = arg;
@@ -83,7 +84,7 @@ static void check_consumers(void *arg)
         bool is_auto = a->config->keep_if_connected, is_late = clock_boottime_usec() >= a->consumers_until_usec;
 
         a->idle_checks = connected > 0 ? 0 : a->idle_checks + 1;
-        if (a->idle_checks > (is_auto ? 1U : 0U) || (is_late && !is_auto)) {
+        if (a->idle_checks > (is_auto ? AUTO_IDLE_USEC / CHECK_USEC : 0) || (is_late && !is_auto)) {
                 if (connected > 0)
                         log_warn("shutdown: %zu consumer(s) still connected; revoking the leases anyway", connected);
                 revoke_all(a);

@@ -78,7 +78,8 @@ void config_choose_state_dir(struct config_reader *r)
                 c->old_state_dir = shared;
                 config_warn_at(r, r->top,
                                "state_dir is not set in a Kubernetes pod, so nothing is saved and each restart logs in "
-                               "again; set it to a memory-backed emptyDir that only this container mounts");
+                               "again, which fails if the credential file was removed after reading; set it to a "
+                               "memory-backed emptyDir that only this container mounts");
         } else if (r->depth == CONFIG_SYNTAX || strcmp(paths, UNIT_CONFIG) == 0) {
                 c->state_dir = shared;
         } else {

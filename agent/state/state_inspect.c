@@ -123,6 +123,9 @@ json_t *state_inventory(const char *dir, const char *identity)
         saved = json_str(tokens, "identity");
         if (!saved || !state_identity_fits(saved, identity))
                 return NULL;
+        /* Only 0.3.0 and later save a fingerprint. Such a directory is in use by the configuration that it belongs to. */
+        if (json_str(json_object_get(tokens, "content"), "fingerprint"))
+                return NULL;
         inventory = json_pack("{s:{}, s:{}, s:s?}", "secrets", "files", "role",
                               json_str(json_object_get(tokens, "content"), "role"));
         note_each(dir, "secret-", note_secret, inventory);

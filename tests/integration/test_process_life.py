@@ -7,6 +7,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import time
 
 import pytest
 from frozen_state import thaw
@@ -104,10 +105,23 @@ def test_old_default_state_without_recorded_files_is_matched_by_its_secrets(new_
     owner, other = new_agent(), new_agent()
     env = {"RUNTIME_DIRECTORY": str(owner.dir)}
     assert owner.configure(template("kv/notes/dbinfo")).start().stop() == 0
+    tokens = owner.state / "tokens.json"
+    saved = json.loads(tokens.read_text())
+    del saved["content"]["fingerprint"]  # as 0.2.0 wrote it
+    tokens.write_text(json.dumps(saved))
     other.configure(template("kv/notes/dbinfo"), state_dir=False).start(env)
     assert owner.state.exists()
     owner.configure(template("kv/notes/dbinfo"), state_dir=False).start(env)
     assert (owner.state.exists(), vault.model.counts["login"]) == (False, 2)
+
+
+def test_state_of_this_release_at_the_old_default_is_never_adopted(new_agent, vault):
+    """The packaged unit still uses that directory."""
+    unit, other = new_agent(), new_agent()
+    assert unit.configure(DB).start().stop() == 0
+    before = snapshot(unit.state)
+    other.configure(DB, state_dir=False).start({"RUNTIME_DIRECTORY": str(unit.dir)})
+    assert (snapshot(unit.state), logins_and_leases(vault)) == (before, (2, 2))
 
 
 @pytest.mark.root
@@ -182,6 +196,14 @@ def test_auto_keeps_the_leases_of_a_connected_consumer(agent, vault, query):
     assert "keeping the token and leases" in agent.log()
     agent.start()
     assert (len(vault.model.leases), logins_and_leases(vault)) == (1, (1, 1))
+
+
+def test_auto_leaves_a_consumer_a_second_to_reconnect(agent, vault):
+    agent.configure(DB + 'on_stop = "auto"').start()
+    began = time.monotonic()
+    assert agent.stop() == 0
+    assert time.monotonic() - began >= 1
+    assert vault.model.leases == {}
 
 
 @pytest.mark.parametrize("reply", [{"status": 500}, {"half_open": True}])
