@@ -211,8 +211,8 @@ static void check_durations(struct config_reader *r, const struct hcl_node *body
                              "%s: mint_burst must be from 1 to %d; the default is 3", title, MINT_BURST_MAX);
         else if (s->mint_burst == 1)
                 config_warn(r, config_member(body, "mint_burst"),
-                            "%s: mint_burst = 1 leaves no capacity for rotate, which always keeps one request in "
-                            "reserve; use 2 or more",
+                            "%s: mint_burst = 1 leaves no reserve, so a rotation can delay the replacement of "
+                            "a lost lease; use 2 or more",
                             title);
 }
 

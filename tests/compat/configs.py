@@ -41,7 +41,7 @@ def check_ours(name):
     last = run.stdout.strip()
     if run.returncode != (verdict == "refuses") or last.startswith(("Valid: ", "It works: ")) != (verdict == "works"):
         yield f"exit code {run.returncode}, not as {verdict!r} wants it: {run.stderr}{last}"
-    ignored = set(last.partition(" Ignored: ")[2].rstrip(".").split(", ")) - {""}
+    ignored = set(last.partition(" Ignored: ")[2].rstrip(".").split(", ")) - {"", "nothing"}
     if verdict == "works" and ignored != set(more.removeprefix("without ").split(", ")) - {""}:
         yield f"without {ignored}, not {more!r}"
     if verdict == "refuses" and more not in run.stderr:

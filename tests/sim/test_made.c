@@ -210,7 +210,7 @@ static void replaced_token_of_a_file_is_not_revoked(void **state)
         world.token_s = 600;
         start_with_token_file("");
         put_token();
-        world_run_to(580); /* g after the latest login, before the earliest that follows it */
+        world_run_for(90); /* the new token is used at once; this includes the grace period */
         assert_true(file_says("db.json", "\"u2\""));
         assert_int_equal(world_asked("auth/token/revoke-self"), 0);
         assert_int_equal(tokens_alive(), 2);
