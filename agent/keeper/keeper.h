@@ -31,6 +31,7 @@ struct keeper { /* by size, not by sense, at its end: ten thousand of them are t
         uint64_t unpublished_usec;         /* CLOCK_BOOTTIME: since when */
         char *error;                       /* the last failure; NULL */
         uint64_t refreshed_usec;           /* wall clock of the last good answer */
+        uint64_t fetched_by;               /* the start of the fingerprint of the identity that fetched life.current; 0: unknown */
 
         /* What is on its way: one request, or the key for it. */
         struct link_call *call;

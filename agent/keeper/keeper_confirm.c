@@ -4,12 +4,17 @@
  * A long-running agent serves a saved value at once and corrects it later. A one-shot run or the program of an exec
  * block gets no correction, so there a saved value stays in k->unpublished until Vault has renewed or found its lease,
  * returned the same content, or reported its certificate as not revoked.
+ *
+ * A value without a lease is not tied to a token, so it is tied to the identity that fetched it.
  */
 #include "agent/keeper/keeper_confirm.h"
 
+#include <stdlib.h>
 #include <string.h>
 
+#include "agent/keeper/keeper_state.h"
 #include "agent/login/auth.h"
+#include "agent/rules/token.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -18,9 +23,49 @@
 /* A single 403 may only mean that the token has died. */
 #define REFUSALS_MAX 2
 
+/* Stands for an earlier identity whose fingerprint was not saved. */
+#define EARLIER_IDENTITY 1
+
 static bool has_lease(const struct keeper *k)
 {
         return *k->life.current.id != '\0';
+}
+
+/* The first 60 bits of the fingerprint, which fit a JSON integer; 0 if it is unknown. */
+static uint64_t identity_of(const struct token *t)
+{
+        char start[16] = "";
+
+        if (t)
+                memcpy(start, t->fingerprint, sizeof(start) - 1);
+        return strtoull(start, NULL, 16);
+}
+
+bool keeper_note_identity(struct keeper *k)
+{
+        uint64_t before = k->fetched_by;
+
+        k->fetched_by = identity_of(k->asked_with);
+        return k->fetched_by != before;
+}
+
+bool keeper_is_foreign(const struct keeper *k)
+{
+        uint64_t identity = identity_of(auth_token(k->all->ctx.auth));
+
+        return k->life.has_current && !has_lease(k) && k->fetched_by != 0 && identity != 0 && k->fetched_by != identity;
+}
+
+/* Versions before 0.3.0 did not save who fetched a value: it was the identity of the saved token. */
+static void assume_identity(struct keeper *k)
+{
+        const struct token *token = auth_token(k->all->ctx.auth);
+
+        if (k->fetched_by != 0 || !k->life.has_current || has_lease(k) || identity_of(token) == 0)
+                return;
+        k->fetched_by = token->is_new_identity ? EARLIER_IDENTITY : identity_of(token);
+        if (token->is_new_identity)
+                keeper_save(k);
 }
 
 /* Return: new: where the PKI engine reports on the withheld certificate; NULL for any other value. */
@@ -74,6 +119,8 @@ static const char *why_unconfirmable(const struct keeper *k)
 
         if (k->unpublished->made_for)
                 return "its path or parameters have changed";
+        if (keeper_is_foreign(k))
+                return "it was fetched by another identity";
         if (has_lease(k) && token && token != k->life.current.token)
                 return "its lease belongs to an earlier token";
         if (has_lease(k) && k->life.kind != KIND_CERTIFICATE)
@@ -91,6 +138,9 @@ void keeper_confirm_step(struct keeper *k)
         struct lease *lease = &k->life.current;
         const char *why;
 
+        assume_identity(k);
+        if (!k->unconfirmed && k->life.in_flight != LIFE_MINT && keeper_is_foreign(k))
+                life_wish(&k->life, LIFE_WHY_TOKEN, 0);
         if (!k->unconfirmed || k->life.in_flight != LIFE_WAIT)
                 return;
         why = why_unconfirmable(k);
@@ -141,6 +191,8 @@ static void count_refusal(struct keeper *k, const struct vault_reply *reply)
 {
         bool refused = reply->outcome == VAULT_FORBIDDEN || reply->outcome == VAULT_NOT_FOUND;
 
+        if (reply->outcome == VAULT_FORBIDDEN && k->asked_with == auth_token(k->all->ctx.auth) && keeper_is_foreign(k))
+                k->life.current.end_usec = 0; /* The configured identity was never allowed to have this value. */
         if (!refused || !k->all->drops_refused || !k->in_template || !k->life.has_current || has_lease(k)) {
                 k->refusals = 0;
                 return;
@@ -158,7 +210,8 @@ void keeper_confirm_answer(struct keeper *k, const struct vault_reply *reply)
         k->answered(k, reply);
         if (is_fetch && k->life.kind == KIND_STATIC)
                 count_refusal(k, reply);
-        if (!k->unconfirmed || reply->outcome != VAULT_OK || k->life.current.gone || k->unpublished->made_for)
+        if (!k->unconfirmed || reply->outcome != VAULT_OK || k->life.current.gone || k->unpublished->made_for ||
+            keeper_is_foreign(k))
                 return;
         /* A fetch that brought other content has replaced the withheld version by now. */
         if (is_check || (is_fetch && k->life.kind == KIND_STATIC && !k->error && !k->rechecks_mount))

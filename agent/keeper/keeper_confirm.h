@@ -13,4 +13,9 @@ bool keeper_confirm_ask(const struct keeper *k, const struct life_action *action
 /* Pass a response to k->answered, and note whether it confirms or refuses the current version. */
 void keeper_confirm_answer(struct keeper *k, const struct vault_reply *reply);
 
+/* Records that the current version was fetched with k->asked_with. Returns true if that changes what the state must hold. */
+bool keeper_note_identity(struct keeper *k);
+/* Whether the current version has no lease and was fetched by an identity other than that of the current token. */
+bool keeper_is_foreign(const struct keeper *k);
+
 #endif

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "agent/keeper/keeper_confirm.h"
 #include "agent/keeper/keeper_state.h"
 #include "agent/pki/keypair.h"
 #include "agent/login/auth.h"
@@ -269,8 +270,11 @@ static void on_content(struct keeper *k, const struct vault_reply *reply)
                 take_lifetime(k, &content);
                 secret_free(content.data);
                 take_metadata(k, content.envelope);
+                if (keeper_note_identity(k))
+                        keeper_save(k);
                 return;
         }
+        (void)keeper_note_identity(k);
         take_content(k, reply, &content);
         keeper_call_warn(k, reply);
 }

@@ -108,6 +108,8 @@ static void pack_version(const struct keeper *k, const struct store_version *v, 
 
         json_object_set_new(top, "current", pack_lease(&k->life.current));
         set_text(top, "data", v->data);
+        if (k->fetched_by != 0 && *k->life.current.id == '\0')
+                json_object_set_new(top, "fetched_by", json_integer((json_int_t)k->fetched_by));
         json_object_set_new(top, "lease_usec", json_integer((json_int_t)v->lease_usec));
         set_text(top, "envelope", v->envelope);
         if (v->request_id)
@@ -236,6 +238,7 @@ static void load_current(struct keeper *k, const json_t *top)
                 life_adopt_replaced(&k->life, now, &l);
                 return;
         }
+        json_u64(top, "fetched_by", &k->fetched_by);
         data = text_of(top, "data");
         if (!data) {
                 lease_end(&l);

@@ -27,7 +27,9 @@ static void stop_serving(struct keeper *k, uint64_t number, const char *why)
 
 static void lose(struct keeper *k, enum life_why why)
 {
-        const char *reason = why != LIFE_WHY_GONE          ? "it has expired"
+        bool is_denied = k->life.current.end_usec == 0 && keeper_is_foreign(k);
+        const char *reason = is_denied                     ? "it was fetched by another identity"
+                             : why != LIFE_WHY_GONE        ? "it has expired"
                              : k->life.kind == KIND_STATIC ? STORE_DELETED
                                                            : "Vault no longer knows its lease";
         uint64_t number = k->life.current.number;

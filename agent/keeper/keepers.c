@@ -204,11 +204,8 @@ void keepers_on_token(struct keepers *all, struct token *t)
                 uint64_t end, spread;
 
                 k->life.no_look_ups = false;
-                if (t->is_new_identity) { /* it has other permissions: retry and read again at once */
+                if (t->is_new_identity) /* It has other permissions. keeper_confirm_step() replaces unleased values. */
                         k->life.mint_retry_usec = 0;
-                        if (!life_mints(&k->life) && !k->life.config.writes)
-                                k->life.refresh_usec = usec_min(k->life.refresh_usec, now.boot_usec);
-                }
                 if (!k->life.has_current || *c->id == '\0' || c->token == t)
                         continue;
                 end = lease_end_usec(c, now);

@@ -269,6 +269,33 @@ def test_kv_subkeys_and_config(s):
     assert json.loads(s.read("mine")) == {"p": "mine"}
 
 
+def test_certificate_does_not_survive_an_identity_change(s):
+    def use_new_token(policy):
+        auth = s.vault.write("auth/token/create", {"policies": [policy], "ttl": "1h"})["auth"]
+        (s.dir / "token").write_text(auth["client_token"])
+
+    pki = s.mount("pki", "pki")
+    s.vault.write(f"{pki}/root/generate/internal", {"common_name": "ca", "key_type": "ec", "ttl": "24h"})
+    s.vault.write(f"{pki}/roles/r", {"allow_any_name": True, "key_type": "ec", "ttl": "1h"})
+    s.configure(s.template("out", f'"{pki}/issue/r" "common_name=a.test"', "{{ .Data.serial_number }}"))
+    s.start()
+    first = s.expect("out")
+    use_new_token(s.tag)
+    s.until("a new certificate", lambda: s.read("out") not in ("", first))
+    s.stop()
+
+    (s.dir / "out").unlink()
+    use_new_token("default")
+    config = s.dir / "agent.hcl"
+    config.write_text(config.read_text() + "\ntemplate_config { exit_on_retry_failure = true }\n")
+    config.write_text(config.read_text().replace("vault { ", "vault { retry { num_retries = -1 }\n ", 1))
+    for _ in range(2):  # The second run finds the weak token in the saved state.
+        run = subprocess.run([f"{bin_dir()}/leasekeeperd", "-config", config, "-exit-after-auth"],
+                             capture_output=True, text=True, env=base_env(), timeout=30, check=False)
+        assert run.returncode != 0 and "permission denied" in run.stderr, run.stderr
+        assert not s.read("out")
+
+
 def test_decrypting_is_not_limited_by_the_mint_budget(s):
     transit = s.mount("transit", "transit")
     s.vault.write(f"{transit}/keys/k")

@@ -176,6 +176,69 @@ static void state_without_fingerprint_is_replaced_for_another_token(void **state
         (void)state;
 }
 
+static void static_secret_denied_to_the_new_identity_is_not_served(void **state)
+{
+        start();
+        world_at("kv/app")->status = 403;
+        world_file("role-id", "other");
+        world_run_for(5);
+        assert_null(world_served("kv"));
+        restart();
+        assert_null(world_served("kv"));
+        (void)state;
+}
+
+static void identity_change_is_remembered_across_a_restart(void **state)
+{
+        start();
+        world_at("kv/app")->status = 500;
+        world_file("role-id", "other");
+        world_run_for(5);
+        restart();
+        assert_non_null(world_served("kv"));
+        world_at("kv/app")->status = 403;
+        world_run_for(30);
+        assert_null(world_served("kv"));
+        (void)state;
+}
+
+static void static_secret_that_the_new_identity_has_read_outlives_a_later_403(void **state)
+{
+        start();
+        world_file("role-id", "other");
+        world_run_for(5);
+        world_at("kv/app")->status = 403;
+        restart();
+        assert_non_null(world_served("kv"));
+        (void)state;
+}
+
+static void write_result_is_replaced_only_for_a_new_identity(void **state)
+{
+        const char *path = "auth/approle/role/child/secret-id";
+        cleanup_free char *block =
+                mem_printf("secret \"x\" { path = \"%s\" parameters { } file \"%s/x\" { } }\n", path, world.dir);
+
+        world.lease_s = 3600;
+        world.token_s = world.token_max_s = 60;
+        world.other_role_id = "other";
+        world_config(block);
+        world_start();
+        world_run_for(100);
+        assert_true(world.logins > 1);
+        assert_int_equal(world_asked(path), 1);
+
+        world_kill();
+        world_run_for(100); /* The saved token expires. */
+        world_file("role-id", "other");
+        restart();
+        assert_int_equal(world_asked(path), 2);
+        assert_non_null(world_served("x"));
+        restart();
+        assert_int_equal(world_asked(path), 2);
+        (void)state;
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup, world_teardown)
@@ -189,6 +252,10 @@ int main(void)
                 TEST(state_without_fingerprint_is_adopted_for_the_same_identity),
                 TEST(state_without_fingerprint_is_replaced_for_another_role_id),
                 TEST(state_without_fingerprint_is_replaced_for_another_token),
+                TEST(static_secret_denied_to_the_new_identity_is_not_served),
+                TEST(identity_change_is_remembered_across_a_restart),
+                TEST(static_secret_that_the_new_identity_has_read_outlives_a_later_403),
+                TEST(write_result_is_replaced_only_for_a_new_identity),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

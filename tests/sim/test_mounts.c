@@ -139,7 +139,7 @@ static void what_vault_hides_is_asked_for_as_if_it_made_leases(void **state)
         assert_int_equal(world.logins, 1);
         reload(); /* the policy may be another */
         world_run_for(20);
-        assert_int_equal(asked_about_kv(), 3);
+        assert_int_equal(asked_about(KV), 2); /* "any" is refreshed at a random time, so it is not counted */
         assert_int_equal(world_asked(DB), 1);
         (void)state;
 }
