@@ -208,7 +208,7 @@ void keeper_confirm_answer(struct keeper *k, const struct vault_reply *reply)
                         k->life.in_flight_number == k->life.current.number;
 
         k->answered(k, reply);
-        if (is_fetch && k->life.kind == KIND_STATIC)
+        if (is_fetch && k->life.kind == KIND_STATIC && !k->tries_config) /* Otherwise the settings are read next. */
                 count_refusal(k, reply);
         if (!k->unconfirmed || reply->outcome != VAULT_OK || k->life.current.gone || k->unpublished->made_for ||
             keeper_is_foreign(k))

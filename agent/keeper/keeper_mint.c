@@ -115,18 +115,23 @@ static bool has_same_content(const struct keeper *k, const struct secret *data)
 }
 
 /*
- * On KV version 2, MOUNT/config may be the short form of a secret or the engine's own settings. The secret is tried first. Once
- * either has been served the meaning is fixed, so that deleting the secret does not put the settings in its place.
+ * On KV version 2, MOUNT/config may be the short form of a secret or the engine's own settings. Every read tries the secret
+ * first. Once the secret has been served the meaning is fixed, so that deleting it does not put the settings in its place.
  */
-static bool reads_config(const struct keeper *k)
+static bool serves_settings(const struct keeper *k)
 {
         const struct store_version *v;
 
         if (!spec_is_read(k->asked_for) || !mount_is_kv2_config(keeper_mount(k), k->asked_for->path))
                 return false;
         v = keeper_current(k);
-        return k->tries_config ||
-               (v && !v->before && !v->envelope && strstr(secret_bytes(v->data), "\"delete_version_after\":"));
+        return v && !v->before && !v->envelope && strstr(secret_bytes(v->data), "\"delete_version_after\":");
+}
+
+static bool reads_config(const struct keeper *k)
+{
+        return k->tries_config && spec_is_read(k->asked_for) &&
+               mount_is_kv2_config(keeper_mount(k), k->asked_for->path);
 }
 
 /* The mount that a source adapts the path and the response to. NULL: both are taken as they are. */
@@ -331,6 +336,8 @@ static void plan_detour(struct keeper *k, const struct vault_reply *reply)
 static void minted(struct keeper *k, const struct vault_reply *reply)
 {
         bool wanted = is_wanted(k), sent = keeper_call_landed(k, reply);
+        bool had_settings = wanted && serves_settings(k), was_fallback = k->tries_config;
+        bool falls_back = sent && had_settings && !was_fallback && is_absent(reply);
 
         keeper_mint_over(k); /* what it made counts by itself */
         if (!sent) {
@@ -339,7 +346,9 @@ static void minted(struct keeper *k, const struct vault_reply *reply)
                 on_content(k, reply);
         } else if (reply->outcome == VAULT_OK) {
                 on_unwanted(k, reply);
-        } else if (k->tries_config && is_absent(reply)) { /* the error of the first attempt stands */
+        } else if (falls_back) { /* There is still no such secret, which is not an error. */
+                life_on_mint_aborted(&k->life, keeper_now(), 0);
+        } else if (was_fallback && !had_settings && is_absent(reply)) { /* the error of the first attempt stands */
                 life_on_mint_aborted(&k->life, keeper_now(), k->detour_usec);
         } else {
                 discard_lease(k, reply);
@@ -351,9 +360,8 @@ static void minted(struct keeper *k, const struct vault_reply *reply)
                 if (wanted)
                         lose_deleted(k, reply);
         }
-        if (k->tries_config)
-                k->tries_config = false;
-        else if (sent && wanted)
+        k->tries_config = falls_back;
+        if (sent && wanted && !falls_back && (had_settings || !was_fallback))
                 plan_detour(k, reply);
         k->mount_is_fresh = false;
         if (k->life.in_flight_drew && (!sent || reply->outcome != VAULT_OK))

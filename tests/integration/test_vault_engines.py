@@ -269,6 +269,21 @@ def test_kv_subkeys_and_config(s):
     assert json.loads(s.read("mine")) == {"p": "mine"}
 
 
+@pytest.mark.parametrize("restart", [False, True])
+def test_kv_secret_named_config_replaces_the_settings_once_it_exists(s, restart):
+    kv = s.mount("kv", "kv-v2")
+    s.put(f"{kv}/config", {"max_versions": 77})
+    s.configure(s.secret("out", f"{kv}/config", "" if restart else 'refresh = "1s"'))
+    s.start(s.printed_policy())
+    s.expect("out", "max_versions")
+    if restart:
+        s.stop()
+    s.put(f"{kv}/data/config", {"data": {"p": "mine"}})
+    if restart:
+        s.start(s.printed_policy())
+    assert json.loads(s.expect("out", "mine")) == {"p": "mine"}
+
+
 def test_certificate_does_not_survive_an_identity_change(s):
     def use_new_token(policy):
         auth = s.vault.write("auth/token/create", {"policies": [policy], "ttl": "1h"})["auth"]
