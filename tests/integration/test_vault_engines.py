@@ -248,7 +248,7 @@ def test_template_paths_are_cleaned_and_decoded(s):
 def test_token_guard_sees_the_cleaned_path(s, path):
     s.configure(s.template("out", f'(print "{path}")', "{{ .Data }}"))
     s.start()
-    s.expect("log", "gives a token, and the agent")
+    s.expect("log", "returns a Vault token")
     assert not s.read("out")
 
 
