@@ -105,10 +105,8 @@ static void look_inside(struct config_reader *r, const struct hcl_node *at, cons
         cleanup_free char *why = NULL;
         int fault = credential_read(path, kind, &value, &why);
 
-        if (fault == -ENODATA && s->what & SETTING_CONSUMED)
+        if (fault == -ENODATA)
                 config_warn(r, at, "%s %.200s: contains only white space; put the credential there", s->name, path);
-        else if (fault == -ENODATA)
-                config_error(r, at, "%s %.200s: contains only white space; put the credential there", s->name, path);
         else if (fault < 0)
                 config_error(r, at, "%s %.200s: %s", s->name, path, why);
         else if (strchr(" \t", secret_bytes(value)[0]) || strchr(" \t", secret_bytes(value)[secret_len(value) - 1]))

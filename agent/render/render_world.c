@@ -105,7 +105,7 @@ static char *what_forbids(const struct render_pass *p, const char *path, const c
 {
         if (p->cfg->sandbox && (!real || !is_inside(real, p->cfg->sandbox)))
                 return mem_printf("%s is outside sandbox_path %s", path, p->cfg->sandbox);
-        if (real && is_inside(real, p->state_dir)) /* the token is there */
+        if (real && p->state_dir && is_inside(real, p->state_dir)) /* the token is there */
                 return mem_printf("%s is inside the agent's state_dir, which templates may not access", path);
         return NULL;
 }

@@ -172,6 +172,18 @@ static const char *certificate_body(const char *p)
         return NULL;
 }
 
+/* A BEGIN marker may follow only white space, or the END marker of a certificate that was saved without a line end. */
+static bool is_commented_out(const char *text, const char *begin)
+{
+        const char *p = begin;
+
+        while (p > text && p[-1] != '\n' && p[-1] != '\r')
+                p--;
+        while (p < begin && (*p == ' ' || *p == '\t' || *p == '\0' || (unsigned char)*p >= 0x80))
+                p++;
+        return p < begin && strncmp(p, "-----", strlen("-----")) != 0;
+}
+
 /* White space, no-break spaces included, may be anywhere in the base64 text. */
 static X509 *decode_certificate(const char *body, const char *end)
 {
@@ -213,7 +225,8 @@ static char *parse_source(const struct source *s, STACK_OF(X509) * certs)
         if (encoding)
                 return mem_strdup(encoding);
         for (const char *p = find(text, end, BEGIN); p; p = find(p + 1, end, BEGIN)) {
-                const char *body = certificate_body(p), *body_end = body ? find(body, end, "-----END ") : NULL;
+                const char *body = is_commented_out(text, p) ? NULL : certificate_body(p);
+                const char *body_end = body ? find(body, end, "-----END ") : NULL;
                 X509 *cert = body_end ? decode_certificate(body, body_end) : NULL;
 
                 if (body && (!cert || sk_X509_push(certs, cert) <= 0)) {

@@ -78,6 +78,16 @@ def test_ca_bundle_may_have_blank_lines_indentation_and_comments(scene):
 
 
 @scene_of
+def test_commented_out_certificate_is_neither_trusted_nor_an_error(scene):
+    scene.agent.write_credentials()
+    good = ca_text(scene)
+    Path(scene.agent.ca_file).write_text("".join(f"# {line}\n" for line in good.splitlines()) + good)
+    assert check(scene)[0] == 0
+    Path(scene.agent.ca_file).write_text("#" + good)
+    assert_refused(scene, "contains no PEM certificate")
+
+
+@scene_of
 def test_ca_comes_from_the_environment(scene):
     trust(scene, "")
     directory = ca_directory(scene, {"ca.pem": ca_text(scene)})
@@ -159,9 +169,17 @@ def test_check_parses_certificates(scene):
 @scene_of
 def test_check_refuses_the_credential_files_that_the_daemon_refuses(scene):
     scene.agent.write_credentials()
-    for content, message in (("x" * 17000, "is larger than 16 KiB"), (" \n", "contains only white space")):
-        put_file(scene.agent, "role-id", content)
-        assert_refused(scene, message)
+    put_file(scene.agent, "role-id", "x" * 17000)
+    assert_refused(scene, "is larger than 16 KiB")
+
+
+@scene_of
+def test_blank_credential_file_is_only_a_warning(scene):
+    """The daemon waits until the file is filled."""
+    scene.agent.write_credentials()
+    put_file(scene.agent, "role-id", " \n")
+    code, output = check(scene)
+    assert code == 0 and "contains only white space" in output
 
 
 @scene_of
