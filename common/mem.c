@@ -29,6 +29,9 @@ void mem_exhausted(void)
 void mem_setup(void)
 {
         (void)mallopt(M_MXFAST, 0);
+        /* glibc would otherwise raise both thresholds after one large response, and never return that memory. */
+        (void)mallopt(M_MMAP_THRESHOLD, 1 << 20);
+        (void)mallopt(M_TRIM_THRESHOLD, 2 << 20);
 }
 
 void *mem_new(size_t size)

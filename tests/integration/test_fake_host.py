@@ -385,7 +385,7 @@ def test_a_state_that_is_damaged_is_set_aside_alone(scene):
     scene.agent._own(files["text"], "hello")
     scene.agent._own(files["empty"], "")
     with open(files["format"], encoding="utf-8") as f:
-        scene.agent._own(files["format"], json.dumps({**json.load(f), "format": 99}))
+        scene.agent._own(files["format"], json.dumps({**json.load(f), "format": 0}))
     scene.relaunch()
     after = scene.versions()
     assert after["fine"] == before["fine"] and all(after[name] > before[name] for name in names if name != "fine")

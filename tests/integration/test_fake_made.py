@@ -41,7 +41,6 @@ MINTS = {
     "no-data": changed(data=...),
     "null-data": changed(data=None),
     "list": changed(data=["a"]),
-    "long": changed(data={"a": "x" * (2 << 20)}),
     "twice": twice("lease_duration"),
     "cut": {"usual": True, "cut": "body"},
 }
@@ -82,6 +81,18 @@ def test_what_an_unusable_mint_made_is_revoked(scene):
     for name in MINTS:
         scene.wait_other(name, before[name], 40)
     wait_until("one lease each", lambda: all(len(alive(scene, name)) <= 2 for name in MINTS), 20, 0.1)
+
+
+@scene_of
+def test_lease_of_an_oversized_response_is_revoked(scene):
+    scene.start(secret("db", None, 'verify = "0"'))
+    before, leases = scene.versions(), alive(scene, "db")
+    scene.vault.script("database/creds/db", [changed(data={"a": "x" * (33 << 20)}), *forever({"status": 500})])
+    scene.rotate("db")
+    scene.vault.wait_for("sys/leases/revoke", 1, 30)
+    wait_until("the new lease to be revoked", lambda: alive(scene, "db") == leases)
+    assert scene.versions() == before
+    scene.vault.script("database/creds/db", [])
 
 
 @scene_of

@@ -230,7 +230,7 @@ def test_a_program_that_has_ended_is_not_started_again_while_a_mint_is_waited_fo
                         f'exec {{ command = ["sh", "-c", "until [ -e {go} ]; do sleep 0.05; done"] }}\n', ready=False)
     scene.vault.wait_for("database/creds/db", 1, 30)
     go.touch()
-    scene.wait_log("so does the agent")
+    scene.wait_log("the agent exits too")
     value.write_text("2")
     process = agent.process
     agent.stop()
