@@ -20,8 +20,7 @@ static enum db_ssl_mode effective_mode(const struct db_place *place)
 #include <stdio.h>
 #include <string.h>
 
-/* With these, ma_pvio.h declares the TLS handle. One declaration there has no prototype. */
-#define HAVE_TLS
+/* ma_pvio.h needs this type. One declaration there has no prototype. */
 typedef unsigned char uchar;
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wstrict-prototypes"
@@ -50,6 +49,13 @@ struct authentication_plugin {
         void *hash_password; /* optional, since Connector/C 3.4 */
 };
 
+/* The first members of MARIADB_TLS in Connector/C 3.3 and 3.4. Debian 13's <ma_tls.h> includes a header that is not shipped. */
+struct tls_handle {
+        void *data;
+        MARIADB_PVIO *pvio;
+        SSL *ssl;
+};
+
 /* Exported by the library, but declared in no installed header. */
 int ma_pvio_register_callback(my_bool add,
                               void (*callback)(int is_write, MYSQL *mysql, const uchar *bytes, size_t len));
@@ -65,7 +71,8 @@ static bool library_uses_openssl(void)
 /* Connector/C 3.3 has checked the chain by now. Version 3.4 has not, because the switch is off. */
 static int verify_chain(MYSQL *mysql)
 {
-        const SSL *ssl = mysql->net.pvio->ctls ? mysql->net.pvio->ctls->ssl : NULL;
+        const struct tls_handle *tls = mysql->net.pvio->ctls;
+        const SSL *ssl = tls ? tls->ssl : NULL;
         long result = ssl && SSL_get0_peer_certificate(ssl) ? SSL_get_verify_result(ssl) : X509_V_ERR_UNSPECIFIED;
 
         if (result == X509_V_OK)
