@@ -192,7 +192,7 @@ def test_the_agent_ends_as_its_program_does(run, command, ours, theirs):
 def test_the_program_of_exec_runs_as_its_user(run, scratch):
     owner = f'user = "{scratch.ids.app}"\n group = "{scratch.ids.app_group}"'
     script = "echo its $(id -u) $(id -g) $(id -G); cat run/state/tokens.json; exit 5"
-    one = run("leasekeeperd", VALUES + exec_block("/bin/sh", "-c", script, more=owner))
+    one = run("leasekeeperd", VALUES + 'state_dir = "@DIR@/run/state"\n' + exec_block("/bin/sh", "-c", script, more=owner))
     assert one.process.wait(30) == 5
     assert f"its {scratch.ids.app} {scratch.ids.app_group} {scratch.ids.app_group}\n" in one.log()
     assert "Permission denied" in one.log() and "the agent's own user" not in one.log()

@@ -173,7 +173,7 @@ RUNAWAY = {
     "string": (doubled("a", 64), "48 MiB"),
     "output": ('{{ range loop 1000 }}{{ printf "%999999s" "" }}{{ end }}', "48 MiB"),
     "memory": ('{{ range loop 1000 }}{{ scratch.Set (print .) (printf "%999999s" "") }}{{ end }}', "128 MiB of memory"),
-    "recursion": ('{{ define "r" }}{{ template "r" }}{{ end }}{{ template "r" }}', "nest deeper than 2500"),
+    "recursion": ('{{ define "r" }}{{ template "r" }}{{ end }}{{ template "r" }}', "nested deeper than 2500"),
     "nested lists": ('{{ range loop 100000 }}{{ scratch.MapSet "m" "k" (scratch.MapValues "m") }}{{ end }}'
                      '{{ toTOML (scratch.Get "m") }}', "nested deeper than 200"),
 }

@@ -180,11 +180,12 @@ def test_a_command_that_was_owed_runs_after_a_restart(run):
     agent = run(template("a", "x", 'command = "test -e @DIR@/allowed && echo done >@DIR@/out/ran"')
                 + template("b", "y", 'on_change { exec = ["/bin/sh", "-c", "test -e @DIR@/allowed && echo done >@DIR@/out/told"] }'))
     wait_until("both failures", lambda: "the command of template" in agent.log() and 'on_change "' in agent.log())
+    assert glob.glob(os.path.join(agent.folder, "run/state-*/owed-*"))
     agent.stop(signal.SIGKILL)
     cases.write(os.path.join(agent.folder, "allowed"), "")
     agent.start()
     assert agent.wait_for("ran", 10) == agent.wait_for("told", 10) == "done\n"
-    wait_until("the state to forget them", lambda: not glob.glob(os.path.join(agent.folder, "run/state/owed-*")))
+    wait_until("the state to forget them", lambda: not glob.glob(os.path.join(agent.folder, "run/state-*/owed-*")))
 
 
 def test_a_restart_keeps_the_user_of_a_program_whose_command_fails(run):
@@ -288,7 +289,7 @@ def test_a_block_takes_the_paths_of_templates(run, servers):
 
 def test_no_template_reads_the_state(run):
     agent = run(template("stolen", '{{ file "@DIR@/run/state/tokens.json" }}') + template("good", "x")
-                + "template_config {\n exit_on_retry_failure = false\n}\n")
+                + 'state_dir = "@DIR@/run/state"\ntemplate_config {\n exit_on_retry_failure = false\n}\n')
     agent.wait_for("good")
     wait_until("the refusal", lambda: "templates may not access" in agent.log())
     assert agent.read("stolen") is None
