@@ -15,7 +15,6 @@
 #include "agent/keeper/keeper_state.h"
 #include "agent/login/auth.h"
 #include "agent/rules/token.h"
-#include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -96,20 +95,6 @@ static void give_up_saved(struct keeper *k, const char *why)
         keeper_drop_unpublished(k);
         k->life.has_current = false;
         life_adopt_replaced(&k->life, keeper_now(), &saved);
-}
-
-void keeper_withhold(struct keeper *k, struct store_version *v)
-{
-        struct lease *lease = &k->life.current;
-
-        k->unpublished = mem_new(sizeof(*v));
-        *k->unpublished = *v;
-        k->unpublished_usec = clock_boottime_usec();
-        k->unconfirmed = true;
-        if (k->life.kind == KIND_STATIC)
-                k->life.refresh_usec = 0;
-        else if (lease->movable) /* a renewal also gives the program a full TTL */
-                lease->renew_usec = 0;
 }
 
 static const char *why_unconfirmable(const struct keeper *k)

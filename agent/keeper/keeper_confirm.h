@@ -4,8 +4,6 @@
 
 #include "agent/keeper/keeper_call.h"
 
-/* Hold back the saved current version until Vault has confirmed it. Steals the members of v. */
-void keeper_withhold(struct keeper *k, struct store_version *v);
 /* Before each step: give up a withheld version that cannot be confirmed, so that a new one is fetched. */
 void keeper_confirm_step(struct keeper *k);
 /* Return: true if the lookup that is due concerns a withheld certificate; ret is then filled. */

@@ -1,6 +1,7 @@
 /* agent/keeper/keeper_publish.c: what the readers are told: another version, its end, its loss. */
 #include "agent/keeper/keeper_publish.h"
 
+#include "common/clock.h"
 #include "common/mem.h"
 
 /* All that is told of a version beside its content. */
@@ -48,6 +49,20 @@ void keeper_publish(struct keeper *k, struct store_version *v)
         store_publish(k->all->ctx.store, k->secret, v);
         k->life.current.unnamed = store_read_unnamed(k->secret, l->number);
         count_valid(k, had);
+}
+
+void keeper_withhold(struct keeper *k, struct store_version *v)
+{
+        struct lease *lease = &k->life.current;
+
+        k->unpublished = mem_new(sizeof(*v));
+        *k->unpublished = *v;
+        k->unpublished_usec = clock_boottime_usec();
+        k->unconfirmed = true;
+        if (k->life.kind == KIND_STATIC)
+                k->life.refresh_usec = 0;
+        else if (lease->movable) /* a renewal also gives the program a full TTL */
+                lease->renew_usec = 0;
 }
 
 void keeper_publish_end(struct keeper *k)

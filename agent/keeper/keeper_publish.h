@@ -10,4 +10,7 @@ void keeper_publish_end(struct keeper *k); /* where its end, or how well it is k
 void keeper_publish_loss(struct keeper *k, const char *reason);
 void keeper_publish_removal(struct keeper *k); /* it has left the configuration: k->secret and k->cfg are gone */
 
+/* Hold back the saved current version until Vault has confirmed it. Steals the members of v. */
+void keeper_withhold(struct keeper *k, struct store_version *v);
+
 #endif

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "agent/login/auth.h"
-#include "agent/keeper/keeper_confirm.h"
 #include "agent/keeper/keeper_publish.h"
 #include "agent/store/rights.h"
 #include "agent/state/state.h"
