@@ -68,12 +68,31 @@ static bool library_uses_openssl(void)
                strncmp(name, "OpenSSL", 7) == 0;
 }
 
-/* Connector/C 3.3 has checked the chain by now. Version 3.4 has not, because the switch is off. */
+/* Returns X509_V_OK if a CA in the file signed the server's certificate. */
+static int check_chain(const SSL *ssl, const char *ca_path)
+{
+        X509 *cert = ssl ? SSL_get0_peer_certificate(ssl) : NULL;
+        X509_STORE *store = X509_STORE_new();
+        X509_STORE_CTX *ctx = X509_STORE_CTX_new();
+        int result = X509_V_ERR_UNSPECIFIED;
+
+        if (cert && store && ctx && X509_STORE_load_file(store, ca_path) == 1 &&
+            X509_STORE_CTX_init(ctx, store, cert, SSL_get_peer_cert_chain(ssl)) == 1 &&
+            X509_STORE_CTX_set_default(ctx, "ssl_server") == 1) {
+                if (X509_verify_cert(ctx) == 1)
+                        result = X509_V_OK;
+                else if (X509_STORE_CTX_get_error(ctx) != X509_V_OK)
+                        result = X509_STORE_CTX_get_error(ctx);
+        }
+        X509_STORE_CTX_free(ctx);
+        X509_STORE_free(store);
+        return result;
+}
+
 static int verify_chain(MYSQL *mysql)
 {
         const struct tls_handle *tls = mysql->net.pvio->ctls;
-        const SSL *ssl = tls ? tls->ssl : NULL;
-        long result = ssl && SSL_get0_peer_certificate(ssl) ? SSL_get_verify_result(ssl) : X509_V_ERR_UNSPECIFIED;
+        int result = check_chain(tls ? tls->ssl : NULL, mysql->options.ssl_ca);
 
         if (result == X509_V_OK)
                 return CR_OK;
@@ -85,14 +104,21 @@ static int verify_chain(MYSQL *mysql)
 
 static int handshake(MYSQL_PLUGIN_VIO *vio, MYSQL *mysql)
 {
-        bool has_ca = mysql->options.ssl_ca != NULL;
+        char *ca_path = mysql->options.ssl_ca;
+        bool takes_over = (mysql->server_capabilities & CLIENT_SSL) && (!ca_path || library_uses_openssl());
         my_bool no = 0;
+        int failed;
 
-        if ((mysql->server_capabilities & CLIENT_SSL) && (!has_ca || library_uses_openssl()))
+        if (takes_over) {
                 mysql_options(mysql, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &no);
-        if (vio->write_packet(vio, NULL, 0) != 0)
+                mysql->options.ssl_ca =
+                        NULL; /* With a CA, Connector/C 3.4.10 checks the host name despite the switch. */
+        }
+        failed = vio->write_packet(vio, NULL, 0);
+        mysql->options.ssl_ca = ca_path;
+        if (failed)
                 return CR_ERROR;
-        return has_ca && library_uses_openssl() ? verify_chain(mysql) : CR_OK;
+        return takes_over && ca_path ? verify_chain(mysql) : CR_OK;
 }
 
 /*
