@@ -18,6 +18,7 @@ static enum db_ssl_mode effective_mode(const struct db_place *place)
 #include <errmsg.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* ma_pvio.h needs this type. One declaration there has no prototype. */
@@ -59,6 +60,15 @@ struct tls_handle {
 /* Exported by the library, but declared in no installed header. */
 int ma_pvio_register_callback(my_bool add,
                               void (*callback)(int is_write, MYSQL *mysql, const uchar *bytes, size_t len));
+
+/*
+ * Without a CA, Connector/C parses the system's CA bundle for every connection, which takes longer than the handshake. notesd
+ * trusts only ca_cert. This runs before main(), because setenv() is not safe once there are threads.
+ */
+__attribute__((constructor)) static void skip_system_cas(void)
+{
+        (void)setenv("SSL_CERT_FILE", "/dev/null", 1);
+}
 
 static bool library_uses_openssl(void)
 {
