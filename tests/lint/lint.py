@@ -58,7 +58,7 @@ TOKEN_FOLDERS = ["agent/login", "agent/state", "agent/keeper", "agent/rules", "a
 
 # Functions that nobody calls and that stay: {name: why}. Files of one folder that call each other and may: {(file, ...): why}, and
 # docs/ARCHITECTURE.md defends them.
-UNCALLED = {}
+UNCALLED = {"skip_system_cas": "a constructor, which runs before main()"}
 CIRCLES = {}
 
 # Where tests are cited; of some, each name in backquotes is a test's.
