@@ -21,17 +21,14 @@ jobs:
       image: debian:bookworm
       options: --privileged --cgroupns=host -v /sys/fs/cgroup:/sys/fs/cgroup
     steps:
-      - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git make
+      - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates curl git make
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with: {persist-credentials: false, fetch-depth: 0} # the upgrade test builds the previous release
       # .ci/run installs HashiCorp Vault and MySQL with it.
-      - uses: mamba-org/setup-micromamba@f8b8a1e23a26f60a44c853292711bacfd3eac822 # v1.9.0
-        with:
-          micromamba-version: 2.0.5-0
-          micromamba-binary-path: /usr/local/bin/micromamba
-          init-shell: none
-          generate-run-shell: false
-          post-cleanup: none
+      - run: |
+          curl -fsSL -o /usr/local/bin/micromamba \
+            https://github.com/mamba-org/micromamba-releases/releases/download/2.0.5-0/micromamba-linux-64
+          chmod 0755 /usr/local/bin/micromamba
       - run: git config --system --add safe.directory "$PWD" && .ci/run
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: failure()
