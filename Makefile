@@ -203,7 +203,7 @@ up down images base-image logs db-users db-query-logs vault-revoke rotate:
 .PHONY: test-vault test-mysql help
 test-vault test-mysql:
 	$(Q)tests/run-real.sh $(@:test-%=%) $(PYTEST_ARGS)
-test-deploy: deps
+test-deploy: deps all
 	$(Q)tests/run-deploy.sh $(PYTEST_ARGS)
 test-debian13: deps
 	$(Q)DEBIAN13_ALL=1 tests/run-deploy.sh -k debian_13
