@@ -162,7 +162,7 @@ def test_a_start_fails_where_the_agent_is_stopped_meanwhile(rights):
     put_unit(d, "reader.service", "late")
     began = len(said_by(d, "reader"))
     d.box.sh("systemctl start --no-block reader")
-    wait_until("it to wait", lambda: "reader.service waits" in d.box.sh("leasekeeper health"))
+    wait_until("it to wait", lambda: "reader.service is waiting" in d.box.sh("leasekeeper health"))
     d.box.sh("systemctl stop leasekeeperd")
     wait_until("the failure", lambda: d.box.show("reader", "ActiveState")["ActiveState"] == "failed")
     assert "late=<" not in said_by(d, "reader")[began:]
