@@ -49,6 +49,7 @@ def test_upgrade_from_the_previous_release_needs_no_login_and_no_lease(stand, pr
     agent = stand.make_agent()
     # The previous release used the default state directory, and its wrapped secret-id is spent.
     text = agent.config_text().replace(f'state_dir = "{agent.state}"', "")
+    text = text.replace('allowed_hosts = ["localhost"]', "")  # It does not know this key.
     monkeypatch.setattr(agent, "config_text", lambda: text)
     env = {"RUNTIME_DIRECTORY": agent.run}
     with monkeypatch.context() as patch:
