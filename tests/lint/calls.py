@@ -64,7 +64,7 @@ class Calls:
 
     def unreached(self, roots):
         """Return: the functions that neither the roots (names) nor what stands outside of functions (tables) leads to."""
-        todo = [f for name in roots for f in self.shared.get(name, [])]
+        todo = [f for f in self.functions if f.name in roots]
         for file, words in self.outside.items():
             todo += self.named(file, words)
         reached = set()
