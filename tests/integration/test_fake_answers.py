@@ -59,10 +59,8 @@ BAD_MINTS = {
     "no-data": changed(data=...),
     "null-data": changed(data=None),
     "data-array": changed(data=["a"]),
-    "long": {"huge": 33 << 20},
-    "long-but-allowed": {"huge": 2 << 20, "chunked": True},
-    "gibibyte": {"huge": 1 << 30, "chunked": True},
-    "gibibyte-said": {"huge": 1 << 30},
+    "long": {"huge": 2 << 20},  # test_large_secrets.py has those beyond the limit, which cost CPU time
+    "long-chunked": {"huge": 2 << 20, "chunked": True},
     "long-head": {"huge_head": 200000, "usual": True},
     "gzip-bomb": BOMB,
     "proxy-page": PROXY_PAGE,

@@ -74,7 +74,7 @@ def test_oversized_responses_are_refused_in_bounded_memory(scratch):
     try:
         names = [f"flood{i}" for i in range(8)]
         for name in names:
-            scene.vault.script(f"kv/{name}", [{"huge": 1 << 30, "chunked": True}])
+            scene.vault.script(f"kv/{name}", [{"huge": 1 << 30, "chunked": name != names[0]}])
             scene.model.kv[f"kv/{name}"] = {"name": name}
         items = '{"request_id":"r","lease_id":"","data":{"a":[' + "{}," * 3_000_000 + "{}]}}"
         scene.vault.script("kv/items", [{"body": items}])
