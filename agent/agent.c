@@ -16,7 +16,7 @@
 #include "agent/state/state.h"
 #include "agent/store/health.h"
 #include "agent/store/store.h"
-#include "agent/login/vault_link.h"
+#include "agent/client/vault_link.h"
 #include "common/clock.h"
 #include "common/clock_step.h"
 #include "common/log.h"

@@ -10,7 +10,7 @@
 #include "agent/store/health.h"
 #include "agent/store/store.h"
 #include "agent/config/swap.h"
-#include "agent/login/vault_link.h"
+#include "agent/client/vault_link.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/loop.h"

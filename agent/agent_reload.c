@@ -4,7 +4,7 @@
 #include "agent/agent_parts.h"
 #include "agent/keeper/keepers.h"
 #include "agent/login/auth.h"
-#include "agent/output/listener.h"
+#include "agent/api/listener.h"
 #include "agent/output/output.h"
 #include "agent/render/render_config.h"
 #include "agent/state/state.h"

@@ -8,7 +8,7 @@
 #include "agent/keeper/mounts.h"
 #include "agent/keeper/source.h"
 #include "agent/keeper/stray_tokens.h"
-#include "agent/login/vault_link.h"
+#include "agent/client/vault_link.h"
 #include "agent/store/store.h"
 #include "common/loop.h"
 

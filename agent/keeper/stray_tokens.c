@@ -1,7 +1,7 @@
 /* agent/keeper/stray_tokens.c: what an answer made is ours, also where nobody wanted it. */
 #include "agent/keeper/stray_tokens.h"
 
-#include "agent/login/vault_link.h"
+#include "agent/client/vault_link.h"
 #include "agent/rules/token.h"
 #include "common/clock.h"
 #include "common/log.h"

@@ -11,7 +11,7 @@
 #include "agent/login/auth_record.h"
 #include "agent/login/auth_watch.h"
 #include "agent/login/login.h"
-#include "agent/login/vault_link.h"
+#include "agent/client/vault_link.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/loop.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "agent/login/auth_record.h"
-#include "agent/login/vault_link.h"
+#include "agent/client/vault_link.h"
 #include "common/log.h"
 #include "common/mem.h"
 

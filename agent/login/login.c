@@ -7,7 +7,7 @@
 
 #include "agent/login/auth_identity.h"
 #include "agent/login/auth_record.h"
-#include "agent/login/vault_link.h"
+#include "agent/client/vault_link.h"
 #include "common/log.h"
 #include "common/loop.h"
 #include "common/mem.h"

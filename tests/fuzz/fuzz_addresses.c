@@ -4,8 +4,8 @@
 #include <sys/un.h>
 
 #include "agent/config/config.h"
-#include "agent/login/vault_nodes.h"
-#include "agent/output/unit_credentials.h"
+#include "agent/client/vault_nodes.h"
+#include "agent/api/unit_credentials.h"
 #include "app/config.h"
 #include "app/db/db_host.h"
 #include "app/db/db_place.h"

@@ -2,7 +2,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "agent/output/socket.h"
+#include "agent/api/socket.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/support_talk.h"
 #include "tests/unit/support_socket.h"

@@ -24,8 +24,8 @@ INCLUDES = [  # the file, what it includes, the check, is it refused?
     ("agent/login/x.c", "agent/pki/certificate.h", lint.check_floors, False),
     ("agent/output/x.c", "agent/rules/token.h", lint.check_token, True),
     ("agent/output/x.c", "agent/state/state.h", lint.check_token, True),
-    ("agent/store/x.c", "agent/login/vault_link.h", lint.check_token, True),
-    ("agent/keeper/x.c", "agent/login/vault_link.h", lint.check_token, False),
+    ("agent/store/x.c", "agent/client/vault_link.h", lint.check_token, True),
+    ("agent/keeper/x.c", "agent/client/vault_link.h", lint.check_token, False),
 ]
 
 MAIN = "int main(void)\n{\n        return first();\n}\n"

@@ -18,7 +18,7 @@
 
 #include <cmocka.h>
 
-#include "agent/output/listener.h"
+#include "agent/api/listener.h"
 #include "agent/output/output.h"
 #include "agent/store/health.h"
 #include "common/clock.h"

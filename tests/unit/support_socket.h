@@ -8,7 +8,7 @@
 #include <sys/types.h>
 
 #include "agent/config/config.h"
-#include "agent/output/listener.h"
+#include "agent/api/listener.h"
 #include "agent/store/store.h"
 #include "common/buf.h"
 

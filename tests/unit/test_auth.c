@@ -13,7 +13,7 @@
 #include "agent/login/auth.h"
 #include "agent/login/auth_method.h"
 #include "agent/state/state.h"
-#include "agent/login/vault_link.h"
+#include "agent/client/vault_link.h"
 #include "agent/rules/token.h"
 #include "common/clock.h"
 #include "common/json.h"

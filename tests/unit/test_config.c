@@ -21,7 +21,7 @@
 
 #include "agent/config/config_method.h"
 #include "agent/format/format.h"
-#include "agent/output/listener.h"
+#include "agent/api/listener.h"
 #include "common/buf.h"
 #include "common/fs.h"
 #include "common/mem.h"

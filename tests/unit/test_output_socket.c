@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "agent/output/listener.h"
+#include "agent/api/listener.h"
 #include "agent/output/output.h"
 #include "common/mem.h"
 #include "common/metrics.h"

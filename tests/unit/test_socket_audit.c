@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "agent/output/output.h"
-#include "agent/output/socket_audit.h"
+#include "agent/api/socket_audit.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/metrics.h"

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "agent/output/socket.h"
+#include "agent/api/socket.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "tests/unit/support_socket.h"

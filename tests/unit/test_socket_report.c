@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "agent/output/socket_report.h"
+#include "agent/api/socket_report.h"
 #include "common/loop.h"
 #include "common/mem.h"
 #include "common/metrics.h"

@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-#include "agent/output/unit_credentials.h"
+#include "agent/api/unit_credentials.h"
 #include "agent/output/output.h"
 #include "agent/store/health.h"
 #include "common/clock.h"

@@ -1,0 +1,180 @@
+/* agent/api/listener.c: listener blocks, and the table of their kinds. */
+#include "agent/api/listener.h"
+
+#include <string.h>
+
+#include "common/buf.h"
+#include "common/http/host_name.h"
+#include "common/mem.h"
+
+static const struct listener_kind *const kinds[] = {&listener_unix, &listener_tcp, &listener_credential};
+
+static void unknown_kind(struct config_reader *r, const struct hcl_node *body, const char *name)
+{
+        cleanup_buf struct buf known = BUF_INIT;
+
+        for (size_t i = 0; i < array_len(kinds); i++)
+                buf_printf(&known, "%s\"%s\"", i == 0 ? "" : i + 1 < array_len(kinds) ? ", " : " or ", kinds[i]->name);
+        config_error(r, body, "listener \"%.60s\" is unknown; use %s", name, buf_text(&known));
+}
+
+/* label NULL: the block says type = "NAME". Return: NULL after a finding. */
+static const struct listener_kind *find_kind(struct config_reader *r, const struct hcl_node *body, const char *label)
+{
+        const struct hcl_node *type = config_member(body, "type");
+        const char *name = label ? label : type != body ? type->text : NULL;
+
+        for (size_t i = 0; name && i < array_len(kinds); i++)
+                if (strcmp(kinds[i]->name, name) == 0)
+                        return kinds[i];
+        if (!name)
+                config_error(r, body, "the listener has no type; write listener \"unix\" { ... }");
+        else
+                unknown_kind(r, body, name);
+        return NULL;
+}
+
+static bool apply_role(struct config_reader *r, const struct hcl_node *body, struct listener_block *block)
+{
+        if (!block->role || strcmp(block->role, "default") == 0)
+                return true;
+        if (strcmp(block->role, "metrics_only") == 0)
+                return block->l.metrics_only = true;
+        config_error(r, body, "role \"%.60s\" is unknown; use \"default\" or \"metrics_only\"", block->role);
+        return false;
+}
+
+static void check_allowed_hosts(struct config_reader *r, const struct hcl_node *body, const struct listener *l)
+{
+        const struct hcl_node *node = config_member(body, "allowed_hosts");
+
+        if (node == body)
+                return;
+        if (l->kind != &listener_tcp || !l->metrics_only)
+                config_error(
+                        r, node,
+                        "\"allowed_hosts\" applies only to listener \"tcp\" with role = \"metrics_only\"; remove it");
+        else if (!l->allowed_hosts)
+                config_error(r, node,
+                             "\"allowed_hosts\" names no host; add \"localhost\", or remove the key to serve any host");
+        for (char **host = l->allowed_hosts; host && *host; host++)
+                if (!host_name_is_valid(*host))
+                        config_error(r, node,
+                                     "\"%.100s\" in \"allowed_hosts\" is not a host name or address; write it like "
+                                     "\"metrics.example\" or \"[::1]\"",
+                                     *host);
+}
+
+static void listener_done(struct listener *l)
+{
+        for (char **host = l->allowed_hosts; host && *host; host++)
+                mem_free(*host);
+        mem_free(l->allowed_hosts);
+        mem_free(l->address);
+        mem_free(l->socket_user);
+        mem_free(l->socket_group);
+        mem_free(l->where);
+}
+
+static void keep(struct listeners *all, struct listener *l)
+{
+        all->items = mem_resize(all->items, all->len + 1, sizeof(*all->items));
+        all->items[all->len++] = *l;
+        *l = (struct listener){0};
+}
+
+static void read_body(struct config_reader *r, const char *label, const struct hcl_node *body, void *listeners)
+{
+        struct listener_block block = {.l = {.socket_mode = MODE_UNSET,
+                                             .socket_uid = (uid_t)-1,
+                                             .socket_gid = (gid_t)-1,
+                                             .kind = find_kind(r, body, label)}};
+        cleanup_free char *title = label ? mem_printf("listener \"%s\"", label) : mem_strdup("listener");
+        struct listener *l = &block.l;
+
+        if (!l->kind)
+                return;
+        l->where = config_where(body);
+        config_read_members(r, body, l->kind->keys, title, &block);
+        if (apply_role(r, body, &block)) {
+                check_allowed_hosts(r, body, l);
+                if (l->address) {
+                        l->kind->check(r, body, &block);
+                        keep(listeners, l);
+                } else {
+                        config_error(r, body, "%s has no address; add %s", title, l->kind->address_missing);
+                }
+        }
+        listener_done(l);
+        mem_free(block.type);
+        mem_free(block.role);
+}
+
+static void read_listener(struct config_reader *r, const struct hcl_node *value, void *config)
+{
+        config_each_body(r, value, true, &listener_keys, read_body, config_part(config, &listener_part));
+}
+
+/* --- all of them --- */
+
+static void check_addresses(struct config_reader *r, const struct listeners *all)
+{
+        for (size_t i = 0; i < all->len; i++)
+                for (size_t k = 0; k < i && all->items[i].address[0] != '/'; k++) /* paths are claimed */
+                        if (strcmp(all->items[i].address, all->items[k].address) == 0)
+                                config_error_at(r, all->items[i].where, "two listeners on %.100s; remove one",
+                                                all->items[i].address);
+}
+
+static void check_all(struct config_reader *r, void *listeners)
+{
+        const struct listeners *all = listeners;
+
+        for (size_t i = 0; i < all->len; i++) {
+                const struct listener *l = &all->items[i];
+
+                r->has_socket = r->has_socket || (!l->metrics_only && !l->kind->is_for_units);
+                if (r->depth == CONFIG_FULL && l->kind->check_machine)
+                        l->kind->check_machine(r, l);
+        }
+        check_addresses(r, all);
+        listener_check_credentials(r, all);
+}
+
+static void free_all(void *listeners)
+{
+        const struct listeners *all = listeners;
+
+        for (size_t i = 0; i < all->len; i++)
+                listener_done(&all->items[i]);
+        mem_free(all->items);
+        listener_free_credentials(all);
+}
+
+char *listeners_identity(const struct config *c)
+{
+        const struct listeners *all = config_part(c, &listener_part);
+        struct buf b = BUF_INIT;
+
+        for (size_t i = 0; i < all->len; i++) {
+                const struct listener *l = &all->items[i];
+
+                buf_printf(&b, "%s %s %d %d %o %u %u, ", l->kind->name, l->address, l->metrics_only, l->wants_header,
+                           (unsigned)l->socket_mode, (unsigned)l->socket_uid, (unsigned)l->socket_gid);
+                for (char **host = l->allowed_hosts; host && *host; host++)
+                        buf_printf(&b, "%s, ", *host);
+        }
+        return buf_take(&b);
+}
+
+static const struct config_key top_keys[] = {
+        {"listener", CONFIG_KEY_REPEATS, read_listener, 0, NULL},
+        {"credential", CONFIG_KEY_REPEATS, listener_read_credential, 0, NULL},
+};
+
+const struct config_part listener_part = {
+        .keys = {top_keys, array_len(top_keys)},
+        .size = sizeof(struct listeners),
+        .check = check_all,
+        .done = free_all,
+};

@@ -1,0 +1,166 @@
+/* agent/api/listener_credential.c: listener "credential" and the credential blocks: which unit gets what by LoadCredential=. */
+#include "agent/api/listener.h"
+
+#include <string.h>
+#include <unistd.h>
+
+#include "agent/api/unit_credentials.h"
+#include "agent/api/socket.h"
+#include "common/mem.h"
+#include "common/parse.h"
+
+#define ID_MAX 255 /* systemd.exec(5): it is a file's name */
+
+/* --- credential blocks --- */
+
+#define AT(field) offsetof(struct credential_rule, field)
+static const struct config_key keys[] = {
+        {"unit", CONFIG_KEY_BUILT, config_read_unit_pattern, AT(unit), NULL},
+        {"secret", CONFIG_KEY_BUILT, config_read_string, AT(secret), NULL},
+        {"field", CONFIG_KEY_BUILT, config_read_string, AT(field), NULL},
+};
+static const struct config_schema schema = {keys, array_len(keys)};
+
+static void free_rule(const struct credential_rule *rule)
+{
+        mem_free(rule->id);
+        mem_free(rule->unit);
+        mem_free(rule->secret);
+        mem_free(rule->field);
+        mem_free(rule->where);
+}
+
+static void read_rule(struct config_reader *r, const char *id, const struct hcl_node *body, void *listeners)
+{
+        struct credential_rule rule = {.id = mem_strdup(id), .where = config_where(body)};
+        cleanup_free char *title = mem_printf("credential \"%s\"", id ? id : "");
+        struct listeners *all = listeners;
+
+        config_read_members(r, body, &schema, title, &rule);
+        if (!id || !*id || strlen(id) > ID_MAX || strpbrk(id, "/:") || id[0] == '.')
+                config_error(r, body, "%.100s: its label must be the ID of LoadCredential=ID:PATH", title);
+        else if (!rule.unit || !rule.secret)
+                config_error(r, body, "%s has no %s; add %s", title, rule.unit ? "secret" : "unit",
+                             rule.unit ? "the name of a secret or certificate" : "unit = \"NAME.service\"");
+        if (!id || !rule.unit || !rule.secret) {
+                free_rule(&rule);
+                return;
+        }
+        all->rules = mem_resize(all->rules, all->rules_len + 1, sizeof(*all->rules));
+        all->rules[all->rules_len++] = rule;
+}
+
+void listener_read_credential(struct config_reader *r, const struct hcl_node *value, void *config)
+{
+        config_each_body(r, value, true, &schema, read_rule, config_part(config, &listener_part));
+}
+
+static struct config_secret *find_secret(const struct config *c, const char *name)
+{
+        for (size_t i = 0; i < c->secrets_len; i++)
+                if (c->secrets[i].name && strcmp(c->secrets[i].name, name) == 0)
+                        return &c->secrets[i];
+        return NULL;
+}
+
+void listener_check_credentials(struct config_reader *r, const struct listeners *all)
+{
+        const struct listener *listener = NULL;
+
+        for (size_t i = 0; i < all->len; i++)
+                if (all->items[i].kind == &listener_credential)
+                        listener = &all->items[i];
+        for (size_t i = 0; i < all->rules_len; i++) {
+                const struct credential_rule *rule = &all->rules[i];
+                struct config_secret *s = find_secret(r->config, rule->secret);
+
+                if (s)
+                        s->is_credential = listener != NULL;
+                else
+                        config_error_at(r, rule->where,
+                                        "credential \"%s\" refers to \"%.64s\", but there is no such secret", rule->id,
+                                        rule->secret);
+        }
+        if (all->rules_len > 0 && !listener)
+                config_error_at(r, all->rules[0].where,
+                                "no unit can load credential \"%s\"; add listener \"credential\" { address = "
+                                "\"/run/leasekeeper/credential.sock\" }",
+                                all->rules[0].id);
+        if (all->rules_len == 0 && listener)
+                config_warn_at(r, listener->where, "this listener has no credentials to serve; add credential blocks");
+}
+
+void listener_free_credentials(const struct listeners *all)
+{
+        for (size_t i = 0; i < all->rules_len; i++)
+                free_rule(&all->rules[i]);
+        mem_free(all->rules);
+}
+
+/* --- the listener --- */
+
+static void check(struct config_reader *r, const struct hcl_node *node, struct listener_block *block)
+{
+        struct listener *l = &block->l;
+
+        if (l->socket_user || l->socket_group || l->socket_mode != MODE_UNSET || block->role)
+                config_error(r, node,
+                             "listener \"credential\" is only for the service manager; remove role, socket_mode, "
+                             "socket_user and socket_group");
+        l->socket_mode = 0600; /* whose it is does not matter: root connects anyway, and nobody else is served */
+        listener_check_path(r, node, block);
+}
+
+struct opened {
+        struct unit_credentials *credentials;
+        char *path;
+};
+
+static int open_listener(struct output_socket *o, const struct listener *l, void **ret_self)
+{
+        struct opened *self;
+        char *path;
+        int fd, err = listener_open_path(l, &fd, &path);
+
+        if (err < 0)
+                return err;
+        self = mem_new(sizeof(*self));
+        self->path = path;
+        self->credentials = unit_credentials_new(&o->ctx, o->audit, fd);
+        *ret_self = self;
+        return 0;
+}
+
+static void close_listener(void *opened)
+{
+        struct opened *self = opened;
+
+        if (self->path)
+                unlink(self->path);
+        mem_free(self->path);
+        unit_credentials_free(self->credentials);
+        mem_free(self);
+}
+
+static void reconfigure(void *opened)
+{
+        unit_credentials_look(((struct opened *)opened)->credentials);
+}
+
+static void troubles(void *opened, struct health *h)
+{
+        unit_credentials_troubles(((struct opened *)opened)->credentials, h);
+}
+
+const struct listener_kind listener_credential = {
+        .name = "credential",
+        .keys = &listener_keys,
+        .address_missing = "address = \"/run/leasekeeper/credential.sock\"",
+        .check = check,
+        .check_machine = listener_check_machine,
+        .open = open_listener,
+        .close = close_listener,
+        .reconfigure = reconfigure,
+        .troubles = troubles,
+        .is_for_units = true,
+};

@@ -1,0 +1,94 @@
+/* agent/api/output_socket.c: all that is asked through a listener: opened at the start, and closed at the end. */
+#include "agent/api/listener.h"
+#include "agent/api/socket.h"
+#include "agent/api/socket_audit.h"
+#include "common/http/http_server.h"
+#include "common/mem.h"
+
+struct socket_listener {
+        const struct listener_kind *kind;
+        void *self; /* NULL: nothing is left to close */
+};
+
+static void on_change(struct store_secret *s, enum store_change change, void *arg)
+{
+        struct output_socket *o = arg;
+
+        socket_watch_on_change(o->watch, s, change);
+        if (store_is_removed(s))
+                socket_audit_forget(o->audit, s);
+}
+
+static void socket_stop(void *self)
+{
+        struct output_socket *o = self;
+
+        store_unsubscribe(o->ctx.store, on_change, o);
+        socket_watch_end(o->watch);
+        http_server_free(o->server);
+        http_server_free(o->metrics_server);
+        for (size_t i = 0; i < o->listeners_len; i++)
+                if (o->listeners[i].self)
+                        o->listeners[i].kind->close(o->listeners[i].self);
+        mem_free(o->listeners);
+        socket_watch_free(o->watch);
+        socket_metrics_free(o->metrics);
+        socket_audit_free(o->audit);
+        mem_free(o);
+}
+
+static int socket_start(const struct output_context *ctx, void **ret_self)
+{
+        const struct listeners *all = config_part(ctx->config, &listener_part);
+        struct output_socket *o = mem_new(sizeof(*o));
+        int err = 0;
+
+        o->ctx = *ctx;
+        o->audit = socket_audit_new(ctx);
+        o->watch = socket_watch_new(ctx, o->audit);
+        TAILQ_INIT(&o->reports);
+        o->metrics = socket_metrics_new(ctx);
+        store_subscribe(ctx->store, on_change, o);
+        o->listeners = mem_array(all->len + 1, sizeof(*o->listeners));
+        for (size_t i = 0; i < all->len && err == 0; i++) {
+                const struct listener *l = &all->items[i];
+
+                o->listeners[i].kind = l->kind;
+                err = l->kind->open(o, l, &o->listeners[i].self);
+                o->listeners_len++;
+        }
+        if (err < 0) {
+                socket_stop(o);
+                return err;
+        }
+        *ret_self = o;
+        return 0;
+}
+
+/* The rights of streams that are open were looked at with STORE_RIGHTS; here only who is an operator changes. */
+static void socket_reconfigure(void *self, const struct config *config)
+{
+        struct output_socket *o = self;
+
+        o->ctx.config = config;
+        for (size_t i = 0; i < o->listeners_len; i++)
+                if (o->listeners[i].kind->reconfigure)
+                        o->listeners[i].kind->reconfigure(o->listeners[i].self);
+}
+
+static void socket_troubles(void *self, struct health *h)
+{
+        const struct output_socket *o = self;
+
+        for (size_t i = 0; i < o->listeners_len; i++)
+                if (o->listeners[i].kind->troubles)
+                        o->listeners[i].kind->troubles(o->listeners[i].self, h);
+}
+
+const struct output_kind output_socket = {
+        .part = &listener_part,
+        .start = socket_start,
+        .reconfigure = socket_reconfigure,
+        .troubles = socket_troubles,
+        .stop = socket_stop,
+};

@@ -1,0 +1,123 @@
+/* agent/api/socket.h: what output_socket.c and the socket_*.c files share; nobody else includes it. */
+#ifndef AGENT_SOCKET_H
+#define AGENT_SOCKET_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/queue.h>
+
+#include "agent/output/output.h"
+#include "agent/api/socket_metrics.h"
+#include "agent/store/store.h"
+#include "common/clock.h"
+#include "common/json.h"
+
+struct buf;
+struct http_conn;
+struct http_request;
+struct http_server;
+struct listener;
+struct peer;
+struct policy_view;
+struct secret;
+struct socket_audit;
+struct socket_listener;
+struct socket_report;
+struct socket_watch;
+
+#define SOCKET_JSON          "application/json"
+#define SOCKET_BACKLOG       256
+#define SOCKET_RETRY_AFTER_S 1 /* said with 503 while a secret has nothing valid: clients had better watch */
+
+struct output_socket {
+        struct output_context ctx;                   /* ctx.config changes with a reload */
+        struct http_server *server, *metrics_server; /* NULL where no listener wants them */
+        struct socket_watch *watch;
+        TAILQ_HEAD(, socket_report) reports; /* unanswered, the oldest first */
+        struct socket_metrics *metrics;
+        struct socket_audit *audit;
+        struct socket_listener *listeners;
+        size_t listeners_len;
+};
+
+/* One request under way: small, copied where an answer comes later. */
+struct socket_call {
+        struct output_socket *o;
+        struct http_request *req;
+        enum socket_endpoint endpoint;
+        const struct peer *peer; /* whose rights count; NULL: anybody, on a listener for metrics alone */
+        const char *name; /* the variable segment of the path, decoded, or all of it behind "/v1/"; borrowed; NULL */
+};
+
+struct socket_port { /* a TCP listener */
+        bool wants_header; /* no call without X-Vault-Request: true */
+        char **allowed_hosts; /* of a metrics listener; none means that any Host is served */
+        size_t allowed_hosts_len;
+};
+
+/* --- socket_server.c --- */
+/* Steals fd, which listens. has_peers: the kernel names who connects, and whom it does not name is refused. */
+void socket_serve(struct output_socket *o, const struct listener *l, int fd, bool has_peers);
+void socket_serve_port(struct output_socket *o, int fd, struct socket_port *port); /* the same, and borrows port */
+void socket_serve_metrics_port(struct output_socket *o, int fd, const struct socket_port *port); /* likewise, without peers */
+
+/* --- socket_port.c --- */
+bool socket_port_is_local(const char *host); /* "localhost", 127.0.0.0/8 or [::1], with or without a port */
+bool socket_port_admits(const struct socket_port *port, const struct socket_call *call); /* false: it is answered, and dead */
+
+/* --- socket_reply.c: each answers the call, counts it, and ends it --- */
+void socket_reply(const struct socket_call *call, int status, const char *type, const char *body, size_t len);
+void socket_reply_empty(const struct socket_call *call, int status);
+void socket_reply_json(const struct socket_call *call, int status,
+                       json_t *body); /* steals body; nothing secret in it */
+void socket_reply_secret(const struct socket_call *call, const char *before, const struct secret *data,
+                         const char *after);
+void socket_reply_version(const struct socket_call *call, const struct store_secret *s, const struct store_version *v);
+void socket_reply_error(const struct socket_call *call, int status, const char *fmt, ...)
+        __attribute__((format(printf, 3, 4)));
+void socket_reply_denied(const struct socket_call *call, const char *name); /* 403: unknown and forbidden look alike */
+void socket_reply_nothing(const struct socket_call *call, const struct store_secret *s); /* 503: no valid version */
+char *socket_error_body(const char *text);                                               /* new: {"errors":["TEXT"]} */
+struct secret *socket_version_text(const struct store_secret *s, const struct store_version *v); /* new */
+void socket_time_json(uint64_t wall_usec, char text[CLOCK_TEXT_LEN + 2]); /* "\"2026-...Z\"" or "null" */
+
+/* --- socket_reader.c: what one peer may read, and how it gets it --- */
+struct store_secret *socket_readable(const struct socket_call *call, const char *name); /* NULL: unknown or forbidden */
+int socket_consumer(const struct socket_call *call, char **ret_consumer); /* new or NULL; -EINVAL: answered with 400 */
+/* The current version, if the peer may have it; else NULL: for this peer there is none. */
+const struct store_version *socket_version_for(const struct peer *peer, const struct store_secret *s);
+const struct store_version *socket_version_in_view(struct policy_view *view, const struct store_secret *s);
+void socket_give(const struct socket_call *call, struct store_secret *s, const char *consumer); /* answers */
+void socket_not_modified(const struct socket_call *call, const struct store_version *v);
+void socket_reply_crowded(const struct socket_call *call); /* 429: its user has too many consumers */
+
+/* --- socket_secrets.c: list, read, acknowledge, reject --- */
+void socket_secrets(const struct socket_call *call);
+void socket_secret(const struct socket_call *call);
+void socket_ack(const struct socket_call *call);
+void socket_reject(const struct socket_call *call);
+
+/* --- socket_control.c: what the agent knows and does --- */
+void socket_health(const struct socket_call *call);
+void socket_metrics(const struct socket_call *call);
+void socket_status(const struct socket_call *call);
+void socket_rotate(const struct socket_call *call);
+void socket_reload(const struct socket_call *call);
+
+/* --- socket_explain.c --- */
+void socket_explain(const struct socket_call *call);
+
+/* --- socket_watch.c: streams and long polls --- */
+struct socket_watch *socket_watch_new(const struct output_context *ctx, struct socket_audit *audit); /* borrows both */
+void socket_watch_end(struct socket_watch *w);                  /* its streams, in good order: the server is about to go */
+struct socket_watch *socket_watch_free(struct socket_watch *w); /* after the server: nothing waits any more */
+void socket_watch_stream(struct socket_watch *w, const struct socket_call *call);
+void socket_watch_wait(struct socket_watch *w, const struct socket_call *call, struct store_secret *s, uint64_t after,
+                       uint64_t wait_usec, const char *consumer);
+void socket_watch_on_change(struct socket_watch *w, struct store_secret *s, enum store_change change);
+
+/* --- socket_vault.c: /v1/ --- */
+void socket_vault(const struct socket_call *call);
+
+#endif

@@ -1,0 +1,173 @@
+/* agent/api/socket_control.c: the calls about the agent itself: health and metrics for all, status, rotate and reload for operators. */
+#include "agent/api/socket.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "agent/api/socket_report.h"
+#include "agent/store/health.h"
+#include "agent/store/policy.h"
+#include "common/buf.h"
+#include "common/http/http_server.h"
+#include "common/mem.h"
+#include "common/metrics.h"
+#include "common/parse.h"
+
+static const struct store_control *control_of(const struct socket_call *call, void **ret_arg)
+{
+        return store_control(call->o->ctx.store, ret_arg);
+}
+
+/* Return: false: the call is answered and dead. */
+static bool is_operator(const struct socket_call *call, const char *what)
+{
+        if (policy_is_operator(call->o->ctx.config, call->peer))
+                return true;
+        socket_reply_denied(call, what);
+        return false;
+}
+
+/**
+ * socket_health() - GET /agent/v1/health, with ?live; on the TCP listener too
+ * @call: dead afterwards
+ */
+void socket_health(const struct socket_call *call)
+{
+        void *arg;
+        const struct store_control *control = control_of(call, &arg);
+        cleanup_free char *live = http_request_param(call->req, "live");
+        struct policy_view view = {.peer = call->peer};
+        struct health h = {.tells_all = call->peer && policy_is_operator(call->o->ctx.config, call->peer),
+                           .view = call->peer ? &view : NULL};
+        const char *text;
+        int status;
+
+        if (live) {
+                socket_reply_json(call, 200, json_pack("{s:s}", "status", "live"));
+                return;
+        }
+        status = control->health(&h, &text, arg);
+        socket_reply_json(call, status, json_pack("{s:s, s:o}", "status", text, "reasons", health_reasons(&h)));
+        policy_view_done(&view);
+}
+
+static char *status_entry(struct socket_report *r, const struct store_secret *s)
+{
+        void *arg;
+        const struct store_control *control = control_of(&r->call, &arg);
+        cleanup_json json_t *entry = control->describe(s, arg);
+
+        return json_write(entry, false);
+}
+
+static void begin_status(struct socket_report *r)
+{
+        void *arg;
+        const struct store_control *control = control_of(&r->call, &arg);
+        cleanup_json json_t *status = control->status(arg);
+        cleanup_free char *text = json_write(status, false);
+
+        buf_printf(&r->body, "%.*s,\"secrets\":[", (int)strlen(text) - 1, text); /* the object stays open */
+}
+
+static bool status_piece(struct socket_report *r)
+{
+        if (r->body.len == 0)
+                begin_status(r);
+        if (!socket_report_secrets(r, status_entry))
+                return false;
+        buf_str(&r->body, "]}");
+        return true;
+}
+
+/**
+ * socket_status() - GET /agent/v1/status
+ * @call: dead afterwards
+ */
+void socket_status(const struct socket_call *call)
+{
+        if (is_operator(call, "status"))
+                socket_report_start(socket_report_new(call, SOCKET_JSON, status_piece));
+}
+
+/* Retry-After is in whole seconds and never 0: RFC 9110 10.2.3. */
+static void set_retry_after(const struct socket_call *call, uint64_t usec)
+{
+        char text[24];
+
+        snprintf(text, sizeof(text), "%" PRIu64, usec / USEC_PER_SEC + (usec % USEC_PER_SEC || usec == 0));
+        http_reply_header(call->req, "Retry-After", text);
+}
+
+/**
+ * socket_rotate() - POST /agent/v1/rotate and /agent/v1/rotate/NAME
+ * @call: dead afterwards
+ */
+void socket_rotate(const struct socket_call *call)
+{
+        void *arg;
+        const struct store_control *control = control_of(call, &arg);
+        uint64_t retry_after_usec = 0;
+        json_t *body = NULL;
+        int status;
+
+        if (!is_operator(call, "rotate"))
+                return;
+        status = control->rotate(call->name, &body, &retry_after_usec, arg);
+        if (status == 429)
+                set_retry_after(call, retry_after_usec);
+        if (body)
+                socket_reply_json(call, status, body);
+        else
+                socket_reply_error(call, status, "%s: no such secret", call->name ? call->name : "rotate");
+}
+
+/**
+ * socket_reload() - POST /agent/v1/reload
+ * @call: dead afterwards
+ */
+void socket_reload(const struct socket_call *call)
+{
+        void *arg;
+        const struct store_control *control = control_of(call, &arg);
+        json_t *body = NULL;
+        int status;
+
+        if (!is_operator(call, "reload"))
+                return;
+        status = control->reload(&body, arg);
+        socket_reply_json(call, status, body ? body : json_object());
+}
+
+/* --- metrics --- */
+
+static bool may_hear_of(const char *secret, void *arg)
+{
+        struct socket_report *r = arg;
+        const struct store_secret *s = store_find(r->call.o->ctx.store, secret);
+
+        return s && policy_view_may_read(&r->view, store_config(s));
+}
+
+static bool metrics_piece(struct socket_report *r)
+{
+        static const char *const naming[] = {"secret", "name", "template", NULL};
+        const struct output_context *ctx = &r->call.o->ctx;
+        bool tells_all = !r->call.peer || policy_is_operator(ctx->config, r->call.peer);
+        const struct metrics_filter filter = {tells_all ? NULL : naming, may_hear_of, r};
+
+        return metrics_write_piece(ctx->metrics, &r->body, &filter, &r->done);
+}
+
+/**
+ * socket_metrics() - GET /agent/v1/metrics, and /metrics on the TCP listener
+ * @call: dead afterwards
+ *
+ * On the socket only operators are told of secrets that they may not read. The port is for Prometheus, and names all; no error text is
+ * among them.
+ */
+void socket_metrics(const struct socket_call *call)
+{
+        socket_report_start(socket_report_new(call, "text/plain; version=0.0.4; charset=utf-8", metrics_piece));
+}

@@ -1,0 +1,152 @@
+/* agent/api/socket_explain.c: the call explain: to operators, who may read what by which rule, and what happens next. */
+#include "agent/api/socket.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/pidfd.h>
+
+#include "agent/api/listener.h"
+#include "agent/api/socket_report.h"
+#include "agent/store/explain.h"
+#include "agent/store/policy.h"
+#include "common/http/http_server.h"
+#include "common/mem.h"
+#include "common/parse.h"
+#include "common/unixsock.h"
+
+#define ID_MAX (UINT32_MAX - 1)
+
+/* Return: 0; 1: the query has no such number; -EINVAL: what it has is none. */
+static int read_id(const struct socket_call *call, const char *key, uint64_t max, uint64_t *ret_id)
+{
+        cleanup_free char *text = http_request_param(call->req, key);
+
+        if (!text)
+                return 1;
+        return parse_u64(text, strlen(text), max, ret_id) < 0 ? -EINVAL : 0;
+}
+
+static int read_groups(const struct socket_call *call, struct peer *p)
+{
+        cleanup_free char *text = http_request_param(call->req, "groups");
+        uint64_t gid;
+
+        for (const char *at = text ? text : ""; *at; at += strcspn(at, ","), at += *at == ',') {
+                if (parse_u64(at, strcspn(at, ","), ID_MAX, &gid) < 0)
+                        return -EINVAL;
+                p->groups = mem_resize(p->groups, p->groups_len + 1, sizeof(*p->groups));
+                p->groups[p->groups_len++] = (gid_t)gid;
+        }
+        return 0;
+}
+
+/*
+ * Who is asked about: uid, gid and groups as the caller has looked them up, for names may take long; with pid also a unit can match.
+ * Return: 0; 1: nobody; -EINVAL; -ESRCH: there is no such process. peer_done() it either way.
+ */
+static int read_peer(const struct socket_call *call, struct peer *ret)
+{
+        uint64_t uid = 0, gid = 0, pid = 0;
+        int has_uid = read_id(call, "uid", ID_MAX, &uid), has_gid = read_id(call, "gid", ID_MAX, &gid);
+        int has_pid = read_id(call, "pid", INT32_MAX, &pid);
+
+        *ret = (struct peer){
+                .uid = (uid_t)uid, .gid = has_gid == 0 ? (gid_t)gid : (gid_t)-1, .pid = (pid_t)pid, .pidfd = -1};
+        if (has_uid == 1 && has_gid == 1 && has_pid == 1)
+                return 1;
+        if (has_uid != 0 || has_gid < 0 || has_pid < 0 || read_groups(call, ret) < 0)
+                return -EINVAL;
+        if (has_pid == 0)
+                ret->pidfd = pidfd_open(ret->pid, 0);
+        return has_pid == 0 && ret->pidfd < 0 ? -ESRCH : 0;
+}
+
+/* The units that get it by LoadCredential=, with the credential's ID there. */
+static json_t *explain_credentials(const struct config *config, const char *name)
+{
+        const struct listeners *all = config_part(config, &listener_part);
+        json_t *told = json_array();
+
+        for (size_t i = 0; i < all->rules_len; i++) {
+                const struct credential_rule *rule = &all->rules[i];
+
+                if (strcmp(rule->secret, name) == 0)
+                        json_array_append_new(told, json_pack("{s:s, s:s, s:s*}", "id", rule->id, "unit", rule->unit,
+                                                              "field", rule->field));
+        }
+        return told;
+}
+
+/* What the status tells of it, and who may read it. */
+static char *explain_entry(struct socket_report *r, const struct store_secret *s)
+{
+        void *arg;
+        const struct store_control *control = store_control(r->call.o->ctx.store, &arg);
+        cleanup_json json_t *entry = control->describe(s, arg);
+
+        explain_secret(entry, s, r->view.peer ? &r->view : NULL);
+        json_object_set_new(entry, "credentials", explain_credentials(r->call.o->ctx.config, store_name(s)));
+        return json_write(entry, false);
+}
+
+static bool last_piece(struct socket_report *r)
+{
+        buf_char(&r->body, ']');
+        if (r->view.peer)
+                buf_printf(&r->body, ",\"operator\":%s",
+                           policy_is_operator(r->call.o->ctx.config, r->view.peer) ? "true" : "false");
+        if (r->view.unit) {
+                buf_str(&r->body, ",\"unit\":");
+                buf_json_str(&r->body, r->view.unit, strlen(r->view.unit));
+        }
+        buf_char(&r->body, '}');
+        return true;
+}
+
+static bool piece_of_all(struct socket_report *r)
+{
+        return socket_report_secrets(r, explain_entry) && last_piece(r);
+}
+
+/* only: NULL: all. about: what it owns is taken; NULL: nobody. */
+static void answer(const struct socket_call *call, const struct store_secret *only, struct peer *about)
+{
+        struct socket_report *r = socket_report_new(call, SOCKET_JSON, only ? last_piece : piece_of_all);
+        cleanup_free char *entry = NULL;
+
+        r->view.peer = about ? &r->about : NULL;
+        if (about) {
+                r->about = *about;
+                *about = (struct peer){.pidfd = -1};
+        }
+        if (only)
+                entry = explain_entry(r, only);
+        buf_printf(&r->body, "{\"secrets\":[%s", entry ? entry : "");
+        socket_report_start(r);
+}
+
+/**
+ * socket_explain() - GET /agent/v1/explain and /agent/v1/explain/NAME, with ?uid=&gid=&groups=&pid= about somebody
+ * @call: dead afterwards
+ */
+void socket_explain(const struct socket_call *call)
+{
+        const struct store_secret *only = call->name ? store_find(call->o->ctx.store, call->name) : NULL;
+        struct peer about;
+        int r;
+
+        if (!policy_is_operator(call->o->ctx.config, call->peer)) {
+                socket_reply_denied(call, "explain");
+                return;
+        }
+        r = read_peer(call, &about);
+        if (r == -ESRCH)
+                socket_reply_error(call, 404, "pid: there is no such process");
+        else if (r < 0)
+                socket_reply_error(call, 400, "uid, gid, groups and pid must be numbers, and the others require uid");
+        else if (call->name && !only)
+                socket_reply_error(call, 404, "%s: no such secret", call->name);
+        else
+                answer(call, only, r == 1 ? NULL : &about);
+        peer_done(&about);
+}

@@ -1,0 +1,212 @@
+/* agent/api/socket_secrets.c: the calls of those who read: list, read, acknowledge, reject. */
+#include "agent/api/socket.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "agent/api/socket_report.h"
+#include "agent/store/policy.h"
+#include "common/buf.h"
+#include "common/clock.h"
+#include "common/http/http_server.h"
+#include "common/mem.h"
+#include "common/parse.h"
+#include "common/unixsock.h"
+
+#define WAIT_MAX_USEC (60 * USEC_PER_SEC)
+
+static char *list_entry(struct socket_report *r, const struct store_secret *s)
+{
+        const struct store_version *v;
+        char expires[CLOCK_TEXT_LEN + 2], number[24] = "null";
+
+        if (!policy_view_may_read(&r->view, store_config(s)))
+                return NULL;
+        v = socket_version_in_view(&r->view, s);
+        socket_time_json(v ? store_expires_at(v) : USEC_NEVER, expires);
+        if (store_last_number(s))
+                snprintf(number, sizeof(number), "%" PRIu64, store_last_number(s));
+        return mem_printf("{\"name\":\"%s\",\"kind\":\"%s\",\"version\":%s,\"state\":\"%s\",\"expires_at\":%s}",
+                          store_name(s), secret_kind_text(store_kind(s)), number,
+                          !v         ? "none"
+                          : v->stale ? "stale"
+                                     : "valid",
+                          expires);
+}
+
+static bool list_piece(struct socket_report *r)
+{
+        if (!socket_report_secrets(r, list_entry))
+                return false;
+        buf_str(&r->body, "]}");
+        return true;
+}
+
+/**
+ * socket_secrets() - GET /agent/v1/secrets: what this peer may read
+ * @call: dead afterwards
+ */
+void socket_secrets(const struct socket_call *call)
+{
+        struct socket_report *r = socket_report_new(call, SOCKET_JSON, list_piece);
+
+        buf_str(&r->body, "{\"secrets\":[");
+        socket_report_start(r);
+}
+
+/* --- read --- */
+
+struct read_query {
+        uint64_t after; /* 0: not given: no version is 0 */
+        uint64_t wait_usec;
+        char *consumer;
+};
+
+static int read_query(const struct socket_call *call, struct read_query *ret)
+{
+        cleanup_free char *after = NULL, *wait = NULL;
+        struct read_query q = {0};
+
+        if (*http_request_query(call->req) == '\0') {
+                *ret = q;
+                return 0;
+        }
+        after = http_request_param(call->req, "after");
+        wait = http_request_param(call->req, "wait");
+        if (after && parse_u64(after, strlen(after), UINT64_MAX, &q.after) < 0) {
+                socket_reply_error(call, 400, "after: must be a version number");
+                return -EINVAL;
+        }
+        if (wait && parse_duration(wait, &q.wait_usec) < 0) {
+                socket_reply_error(call, 400,
+                                   "wait: must be a duration such as \"30s\", \"1m\" or a number of seconds");
+                return -EINVAL;
+        }
+        if (q.wait_usec > WAIT_MAX_USEC)
+                q.wait_usec = WAIT_MAX_USEC;
+        if (socket_consumer(call, &q.consumer) < 0)
+                return -EINVAL;
+        *ret = q;
+        return 0;
+}
+
+/* RFC 9110 13.1.2: weak comparison, a list or "*". */
+static bool client_has(const struct socket_call *call, const struct store_version *v)
+{
+        const char *header = http_request_header(call->req, "If-None-Match");
+        char tag[24];
+
+        if (!header)
+                return false;
+        snprintf(tag, sizeof(tag), "\"%" PRIu64 "\"", v->number);
+        return strcmp(header, "*") == 0 || strstr(header, tag) != NULL;
+}
+
+/**
+ * socket_secret() - GET /agent/v1/secrets/NAME, with If-None-Match, after, wait and consumer
+ * @call: dead afterwards, or waiting
+ */
+void socket_secret(const struct socket_call *call)
+{
+        struct store_secret *s = socket_readable(call, call->name);
+        const struct store_version *v;
+        struct read_query q;
+
+        if (!s) {
+                socket_reply_denied(call, call->name);
+                return;
+        }
+        if (read_query(call, &q) < 0)
+                return;
+        v = socket_version_for(call->peer, s);
+        if (q.wait_usec > 0 && (!v || v->number == q.after))
+                socket_watch_wait(call->o->watch, call, s, q.after, q.wait_usec, q.consumer);
+        else if (!v)
+                socket_reply_nothing(call, s);
+        else if (v->number == q.after || client_has(call, v))
+                socket_not_modified(call, v);
+        else
+                socket_give(call, s, q.consumer);
+        mem_free(q.consumer);
+}
+
+/* --- acknowledge, reject --- */
+
+struct report {
+        json_t *body;
+        uint64_t version;
+        const char *consumer; /* borrowed from body */
+        struct store_secret *s;
+};
+
+/* Return: 0; -EACCES, -EINVAL: the call is answered and dead. */
+static int read_report(const struct socket_call *call, struct report *ret)
+{
+        struct report r = {.s = socket_readable(call, call->name)};
+        char error[128] = "";
+        const char *text;
+        size_t len;
+
+        if (!r.s) {
+                socket_reply_denied(call, call->name);
+                return -EACCES;
+        }
+        text = http_request_body(call->req, &len);
+        r.body = json_read(text, len, error, sizeof(error));
+        if (!r.body) {
+                socket_reply_error(call, 400, "body: %s", error);
+                return -EINVAL;
+        }
+        r.consumer = json_str(r.body, "consumer");
+        if (!json_u64(r.body, "version", &r.version))
+                socket_reply_error(call, 400, "version: a number is required");
+        else if (!r.consumer || !parse_is_name(r.consumer, strlen(r.consumer)))
+                socket_reply_error(call, 400, "consumer: the ID must be 1 to 64 characters of A-Z a-z 0-9 _ . -");
+        else {
+                *ret = r;
+                return 0;
+        }
+        json_decref(r.body);
+        return -EINVAL;
+}
+
+/**
+ * socket_ack() - POST /agent/v1/secrets/NAME/ack
+ * @call: dead afterwards
+ */
+void socket_ack(const struct socket_call *call)
+{
+        struct report r;
+
+        if (read_report(call, &r) < 0)
+                return;
+        if (store_ack(call->o->ctx.store, r.s, call->peer->uid, r.consumer, r.version) > 0)
+                socket_reply_error(call, 409, "%s: version %" PRIu64 " was not given to consumer %s", call->name,
+                                   r.version, r.consumer);
+        else
+                socket_reply_empty(call, 204);
+        json_decref(r.body);
+}
+
+/**
+ * socket_reject() - POST /agent/v1/secrets/NAME/reject
+ * @call: dead afterwards
+ */
+void socket_reject(const struct socket_call *call)
+{
+        struct report r;
+        const char *reason;
+
+        if (read_report(call, &r) < 0)
+                return;
+        reason = json_str(r.body, "reason");
+        if (store_reject(call->o->ctx.store, r.s, call->peer->uid, r.consumer, r.version,
+                         reason && strcmp(reason, "denied") == 0) > 0)
+                socket_reply_error(call, 409, "%s: version %" PRIu64 " is not current, or was not given to consumer %s",
+                                   call->name, r.version, r.consumer);
+        else
+                socket_reply(call, 202, "application/json", "{}", 2);
+        json_decref(r.body);
+}

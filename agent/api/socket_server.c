@@ -1,0 +1,252 @@
+/* agent/api/socket_server.c: limits and routes of the socket and of the metrics port. */
+#include "agent/api/socket.h"
+
+#include <string.h>
+
+#include "agent/api/listener.h"
+#include "agent/store/policy.h"
+#include "common/http/host_name.h"
+#include "common/http/http_server.h"
+#include "common/mem.h"
+#include "common/parse.h"
+
+/* request_usec stands above the longest long poll. */
+static const struct http_limits unix_limits = {
+        .target_max = 8192,
+        .head_max = 8192,
+        .body_max = 8192,
+        .conns_max = 240,
+        .conns_kept = 16, /* for root, the agent's user and operators */
+        .receive_usec = 10 * USEC_PER_SEC,
+        .request_usec = 75 * USEC_PER_SEC,
+        .idle_usec = 60 * USEC_PER_SEC,
+        .unsent_max = 256 * 1024,
+};
+
+static const struct http_limits metrics_limits = {
+        .target_max = 1024,
+        .head_max = 8192,
+        .body_max = 1024,
+        .conns_max = 32,
+        .evict_idle = true,
+        .receive_usec = 10 * USEC_PER_SEC,
+        .request_usec = 30 * USEC_PER_SEC,
+        .idle_usec = 60 * USEC_PER_SEC,
+        .unsent_max = 256 * 1024,
+};
+
+struct route {
+        const char *path; /* "*" stands for one segment */
+        enum socket_endpoint endpoint;
+        const char *methods; /* as the Allow field has them */
+        void (*answer)(const struct socket_call *call);
+};
+
+static void answer_watch(const struct socket_call *call)
+{
+        socket_watch_stream(call->o->watch, call);
+}
+
+static const struct route unix_routes[] = {
+        {"/agent/v1/secrets/*", ENDPOINT_SECRET, "GET", socket_secret},
+        {"/agent/v1/secrets/*/ack", ENDPOINT_ACK, "POST", socket_ack},
+        {"/agent/v1/secrets/*/reject", ENDPOINT_REJECT, "POST", socket_reject},
+        {"/agent/v1/secrets", ENDPOINT_SECRETS, "GET", socket_secrets},
+        {"/agent/v1/watch", ENDPOINT_WATCH, "GET", answer_watch},
+        {"/agent/v1/health", ENDPOINT_HEALTH, "GET, HEAD", socket_health},
+        {"/agent/v1/metrics", ENDPOINT_METRICS, "GET, HEAD", socket_metrics},
+        {"/agent/v1/status", ENDPOINT_STATUS, "GET", socket_status},
+        {"/agent/v1/explain", ENDPOINT_EXPLAIN, "GET", socket_explain},
+        {"/agent/v1/explain/*", ENDPOINT_EXPLAIN, "GET", socket_explain},
+        {"/agent/v1/rotate", ENDPOINT_ROTATE, "POST", socket_rotate},
+        {"/agent/v1/rotate/*", ENDPOINT_ROTATE, "POST", socket_rotate},
+        {"/agent/v1/reload", ENDPOINT_RELOAD, "POST", socket_reload},
+};
+
+static const struct route metrics_routes[] = {
+        {"/metrics", ENDPOINT_METRICS, "GET, HEAD", socket_metrics},
+        {"/agent/v1/metrics", ENDPOINT_METRICS, "GET, HEAD", socket_metrics},
+        {"/agent/v1/health", ENDPOINT_HEALTH, "GET, HEAD", socket_health},
+};
+
+/* Return: does the path fit? Then ret_segment is what stands for "*". */
+static bool fits(const char *pattern, const char *path, const char **ret_segment, size_t *ret_len)
+{
+        const char *star = strchr(pattern, '*');
+        size_t before = star ? (size_t)(star - pattern) : strlen(pattern), len;
+
+        if (strncmp(pattern, path, before) != 0)
+                return false;
+        if (!star)
+                return path[before] == '\0';
+        len = strcspn(path + before, "/");
+        if (len == 0 || strcmp(path + before + len, star + 1) != 0)
+                return false;
+        *ret_segment = path + before;
+        *ret_len = len;
+        return true;
+}
+
+/* Return: new: decoded; as it was sent where that gives no text: no secret has such a name, and the answer shows it. */
+static char *decode(const char *text, size_t len)
+{
+        char *decoded;
+        size_t decoded_len;
+
+        if (parse_percent(text, len, false, &decoded, &decoded_len) < 0)
+                return mem_strndup(text, len);
+        if (strlen(decoded) == decoded_len && parse_is_utf8(decoded, decoded_len))
+                return decoded;
+        mem_free(decoded);
+        return mem_strndup(text, len);
+}
+
+static bool allows(const char *methods, const char *method)
+{
+        const char *at = strstr(methods, method);
+        size_t len = strlen(method);
+
+        return at && len > 0 && (at == methods || at[-1] == ' ') && (at[len] == '\0' || at[len] == ',');
+}
+
+static void dispatch(struct socket_call *call, const struct route *routes, size_t routes_len)
+{
+        const char *path = http_request_path(call->req), *segment = NULL;
+        const struct route *route = NULL;
+        cleanup_free char *name = NULL;
+        size_t len = 0;
+
+        if (strcmp(path, "*") == 0) { /* the parser accepts it only with OPTIONS */
+                socket_metrics_count(call->o->metrics, ENDPOINT_NONE, 204);
+                http_reply(call->req, 204, NULL, NULL, 0);
+                return;
+        }
+        for (size_t i = 0; i < routes_len && !route; i++) {
+                if (fits(routes[i].path, path, &segment, &len))
+                        route = &routes[i];
+        }
+        if (!route) {
+                socket_reply_error(call, 404, "no such path: %s", path);
+                return;
+        }
+        call->endpoint = route->endpoint;
+        if (!allows(route->methods, http_request_method(call->req))) {
+                http_reply_header(call->req, "Allow", route->methods);
+                socket_reply_error(call, 405, "%s accepts only %s", path, route->methods);
+                return;
+        }
+        if (segment)
+                call->name = name = decode(segment, len);
+        route->answer(call);
+}
+
+static void on_unix_request(struct http_request *req, void *arg)
+{
+        const struct peer *peer = http_conn_peer(http_request_conn(req));
+        struct socket_call call = {.o = arg, .req = req, .endpoint = ENDPOINT_NONE, .peer = peer};
+        const struct socket_port *port = http_conn_data(http_request_conn(req));
+        const char *path = http_request_path(req);
+
+        if (port && !socket_port_admits(port, &call))
+                return;
+        if (strncmp(path, "/v1/", 4) == 0) {
+                cleanup_free char *name = decode(path + 4, strlen(path + 4));
+
+                call.endpoint = ENDPOINT_VAULT;
+                call.name = name;
+                socket_vault(&call);
+                return;
+        }
+        dispatch(&call, unix_routes, array_len(unix_routes));
+}
+
+/* allowed_hosts keeps a web page from reading the port under a name of its own (DNS rebinding). */
+static bool is_host_allowed(const struct http_request *req)
+{
+        const struct http_conn *conn = http_request_conn(req);
+        const struct socket_port *port = http_conn_data(conn);
+        const char *host = http_request_host(req);
+        char name[HOST_NAME_LEN];
+
+        if (!port || port->allowed_hosts_len == 0 || !host) /* browsers always send a Host */
+                return true;
+        if (!host_name_bare(host, name))
+                return false;
+        for (size_t i = 0; i < port->allowed_hosts_len; i++)
+                if (host_name_matches(port->allowed_hosts[i], name))
+                        return true;
+        return http_conn_on_loopback(conn) && host_name_is_own(name);
+}
+
+static void on_metrics_request(struct http_request *req, void *arg)
+{
+        struct socket_call call = {.o = arg, .req = req, .endpoint = ENDPOINT_NONE};
+
+        if (!is_host_allowed(req)) {
+                socket_reply_error(&call, 403,
+                                   "the request's Host is not allowed; add it to allowed_hosts of this listener");
+                return;
+        }
+        dispatch(&call, metrics_routes, array_len(metrics_routes));
+}
+
+/* Where connections are scarce, peers that may read a secret go before those that may not. */
+static enum http_rank rank(const struct peer *peer, void *arg)
+{
+        const struct output_socket *o = arg;
+
+        if (policy_is_operator(o->ctx.config, peer))
+                return HTTP_RANK_KEPT;
+        return policy_has_rule(o->ctx.config, peer) ? HTTP_RANK_ENTITLED : HTTP_RANK_STRANGER;
+}
+
+static char *refusal(const struct http_conn *conn, int status, const char *detail, const char **ret_type, void *arg)
+{
+        struct output_socket *o = arg;
+
+        (void)conn;
+        socket_metrics_count(o->metrics, ENDPOINT_NONE, status);
+        *ret_type = "application/json";
+        return socket_error_body(detail);
+}
+
+static const struct http_handler unix_handler = {
+        .on_request = on_unix_request,
+        .refusal = refusal,
+        .rank = rank,
+};
+
+static const struct http_handler metrics_handler = {
+        .on_request = on_metrics_request,
+        .refusal = refusal,
+};
+
+static struct http_server *server_for_all(struct output_socket *o)
+{
+        if (!o->server)
+                o->server = http_server_new(o->ctx.loop, &unix_limits, &unix_handler, o);
+        return o->server;
+}
+
+static struct http_server *server_for_metrics(struct output_socket *o)
+{
+        if (!o->metrics_server)
+                o->metrics_server = http_server_new(o->ctx.loop, &metrics_limits, &metrics_handler, o);
+        return o->metrics_server;
+}
+
+/* The role says what is answered, not where the listener stands. */
+void socket_serve(struct output_socket *o, const struct listener *l, int fd, bool has_peers)
+{
+        http_server_add_listener(l->metrics_only ? server_for_metrics(o) : server_for_all(o), fd, has_peers);
+}
+
+void socket_serve_port(struct output_socket *o, int fd, struct socket_port *port)
+{
+        http_server_add_local_listener(server_for_all(o), fd, port);
+}
+
+void socket_serve_metrics_port(struct output_socket *o, int fd, const struct socket_port *port)
+{
+        http_server_add_tcp_listener(server_for_metrics(o), fd, port);
+}

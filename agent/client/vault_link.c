@@ -1,0 +1,603 @@
+/* agent/client/vault_link.c: the way to Vault: queue, rate limit, gate. */
+#include "agent/client/vault_link.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "agent/config/config.h"
+#include "agent/client/vault_nodes.h"
+#include "agent/client/vault_queue.h"
+#include "agent/rules/instant.h"
+#include "agent/rules/life.h"
+#include "agent/rules/token.h"
+#include "common/backoff.h"
+#include "common/clock.h"
+#include "common/http/http_client.h"
+#include "common/log.h"
+#include "common/loop.h"
+#include "common/mem.h"
+#include "common/metrics.h"
+#include "common/secret.h"
+
+#define PROBE_FAST_USEC     USEC_PER_SEC
+#define PROBE_FIRST_USEC    (USEC_PER_SEC / 4)
+#define PROBE_LONG_USEC     (5 * USEC_PER_SEC) /* while nobody else can be asked */
+#define PROBE_SHORT_USEC    (3 * USEC_PER_SEC) /* what waits goes on within 5 s */
+#define STANDBY_LAG_USEC    USEC_PER_SEC
+#define PERFORMANCE_STANDBY 473 /* Its status at sys/health. */
+#define JSON_ITEMS_MAX      500000
+#define SKEW_NOISE_USEC     (2 * USEC_PER_SEC) /* Date has whole seconds */
+
+struct vault_link {
+        struct loop *loop;
+        struct vault_nodes *nodes;
+        char *namespace_header;
+        struct vault_queue queue;
+        struct loop_timer *pump_timer;
+
+        bool open, hurry;
+        char *error;
+        struct http_call *probe;
+        /* VAULT_HEALTH; where somebody else answers that, or a standby without a leader: VAULT_TOKEN_LOOKUP, without a token */
+        enum vault_op probe_op;
+        struct loop_timer *probe_timer;
+        uint64_t probe_wait_usec;
+        void (*on_gate)(bool open, void *arg);
+        void *on_gate_arg;
+
+        int64_t skew_usec;
+        struct metric *requests, *durations, *skew;
+};
+
+static void call_free(struct link_call *c)
+{
+        vault_queue_remove(&c->link->queue, c);
+        loop_timer_free(c->again);
+        if (c->refusal)
+                vault_reply_done(c->refusal);
+        mem_free(c->refusal);
+        vault_request_done(&c->request);
+        token_unref(c->token);
+        mem_free(c);
+}
+
+/* The call is gone when fn runs: what fn sends next is another. */
+static void answer(struct link_call *c, const struct vault_reply *reply)
+{
+        link_fn fn = c->fn;
+        void *arg = c->arg;
+
+        call_free(c);
+        fn(reply, arg);
+}
+
+/* Is it about what somebody may have made a moment ago: a secret-id, a wrapping token? */
+static bool is_about_new(enum vault_op op)
+{
+        return op == VAULT_LOGIN || op == VAULT_WRAP_LOOKUP || op == VAULT_UNWRAP;
+}
+
+static void on_reply(const struct http_client_reply *http, void *arg);
+static void read_reply(enum vault_op op, const struct http_client_reply *http, struct vault_reply *ret);
+
+static void send_now(struct vault_link *link, struct link_call *c)
+{
+        const char *const headers[] = {"Content-Type: application/json", link->namespace_header, NULL};
+        const struct http_client_request request = {
+                .method = c->request.method,
+                .path = c->request.path,
+                .headers = headers,
+                .secret_header = c->token ? "X-Vault-Token" : NULL,
+                .secret_value = c->token ? c->token->value : NULL,
+                .identity = c->request.identity,
+                .body = c->request.body,
+                .timeout_usec = c->timeout_usec,
+                .once = c->request.once,
+        };
+
+        bool by_leader = is_about_new(c->request.op) && vault_nodes_has_cluster(link->nodes);
+
+        vault_queue_sent(&link->queue, c);
+        c->by_leader = by_leader;
+        c->may_forward = vault_nodes_may_forward(link->nodes);
+        c->node = vault_nodes_used(link->nodes);
+        c->http = vault_nodes_send(link->nodes, &request, by_leader, on_reply, c);
+}
+
+static void doubt(struct vault_link *link);
+
+static void pump(struct vault_link *link)
+{
+        bool has_others = vault_nodes_len(link->nodes) > 1;
+        unsigned late = link->queue.late_len;
+        struct link_call *c;
+        uint64_t wait;
+
+        if (!link->open || link->probe) /* what waits must not be lost to a Vault that is in doubt */
+                return;
+        while ((c = vault_queue_pick(&link->queue, &wait)) != NULL)
+                send_now(link, c);
+        if (has_others) /* a node that hangs is to be left before all that it was asked has timed out */
+                wait = usec_min(wait, vault_queue_pass_late(&link->queue));
+        if (wait != USEC_NEVER)
+                loop_timer_in(link->pump_timer, wait);
+        if (has_others && link->queue.late_len > late)
+                doubt(link);
+}
+
+static void on_pump(void *arg)
+{
+        pump(arg);
+}
+
+/* Those that are in the queue now: what their callbacks send is not answered here. */
+static void answer_queue(struct vault_link *link)
+{
+        struct vault_reply away = {.outcome = VAULT_UNREACHABLE, .error = link->error};
+        unsigned left = 0;
+
+        for (enum link_class k = 0; k < LINK_CLASSES; k++)
+                left += link->queue.waiting[k].len;
+        for (enum link_class k = 0; k < LINK_CLASSES && !link->open; k++)
+                for (; left > 0 && link->queue.waiting[k].head && !link->open; left--)
+                        answer(link->queue.waiting[k].head, &away);
+}
+
+static void on_answer_queue(void *arg)
+{
+        struct vault_link *link = arg;
+
+        if (!link->open && link->error)
+                answer_queue(link);
+}
+
+static void on_probe_due(void *arg);
+
+/* The next node at once, the first time; then each as often as one alone would be asked. */
+static void probe_next(struct vault_link *link, uint64_t wait_usec)
+{
+        if (vault_nodes_next(link->nodes))
+                wait_usec = 0;
+        loop_timer_in(link->probe_timer, wait_usec / vault_nodes_len(link->nodes));
+}
+
+static void shut(struct vault_link *link, const char *error)
+{
+        if (!link->open)
+                return;
+        link->open = false;
+        http_call_cancel(link->probe); /* it is about a node that is left */
+        link->probe = NULL;
+        mem_free(link->error);
+        link->error = mem_strdup(error);
+        link->probe_wait_usec = PROBE_FAST_USEC;
+        log_warn("Vault at %s: %s; still serving valid secrets, and polling Vault's health until it recovers",
+                 vault_nodes_address(link->nodes), error);
+        probe_next(link, PROBE_FIRST_USEC);
+        if (link->on_gate)
+                link->on_gate(false, link->on_gate_arg);
+        loop_defer(link->loop, on_answer_queue, link);
+}
+
+static void open_gate(struct vault_link *link)
+{
+        vault_nodes_answered(link->nodes);
+        if (link->open) /* it was in doubt */
+                return;
+        link->open = true;
+        link->error = mem_free(link->error);
+        log_info("Vault at %s is available again", vault_nodes_address(link->nodes));
+        loop_timer_cancel(link->probe_timer);
+        if (link->on_gate)
+                link->on_gate(true, link->on_gate_arg);
+}
+
+static void count(struct vault_link *link, enum vault_op op, long status, uint64_t took_usec)
+{
+        cleanup_free char *code = status > 0 ? mem_printf("%ld", status) : mem_strdup("none");
+
+        metric_inc(link->requests, 1, vault_op_text(op), code);
+        metric_observe(link->durations, (double)took_usec / 1e6);
+}
+
+/* Whoever refuses, or asks for patience, is there. */
+static bool is_there(enum vault_outcome outcome)
+{
+        return outcome == VAULT_OK || outcome == VAULT_THROTTLED || outcome == VAULT_FORBIDDEN ||
+               outcome == VAULT_NOT_FOUND || outcome == VAULT_REFUSED;
+}
+
+static void still_away(struct vault_link *link, const char *error, uint64_t took_usec)
+{
+        uint64_t wait = link->hurry ? PROBE_FAST_USEC : link->probe_wait_usec;
+
+        mem_free(link->error);
+        link->error = mem_strdup(error);
+        probe_next(link, wait - usec_min(wait, took_usec)); /* one that hangs must not make the next one late */
+        link->probe_wait_usec = usec_min(2 * link->probe_wait_usec, LIFE_AWAY_USEC);
+}
+
+static void on_probe(const struct http_client_reply *http, void *arg)
+{
+        struct vault_link *link = arg;
+        struct vault_reply reply;
+        const char *error;
+
+        link->probe = NULL;
+        count(link, link->probe_op, http->status, http->took_usec);
+        read_reply(link->probe_op, http, &reply);
+        if (reply.outcome == VAULT_UNREACHABLE && reply.status > 0 &&
+            reply.node_word != VAULT_NODE_NO_LEADER) /* a proxy may wall off that path alone */
+                link->probe_op = link->probe_op == VAULT_HEALTH ? VAULT_TOKEN_LOOKUP : VAULT_HEALTH;
+        error = reply.error && *reply.error ? reply.error : vault_outcome_text(reply.outcome);
+        if (is_there(reply.outcome))
+                open_gate(link);
+        else if (link->open)
+                shut(link, error);
+        else
+                still_away(link, error, http->took_usec);
+        vault_reply_done(&reply);
+        pump(link);
+}
+
+static void on_probe_due(void *arg)
+{
+        struct vault_link *link = arg;
+        bool is_only_one = link->open && vault_nodes_len(link->nodes) == 1;
+        struct vault_request probe;
+        struct http_client_request request;
+
+        if (link->probe)
+                return;
+        vault_request_simple(&probe, link->probe_op);
+        request = (struct http_client_request){.method = probe.method,
+                                               .path = probe.path,
+                                               .timeout_usec = is_only_one ? PROBE_LONG_USEC : PROBE_SHORT_USEC};
+        link->probe = vault_nodes_send(link->nodes, &request, false, on_probe, link);
+        vault_request_done(&probe);
+}
+
+/* One call without an answer may be the fault of its path alone: then nobody else is to wait, and its own back-off is to count. */
+static void doubt(struct vault_link *link)
+{
+        if (link->open)
+                on_probe_due(link);
+}
+
+static bool is_far(int64_t skew_usec)
+{
+        return skew_usec > VAULT_LINK_SKEW_TELL_USEC || skew_usec < -VAULT_LINK_SKEW_TELL_USEC;
+}
+
+static void learn_skew(struct vault_link *link, uint64_t date_usec)
+{
+        int64_t skew, before = link->skew_usec;
+
+        if (date_usec == 0)
+                return;
+        skew = (int64_t)(date_usec + USEC_PER_SEC / 2) - (int64_t)clock_realtime_usec();
+        link->skew_usec = (uint64_t)(skew < 0 ? -skew : skew) < SKEW_NOISE_USEC ? 0 : skew;
+        metric_set(link->skew, (double)link->skew_usec / 1e6);
+        if (is_far(link->skew_usec) && !is_far(before))
+                log_warn("Vault's clock is %.0f s %s this host's; leases are timed by the local clock, but "
+                         "certificates may appear not yet valid or expired; synchronize the clocks",
+                         (double)(skew < 0 ? -skew : skew) / 1e6, skew < 0 ? "behind" : "ahead of");
+}
+
+/* --- a call that is sent twice --- */
+
+static void on_pump_soon(void *arg)
+{
+        struct vault_link *link = arg;
+
+        if (link->open)
+                pump(link);
+        else
+                answer_queue(link);
+}
+
+static void send_again(void *arg)
+{
+        struct link_call *c = arg;
+
+        vault_queue_remove(&c->link->queue, c);
+        vault_queue_add(&c->link->queue, c);
+        loop_defer(c->link->loop, on_pump_soon, c->link);
+}
+
+static bool is_refusal(const struct vault_reply *reply)
+{
+        return reply->outcome == VAULT_REFUSED || reply->outcome == VAULT_FORBIDDEN;
+}
+
+/*
+ * What was made a moment ago may not have arrived at a standby: its refusal would cost a minute's wait, or raise an alarm. Some such
+ * refusals, and that standby refuses the right one too: from then on the leader is asked.
+ */
+static bool may_be_early(const struct link_call *c, const struct vault_reply *reply)
+{
+        return is_about_new(c->request.op) && !c->doubted && !c->by_leader && is_refusal(reply);
+}
+
+static void on_role(const struct http_client_reply *http, void *arg)
+{
+        struct link_call *c = arg;
+        struct vault_link *link = c->link;
+        struct vault_reply health, refusal = *c->refusal;
+
+        c->http = NULL;
+        c->refusal = mem_free(c->refusal);
+        count(link, VAULT_HEALTH, http->status, http->took_usec);
+        read_reply(VAULT_HEALTH, http, &health);
+        vault_nodes_set_cluster(link->nodes, health.cluster_id);
+        /* HashiCorp Vault's ordinary standbys forward every request, so a repeat would only count towards the lockout. */
+        if (health.is_standby && (vault_nodes_may_forward(link->nodes) || http->status == PERFORMANCE_STANDBY)) {
+                c->again = loop_timer_new(link->loop, send_again, c);
+                loop_timer_in(c->again, STANDBY_LAG_USEC);
+        } else {
+                answer(c, &refusal);
+        }
+        vault_reply_done(&refusal);
+        vault_reply_done(&health);
+        pump(link);
+}
+
+/* Steals reply. */
+static void ask_for_role(struct link_call *c, struct vault_reply *reply)
+{
+        struct vault_request health;
+        struct http_client_request request;
+
+        c->doubted = true;
+        c->refusal = mem_new(sizeof(*reply));
+        *c->refusal = *reply;
+        vault_request_simple(&health, VAULT_HEALTH);
+        request = (struct http_client_request){
+                .method = health.method, .path = health.path, .timeout_usec = PROBE_SHORT_USEC};
+        c->http = vault_nodes_send(c->link->nodes, &request, false, on_role, c);
+        vault_request_done(&health);
+}
+
+/* A read that is sent on within the same node is sent there, once. */
+static bool follow(struct link_call *c, const struct http_client_reply *http)
+{
+        const char *path =
+                http->status >= 300 && http->status < 400 ? vault_nodes_path_of(c->link->nodes, http->location) : NULL;
+
+        if (!path || c->redirected || c->node != vault_nodes_used(c->link->nodes) ||
+            strcmp(c->request.method, "GET") != 0)
+                return false;
+        c->redirected = true;
+        mem_free(c->request.path);
+        c->request.path = mem_strdup(path);
+        send_again(c);
+        return true;
+}
+
+/* Vault rejected our consistency headers before it looked at the request, so even a login can safely be sent again. */
+static bool resend_without_forwarding(struct link_call *c, const struct vault_reply *reply)
+{
+        struct vault_nodes *nodes = c->link->nodes;
+
+        if (c->may_forward && reply->status == 400 && strcasestr(reply->error, "X-Vault-Inconsistent")) {
+                if (vault_nodes_may_forward(nodes))
+                        log_info("Vault at %s does not forward requests by header; X-Vault-Inconsistent is no longer "
+                                 "sent",
+                                 vault_nodes_address(nodes));
+                vault_nodes_stop_forwarding(nodes);
+        } else if (c->by_leader && reply->status == 412) { /* The index that forces forwarding is OpenBao's format. */
+                vault_nodes_set_cluster(nodes, NULL);
+        } else {
+                return false;
+        }
+        send_again(c);
+        return true;
+}
+
+/* Parsed JSON takes up to 100 times the size of its text, so a large body is bounded by its number of items too. */
+static bool has_too_many_items(const struct secret *body)
+{
+        const char *p = secret_bytes(body), *end = p + secret_len(body);
+        bool in_string = false;
+        size_t items = 0;
+
+        if (secret_len(body) <= HTTP_CLIENT_BODY_LARGE)
+                return false;
+        for (; p < end && items <= JSON_ITEMS_MAX; p++) {
+                if (in_string && *p == '\\')
+                        p++;
+                else if (*p == '"')
+                        in_string = !in_string;
+                else if (!in_string && (*p == ',' || *p == '[' || *p == '{'))
+                        items++;
+        }
+        return items > JSON_ITEMS_MAX;
+}
+
+static void read_reply(enum vault_op op, const struct http_client_reply *http, struct vault_reply *ret)
+{
+        struct http_client_reply checked = *http;
+
+        if (!http->error && has_too_many_items(http->body)) {
+                checked.error = -EMSGSIZE;
+                checked.error_text = "the response has more than 500000 JSON values";
+        }
+        vault_reply_read(op, &checked, ret);
+}
+
+static void on_reply(const struct http_client_reply *http, void *arg)
+{
+        struct link_call *c = arg;
+        struct vault_link *link = c->link;
+        struct vault_reply reply;
+
+        c->http = NULL;
+        count(link, c->request.op, http->status, http->took_usec);
+        learn_skew(link, http->date_usec);
+        if (follow(c, http))
+                return;
+        read_reply(c->request.op, http, &reply);
+        if (resend_without_forwarding(c, &reply)) {
+                vault_reply_done(&reply);
+                return;
+        }
+        reply.asked_usec = c->sent_usec;
+        if (may_be_early(c, &reply)) {
+                ask_for_role(c, &reply);
+                return;
+        }
+        if (c->by_leader &&
+            is_refusal(&reply)) /* it may have been the way of asking that was refused: other servers have another */
+                vault_nodes_set_cluster(link->nodes, NULL);
+        if (reply.node_word == VAULT_NODE_NO_LEADER) /* its health would say that all is well */
+                link->probe_op = VAULT_TOKEN_LOOKUP;
+        if (vault_nodes_learn(link->nodes, c->node, c->request.op, http, &reply))
+                shut(link, reply.error);
+        else if (reply.outcome == VAULT_UNREACHABLE || reply.outcome == VAULT_SEALED)
+                doubt(link);
+        answer(c, &reply);
+        vault_reply_done(&reply);
+        pump(link);
+}
+
+static void add_metrics(struct vault_link *link, struct metrics *metrics)
+{
+        static const char *const failures[] = {"none", "400", "403", "404", "429", "500", "503"};
+        static const double buckets[] = {0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 0};
+
+        link->requests = metrics_add(metrics, METRIC_COUNTER, "leasekeeper_vault_requests_total",
+                                     "Requests to Vault by operation and HTTP status (none: no response).",
+                                     "operation,code", NULL);
+        for (int op = 0; op < VAULT_OPS; op++)
+                for (size_t i = 0; i < sizeof(failures) / sizeof(failures[0]); i++)
+                        metric_inc(link->requests, 0, vault_op_text((enum vault_op)op), failures[i]);
+        link->durations = metrics_add(metrics, METRIC_HISTOGRAM, "leasekeeper_vault_request_duration_seconds",
+                                      "Time from sending a request to Vault until the complete response is received.",
+                                      "", buckets);
+        link->skew = metrics_add(
+                metrics, METRIC_GAUGE, "leasekeeper_vault_clock_skew_seconds",
+                "Vault's clock minus the local clock, from the Date header of its responses; 0 if below 2 s.", "",
+                NULL);
+}
+
+/**
+ * vault_link_new() - the way to one Vault
+ * @loop: borrowed
+ * @config: copied
+ * @metrics: borrowed
+ * @ret_error: new, for people, where NULL is returned
+ */
+struct vault_link *vault_link_new(struct loop *loop, const struct config_vault *config, struct metrics *metrics,
+                                  char **ret_error)
+{
+        struct vault_nodes *nodes = vault_nodes_new(loop, config, QUEUE_IN_FLIGHT_MAX + QUEUE_LATE_MAX + 1, ret_error);
+        struct vault_link *link;
+
+        if (!nodes)
+                return NULL;
+        link = mem_new(sizeof(*link));
+        link->loop = loop;
+        link->nodes = nodes;
+        if (config->namespace_)
+                link->namespace_header = mem_printf("X-Vault-Namespace: %s", config->namespace_);
+        vault_queue_init(&link->queue, config->rate_limit, config->rate_burst);
+        link->pump_timer = loop_timer_new(loop, on_pump, link);
+        link->probe_timer = loop_timer_new(loop, on_probe_due, link);
+        link->open = true;
+        link->probe_op = VAULT_HEALTH;
+        add_metrics(link, metrics);
+        return link;
+}
+
+static void cancel(struct link_call *call)
+{
+        if (call->http)
+                http_call_cancel(call->http);
+        call_free(call);
+}
+
+struct vault_link *vault_link_free(struct vault_link *link)
+{
+        if (!link)
+                return NULL;
+        for (enum link_class k = 0; k < LINK_CLASSES; k++)
+                while (link->queue.waiting[k].head)
+                        call_free(link->queue.waiting[k].head);
+        while (link->queue.flying.head)
+                cancel(link->queue.flying.head);
+        loop_defer_cancel(link->loop, on_pump_soon, link);
+        loop_defer_cancel(link->loop, on_answer_queue, link);
+        if (link->probe)
+                http_call_cancel(link->probe);
+        loop_timer_free(link->pump_timer);
+        loop_timer_free(link->probe_timer);
+        vault_nodes_free(link->nodes);
+        mem_free(link->namespace_header);
+        mem_free(link->error);
+        return mem_free(link);
+}
+
+struct link_call *vault_link_send(struct vault_link *link, enum link_class class, struct vault_request *request,
+                                  struct token *token, uint64_t timeout_usec, link_fn fn, void *arg)
+{
+        struct link_call *c = mem_new(sizeof(*c));
+
+        *c = (struct link_call){
+                .link = link,
+                .class = class,
+                .request = *request,
+                .token = token_ref(token),
+                .timeout_usec = timeout_usec,
+                .fn = fn,
+                .arg = arg,
+        };
+        *request = (struct vault_request){0};
+        vault_queue_add(&link->queue, c);
+        loop_defer(link->loop, on_pump_soon, link);
+        return c;
+}
+
+/* Its place is the next one's. */
+void vault_link_cancel(struct link_call *call)
+{
+        struct vault_link *link = call ? call->link : NULL;
+
+        if (!call)
+                return;
+        cancel(call);
+        loop_defer(link->loop, on_pump_soon, link);
+}
+
+bool vault_link_is_queued(const struct link_call *call)
+{
+        return !call->sent;
+}
+
+bool vault_link_is_open(const struct vault_link *link)
+{
+        return link->open;
+}
+
+void vault_link_on_gate(struct vault_link *link, void (*fn)(bool open, void *arg), void *arg)
+{
+        link->on_gate = fn;
+        link->on_gate_arg = arg;
+}
+
+void vault_link_hurry(struct vault_link *link, bool hurry)
+{
+        if (hurry && !link->hurry && !link->open)
+                loop_timer_at(link->probe_timer, usec_min(loop_timer_due(link->probe_timer),
+                                                          usec_add(clock_boottime_usec(), PROBE_FAST_USEC)));
+        link->hurry = hurry;
+}
+
+const char *vault_link_error(const struct vault_link *link)
+{
+        return link->error ? link->error : "";
+}
+
+int64_t vault_link_skew_usec(const struct vault_link *link)
+{
+        return link->skew_usec;
+}

@@ -1,0 +1,48 @@
+/*
+ * agent/client/vault_nodes.h: the nodes of one Vault, by their addresses: one is in use, the next one when that fails. For vault_link.c
+ * alone. Tokens and leases are the cluster's, so that any node may be asked about them.
+ */
+#ifndef AGENT_VAULT_NODES_H
+#define AGENT_VAULT_NODES_H
+
+#include "common/http/http_client.h"
+#include "agent/vault/vault_api.h"
+
+struct config_vault;
+struct vault_nodes;
+
+/* new; NULL: ret_error (new) says what is wrong. config->address: one, or several with commas between them */
+struct vault_nodes *vault_nodes_new(struct loop *loop, const struct config_vault *config, unsigned conns_max,
+                                    char **ret_error);
+struct vault_nodes *vault_nodes_free(struct vault_nodes *n);
+
+unsigned vault_nodes_len(const struct vault_nodes *n);
+unsigned vault_nodes_used(const struct vault_nodes *n);       /* the number of the one in use */
+const char *vault_nodes_address(const struct vault_nodes *n); /* of the one in use; borrowed */
+bool vault_nodes_next(struct vault_nodes *n);     /* uses the next one; true: it has not failed in this outage yet */
+void vault_nodes_answered(struct vault_nodes *n); /* the one in use is good: the outage is over */
+
+/*
+ * To the one in use, with headers beside those of the request. by_leader: a standby is to hand it on, whatever it knows itself; only after
+ * vault_nodes_set_cluster().
+ */
+struct http_call *vault_nodes_send(struct vault_nodes *n, const struct http_client_request *request, bool by_leader,
+                                   http_reply_fn fn, void *arg);
+void vault_nodes_set_cluster(struct vault_nodes *n, const char *id); /* as its health tells it; NULL: unknown */
+bool vault_nodes_has_cluster(const struct vault_nodes *n); /* It is known, and a request can be sent by_leader. */
+/*
+ * HashiCorp Vault rejects X-Vault-Inconsistent with 400 unless forwarding by header is enabled. After
+ * vault_nodes_stop_forwarding() the header is left out, until the cluster ID changes.
+ */
+bool vault_nodes_may_forward(const struct vault_nodes *n);
+void vault_nodes_stop_forwarding(struct vault_nodes *n);
+/*
+ * Learns from an answer of the node `from`: what was written last is to be seen by whatever is read after it, also at a standby that lags
+ * behind. Return: the node in use can read and cannot write, and another one is to be asked.
+ */
+bool vault_nodes_learn(struct vault_nodes *n, unsigned from, enum vault_op op, const struct http_client_reply *http,
+                       const struct vault_reply *reply);
+/* The path of a redirect that stays at the node in use; NULL: it leads elsewhere. Borrowed from location. */
+const char *vault_nodes_path_of(const struct vault_nodes *n, const char *location);
+
+#endif
