@@ -18,16 +18,16 @@
 #include "agent/store/store.h"
 #include "agent/client/vault_link.h"
 #include "common/clock.h"
-#include "common/clock_step.h"
+#include "common/sys/clock_step.h"
 #include "common/log.h"
-#include "common/loop.h"
-#include "common/loop_signal.h"
-#include "common/loop_stall.h"
+#include "common/loop/loop.h"
+#include "common/loop/loop_signal.h"
+#include "common/loop/loop_stall.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
-#include "common/sdnotify.h"
-#include "common/watchdog.h"
+#include "common/sys/sdnotify.h"
+#include "common/sys/watchdog.h"
 
 #define EXTEND_EVERY_USEC (10 * USEC_PER_SEC)
 #define EXTEND_BY_USEC    (30 * USEC_PER_SEC)

@@ -13,10 +13,10 @@
 #include "agent/client/vault_link.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 static void on_given(struct store_secret *s, void *arg)
 {

@@ -6,7 +6,7 @@
 
 #include "agent/agent.h"
 #include "common/clock.h"
-#include "common/json.h"
+#include "common/json/json.h"
 
 #define AGENT_SETTLE_USEC (2 * USEC_PER_SEC) /* after a start or a reload all is there: memory is given back before the first connection */
 

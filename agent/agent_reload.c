@@ -9,7 +9,7 @@
 #include "agent/render/render_config.h"
 #include "agent/state/state.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 
 static bool needs_restart(const struct agent *a, const struct config *next)

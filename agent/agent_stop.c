@@ -10,9 +10,9 @@
 #include "agent/state/state.h"
 #include "agent/store/store.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/parse.h"
-#include "common/sdnotify.h"
+#include "common/sys/sdnotify.h"
 
 #define MINT_WAIT_USEC      (3 * USEC_PER_SEC)
 #define CONSUMERS_WAIT_USEC (5 * USEC_PER_SEC)

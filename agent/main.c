@@ -11,14 +11,14 @@
 #include "agent/config/config.h"
 #include "agent/render/render_config.h"
 #include "agent/runner/runner.h"
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "agent/vault_policy.h"
-#include "common/harden.h"
+#include "common/sys/harden.h"
 #include "common/http/http_client.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/thread.h"
+#include "common/sys/thread.h"
 
 static const char usage[] =
         "usage: leasekeeperd -config PATH [-config PATH...] [-check[=syntax]] [-log-level LEVEL]\n"

@@ -10,7 +10,7 @@
 #include "agent/template/template.h"
 #include "agent/vault/vault_api.h"
 #include "common/buf.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 
 enum { CAN_CREATE = 1, CAN_READ = 2, CAN_UPDATE = 4, CAN_LIST = 8 };

@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "common/client/leasekeeper.h"
-#include "common/json_text.h"
+#include "common/json/json_text.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

@@ -10,7 +10,7 @@
 #include "common/http/http_server.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
 
 #define NOTE_PREFIX "/api/v1/notes/"

@@ -8,10 +8,10 @@
 #include "app/rotation.h"
 #include "common/buf.h"
 #include "common/clock.h"
-#include "common/json.h"
-#include "common/loop.h"
+#include "common/json/json.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
 
 #define JSON_TYPE "application/json"

@@ -10,7 +10,7 @@
 #include "app/query.h"
 #include "common/buf.h"
 #include "common/http/http_server.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

@@ -3,7 +3,7 @@
 
 #include "app/http_stats.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
 
 static const char *const route_texts[ROUTE_COUNT] = {

@@ -8,7 +8,7 @@
 #include "app/tls.h"
 #include "common/http/http_server.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

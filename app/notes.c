@@ -9,9 +9,9 @@
 #include "app/db/db_worker.h"
 #include "app/db/db_writer.h"
 #include "common/clock.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
 
 struct notes_call {

@@ -12,9 +12,9 @@
 #include "app/tls.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
 
 #define REJECT_AGAIN_USEC (2 * USEC_PER_SEC)

@@ -12,7 +12,7 @@
 #include "app/tls.h"
 #include "common/buf.h"
 #include "common/clock.h"
-#include "common/harden.h"
+#include "common/sys/harden.h"
 #include "common/http/http_server.h"
 #include "common/log.h"
 #include "common/mem.h"

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "common/json_text.h"
+#include "common/json/json_text.h"
 
 struct secret;
 

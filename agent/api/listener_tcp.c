@@ -10,7 +10,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/sockdiag.h"
+#include "common/sys/sockdiag.h"
 
 /* --- its configuration --- */
 

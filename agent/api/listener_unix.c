@@ -12,8 +12,8 @@
 #include "agent/api/socket.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/sdnotify.h"
-#include "common/unixsock.h"
+#include "common/sys/sdnotify.h"
+#include "common/sys/unixsock.h"
 
 /* --- its configuration --- */
 

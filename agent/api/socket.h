@@ -11,7 +11,7 @@
 #include "agent/api/socket_metrics.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct buf;
 struct http_conn;

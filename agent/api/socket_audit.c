@@ -10,9 +10,9 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 #define LISTS       1024 /* readers are found by their secret */
 #define READERS_MAX 64   /* of one list; more are told again */

@@ -11,7 +11,7 @@
 #include "common/buf.h"
 #include "common/http/http_server.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
 
 static const struct store_control *control_of(const struct socket_call *call, void **ret_arg)

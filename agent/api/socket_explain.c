@@ -12,7 +12,7 @@
 #include "common/http/http_server.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 #define ID_MAX (UINT32_MAX - 1)
 

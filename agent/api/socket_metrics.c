@@ -7,7 +7,7 @@
 #include "agent/output/output.h"
 #include "agent/store/store.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
 
 #define STATUSES_MAX 16

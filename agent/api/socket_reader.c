@@ -11,7 +11,7 @@
 #include "common/http/http_server.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 #define ETAG_MAX 32
 

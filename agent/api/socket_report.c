@@ -2,7 +2,7 @@
 #include "agent/api/socket_report.h"
 
 #include "common/http/http_server.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 
 /* All callers of a port for metrics count as one. */

@@ -6,7 +6,7 @@
 #include "agent/store/policy.h"
 #include "common/buf.h"
 #include "common/parse.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 #define SOCKET_REPORT_SECRETS 100 /* in one piece */
 /* So long after its first piece a report is finished in one turn: a caller that makes all turns long must not starve it. */

@@ -13,7 +13,7 @@
 #include "common/http/http_server.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 #define WAIT_MAX_USEC (60 * USEC_PER_SEC)
 

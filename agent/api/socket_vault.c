@@ -13,7 +13,7 @@
 #include "common/http/http_server.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 #define UUID_LEN    37
 #define MOUNTS_PATH "sys/internal/ui/mounts/"

@@ -12,11 +12,11 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/http/http_server.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 #define COMMENT_USEC (15 * USEC_PER_SEC)
 #define NAMES_MAX    256 /* the head's limit allows about as many */

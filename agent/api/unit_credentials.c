@@ -18,13 +18,13 @@
 #include "agent/store/store.h"
 #include "common/env_text.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/sdjob.h"
-#include "common/sdnotify.h"
+#include "common/sys/sdjob.h"
+#include "common/sys/sdnotify.h"
 #include "common/secret.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 #define KEPT_NAME      "credential" /* among what the service manager keeps */
 #define WAITING_MAX    64           /* more stay in the listener's queue; FileDescriptorStoreMax= in the unit */

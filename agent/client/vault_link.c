@@ -14,9 +14,9 @@
 #include "common/clock.h"
 #include "common/http/http_client.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/secret.h"
 
 #define PROBE_FAST_USEC     USEC_PER_SEC

@@ -9,7 +9,7 @@
 
 #include "agent/config/config_part.h"
 #include "common/buf.h"
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/parse.h"

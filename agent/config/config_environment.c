@@ -8,7 +8,7 @@
 
 #include "agent/config/config_read.h"
 #include "common/http/http_client.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

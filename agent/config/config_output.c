@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 
 #include "agent/format/format.h"
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

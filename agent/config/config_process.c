@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/log.h"
 #include "common/mem.h"
 

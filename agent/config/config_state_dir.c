@@ -9,7 +9,7 @@
 
 #include "common/buf.h"
 #include "common/digest.h"
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/mem.h"
 
 #define UNIT_CONFIG     "/etc/leasekeeper/agent.hcl"

@@ -15,7 +15,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/sdnotify.h"
+#include "common/sys/sdnotify.h"
 #include "common/secret.h"
 
 #define DEBOUNCE_USEC (2 * USEC_PER_SEC) /* what changes together leads to one restart */

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "agent/ctl/ctl.h"
-#include "common/harden.h"
+#include "common/sys/harden.h"
 #include "common/log.h"
 
 #define SOCKET_PATH_MAX 107 /* unix(7) */

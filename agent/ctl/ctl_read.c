@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "common/buf.h"
-#include "common/json_text.h"
+#include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

@@ -4,7 +4,7 @@
 #include <errno.h>
 
 #include "common/env_text.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

@@ -7,7 +7,7 @@
 
 #include <stddef.h>
 
-#include "common/json_text.h"
+#include "common/json/json_text.h"
 
 #define FORMAT_FILES_MAX 3
 #define FORMAT_TEXT_MAX  ((size_t)128 << 20) /* A response has at most 32 MiB, and quoting can quadruple it. */

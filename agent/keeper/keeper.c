@@ -11,7 +11,7 @@
 #include "agent/store/rights.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 
 #define GONE_GRACE_USEC (30 * USEC_PER_SEC) /* the default, where the state does not tell what was configured */
 

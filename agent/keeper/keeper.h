@@ -10,7 +10,7 @@
 #include "agent/keeper/stray_tokens.h"
 #include "agent/client/vault_link.h"
 #include "agent/store/store.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 
 struct key_job;
 struct keymaker;

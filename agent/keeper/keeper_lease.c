@@ -5,7 +5,7 @@
 #include "agent/login/auth.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 
 static void renewed(struct keeper *k, const struct vault_reply *reply)
 {

@@ -9,10 +9,10 @@
 #include "agent/login/auth.h"
 #include "agent/rules/token.h"
 #include "common/clock.h"
-#include "common/json_text.h"
+#include "common/json/json_text.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/secret.h"
 
 #define UNKNOWN_LEASE_USEC  (86400 * USEC_PER_SEC) /* how long a lease is tried to be revoked whose life was not told */

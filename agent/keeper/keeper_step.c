@@ -12,7 +12,7 @@
 #include "agent/state/state.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 
 #define STEPS_MAX       16 /* of one secret at once; more would be a loop without end */
 #define SAVE_RETRY_USEC USEC_PER_SEC

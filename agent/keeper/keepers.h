@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include "agent/rules/life.h"
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct auth;
 struct config;

@@ -2,7 +2,7 @@
 #include "agent/keeper/keepers_metrics.h"
 
 #include "agent/keeper/keeper.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 
 static void write_next_actions(struct metric_rows *rows, void *arg)
 {

@@ -3,7 +3,7 @@
 #define AGENT_MINT_BUDGET_H
 
 #include "agent/rules/bucket.h"
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct mint_budget {
         char *path;

@@ -6,7 +6,7 @@
 #include "agent/keeper/mounts.h"
 #include "agent/keeper/source.h"
 #include "common/clock.h"
-#include "common/json_text.h"
+#include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

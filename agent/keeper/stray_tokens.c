@@ -5,7 +5,7 @@
 #include "agent/rules/token.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

@@ -14,9 +14,9 @@
 #include "agent/client/vault_link.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 
 #define DOUBT_APART_USEC       (10 * USEC_PER_SEC)
 #define CREDENTIALS_LOOK_USEC  (2 * USEC_PER_SEC)

@@ -2,7 +2,7 @@
 #include "agent/login/auth_events.h"
 
 #include "agent/login/auth_record.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 
 struct auth_event {

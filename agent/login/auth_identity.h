@@ -11,7 +11,7 @@
 #include <stdbool.h>
 
 #include "common/digest.h"
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct auth_credentials;
 struct auth_record;

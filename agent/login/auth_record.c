@@ -6,7 +6,7 @@
 #include "agent/login/auth_record.h"
 #include "agent/state/state.h"
 #include "common/clock.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/secret.h"

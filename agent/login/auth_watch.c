@@ -3,7 +3,7 @@
 
 #include "agent/config/config.h"
 #include "agent/rules/instant.h"
-#include "common/file_watch.h"
+#include "common/fs/file_watch.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

@@ -2,7 +2,7 @@
 #ifndef AGENT_AUTH_WATCH_H
 #define AGENT_AUTH_WATCH_H
 
-#include "common/loop.h"
+#include "common/loop/loop.h"
 
 struct auth_watch;
 struct config_auth;

@@ -9,7 +9,7 @@
 #include "agent/login/auth_record.h"
 #include "agent/client/vault_link.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

@@ -12,7 +12,7 @@
 #include "agent/store/store.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 
 #define PIECE_MAX 1024
 #define TRIES_MAX 4 /* some seconds, but for what hangs */

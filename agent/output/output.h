@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "common/json.h"
+#include "common/json/json.h"
 
 /* The "format" member of the records that outputs keep in state_dir. Version 0.2.0 wrote the same records without it. */
 #define OUTPUT_RECORD_FORMAT 1

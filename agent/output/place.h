@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "common/fs.h"
-#include "common/json.h"
+#include "common/fs/fs.h"
+#include "common/json/json.h"
 
 #define PLACE_SAME 1 /* all of it was there already: nothing was touched */
 

@@ -4,7 +4,7 @@
 #include <stddef.h>
 
 #include "common/backoff.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

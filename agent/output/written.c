@@ -12,8 +12,8 @@
 
 #include "agent/output/output.h"
 #include "common/buf.h"
-#include "common/fs.h"
-#include "common/json.h"
+#include "common/fs/fs.h"
+#include "common/json/json.h"
 #include "common/log.h"
 #include "common/mem.h"
 

@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include "agent/vault/spec.h"
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct secret;
 

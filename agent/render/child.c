@@ -9,7 +9,7 @@
 #include "agent/render/render.h"
 #include "agent/runner/runner.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

@@ -6,7 +6,7 @@
 #include "agent/output/target.h"
 #include "agent/render/render_config.h"
 #include "agent/render/render_wants.h"
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct child;
 struct file_watch;

@@ -8,7 +8,7 @@
 
 #include "agent/template/template.h"
 #include "agent/vault/spec.h"
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/mem.h"
 #include "common/name_map.h"
 #include "common/parse.h"

@@ -8,7 +8,7 @@
 #include "agent/runner/runner.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 
 static void on_again(void *arg)

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "common/fs.h"
+#include "common/fs/fs.h"
 
 #define RENDER_FILE_SAME 1 /* it was there already: nothing was touched, not even its mode */
 

@@ -3,7 +3,7 @@
 #include "agent/render/render.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

@@ -11,10 +11,10 @@
 #include "agent/render/render.h"
 #include "agent/store/store.h"
 #include "common/digest.h"
-#include "common/fs.h"
-#include "common/json.h"
+#include "common/fs/fs.h"
+#include "common/json/json.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/name_map.h"
 

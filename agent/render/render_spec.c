@@ -1,7 +1,7 @@
 /* agent/render/render_spec.c: a template's question as path and parameters. */
 #include "agent/render/render_spec.h"
 
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

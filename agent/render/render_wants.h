@@ -3,7 +3,7 @@
 #define AGENT_RENDER_WANTS_H
 
 #include "agent/template/template.h"
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct render;
 struct render_edge;

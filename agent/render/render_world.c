@@ -14,7 +14,7 @@
 #include "agent/render/render_file.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
-#include "common/json_text.h"
+#include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

@@ -3,7 +3,7 @@
 #define AGENT_RENDER_WORLD_H
 
 #include "agent/render/render_wants.h"
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct render_config;
 

@@ -11,7 +11,7 @@
 #include "agent/runner/runner_helper.h"
 #include "agent/runner/runner_wire.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

@@ -11,9 +11,9 @@
 
 #include "agent/runner/runner.h"
 #include "agent/runner/runner_wire.h"
-#include "common/harden.h"
-#include "common/loop.h"
-#include "common/loop_signal.h"
+#include "common/sys/harden.h"
+#include "common/loop/loop.h"
+#include "common/loop/loop_signal.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

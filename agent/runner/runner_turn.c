@@ -2,7 +2,7 @@
 #include "agent/runner/runner_turn.h"
 
 #include "agent/runner/runner_wire.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

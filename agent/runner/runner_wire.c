@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "agent/runner/runner.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

@@ -10,7 +10,7 @@
 
 #include "common/clock.h"
 #include "common/digest.h"
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/parse.h"

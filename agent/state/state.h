@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "common/json.h"
+#include "common/json/json.h"
 
 #define STATE_FORMAT   1 /* the "format" member of the first JSON value in each file */
 #define STATE_FILE_MAX ((size_t)160 << 20) /* A response of 32 MiB can be stored twice, and escaping can double each copy. */

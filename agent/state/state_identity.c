@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 
 static bool holds(const char *list, const char *address, size_t len)

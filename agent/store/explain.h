@@ -2,7 +2,7 @@
 #ifndef AGENT_EXPLAIN_H
 #define AGENT_EXPLAIN_H
 
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct policy_view;
 struct store_secret;

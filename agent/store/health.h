@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct config_secret;
 struct policy_view;

@@ -10,7 +10,7 @@
 #include "agent/config/config.h"
 #include "agent/store/rights.h"
 #include "common/mem.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 /* A pid may have a new owner by now, a pidfd cannot: readable means that the process is gone. */
 static bool is_alive(int pidfd)

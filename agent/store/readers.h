@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct consumer;
 struct consumers;

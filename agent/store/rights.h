@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct config_allow;
 struct config_output;

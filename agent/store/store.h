@@ -12,7 +12,7 @@
 #include <sys/types.h>
 
 #include "agent/rules/kind.h"
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct config_secret;
 struct consumer;

@@ -6,7 +6,7 @@
 
 #include "agent/template/number.h"
 #include "agent/template/run.h"
-#include "common/json_text.h"
+#include "common/json/json_text.h"
 #include "common/mem.h"
 
 struct value value_int(int64_t i)

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/buf.h"
-#include "common/json_text.h"
+#include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

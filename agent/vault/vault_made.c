@@ -2,7 +2,7 @@
 #include "agent/vault/vault_made.h"
 
 #include "common/http/http_client.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

@@ -5,7 +5,7 @@
 #include "agent/vault/vault_fields.h"
 #include "agent/vault/vault_made.h"
 #include "common/http/http_client.h"
-#include "common/json_text.h"
+#include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

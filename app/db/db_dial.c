@@ -10,7 +10,7 @@
 #include "app/db/db_login.h"
 #include "app/db/db_place.h"
 #include "app/db/db_tls.h"
-#include "common/harden.h"
+#include "common/sys/harden.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

@@ -7,7 +7,7 @@
 #include "app/db/db_latency.h"
 #include "common/backoff.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
 
 #define LONGEST_USEC (10 * USEC_PER_SEC)

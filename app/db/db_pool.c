@@ -10,11 +10,11 @@
 #include "app/db/db_place.h"
 #include "app/db/db_shared.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/secret.h"
-#include "common/thread.h"
+#include "common/sys/thread.h"
 
 #define DIAL_END_USEC (2 * USEC_PER_SEC) /* of the service's end */
 

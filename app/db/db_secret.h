@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct db_login;
 struct db_place;

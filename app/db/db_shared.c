@@ -3,7 +3,7 @@
 
 #include "app/db/db_login.h"
 #include "app/db/db_place.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 
 struct db_shared *db_shared_new(struct loop *loop, void (*on_change)(void *arg), void *arg)

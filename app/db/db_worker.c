@@ -13,7 +13,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/thread.h"
+#include "common/sys/thread.h"
 
 #define PAUSE_BASE_USEC (20 * USEC_PER_MSEC)
 #define PAUSE_CAP_USEC  USEC_PER_SEC

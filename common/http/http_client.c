@@ -11,11 +11,11 @@
 #include "common/clock.h"
 #include "common/http/http_client_model.h"
 #include "common/http/http_client_trust.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"
-#include "common/thread.h"
+#include "common/sys/thread.h"
 
 #define TIMEOUT_USEC        (60 * USEC_PER_SEC)
 #define CONNS_MAX           4

@@ -12,7 +12,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "common/harden.h"
+#include "common/sys/harden.h"
 #include "common/http/http_client.h"
 #include "common/http/http_client_trust.h"
 #include "common/mem.h"

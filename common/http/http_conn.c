@@ -12,10 +12,10 @@
 #include "common/http/http_share.h"
 #include "common/http/http_state.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 #define LINGER_MAX   ((size_t)1 << 20) /* of a body that is refused: who is cut off while sending may never read why */
 #define REQUESTS_MAX 32                /* of one connection before others get their turn */

@@ -13,7 +13,7 @@
 #include <sys/uio.h>
 
 #include "common/http/http_transport.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 
 struct evbuffer;
 

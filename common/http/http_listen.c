@@ -12,7 +12,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/sdnotify.h"
+#include "common/sys/sdnotify.h"
 
 #define PORT_MAX 65535
 

@@ -6,7 +6,7 @@
 
 #include "common/clock.h"
 #include "common/http/http_private.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/parse.h"
 
 #define STALLED_USEC USEC_PER_SEC          /* without progress for so long: it may be evicted */

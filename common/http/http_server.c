@@ -16,11 +16,11 @@
 #include "common/http/http_share.h"
 #include "common/http/http_state.h"
 #include "common/log.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/sockdiag.h"
-#include "common/unixsock.h"
+#include "common/sys/sockdiag.h"
+#include "common/sys/unixsock.h"
 
 #define ACCEPT_MAX        32 /* in one wake-up: connections that are there get their turn too */
 #define LAST_ACCEPTS      64 /* times that, before a listener is closed: a flood must not hold it open */

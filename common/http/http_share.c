@@ -7,7 +7,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 #define SLOW_USEC USEC_PER_SEC         /* who sends a request for longer may be evicted */
 #define MUTE_USEC (50 * USEC_PER_MSEC) /* and who says nothing for so long: a request comes in one piece */

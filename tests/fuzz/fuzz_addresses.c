@@ -12,8 +12,8 @@
 #include "app/db/db_secret.h"
 #include "app/hosts.h"
 #include "common/http/host_name.h"
-#include "common/json.h"
-#include "common/loop.h"
+#include "common/json/json.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -5,7 +5,7 @@
 #include "agent/pki/certificate_ssh.h"
 #include "agent/pki/pkcs12.h"
 #include "app/tls.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "common/secret.h"
 #include "tests/fuzz/fuzz.h"

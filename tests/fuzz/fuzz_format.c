@@ -9,7 +9,7 @@
 
 #include "agent/format/format.h"
 #include "common/env_text.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

@@ -1,7 +1,7 @@
 /* tests/fuzz/fuzz_json.c: JSON that is passed on as it came: what jansson reads is read, and is the same; nothing but blanks is lost. */
 #include <string.h>
 
-#include "common/json_text.h"
+#include "common/json/json_text.h"
 #include "common/secret.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -4,7 +4,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "common/sockdiag.h"
+#include "common/sys/sockdiag.h"
 #include "tests/fuzz/fuzz.h"
 
 /* The first bytes are the pair that was asked for. */

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "agent/store/store.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/sim/world.h"

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "agent/template/template.h"
-#include "common/json_text.h"
+#include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
 #include "tests/fuzz/fuzz.h"

@@ -4,10 +4,10 @@
 #include <unistd.h>
 
 #include "common/buf.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/metrics_text.h"
+#include "common/metrics/metrics_text.h"
 #include "common/parse.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -6,7 +6,7 @@
 #include "app/db/note_key.h"
 #include "app/query.h"
 #include "common/clock.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "tests/fuzz/fuzz.h"

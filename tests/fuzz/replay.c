@@ -2,7 +2,7 @@
 #include <dirent.h>
 #include <string.h>
 
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/mem.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -8,8 +8,8 @@
 
 #include "common/client/lk_reply.h"
 #include "common/http/http_server.h"
-#include "common/loop.h"
-#include "common/unixsock.h"
+#include "common/loop/loop.h"
+#include "common/sys/unixsock.h"
 #include "tests/fuzz/fuzz.h"
 
 #define QUIET_TURNS 30   /* of the loop, in which nothing came: nothing will */

@@ -46,8 +46,8 @@ LIBRARY_USERS = {
     "jansson.h": ["common/json.[ch]"],
     "mysql": ["app/db/db_conn.c", "app/db/db_dial.[ch]", "app/db/db_tls.[ch]"],
     "openssl/": ["common/*.c", "agent/pki/*.[ch]", "agent/template/function_encode.c", "app/tls*.c", "app/csrf.c", "app/db/db_tls.c"],
-    "systemd/": ["common/sdnotify.c", "common/sdjob.c", "agent/store/policy*.c", "agent/runner/runner_unit.c"],
-    "event2/": ["common/loop.c", "common/http/http_io.c"],
+    "systemd/": ["common/sys/sdnotify.c", "common/sys/sdjob.c", "agent/store/policy*.c", "agent/runner/runner_unit.c"],
+    "event2/": ["common/loop/loop.c", "common/http/http_io.c"],
     "cmocka.h": ["tests/*"],
 }
 
@@ -171,7 +171,7 @@ def check_threads(tree):
     """Threads are started in one place, which keeps signals away from them."""
     for name in tree.c:
         for number, line in enumerate(read(name).splitlines(), 1):
-            if "pthread_create(" in line and name != "common/thread.c" and not name.startswith("tests/"):
+            if "pthread_create(" in line and name != "common/sys/thread.c" and not name.startswith("tests/"):
                 yield f"{name}:{number}: starts a thread: thread_new() does, without signals"
 
 

@@ -4,7 +4,7 @@
 
 #include <__fc_builtin.h>
 
-#include "common/json.h"
+#include "common/json/json.h"
 
 #define TEXT_MAX 40 /* bytes of a text and of a body: more than the longest word that is looked for */
 #define LIST_MAX 3

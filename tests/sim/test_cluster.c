@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "agent/store/store.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "tests/sim/world.h"

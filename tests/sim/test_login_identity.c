@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "tests/sim/world.h"
 

@@ -15,7 +15,7 @@
 #include "agent/store/rights.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

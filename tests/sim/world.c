@@ -1,4 +1,4 @@
-/* tests/sim/world.c: time, loop and process of the simulated world: stands in for common/clock.c and common/loop.c. */
+/* tests/sim/world.c: time, loop and process of the simulated world: stands in for common/clock.c and common/loop/loop.c. */
 #include "tests/sim/world.h"
 
 #include <errno.h>
@@ -25,10 +25,10 @@
 #include "agent/config/config.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/log.h"
-#include "common/loop.h"
-#include "common/loop_signal.h"
+#include "common/loop/loop.h"
+#include "common/loop/loop_signal.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

@@ -2,7 +2,7 @@
 #include "tests/sim/world_runner.h"
 
 #include "agent/runner/runner.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

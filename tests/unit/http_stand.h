@@ -38,10 +38,10 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/http/http_server.h"
-#include "common/json.h"
-#include "common/loop.h"
+#include "common/json/json.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
 #include "tests/unit/support_http.h"
 

@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/parse.h"
 #include "tests/unit/support_loop.h"
 

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

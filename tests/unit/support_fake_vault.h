@@ -8,7 +8,7 @@
 #include <sys/types.h>
 
 #include "common/http/http_client.h"
-#include "common/json.h"
+#include "common/json/json.h"
 
 struct fake {
         pid_t pid;

@@ -16,11 +16,11 @@
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
 
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 #include "tests/unit/support_clock.h"
 #include "tests/unit/support_http.h"
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "common/loop.h"
+#include "common/loop/loop.h"
 
 #define FEW_TURNS 4
 

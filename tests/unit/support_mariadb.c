@@ -22,7 +22,7 @@
 #include <mysql.h>
 
 #include "common/clock.h"
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

@@ -12,7 +12,7 @@
 #include "app/db/db_place.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
 #include "common/secret.h"
 #include "tests/unit/support_mariadb.h"

@@ -8,7 +8,7 @@
 
 #include "app/db/db_pool.h"
 #include "app/notes.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 
 struct mariadb;
 

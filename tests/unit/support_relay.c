@@ -16,7 +16,7 @@
 
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/thread.h"
+#include "common/sys/thread.h"
 
 #define PAIRS_MAX 64
 

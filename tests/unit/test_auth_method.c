@@ -14,7 +14,7 @@
 
 #include "agent/login/auth_method.h"
 #include "common/clock.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/secret.h"

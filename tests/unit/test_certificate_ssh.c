@@ -13,7 +13,7 @@
 
 #include "agent/pki/certificate_ssh.h"
 #include "common/clock.h"
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

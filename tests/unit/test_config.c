@@ -23,10 +23,10 @@
 #include "agent/format/format.h"
 #include "agent/api/listener.h"
 #include "common/buf.h"
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 #define DIR_NAME "tests/unit/config"
 #define BASE     DIR_NAME "/base.hcl"

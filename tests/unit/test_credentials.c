@@ -14,10 +14,10 @@
 #include "app/credentials.h"
 #include "common/buf.h"
 #include "common/clock.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 #define GIVE_UP_USEC (10 * USEC_PER_SEC)
 #define PEERS_MAX    32

@@ -18,7 +18,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/thread.h"
+#include "common/sys/thread.h"
 #include "tests/unit/support_mariadb.h"
 #include "tests/unit/support_notes.h"
 #include "tests/unit/support_relay.h"

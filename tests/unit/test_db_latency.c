@@ -12,7 +12,7 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
 
 #define DRAWS 20000

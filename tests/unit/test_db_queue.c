@@ -9,7 +9,7 @@
 
 #include "app/db/db_queue.h"
 #include "common/clock.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

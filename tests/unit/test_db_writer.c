@@ -19,7 +19,7 @@
 #include <cmocka.h>
 
 #include "app/db/db_writer.c" /* NOLINT: the names above give it a database made up here */
-#include "common/loop.h"
+#include "common/loop/loop.h"
 
 #define ANSWERS_MAX 8
 

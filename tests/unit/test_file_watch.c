@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "common/file_watch.h"
-#include "common/loop.h"
+#include "common/fs/file_watch.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

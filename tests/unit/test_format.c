@@ -12,8 +12,8 @@
 #include <cmocka.h>
 
 #include "agent/format/format.h"
-#include "common/fs.h"
-#include "common/json.h"
+#include "common/fs/fs.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

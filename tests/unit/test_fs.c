@@ -1,5 +1,5 @@
-/* tests/unit/test_fs.c: what common/fs.h promises. */
-#include "common/fs.h"
+/* tests/unit/test_fs.c: what common/fs/fs.h promises. */
+#include "common/fs/fs.h"
 #include "common/mem.h"
 
 #include <dirent.h>

@@ -1,5 +1,5 @@
 /* tests/unit/test_fs_faults.c: each system call of a write fails once: either what was there stands, or the new is there as a whole. */
-#include "common/fs.h"
+#include "common/fs/fs.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,5 +1,5 @@
-/* tests/unit/test_harden.c: what common/harden.h promises. */
-#include "common/harden.h"
+/* tests/unit/test_harden.c: what common/sys/harden.h promises. */
+#include "common/sys/harden.h"
 #include "tests/unit/support_memscan.h"
 
 #include <errno.h>

@@ -11,7 +11,7 @@
 #include "agent/store/health.h"
 #include "agent/store/policy.h"
 #include "common/mem.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 #define DETAIL "https://vault:8200: permission denied (403)"
 

@@ -14,7 +14,7 @@
 
 #include "common/clock.h"
 #include "common/http/http_client.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

@@ -18,9 +18,9 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/http/http_client.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

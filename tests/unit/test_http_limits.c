@@ -13,7 +13,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 #include "tests/unit/support_http.h"
 
 #define GET(path) "GET " path " HTTP/1.1\r\nHost: a\r\n\r\n"

@@ -13,11 +13,11 @@
 
 #include <cmocka.h>
 
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/http/http_server.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/sdnotify.h"
+#include "common/sys/sdnotify.h"
 #include "tests/unit/support_handover.h"
 
 /* A socket on a free port of the loopback, at that descriptor. Return: its address, as a listener has it. */

@@ -1,5 +1,5 @@
-/* tests/unit/test_json.c: what common/json.h promises. */
-#include "common/json.h"
+/* tests/unit/test_json.c: what common/json/json.h promises. */
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "common/secret.h"
 #include "tests/unit/support_memscan.h"

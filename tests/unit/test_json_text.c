@@ -1,5 +1,5 @@
-/* tests/unit/test_json_text.c: what common/json_text.h promises. */
-#include "common/json_text.h"
+/* tests/unit/test_json_text.c: what common/json/json_text.h promises. */
+#include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

@@ -10,7 +10,7 @@
 
 #include "agent/pki/keymaker.h"
 #include "agent/pki/keypair.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

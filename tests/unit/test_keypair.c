@@ -15,7 +15,7 @@
 #include "agent/pki/certificate.h"
 #include "agent/pki/keypair.h"
 #include "common/clock.h"
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

@@ -1,5 +1,5 @@
 /* tests/unit/test_log.c: what common/log.h promises. */
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/log.h"
 #include "common/mem.h"
 

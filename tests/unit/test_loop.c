@@ -1,4 +1,4 @@
-/* tests/unit/test_loop.c: what common/loop.h promises about timers, descriptors and calls. */
+/* tests/unit/test_loop.c: what common/loop/loop.h promises about timers, descriptors and calls. */
 #include <event2/buffer.h>
 #include <pthread.h>
 #include <setjmp.h>
@@ -15,7 +15,7 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
-#include "common/loop.c" /* to do with the base what a library could do on it */
+#include "common/loop/loop.c" /* to do with the base what a library could do on it */
 #include "common/mem.h"
 #include "common/parse.h"
 #include "tests/unit/support_memscan.h"

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "common/loop_signal.h"
+#include "common/loop/loop_signal.h"
 #include "tests/unit/support_memscan.h"
 
 struct scene {

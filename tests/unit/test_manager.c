@@ -19,7 +19,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/sdjob.h"
+#include "common/sys/sdjob.h"
 #include "tests/unit/support_command.h"
 
 #define MANAGER "org.freedesktop.systemd1"

@@ -1,8 +1,8 @@
-/* tests/unit/test_metrics.c: what common/metrics.h promises. */
+/* tests/unit/test_metrics.c: what common/metrics/metrics.h promises. */
 #include "common/buf.h"
 #include "common/mem.h"
-#include "common/metrics.h"
-#include "common/metrics_text.h"
+#include "common/metrics/metrics.h"
+#include "common/metrics/metrics_text.h"
 
 #include <math.h>
 #include <setjmp.h>

@@ -13,7 +13,7 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
 #include "tests/unit/support_mariadb.h"
 #include "tests/unit/support_notes.h"

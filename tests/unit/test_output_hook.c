@@ -17,10 +17,10 @@
 #include "agent/store/store.h"
 #include "common/buf.h"
 #include "common/clock.h"
-#include "common/fs.h"
-#include "common/loop.h"
+#include "common/fs/fs.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/parse.h"
 #include "common/secret.h"
 

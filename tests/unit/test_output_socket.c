@@ -11,7 +11,7 @@
 #include "agent/api/listener.h"
 #include "agent/output/output.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "common/secret.h"
 #include "tests/unit/support_socket.h"
 

@@ -13,7 +13,7 @@
 
 #include "agent/output/place.h"
 #include "agent/output/target.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 
 static const struct fs_owner owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = 0500};

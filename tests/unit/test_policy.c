@@ -14,7 +14,7 @@
 
 #include "agent/config/config.h"
 #include "agent/store/policy.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 static gid_t groups[] = {20, 30};
 static const struct peer peer = {.uid = 1000, .gid = 10, .pid = 0, .pidfd = -1, .groups = groups, .groups_len = 2};

@@ -1,8 +1,8 @@
-/* tests/unit/test_sdnotify.c: what common/sdnotify.h promises, told to a service manager of ours. */
+/* tests/unit/test_sdnotify.c: what common/sys/sdnotify.h promises, told to a service manager of ours. */
 #include "common/clock.h"
-#include "common/loop.h"
-#include "common/sdnotify.h"
-#include "common/watchdog.h"
+#include "common/loop/loop.h"
+#include "common/sys/sdnotify.h"
+#include "common/sys/watchdog.h"
 #include "tests/unit/support_handover.h"
 
 #include <errno.h>

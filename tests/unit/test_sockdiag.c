@@ -21,8 +21,8 @@
 
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/sockdiag.h"
-#include "common/unixsock.h"
+#include "common/sys/sockdiag.h"
+#include "common/sys/unixsock.h"
 #include "tests/unit/support_handover.h"
 
 /* As RestrictAddressFamilies= without AF_NETLINK has it. This stands before the C library's. */

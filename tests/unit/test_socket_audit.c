@@ -15,8 +15,8 @@
 #include "agent/api/socket_audit.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/metrics.h"
-#include "common/unixsock.h"
+#include "common/metrics/metrics.h"
+#include "common/sys/unixsock.h"
 #include "tests/unit/support_socket.h"
 
 #define DB_DATA "{\"username\":\"u-1\",\"password\":\"p-Oe4\"}"

@@ -10,9 +10,9 @@
 #include <cmocka.h>
 
 #include "agent/api/socket_report.h"
-#include "common/loop.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/metrics.h"
+#include "common/metrics/metrics.h"
 #include "tests/unit/support_socket.h"
 
 #define REQUEST(call) "GET /agent/v1/" call " HTTP/1.1\r\nHost: localhost\r\n"

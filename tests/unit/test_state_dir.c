@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "agent/config/config_read.h"
-#include "common/fs.h"
+#include "common/fs/fs.h"
 #include "common/mem.h"
 
 #define SOMEBODY    64005

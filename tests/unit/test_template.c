@@ -10,7 +10,7 @@
 
 #include "agent/template/template.h"
 #include "common/buf.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "common/secret.h"
 #include "tests/unit/support_memscan.h"

@@ -12,7 +12,7 @@
 #include "agent/config/hcl.h"
 #include "agent/template/template.h"
 #include "common/buf.h"
-#include "common/json.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

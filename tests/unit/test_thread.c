@@ -12,7 +12,7 @@
 
 #include "common/clock.h"
 #include "common/parse.h"
-#include "common/thread.h"
+#include "common/sys/thread.h"
 
 static void *look_at_mask(void *arg)
 {

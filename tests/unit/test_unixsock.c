@@ -1,4 +1,4 @@
-/* tests/unit/test_unixsock.c: what common/unixsock.h promises: nobody gets in early, and the kernel's word about peers. */
+/* tests/unit/test_unixsock.c: what common/sys/unixsock.h promises: nobody gets in early, and the kernel's word about peers. */
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
@@ -20,7 +20,7 @@
 #include <cmocka.h>
 
 #include "common/mem.h"
-#include "common/unixsock.h"
+#include "common/sys/unixsock.h"
 
 struct scene {
         char folder[32];

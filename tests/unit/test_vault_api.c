@@ -11,7 +11,7 @@
 #include "agent/config/config.h"
 #include "agent/vault/vault_api.h"
 #include "common/http/http_client.h"
-#include "common/json_text.h"
+#include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"
