@@ -6,12 +6,12 @@
 #include <unistd.h>
 
 #include "app/config.h"
-#include "app/csrf.h"
+#include "app/http/csrf.h"
 #include "app/db/db_latency.h"
-#include "app/exchange.h"
-#include "app/hosts.h"
-#include "app/http_front.h"
-#include "app/listeners.h"
+#include "app/http/exchange.h"
+#include "app/http/hosts.h"
+#include "app/http/http_front.h"
+#include "app/http/listeners.h"
 #include "app/notes.h"
 #include "app/rotation.h"
 #include "app/tls.h"

@@ -10,7 +10,7 @@
 #include "app/db/db_host.h"
 #include "app/db/db_place.h"
 #include "app/db/db_secret.h"
-#include "app/hosts.h"
+#include "app/http/hosts.h"
 #include "common/http/host_name.h"
 #include "common/json/json.h"
 #include "common/loop/loop.h"

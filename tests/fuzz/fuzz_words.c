@@ -4,7 +4,7 @@
 
 #include "app/db/db_latency.h"
 #include "app/db/note_key.h"
-#include "app/query.h"
+#include "app/http/query.h"
 #include "common/clock.h"
 #include "common/json/json.h"
 #include "common/mem.h"

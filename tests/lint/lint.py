@@ -45,7 +45,7 @@ LIBRARY_USERS = {
     "curl/": ["common/http/http_client*.[ch]"],
     "jansson.h": ["common/json.[ch]"],
     "mysql": ["app/db/db_conn.c", "app/db/db_dial.[ch]", "app/db/db_tls.[ch]"],
-    "openssl/": ["common/*.c", "agent/pki/*.[ch]", "agent/template/function_encode.c", "app/tls*.c", "app/csrf.c", "app/db/db_tls.c"],
+    "openssl/": ["common/*.c", "agent/pki/*.[ch]", "agent/template/function_encode.c", "app/tls*.c", "app/http/csrf.c", "app/db/db_tls.c"],
     "systemd/": ["common/sys/sdnotify.c", "common/sys/sdjob.c", "agent/store/policy*.c", "agent/runner/runner_unit.c"],
     "event2/": ["common/loop/loop.c", "common/http/http_io.c"],
     "cmocka.h": ["tests/*"],
@@ -417,7 +417,7 @@ def check_quoted_messages(tree):
 def check_version(tree):
     """What names this version names the Makefile's."""
     version = re.search(r"^VERSION := (\S+)", read("Makefile"), re.M).group(1)
-    places = {"compose/.env": r"^LEASEKEEPER_TAG=(.*)", "app/openapi.json": r'^  "version": "(.*)"', "docs/CHANGELOG.md": r"^## (.*)",
+    places = {"compose/.env": r"^LEASEKEEPER_TAG=(.*)", "app/assets/openapi.json": r'^  "version": "(.*)"', "docs/CHANGELOG.md": r"^## (.*)",
               "systemd/debian/changelog": r"^leasekeeper \((.*)\)",
               **{name: r"leasekeeper\}?/[\w-]+:(?:\$\{LEASEKEEPER_TAG:-)?([\d.]+)" for name in tree.all
                  if name == "compose/stack.yaml" or name.startswith("compose/orchestrators/")}}

@@ -28,10 +28,10 @@
 
 #include <cmocka.h>
 
-#include "app/csrf.h"
-#include "app/exchange.h"
-#include "app/hosts.h"
-#include "app/http_front.h"
+#include "app/http/csrf.h"
+#include "app/http/exchange.h"
+#include "app/http/hosts.h"
+#include "app/http/http_front.h"
 #include "app/notes.h"
 #include "app/rotation.h"
 #include "app/tls.h"

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "app/hosts.h"
+#include "app/http/hosts.h"
 #include "common/http/host_name.h"
 #include "common/mem.h"
 

@@ -1,8 +1,8 @@
 /* tests/unit/test_http_health.c: what probes, scrapers and tools are told. */
 #include "tests/unit/http_stand.h"
 
-#include "app/exchange.c"    /* NOLINT: the stand-ins of http_stand.h go into it */
-#include "app/http_health.c" /* NOLINT */
+#include "app/http/exchange.c"    /* NOLINT: the stand-ins of http_stand.h go into it */
+#include "app/http/http_health.c" /* NOLINT */
 
 static json_t *body_json(void)
 {

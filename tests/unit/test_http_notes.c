@@ -1,8 +1,8 @@
 /* tests/unit/test_http_notes.c: the JSON interface as its clients see it. */
 #include "tests/unit/http_stand.h"
 
-#include "app/exchange.c"   /* NOLINT: the stand-ins of http_stand.h go into it */
-#include "app/http_notes.c" /* NOLINT */
+#include "app/http/exchange.c"   /* NOLINT: the stand-ins of http_stand.h go into it */
+#include "app/http/http_notes.c" /* NOLINT */
 
 #define JSON "Content-Type: application/json\r\n"
 

@@ -1,8 +1,8 @@
 /* tests/unit/test_http_page.c: the page and its form as a browser sees them. */
 #include "tests/unit/http_stand.h"
 
-#include "app/exchange.c"  /* NOLINT: the stand-ins of http_stand.h go into it */
-#include "app/http_page.c" /* NOLINT */
+#include "app/http/exchange.c"  /* NOLINT: the stand-ins of http_stand.h go into it */
+#include "app/http/http_page.c" /* NOLINT */
 
 #define FORM "Content-Type: application/x-www-form-urlencoded\r\n"
 

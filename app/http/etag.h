@@ -1,4 +1,4 @@
-/* app/etag.h: a short name for some bytes, by which a client asks whether they changed (RFC 9110, 8.8.3). */
+/* app/http/etag.h: a short name for some bytes, by which a client asks whether they changed (RFC 9110, 8.8.3). */
 #ifndef APP_ETAG_H
 #define APP_ETAG_H
 

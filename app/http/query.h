@@ -1,4 +1,4 @@
-/* app/query.h: `limit` and `before` of a request for notes, read strictly. Pure. */
+/* app/http/query.h: `limit` and `before` of a request for notes, read strictly. Pure. */
 #ifndef APP_QUERY_H
 #define APP_QUERY_H
 

@@ -1,4 +1,4 @@
-/* app/page_html.h: the page as HTML; it works without a script. Pure: what is shown goes in, text comes out. */
+/* app/http/page_html.h: the page as HTML; it works without a script. Pure: what is shown goes in, text comes out. */
 #ifndef APP_PAGE_HTML_H
 #define APP_PAGE_HTML_H
 

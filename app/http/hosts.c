@@ -1,5 +1,5 @@
-/* app/hosts.c: by which names clients may call this server. */
-#include "app/hosts.h"
+/* app/http/hosts.c: by which names clients may call this server. */
+#include "app/http/hosts.h"
 
 #include <string.h>
 #include <strings.h>

@@ -1,16 +1,16 @@
-/* app/http_page.c: the page for people: GET / shows it, POST /notes takes its form. */
+/* app/http/http_page.c: the page for people: GET / shows it, POST /notes takes its form. */
 #include <errno.h>
 #include <string.h>
 #include <strings.h>
 
-#include "app/assets.h"
-#include "app/csrf.h"
-#include "app/exchange.h"
-#include "app/http_notes.h"
-#include "app/http_page.h"
+#include "app/assets/assets.h"
+#include "app/http/csrf.h"
+#include "app/http/exchange.h"
+#include "app/http/http_notes.h"
+#include "app/http/http_page.h"
 #include "app/notes.h"
-#include "app/page_html.h"
-#include "app/query.h"
+#include "app/http/page_html.h"
+#include "app/http/query.h"
 #include "app/rotation.h"
 #include "common/buf.h"
 #include "common/clock.h"

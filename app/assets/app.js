@@ -1,4 +1,4 @@
-/* app/app.js: keeps the credential panel and the relative times of the page fresh. Without it the page works as it came. */
+/* app/assets/app.js: keeps the credential panel and the relative times of the page fresh. Without it the page works as it came. */
 "use strict";
 
 (() => {

@@ -1,4 +1,4 @@
-/* app/http_page.h: the page for people: GET /, POST /notes, and its stylesheet and icon. */
+/* app/http/http_page.h: the page for people: GET /, POST /notes, and its stylesheet and icon. */
 #ifndef APP_HTTP_PAGE_H
 #define APP_HTTP_PAGE_H
 

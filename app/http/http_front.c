@@ -1,12 +1,12 @@
-/* app/http_front.c: the HTTP server of notesd: which route gets a request, and what the server's own refusals say. */
+/* app/http/http_front.c: the HTTP server of notesd: which route gets a request, and what the server's own refusals say. */
 #include <string.h>
 
-#include "app/exchange.h"
-#include "app/hosts.h"
-#include "app/http_front.h"
-#include "app/http_health.h"
-#include "app/http_notes.h"
-#include "app/http_page.h"
+#include "app/http/exchange.h"
+#include "app/http/hosts.h"
+#include "app/http/http_front.h"
+#include "app/http/http_health.h"
+#include "app/http/http_notes.h"
+#include "app/http/http_page.h"
 #include "common/http/http_server.h"
 #include "common/log.h"
 #include "common/mem.h"

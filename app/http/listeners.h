@@ -1,4 +1,4 @@
-/* app/listeners.h: the addresses that are listened on, and when the first handshakes begin. */
+/* app/http/listeners.h: the addresses that are listened on, and when the first handshakes begin. */
 #ifndef APP_LISTENERS_H
 #define APP_LISTENERS_H
 

@@ -1,8 +1,8 @@
-/* app/exchange.c: one request of a client until its one answer, which is counted, logged and carries the common headers. */
+/* app/http/exchange.c: one request of a client until its one answer, which is counted, logged and carries the common headers. */
 #include <string.h>
 
-#include "app/exchange.h"
-#include "app/hosts.h"
+#include "app/http/exchange.h"
+#include "app/http/hosts.h"
 #include "app/notes.h"
 #include "app/tls.h"
 #include "common/buf.h"

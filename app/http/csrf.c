@@ -1,4 +1,4 @@
-/* app/csrf.c: the token that ties a form to the cookie of the browser it was shown in: HMAC-SHA256 of the cookie. */
+/* app/http/csrf.c: the token that ties a form to the cookie of the browser it was shown in: HMAC-SHA256 of the cookie. */
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "app/csrf.h"
+#include "app/http/csrf.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/secret.h"

@@ -1,9 +1,9 @@
-/* app/note_json.c: notes as JSON; a list that was written just before is not written again. */
+/* app/http/note_json.c: notes as JSON; a list that was written just before is not written again. */
 #include <stdbool.h>
 #include <string.h>
 
-#include "app/etag.h"
-#include "app/note_json.h"
+#include "app/http/etag.h"
+#include "app/http/note_json.h"
 #include "app/notes.h"
 #include "common/buf.h"
 #include "common/clock.h"

@@ -1,7 +1,7 @@
-/* app/http_stats.c: counts answered requests by route, method and status, all three from closed sets. */
+/* app/http/http_stats.c: counts answered requests by route, method and status, all three from closed sets. */
 #include <string.h>
 
-#include "app/http_stats.h"
+#include "app/http/http_stats.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
 #include "common/parse.h"

@@ -1,5 +1,5 @@
-/* app/assets.c: the files that are built into notesd, and a hash of each for its ETag. */
-#include "app/assets.h"
+/* app/assets/assets.c: the files that are built into notesd, and a hash of each for its ETag. */
+#include "app/assets/assets.h"
 
 /* Paths are those of the top folder, from where make compiles. The sizes are known to the linker alone. */
 #define EMBED(name, path)                                                                                              \
@@ -12,10 +12,10 @@
         extern const char asset_##name##_start[] __attribute__((visibility("hidden")));                                \
         extern const char asset_##name##_end[] __attribute__((visibility("hidden")))
 
-EMBED(openapi, "app/openapi.json");
-EMBED(style, "app/style.css");
-EMBED(script, "app/app.js");
-EMBED(icon, "app/favicon.svg");
+EMBED(openapi, "app/assets/openapi.json");
+EMBED(style, "app/assets/style.css");
+EMBED(script, "app/assets/app.js");
+EMBED(icon, "app/assets/favicon.svg");
 
 static void fill(struct asset *a, const char *start, const char *end)
 {

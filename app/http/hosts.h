@@ -1,4 +1,4 @@
-/* app/hosts.h: by which names clients may call this server: a web page must not reach it under a name of its own making. */
+/* app/http/hosts.h: by which names clients may call this server: a web page must not reach it under a name of its own making. */
 #ifndef APP_HOSTS_H
 #define APP_HOSTS_H
 

@@ -1,11 +1,11 @@
-/* app/exchange.h: one request of a client until its one answer, which is counted, logged and carries the common headers. */
+/* app/http/exchange.h: one request of a client until its one answer, which is counted, logged and carries the common headers. */
 #ifndef APP_EXCHANGE_H
 #define APP_EXCHANGE_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "app/http_stats.h"
+#include "app/http/http_stats.h"
 
 struct csrf;
 struct exchange;

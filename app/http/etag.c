@@ -1,9 +1,9 @@
-/* app/etag.c: a short name for some bytes, by which a client asks whether they changed. */
+/* app/http/etag.c: a short name for some bytes, by which a client asks whether they changed. */
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "app/etag.h"
+#include "app/http/etag.h"
 
 /*
  * FNV-1a in steps of eight bytes, since lists are hashed as often as they change. It tells versions of our own answers apart:

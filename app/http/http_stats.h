@@ -1,4 +1,4 @@
-/* app/http_stats.h: counts answered requests by route, method and status, all three from closed sets. */
+/* app/http/http_stats.h: counts answered requests by route, method and status, all three from closed sets. */
 #ifndef APP_HTTP_STATS_H
 #define APP_HTTP_STATS_H
 

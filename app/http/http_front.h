@@ -1,4 +1,4 @@
-/* app/http_front.h: the HTTP server of notesd: which route gets a request, and what the server's own refusals say. */
+/* app/http/http_front.h: the HTTP server of notesd: which route gets a request, and what the server's own refusals say. */
 #ifndef APP_HTTP_FRONT_H
 #define APP_HTTP_FRONT_H
 

@@ -1,13 +1,13 @@
-/* app/http_notes.c: the JSON interface: list, get and add notes. */
+/* app/http/http_notes.c: the JSON interface: list, get and add notes. */
 #include <string.h>
 #include <strings.h>
 
-#include "app/etag.h"
-#include "app/exchange.h"
-#include "app/http_notes.h"
-#include "app/note_json.h"
+#include "app/http/etag.h"
+#include "app/http/exchange.h"
+#include "app/http/http_notes.h"
+#include "app/http/note_json.h"
 #include "app/notes.h"
-#include "app/query.h"
+#include "app/http/query.h"
 #include "common/buf.h"
 #include "common/http/http_server.h"
 #include "common/json/json.h"

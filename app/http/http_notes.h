@@ -1,4 +1,4 @@
-/* app/http_notes.h: the JSON interface: /api/v1/notes and /api/v1/notes/ID. */
+/* app/http/http_notes.h: the JSON interface: /api/v1/notes and /api/v1/notes/ID. */
 #ifndef APP_HTTP_NOTES_H
 #define APP_HTTP_NOTES_H
 

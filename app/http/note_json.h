@@ -1,4 +1,4 @@
-/* app/note_json.h: notes as JSON. */
+/* app/http/note_json.h: notes as JSON. */
 #ifndef APP_NOTE_JSON_H
 #define APP_NOTE_JSON_H
 

@@ -1,9 +1,9 @@
-/* app/http_health.c: how notesd is doing, for machines: /healthz, /readyz, /metrics, /version, /openapi.json. */
+/* app/http/http_health.c: how notesd is doing, for machines: /healthz, /readyz, /metrics, /version, /openapi.json. */
 #include <string.h>
 
-#include "app/assets.h"
-#include "app/exchange.h"
-#include "app/http_health.h"
+#include "app/assets/assets.h"
+#include "app/http/exchange.h"
+#include "app/http/http_health.h"
 #include "app/notes.h"
 #include "app/rotation.h"
 #include "common/buf.h"

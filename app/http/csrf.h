@@ -1,4 +1,4 @@
-/* app/csrf.h: the token that ties a form to the cookie of the browser it was shown in. */
+/* app/http/csrf.h: the token that ties a form to the cookie of the browser it was shown in. */
 #ifndef APP_CSRF_H
 #define APP_CSRF_H
 

@@ -1,9 +1,9 @@
-/* app/page_html.c: the page as HTML; it works without a script. */
+/* app/http/page_html.c: the page as HTML; it works without a script. */
 #include <stdbool.h>
 #include <string.h>
 
 #include "app/db/note.h"
-#include "app/page_html.h"
+#include "app/http/page_html.h"
 #include "app/rotation.h"
 #include "common/buf.h"
 #include "common/clock.h"

@@ -1,4 +1,4 @@
-/* app/http_health.h: how notesd is doing, for machines: /healthz, /readyz, /metrics, /version, /openapi.json. */
+/* app/http/http_health.h: how notesd is doing, for machines: /healthz, /readyz, /metrics, /version, /openapi.json. */
 #ifndef APP_HTTP_HEALTH_H
 #define APP_HTTP_HEALTH_H
 

@@ -1,9 +1,9 @@
-/* app/query.c: `limit` and `before` of a request for notes, read strictly. */
+/* app/http/query.c: `limit` and `before` of a request for notes, read strictly. */
 #include <stdbool.h>
 #include <string.h>
 
 #include "app/notes.h"
-#include "app/query.h"
+#include "app/http/query.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

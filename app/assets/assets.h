@@ -1,10 +1,10 @@
-/* app/assets.h: the files that are built into notesd. */
+/* app/assets/assets.h: the files that are built into notesd. */
 #ifndef APP_ASSETS_H
 #define APP_ASSETS_H
 
 #include <stddef.h>
 
-#include "app/etag.h"
+#include "app/http/etag.h"
 
 struct asset {
         const char *bytes; /* for ever */

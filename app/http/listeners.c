@@ -1,5 +1,5 @@
-/* app/listeners.c: the addresses that are listened on, and when the first handshakes begin. */
-#include "app/listeners.h"
+/* app/http/listeners.c: the addresses that are listened on, and when the first handshakes begin. */
+#include "app/http/listeners.h"
 
 #include <string.h>
 #include <unistd.h>
