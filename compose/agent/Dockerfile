@@ -4,7 +4,7 @@ ARG BASE_IMAGE=debian:bookworm-slim
 FROM ${BASE_IMAGE} AS build
 RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
         gcc make pkg-config libc6-dev libevent-dev libcurl4-openssl-dev libjansson-dev libssl-dev libsystemd-dev \
-        default-libmysqlclient-dev >/dev/null
+        libpcre2-dev default-libmysqlclient-dev >/dev/null
 WORKDIR /src
 COPY Makefile ./
 COPY common common
@@ -20,7 +20,7 @@ LABEL org.opencontainers.image.title="leasekeeper-agent" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.leasekeeper.sbom="/usr/share/doc/leasekeeper/sbom.spdx.json"
 RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
-        libevent-2.1-7 libevent-pthreads-2.1-7 libcurl4 libjansson4 libssl3 libsystemd0 >/dev/null && \
+        libevent-2.1-7 libevent-pthreads-2.1-7 libcurl4 libjansson4 libssl3 libsystemd0 libpcre2-8-0 >/dev/null && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/log/apt /var/log/dpkg.log && \
     groupadd -g 64013 leasekeeper && useradd -u 64013 -g 64013 -d / -s /usr/sbin/nologin leasekeeper && \
     groupadd -g 64014 notes && useradd -u 64014 -g 64014 -d / -s /usr/sbin/nologin notes
