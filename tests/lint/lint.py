@@ -27,34 +27,42 @@ FLOORS = {
     "agent/pki": "common agent/vault",
     "agent/config": "common common/http agent/vault agent/pki agent/format agent/runner",
     "agent/store": "common agent/rules agent/config",
-    "agent/state": "common",
-    "agent/login": "common common/http agent/vault agent/pki agent/rules agent/config agent/state",
-    "agent/keeper": "common common/http agent/vault agent/pki agent/rules agent/config agent/state agent/login agent/store",
+    "agent/state": "common agent/rules",
+    "agent/client": "common common/http agent/vault agent/rules agent/config",
+    "agent/login": "common common/http agent/vault agent/pki agent/rules agent/config agent/state agent/client",
+    "agent/keeper": "common common/http agent/vault agent/pki agent/rules agent/config agent/state agent/client agent/login "
+                    "agent/store",
     "agent/runner": "common",
-    "agent/output": "common common/http agent/rules agent/format agent/config agent/store agent/runner",
-    "agent/render": "common agent/vault agent/rules agent/template agent/config agent/store agent/runner agent/output",
+    "agent/output": "common agent/rules agent/format agent/config agent/state agent/store agent/runner",
+    "agent/api": "common common/http agent/rules agent/format agent/config agent/store agent/output",
+    "agent/render": "common agent/vault agent/rules agent/template agent/config agent/state agent/store agent/runner agent/output",
     "agent/ctl": "common common/client",
-    "agent": "common common/http agent/vault agent/rules agent/config agent/state agent/login agent/keeper agent/store agent/runner "
-             "agent/output agent/template agent/render",
+    "agent": "common common/http agent/vault agent/rules agent/config agent/state agent/client agent/login agent/keeper agent/store "
+             "agent/runner agent/output agent/api agent/template agent/render",
     "app/db": "common",
     "app": "common common/http common/client app/db",
     "tests": "*",
 }
+# These subdirectories only group files by subject. They belong to their parent's layer.
+GROUPS = ["common/fs", "common/json", "common/loop", "common/metrics", "common/sys", "app/assets", "app/http"]
 # Who may include which library: each stays behind few files.
 LIBRARY_USERS = {
     "curl/": ["common/http/http_client*.[ch]"],
-    "jansson.h": ["common/json.[ch]"],
+    "jansson.h": ["common/json/json.[ch]"],
     "mysql": ["app/db/db_conn.c", "app/db/db_dial.[ch]", "app/db/db_tls.[ch]"],
-    "openssl/": ["common/*.c", "agent/pki/*.[ch]", "agent/template/function_encode.c", "app/tls*.c", "app/http/csrf.c", "app/db/db_tls.c"],
+    "openssl/": ["common/*.c", "agent/pki/*.[ch]", "agent/template/function_encode.c", "app/tls*.c", "app/http/csrf.c",
+                 "app/db/db_tls.c"],
     "systemd/": ["common/sys/sdnotify.c", "common/sys/sdjob.c", "agent/store/policy*.c", "agent/runner/runner_unit.c"],
     "event2/": ["common/loop/loop.c", "common/http/http_io.c"],
+    "pcre2.h": ["agent/template/*.c"],
     "cmocka.h": ["tests/*"],
 }
 
 # Headers through which the Vault token can be reached, and who may: what logs in, mints and renews, and the way to Vault.
 # The store and all that stands behind it (outputs, socket, status, policy) is not among them.
-TOKEN_HEADERS = ["agent/login/*.h", "agent/rules/token.h", "agent/keeper/keeper.h", "agent/state/*.h"]
-TOKEN_FOLDERS = ["agent/login", "agent/state", "agent/keeper", "agent/rules", "agent", "tests"]
+TOKEN_HEADERS = ["agent/client/*.h", "agent/login/*.h", "agent/rules/token.h", "agent/keeper/keeper.h", "agent/state/*.h"]
+TOKEN_FREE_HEADERS = ["agent/state/records.h"]
+TOKEN_FOLDERS = ["agent/client", "agent/login", "agent/state", "agent/keeper", "agent/rules", "agent", "tests"]
 
 # Functions that nobody calls and that stay: {name: why}. Files of one folder that call each other and may: {(file, ...): why}, and
 # docs/ARCHITECTURE.md defends them.
@@ -70,7 +78,7 @@ ALERTS = "compose/prometheus/rules/alerts.yml"
 MANUALS = {"docs/leasekeeperd.8": ["agent/main.c"], "docs/leasekeeper.1": ["agent/ctl/ctl_main.c", "agent/ctl/ctl_exec_options.c"],
            "docs/notesd.8": ["app/config.c"]}
 KEYS_PAGE = "docs/leasekeeperd.hcl.5"
-KEYS_SOURCES = ["agent/render/*.c", "agent/config/*.c", "agent/login/auth_*.c", "agent/output/*.c"]
+KEYS_SOURCES = ["agent/render/*.c", "agent/config/*.c", "agent/login/auth_*.c", "agent/output/*.c", "agent/api/*.c"]
 
 # Written in two halves, so that this file does not break its own rule.
 FORBIDDEN_WORDS = [
@@ -145,7 +153,8 @@ def check_format(tree):
 
 def floor_of(name):
     """Return: the folder that says what a file may know; all of tests/ is one."""
-    return "tests" if name.startswith("tests/") else os.path.dirname(name)
+    folder = "tests" if name.startswith("tests/") else os.path.dirname(name)
+    return os.path.dirname(folder) if folder in GROUPS else folder
 
 
 def check_floors(tree):
@@ -178,7 +187,8 @@ def check_threads(tree):
 def check_token(tree):
     """Only what logs in and renews can reach the Vault token."""
     for name, number, what, ours in tree.includes():
-        if ours and matches(what, TOKEN_HEADERS) and floor_of(name) not in TOKEN_FOLDERS:
+        is_outside = floor_of(name) not in TOKEN_FOLDERS or name in TOKEN_FREE_HEADERS
+        if ours and is_outside and matches(what, TOKEN_HEADERS) and what not in TOKEN_FREE_HEADERS:
             yield f'{name}:{number}: includes "{what}": the token must not be within its reach'
 
 
@@ -197,7 +207,7 @@ def check_dead_code(tree):
 
 def check_circles(tree):
     """The files of one folder do not call each other in a circle: who reads one can stop at what it calls."""
-    arrows = {a: {b for b in others if b != a and os.path.dirname(b) == os.path.dirname(a)}
+    arrows = {a: {b for b in others if b != a and floor_of(b) == floor_of(a)}
               for a, others in own_calls(tree).between_files().items()}
     for group in calls.circles(arrows):
         if tuple(group) not in CIRCLES:
@@ -417,8 +427,8 @@ def check_quoted_messages(tree):
 def check_version(tree):
     """What names this version names the Makefile's."""
     version = re.search(r"^VERSION := (\S+)", read("Makefile"), re.M).group(1)
-    places = {"compose/.env": r"^LEASEKEEPER_TAG=(.*)", "app/assets/openapi.json": r'^  "version": "(.*)"', "docs/CHANGELOG.md": r"^## (.*)",
-              "systemd/debian/changelog": r"^leasekeeper \((.*)\)",
+    places = {"compose/.env": r"^LEASEKEEPER_TAG=(.*)", "app/assets/openapi.json": r'^  "version": "(.*)"',
+              "docs/CHANGELOG.md": r"^## (.*)", "systemd/debian/changelog": r"^leasekeeper \((.*)\)",
               **{name: r"leasekeeper\}?/[\w-]+:(?:\$\{LEASEKEEPER_TAG:-)?([\d.]+)" for name in tree.all
                  if name == "compose/stack.yaml" or name.startswith("compose/orchestrators/")}}
     for name, pattern in places.items():

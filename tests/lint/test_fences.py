@@ -26,6 +26,14 @@ INCLUDES = [  # the file, what it includes, the check, is it refused?
     ("agent/output/x.c", "agent/state/state.h", lint.check_token, True),
     ("agent/store/x.c", "agent/client/vault_link.h", lint.check_token, True),
     ("agent/keeper/x.c", "agent/client/vault_link.h", lint.check_token, False),
+    ("agent/api/x.c", "agent/client/vault_queue.h", lint.check_token, True),
+    ("agent/output/x.c", "agent/state/records.h", lint.check_token, False),
+    ("agent/state/records.h", "agent/state/state.h", lint.check_token, True),
+    ("agent/output/x.c", "agent/api/socket.h", lint.check_floors, True),
+    ("agent/client/x.c", "agent/login/auth.h", lint.check_floors, True),
+    ("agent/rules/x.c", "common/json/json.h", lint.check_floors, False),
+    ("common/loop/x.c", "common/http/http_server.h", lint.check_floors, True),
+    ("app/db/x.c", "app/http/exchange.h", lint.check_floors, True),
 ]
 
 MAIN = "int main(void)\n{\n        return first();\n}\n"
@@ -45,6 +53,7 @@ CODE = [  # the files, the check, is it refused?
     ({"app/main.c": MAIN, "app/a.c": FIRST, "app/b.c": SECOND.replace("return 0", "return (struct first *)arg->first")},
      lint.check_circles, False),
     ({"app/main.c": MAIN, "app/a.c": FIRST, "app/db/b.c": BACK}, lint.check_circles, False),  # the floors judge folders
+    ({"app/main.c": MAIN, "app/a.c": FIRST, "app/http/b.c": BACK}, lint.check_circles, True),
 ]
 
 METRIC = 'metrics_add(m, METRIC_GAUGE,\n "app_up", "Help.");\nlog_warn("%s: the disk is " "full", path);\n'
