@@ -8,7 +8,7 @@ set -eu
 cd "$(dirname "$0")/.."
 
 BUILD_PACKAGES="gcc make pkg-config libc6-dev libevent-dev libcurl4-openssl-dev libjansson-dev libssl-dev libsystemd-dev
-        default-libmysqlclient-dev"
+        libpcre2-dev default-libmysqlclient-dev"
 SERVER_PACKAGES="ca-certificates mariadb-server-core mariadb-client-core openssl python3 python3-venv util-linux procps"
 TEST_PACKAGES="git curl libcmocka-dev python3-pytest python3-pytest-xdist clang libclang-rt-dev clang-format clang-tidy shellcheck
         chromium chromium-driver slowhttptest galera-4 python3-sqlalchemy python3-pymysql openssh-client libwrap0"
