@@ -50,7 +50,7 @@ run_valgrind() {
         make --no-print-directory -j"$jobs" $programs && echo "$programs" | xargs -n 1 -P "$jobs" tests/analyze/valgrind.sh $out/valgrind
 }
 
-tests/install.sh gcc clang-tidy cppcheck valgrind
+tests/tools/install.sh gcc clang-tidy cppcheck valgrind
 set --
 for tool in ${ANALYZE:-gcc tidy cppcheck valgrind}; do
         began=$(date +%s)

@@ -1,5 +1,5 @@
 #!/bin/sh
-# run-target.sh TARGET: one libFuzzer target for FUZZ_SECONDS, as run-fuzz.sh set it up in DIR. Says how it went, and leaves a file in DIR/counts.
+# run-target.sh TARGET: one libFuzzer target for FUZZ_SECONDS, as run.sh set it up in DIR. Says how it went, and leaves a file in DIR/counts.
 set -u
 
 name=$1

@@ -13,6 +13,7 @@ MAX_FUNCTION_LINES = 60
 MAX_PYTHON_COLUMNS = 135
 MAX_TEST_FUNCTION_LINES = 100  # a list of cases is read case by case
 C_FOLDERS = ("common/", "agent/", "app/", "tests/")
+OTHER_LANGUAGES = ("common/client/python/", "common/client/java/")
 
 # What each folder may know: itself, and the folders named here. The lower ones stand first, and no two know each other. A new
 # word here is a decision, not a formality.
@@ -70,7 +71,7 @@ UNCALLED = {"skip_system_cas": "a constructor, which runs before main()"}
 CIRCLES = {}
 
 # Where tests are cited; of some, each name in backquotes is a test's.
-CITING_DOCUMENTS = ["README.md", "docs/*.md", "tests/security-promises.md"]
+CITING_DOCUMENTS = ["README.md", "docs/*.md", "tests/README.md", "tests/security-promises.md"]
 PROMISES = ["security-promises.md"]
 MONITORING = "docs/MONITORING.md"
 TROUBLESHOOTING = "docs/TROUBLESHOOTING.md"
@@ -116,7 +117,7 @@ class Tree:
 
     def __init__(self):
         self.all = tracked_files()
-        self.c = [f for f in self.all if f.endswith((".c", ".h")) and f.startswith(C_FOLDERS)]
+        self.c = [f for f in self.all if f.endswith((".c", ".h")) and f.startswith(C_FOLDERS) and not f.startswith(OTHER_LANGUAGES)]
         self.python = [f for f in self.all if f.endswith(".py")]
         self.shell = [f for f in self.all if self._is_shell(f)]
 

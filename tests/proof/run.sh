@@ -34,7 +34,7 @@ vault)
         exit
         ;;
 esac
-tests/install.sh frama-c-base gcc
+tests/tools/install.sh frama-c-base gcc
 mkdir -p build/proof
 # calls_all PROOF PREFIXES HEADER...: a call that is added to these headers must be added to the proof.
 calls_all() {

@@ -1,5 +1,5 @@
 #!/bin/sh
-# run-cmocka.sh FILE PROGRAM: runs one cmocka program, says in one piece how it went, and adds "passed failed" to FILE.
+# cmocka.sh FILE PROGRAM: runs one cmocka program, says in one piece how it went, and adds "passed failed" to FILE.
 set -u
 
 name=$(basename "$2")

@@ -6,12 +6,12 @@
 # or ends by _exit() are there too, and what counts as a branch is a condition of the source, not of the compiled code. What a
 # parent does behind its fork() seems unreached: clang takes it for the difference of two counters, which the child shares.
 set -u
-cd "$(dirname "$0")/.." || exit 1
+cd "$(dirname "$0")/../.." || exit 1
 
 out=build/coverage
 log=build/test-logs/coverage
 mkdir -p $out $log
-tests/install.sh llvm || exit 1
+tests/tools/install.sh llvm || exit 1
 
 # Without the variable, the counters of a program go nowhere.
 build() {

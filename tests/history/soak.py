@@ -12,7 +12,7 @@ import sys
 import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "integration"))
+sys.path.insert(0, os.path.join(HERE, "..", "integration"))
 
 from stand import TOP, Pair, Stand  # noqa: E402
 from servers import Scratch  # noqa: E402

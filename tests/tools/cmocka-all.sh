@@ -2,12 +2,12 @@
 # Runs the cmocka programs named on the command line, several at once, as many of them wait, and adds up what they say.
 # Ends in "N passed, N failed".
 set -u
-cd "$(dirname "$0")/.." || exit 1
+cd "$(dirname "$0")/../.." || exit 1
 
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 
-printf '%s\0' "$@" | xargs -0 -n 1 -P $((4 * $(nproc))) tests/run-cmocka.sh "$folder/counts"
+printf '%s\0' "$@" | xargs -0 -n 1 -P $((4 * $(nproc))) tests/tools/cmocka.sh "$folder/counts"
 
 # What left no count did not come to its end.
 awk -v programs=$# '{ passed += $1; failed += $2 }

@@ -2,7 +2,7 @@
 # make test-cluster: runs tests/cluster/ against clusters of real servers, all on this machine's loopback. VAULT and DB select
 # the servers. Arguments go to pytest. Ends in "N passed, N failed".
 set -u
-cd "$(dirname "$0")/.." || exit 1
+cd "$(dirname "$0")/../.." || exit 1
 
 # die WHAT: one line, and the count that callers look for.
 die() {
@@ -11,7 +11,7 @@ die() {
         exit 1
 }
 
-tests/install.sh galera-4 iproute2 rsync liblua5.3-0 libopentracing-c-wrapper0 || die "packages are missing"
+tests/tools/install.sh galera-4 iproute2 rsync liblua5.3-0 libopentracing-c-wrapper0 || die "packages are missing"
 
 # unpack PACKAGE PROGRAM: for packages that would start a server: they are unpacked, not installed.
 unpack() {
@@ -27,4 +27,4 @@ unpack() {
 unpack mariadb-server wsrep_sst_rsync # by these scripts a Galera node gets the data of another
 unpack haproxy haproxy
 
-tests/run-pytest.sh cluster tests/cluster "$@"
+tests/tools/pytest.sh cluster tests/cluster "$@"

@@ -5,7 +5,7 @@
 # Only packages that bring no service are named (the -core ones of MariaDB), and recommended ones stay out, so that
 # nothing is started or enabled on the user's machine.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 BUILD_PACKAGES="gcc make pkg-config libc6-dev libevent-dev libcurl4-openssl-dev libjansson-dev libssl-dev libsystemd-dev
         libpcre2-dev default-libmysqlclient-dev"
@@ -21,7 +21,7 @@ packages="$BUILD_PACKAGES $SERVER_PACKAGES"
 [ "${1:-all}" = demo ] || packages="$packages $TEST_PACKAGES"
 
 # shellcheck disable=SC2086  # a list of words
-tests/install.sh $packages
+tests/tools/install.sh $packages
 
 # install_pinned FOLDER REQUIREMENTS: a venv with what the file pins. The mark is written last: what was interrupted is
 # made again.

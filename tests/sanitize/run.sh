@@ -3,7 +3,7 @@
 # undefined-behaviour sanitizers. make sanitize-all (SANITIZE_ALL=1): each integration test of make test, and make compat.
 # Ends in "N passed, N failed".
 set -u
-cd "$(dirname "$0")/.." || exit 1
+cd "$(dirname "$0")/../.." || exit 1
 
 SAN=${SAN:-address,undefined}
 LOG=build/test-logs/sanitize
@@ -34,7 +34,7 @@ export ASAN_OPTIONS=detect_leaks=0:abort_on_error=0:exitcode=99:quarantine_size_
 export BIN_DIR="$PWD/build/san"
 marks='smoke or (fault and not slow)'
 [ -z "${SANITIZE_ALL:-}" ] || marks='not slow'
-{ tests/run-integration.sh -m "$marks" 2>&1; echo $? >$LOG/integration.rc; } | tee $LOG/integration.log
+{ tests/integration/run.sh -m "$marks" 2>&1; echo $? >$LOG/integration.rc; } | tee $LOG/integration.log
 add $LOG/integration.log
 if [ -n "${SANITIZE_ALL:-}" ]; then
         make --no-print-directory SAN= compat 2>&1 | tee $LOG/compat.log

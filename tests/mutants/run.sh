@@ -3,7 +3,7 @@
 # test of that rule's name must notice. tests/mutants/promises/TEST.NAME.patch breaks a promise of docs/SECURITY.md: that unit
 # test must. Ends in "N passed, N failed".
 set -u
-cd "$(dirname "$0")/.." || exit 1
+cd "$(dirname "$0")/../.." || exit 1
 
 jobs=$(nproc)
 passed=0 failed=0

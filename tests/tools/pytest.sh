@@ -1,8 +1,8 @@
 #!/bin/sh
-# run-pytest.sh NAME WORD...: pytest for the other run-*.sh. Its output is kept as build/test-logs/NAME.out. Ends in
+# pytest.sh NAME WORD...: runs pytest for a suite. Its output is kept as build/test-logs/NAME.out. Ends in
 # "N passed, N failed, N skipped".
 set -u
-cd "$(dirname "$0")/.." || exit 1
+cd "$(dirname "$0")/../.." || exit 1
 
 out=build/test-logs/$1.out
 shift

@@ -6,7 +6,7 @@
 # FUZZ_TARGETS='fuzz_hcl ...' runs those alone. FUZZ_MERGE=1 then brings what was found into the tree: the fewest inputs that reach as much.
 # Ends in "N passed, N failed".
 set -u
-cd "$(dirname "$0")/.." || exit 1
+cd "$(dirname "$0")/../.." || exit 1
 
 DIR=build/fuzz
 export DIR FUZZ_SECONDS="${FUZZ_SECONDS:-20}" UBSAN_OPTIONS=print_stacktrace=1

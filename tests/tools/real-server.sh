@@ -1,8 +1,8 @@
 #!/bin/sh
-# run-real.sh vault|mysql [PYTEST_ARGUMENT...]: installs HashiCorp Vault or MySQL and runs the integration tests that have that
+# real-server.sh vault|mysql [PYTEST_ARGUMENT...]: installs HashiCorp Vault or MySQL and runs the integration tests that have that
 # marker. On MySQL they run once with each client library. Ends in "N passed, N failed, N skipped".
 set -u
-cd "$(dirname "$0")/.." || exit 1
+cd "$(dirname "$0")/../.." || exit 1
 
 server=$1
 shift
@@ -18,7 +18,7 @@ else
 fi
 
 # shellcheck disable=SC2086  # a list of words
-if ! tests/deps.sh || ! MAKEFLAGS='' make --no-print-directory -j"$(nproc)" $targets; then
+if ! tests/tools/deps.sh || ! MAKEFLAGS='' make --no-print-directory -j"$(nproc)" $targets; then
         echo "0 passed, 1 failed, 0 skipped"
         exit 1
 fi
@@ -28,7 +28,7 @@ run() {
         echo "=== $server, programs from $1"
         programs=$PWD/$1
         shift
-        BIN_DIR=$programs tests/run-integration.sh -m "$server" "$@" 2>&1 | tee "$log.log"
+        BIN_DIR=$programs tests/integration/run.sh -m "$server" "$@" 2>&1 | tee "$log.log"
         tail -n 1 "$log.log" | grep -E '^[0-9]+ passed, [0-9]+ failed' >>"$log.counts" || echo "0 passed, 1 failed" >>"$log.counts"
 }
 run build "$@"

@@ -2,7 +2,7 @@
 # make test-deploy: runs tests/deploy/ with a Docker Engine: the one that answers, else one of our own that ends with us.
 # Arguments go to pytest. Ends in "N passed, N failed".
 set -u
-cd "$(dirname "$0")/.." || exit 1
+cd "$(dirname "$0")/../.." || exit 1
 
 mkdir -p build/test-logs build/deploy
 engine='' run=''
@@ -35,7 +35,7 @@ trap 'exit 130' INT TERM
 if command -v dockerd >/dev/null; then engine_packages=''; else engine_packages="docker.io iptables"; fi
 command -v docker-compose >/dev/null || engine_packages="$engine_packages docker-compose"
 # shellcheck disable=SC2086  # a list of words
-tests/install.sh debootstrap debhelper dpkg-dev lintian python3-yaml $engine_packages || die "packages are missing"
+tests/tools/install.sh debootstrap debhelper dpkg-dev lintian python3-yaml $engine_packages || die "packages are missing"
 
 start_engine() {
         # Images are kept in build/ from run to run: one engine at a time may have them.
@@ -58,4 +58,4 @@ start_engine() {
 }
 docker info >/dev/null 2>&1 || start_engine
 
-tests/run-pytest.sh deploy tests/deploy "$@" 9>&-
+tests/tools/pytest.sh deploy tests/deploy "$@" 9>&-

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Runs the integration and browser tests against the real servers. Arguments go to pytest. Ends in "N passed, N failed".
 set -u
-cd "$(dirname "$0")/.." || exit 1
+cd "$(dirname "$0")/../.." || exit 1
 
 # The whole set runs in several workers, each with servers of its own: it waits more than it works. What somebody picks runs
 # in one process, where a debugger works too. What is marked `slow` runs where it is picked, and by make faults.
@@ -19,4 +19,4 @@ if ! ls tests/integration/test_*.py >/dev/null 2>&1; then
         exit 0
 fi
 # shellcheck disable=SC2086  # a list of words
-exec tests/run-pytest.sh pytest $workers $where -m "$marks" "$@"
+exec tests/tools/pytest.sh pytest $workers $where -m "$marks" "$@"
