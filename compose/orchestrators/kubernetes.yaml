@@ -97,7 +97,7 @@ spec:
       initContainers:
         # An emptyDir may be written by anybody in the pod, and the agent makes no socket in such a folder. This one is its own.
         - name: folder
-          image: leasekeeper/agent:0.3.0
+          image: leasekeeper/agent:0.4.0
           command: [install, -d, -m, "0710", -g, notes, /volume/run]
           securityContext: &agent
             runAsUser: 64013
@@ -109,7 +109,7 @@ spec:
             - {name: memory, mountPath: /volume}
         # A sidecar: it starts before the app, which waits for its startup probe, and ends after it.
         - name: agent
-          image: leasekeeper/agent:0.3.0
+          image: leasekeeper/agent:0.4.0
           restartPolicy: Always
           securityContext: *agent
           startupProbe:
@@ -132,7 +132,7 @@ spec:
             - {name: vault-login, mountPath: /run/vault-login, readOnly: true}
       containers:
         - name: app
-          image: leasekeeper/app-mariadb:0.3.0
+          image: leasekeeper/app-mariadb:0.4.0
           args: [--listen, "http://0.0.0.0:5000", --listen, "https://0.0.0.0:5443", --consumer, app]
           securityContext:
             runAsUser: 64014

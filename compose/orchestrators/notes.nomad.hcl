@@ -53,7 +53,7 @@ job "notes" {
       }
 
       config {
-        image           = "leasekeeper/agent:0.3.0"
+        image           = "leasekeeper/agent:0.4.0"
         group_add       = ["64014"]
         readonly_rootfs = true
         cap_drop        = ["all"]
@@ -151,7 +151,7 @@ END
       user   = "64014:64014"
 
       config {
-        image           = "leasekeeper/app-mariadb:0.3.0"
+        image           = "leasekeeper/app-mariadb:0.4.0"
         args            = ["--listen", "http://0.0.0.0:5000", "--listen", "https://0.0.0.0:5443", "--consumer", "app"]
         ports           = ["http", "https"]
         readonly_rootfs = true
