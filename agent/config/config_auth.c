@@ -3,8 +3,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "agent/config/credential.h"
@@ -26,6 +28,18 @@ struct method_reading {
 static void *field_of(const struct config_auth *a, const struct config_setting *s)
 {
         return (char *)a->settings + s->offset;
+}
+
+void config_read_secret_string(struct config_reader *r, const struct hcl_node *value, void *field)
+{
+        char *text = NULL;
+
+        config_read_string(r, value, &text);
+        if (!text)
+                return;
+        secret_replace(field, *text ? secret_new_from(text, strlen(text)) : NULL);
+        secret_wipe(text, strlen(text));
+        mem_free(text);
 }
 
 size_t config_auth_settings(const struct config_auth *a)
@@ -57,6 +71,9 @@ bool config_auth_is_same(const struct config_auth *a, const struct config_auth *
 
                 if ((x == NULL) != (y == NULL) || (x && strcmp(x, y) != 0))
                         return false;
+                if (s->read == config_read_secret_string &&
+                    !secret_equal(*(struct secret **)field_of(a, s), *(struct secret **)field_of(b, s)))
+                        return false;
         }
         return true;
 }
@@ -66,6 +83,8 @@ void config_auth_done(struct config_auth *a)
         for (size_t i = 0; i < config_auth_settings(a); i++)
                 if (a->method->settings[i].read == config_read_string)
                         mem_free(*(char **)field_of(a, &a->method->settings[i]));
+                else if (a->method->settings[i].read == config_read_secret_string)
+                        secret_free(*(struct secret **)field_of(a, &a->method->settings[i]));
         mem_free(a->settings);
         mem_free(a->mount_path);
         *a = (struct config_auth){0};
@@ -114,6 +133,15 @@ static void look_inside(struct config_reader *r, const struct hcl_node *at, cons
                             s->name, path);
 }
 
+/* Kubernetes mounts its tokens read-only and Nomad rewrites its own, so the operator cannot change their mode. */
+static bool belongs_to_orchestrator(const char *path)
+{
+        const char *nomad = getenv("NOMAD_SECRETS_DIR");
+        struct statvfs fs;
+
+        return (nomad && *nomad && config_lies_in(path, nomad)) || (statvfs(path, &fs) == 0 && fs.f_flag & ST_RDONLY);
+}
+
 /* What was consumed is no fault: the state may hold it. */
 static void look_at_file(struct config_reader *r, const struct hcl_node *at, const char *path,
                          const struct config_setting *s)
@@ -134,7 +162,7 @@ static void look_at_file(struct config_reader *r, const struct hcl_node *at, con
                              file_trouble(found));
         else if (!(s->what & SETTING_PEM))
                 look_inside(r, at, s, path);
-        if (found == 0 && (mode & 0004) != 0 && !(s->what & SETTING_PUBLIC))
+        if (found == 0 && (mode & 0004) != 0 && !(s->what & SETTING_PUBLIC) && !belongs_to_orchestrator(path))
                 config_warn(r, at, "%s %.200s can be read by every user; chmod 0400 it", s->name, path);
 }
 

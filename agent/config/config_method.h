@@ -23,6 +23,9 @@ struct config_setting {
         const char *text;    /* the default as it would stand in the file, NULL: zero; or why it is ignored */
 };
 
+/* Reads a string into a struct secret *, which stays NULL if the string is empty. */
+void config_read_secret_string(struct config_reader *r, const struct hcl_node *value, void *field);
+
 struct config_method {
         const char *name;       /* method "NAME" */
         const char *mount_path; /* the default */
