@@ -11,7 +11,8 @@ BUILD_PACKAGES="gcc make pkg-config libc6-dev libevent-dev libcurl4-openssl-dev 
         libpcre2-dev default-libmysqlclient-dev"
 SERVER_PACKAGES="ca-certificates mariadb-server-core mariadb-client-core openssl python3 python3-venv util-linux procps"
 TEST_PACKAGES="git curl libcmocka-dev python3-pytest python3-pytest-xdist clang libclang-rt-dev clang-format clang-tidy shellcheck
-        chromium chromium-driver slowhttptest galera-4 python3-sqlalchemy python3-pymysql openssh-client libwrap0"
+        chromium chromium-driver slowhttptest galera-4 python3-sqlalchemy python3-pymysql openssh-client libwrap0
+        python3-botocore"
 BAO_DIR=build/openbao
 VAULT_PIN=2.0.1
 # This release answers error 1524 instead of 1045 for some unknown users, and the tests need that case.
