@@ -6,6 +6,8 @@ import shutil
 import pytest
 
 from stand import TOP, Pair, Stand
+from pool_fixture import PoolFixture
+from postgresql import PostgreSql
 import servers
 
 pytest.register_assert_rewrite("faults", "oracle")
@@ -91,6 +93,30 @@ def pair(scratch):
     pair = Pair(scratch)
     yield pair
     pair.stop()
+
+
+@pytest.fixture(scope="session")
+def postgresql(scratch):
+    server = PostgreSql(scratch)
+    server.start()
+    yield server
+    server.stop()
+
+
+@pytest.fixture
+def pg_pool(scratch, pair, postgresql):
+    """A PoolFixture on PostgreSQL. The test starts its agent."""
+    fixture = PoolFixture(scratch, pair.bao, postgresql)
+    yield fixture
+    fixture.stop()
+
+
+@pytest.fixture
+def mysql_pool(scratch, pair):
+    """A PoolFixture on MariaDB or MySQL. The test starts its agent."""
+    fixture = PoolFixture(scratch, pair.bao, pair.mariadb)
+    yield fixture
+    fixture.stop()
 
 
 @pytest.fixture(autouse=True)
