@@ -480,6 +480,14 @@ void world_reject(const char *name)
         assert_int_equal(store_reject(the_store, s, 1, "consumer", store_current(s)->number, true), 0);
 }
 
+void world_acknowledge(const char *name)
+{
+        struct store_secret *s = store_find(the_store, name);
+
+        assert_int_equal(store_give(the_store, s, 1, "consumer"), 0);
+        assert_int_equal(store_ack(the_store, s, 1, "consumer", store_current(s)->number), 0);
+}
+
 const struct store_version *world_served(const char *name)
 {
         const struct store_secret *s = world.running ? store_find(the_store, name) : NULL;

@@ -92,6 +92,7 @@ void world_file(const char *name, const char *text);        /* writes a file in 
 int world_rotate(const char *name);                        /* as an operator does: the HTTP status */
 const struct store_version *world_served(const char *name); /* what the agent hands out; NULL: nothing valid */
 void world_reject(const char *name);                       /* as a consumer does whom the server refuses */
+void world_acknowledge(const char *name);                  /* A consumer reads and acknowledges the current version. */
 char *world_read(const char *name);                         /* new; NULL: not there */
 
 /* --- world_vault.c --- */

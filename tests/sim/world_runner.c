@@ -46,8 +46,10 @@ struct runner_run *__wrap_runner_run(struct runner *r, const struct runner_comma
         *run = (struct runner_run){&programs[(int)c->argv[0][0]], loop_timer_new(loop, on_over, run), on_end, arg,
                                    NULL};
         run->program->runs++;
+        run->program->env = c->env;
         if (run->program->on_begin)
                 run->seen = run->program->on_begin(run->program);
+        run->program->env = NULL;
         if (c->timeout_usec > 0)
                 loop_timer_in(run->timer, run->program->takes_s * USEC_PER_SEC + 1000);
         return run;
@@ -57,7 +59,7 @@ void __wrap_runner_signal(struct runner_run *run, int signo);
 void __wrap_runner_signal(struct runner_run *run, int signo)
 {
         (void)signo;
-        loop_timer_in(run->timer, 0);
+        loop_timer_in(run->timer, run->program->stop_s * USEC_PER_SEC);
 }
 
 void __wrap_runner_drop(struct runner_run *run);
@@ -66,6 +68,8 @@ void __wrap_runner_drop(struct runner_run *run)
         if (!run)
                 return;
         run->program->dropped++;
+        if (run->program->on_drop)
+                run->program->on_drop(run->program, run->seen);
         loop_timer_free(run->timer);
         mem_free(run->seen);
         mem_free(run);

@@ -8,6 +8,9 @@ struct program {
         unsigned runs, dropped;
         void *(*on_begin)(const struct program *p); /* new: what this run sees; may be NULL, like the next */
         void (*on_end)(const struct program *p, const void *seen);
+        void (*on_drop)(const struct program *p, const void *seen); /* The agent abandoned the run. May be NULL. */
+        const char *const *env; /* The environment of the run; valid only during on_begin. */
+        unsigned stop_s;        /* How long the program takes to exit after a signal. */
 };
 
 extern struct program programs['z' + 1]; /* by the first letter of its name */

@@ -162,6 +162,9 @@ static struct answer token_call(const char *path, unsigned number)
         if (strcmp(path, "auth/token/renew-self") == 0 && world.token_batch)
                 return refuse(400, "batch tokens cannot be renewed");
         if (strcmp(path, "auth/token/revoke-self") == 0) {
+                for (unsigned i = 0; world.on_revoke && i < world.leases; i++)
+                        if (world.lease[i].token == number && world_lease_lives(&world.lease[i]))
+                                world.on_revoke(i);
                 t->revoked = true;
                 return (struct answer){.status = 204};
         }
