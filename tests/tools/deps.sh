@@ -58,6 +58,7 @@ if [ "${1:-all}" != demo ]; then
         install_pinned build/http-tools tests/requirements-http.txt
         install_pinned build/lint tests/requirements-lint.txt
         unpack stunnel4
+        tests/tools/unpack-postgresql.sh
 fi
 
 install_openbao() {
