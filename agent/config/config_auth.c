@@ -236,7 +236,6 @@ static const struct {
         const char *name, *instead;
 } refused[] = {
         {"alicloud", "use approle, or cert"},
-        {"aws", "use kubernetes or jwt with the service account's token on EKS, else approle or cert"},
         {"azure", "use jwt with the managed identity's token in a file"},
         {"cf", "use cert with the files that CF_INSTANCE_CERT and CF_INSTANCE_KEY name"},
         {"gcp", "use jwt with the instance's identity token in a file"},

@@ -57,7 +57,7 @@ static void look_at_credentials(struct auth *a);
 
 __attribute__((format(printf, 2, 3))) static void set_error(struct auth *a, const char *fmt, ...)
 {
-        char text[512];
+        char text[LOGIN_ERROR_MAX];
         va_list ap;
 
         mem_free(a->error);
@@ -223,6 +223,12 @@ static uint64_t wait_for_answer(struct auth *a, const struct login_result *resul
         return usec_max(wait, usec_min(result->retry_after_usec, 300 * USEC_PER_SEC));
 }
 
+/* Looking for a file costs nothing, but fetching credentials loads a service that a whole fleet shares. */
+static uint64_t wait_for_credentials(struct auth *a)
+{
+        return a->record.method->fetch ? backoff_next(&a->backoff, backoff_random()) : MISSING_USEC;
+}
+
 /*
  * Vault locks an AppRole, userpass or LDAP login out after five failures. The other methods have no lockout, and are also
  * refused while a service behind Vault is down, such as the TokenReview API (LEASES.md, rule 8).
@@ -248,7 +254,7 @@ static void on_login(const struct login_result *result, void *arg)
         switch (result->end) {
         case LOGIN_OK: logged_in(a); break;
         case LOGIN_REFUSED: login_refused(a, result); break;
-        case LOGIN_NO_CREDENTIALS: try_again(a, "no_credentials", MISSING_USEC, false); break;
+        case LOGIN_NO_CREDENTIALS: try_again(a, "no_credentials", wait_for_credentials(a), false); break;
         case LOGIN_NO_ANSWER: try_again(a, "no_answer", wait_for_answer(a, result), false); break;
         case LOGIN_NOT_WANTED: step(a); break;
         }

@@ -6,6 +6,7 @@
 
 #include "agent/config/credential.h"
 
+struct aws_keys;
 struct secret;
 
 /*
@@ -17,11 +18,14 @@ struct auth_credentials {
         struct secret *wrapping; /* a wrapping token that waits to be unwrapped; NULL */
         struct secret *seen;     /* what the file held when it was last read; NULL */
         struct secret *role;     /* approle: the role-id, when it was last read; NULL */
+        const struct aws_keys *aws; /* aws: the keys that were fetched for this login; borrowed. */
         enum credential_kind kind; /* How auth_file_read() reads the file. */
         bool from_file;          /* `kept` came from the file, which may be removed after the login */
 };
 
 struct secret *auth_secret_copy(const struct secret *s); /* new; takes NULL */
+/* Cuts a server's error message off where it begins to quote the secret, which may be NULL. */
+void auth_redact(char *message, const struct secret *s);
 void auth_credentials_done(struct auth_credentials *c); /* wipes; may be filled again */
 
 /*

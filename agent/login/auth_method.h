@@ -8,7 +8,12 @@
 #include "agent/login/auth_credentials.h"
 #include "agent/vault/vault_api.h"
 
+struct auth_fetch;
+struct loop;
 struct secret;
+
+/* Called once, from the loop. Either c or error is set. Both are borrowed, and the fetch must no longer be cancelled. */
+typedef void (*auth_fetched_fn)(const struct auth_credentials *c, const char *error, void *arg);
 
 struct auth_outlook {
         bool is_outdated;   /* a successor is there: log in with that */
@@ -28,6 +33,9 @@ struct auth_method {
         void (*read_subject)(const struct config_auth *config, struct auth_credentials *c);
         /* Reads the credential files. 1: the credentials changed; 0: they did not; -errno: ret_error (new) names the file */
         int (*read)(const struct config_auth *config, struct auth_credentials *c, char **ret_error);
+        /* Optional. Fetches credentials that are used for one login and never saved. config is not kept. */
+        struct auth_fetch *(*fetch)(struct loop *loop, const struct config_auth *config, auth_fetched_fn fn, void *arg);
+        void (*cancel_fetch)(struct auth_fetch *fetch);
         /* The login request. -errno and ret_error (new) where something is missing; NULL: method takes the token from `kept` */
         int (*login)(const struct config_auth *config, const struct auth_credentials *c, struct vault_request *ret,
                      char **ret_error);
@@ -47,6 +55,7 @@ const struct auth_method *auth_method_of(const struct config_auth *config);
 /* All methods, in the order in which messages name them. */
 #define AUTH_METHODS(METHOD) \
         METHOD(approle) \
+        METHOD(aws) \
         METHOD(cert) \
         METHOD(jwt) \
         METHOD(kubernetes) \

@@ -20,6 +20,8 @@ struct login {
         struct vault_link *link;
         struct auth_record *record;
         struct link_call *call; /* of the step; NULL: it has ended, and that is told soon */
+        struct auth_fetch *fetch;
+        struct secret *fetched; /* A fetched credential that an error must not quote, or NULL. */
         bool unwrap_only;
         struct secret *identity;              /* what the login showed: its token's renewals will too; NULL */
         char fingerprint[DIGEST_HEX_LEN + 1]; /* The identity that the request was built for. */
@@ -31,6 +33,7 @@ struct login {
 static void login_free(struct login *l)
 {
         secret_free(l->identity);
+        secret_free(l->fetched);
         mem_free(l->result.error);
         mem_free(l);
 }
@@ -52,6 +55,8 @@ void login_cancel(struct login *l)
 {
         if (!l)
                 return;
+        if (l->fetch)
+                l->record->method->cancel_fetch(l->fetch);
         vault_link_cancel(l->call);
         loop_defer_cancel(l->loop, on_ended, l);
         login_free(l);
@@ -67,7 +72,7 @@ static void finish(struct login *l, enum login_end end)
 
 __attribute__((format(printf, 3, 4))) static void fail(struct login *l, enum login_end end, const char *fmt, ...)
 {
-        char text[512];
+        char text[LOGIN_ERROR_MAX];
         va_list ap;
 
         va_start(ap, fmt);
@@ -87,10 +92,12 @@ static void fail_by_reply(struct login *l, const struct vault_reply *reply, cons
 {
         bool refused = reply->outcome == VAULT_REFUSED || reply->outcome == VAULT_FORBIDDEN ||
                        reply->outcome == VAULT_NOT_FOUND;
+        cleanup_free char *error = mem_strdup(reply->error);
 
+        auth_redact(error, l->fetched); /* Vault passes on the errors of STS, which can quote the signed request. */
         l->result.retry_after_usec = reply->retry_after_usec;
         l->result.turned_away = reply->turned_away;
-        fail(l, refused ? LOGIN_REFUSED : LOGIN_NO_ANSWER, "%s: %s (%ld)", what, reply->error, reply->status);
+        fail(l, refused ? LOGIN_REFUSED : LOGIN_NO_ANSWER, "%s: %s (%ld)", what, error, reply->status);
 }
 
 static void send(struct login *l, struct vault_request *request, struct token *t, link_fn fn)
@@ -198,26 +205,49 @@ static void on_logged_in(const struct vault_reply *reply, void *arg)
         look_up(l);
 }
 
-static void log_in(struct login *l)
+static void log_in_with(struct login *l, const struct auth_credentials *c)
 {
         struct auth_record *r = l->record;
-        const struct secret *kept = r->credentials.kept;
+        const struct secret *kept = c->kept;
         cleanup_free char *error = NULL;
         struct vault_request request;
 
-        if (auth_identity_fingerprint(r, &r->credentials, l->fingerprint))
+        if (auth_identity_fingerprint(r, c, l->fingerprint))
                 memcpy(r->fingerprint, l->fingerprint, sizeof(l->fingerprint));
         if (!r->method->login) { /* the token itself was read */
                 r->candidate =
                         token_new(++r->last_generation, secret_new_from(secret_bytes(kept), secret_len(kept)), "");
                 memcpy(r->candidate->fingerprint, l->fingerprint, sizeof(l->fingerprint));
                 look_up(l);
-        } else if (r->method->login(r->config, &r->credentials, &request, &error) < 0) {
+        } else if (r->method->login(r->config, c, &request, &error) < 0) {
                 fail(l, LOGIN_NO_CREDENTIALS, "%s", error);
         } else {
                 l->identity = auth_secret_copy(request.identity);
                 send(l, &request, NULL, on_logged_in);
         }
+}
+
+static void on_fetched(const struct auth_credentials *c, const char *error, void *arg)
+{
+        struct login *l = arg;
+
+        l->fetch = NULL;
+        if (!c) {
+                fail(l, LOGIN_NO_CREDENTIALS, "%s", error);
+                return;
+        }
+        l->fetched = auth_secret_copy(c->kept);
+        log_in_with(l, c);
+}
+
+static void log_in(struct login *l)
+{
+        struct auth_record *r = l->record;
+
+        if (r->method->fetch)
+                l->fetch = r->method->fetch(l->loop, r->config, on_fetched, l);
+        else
+                log_in_with(l, &r->credentials);
 }
 
 static const char *wrapping_file(const struct auth_record *r)

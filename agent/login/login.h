@@ -10,11 +10,13 @@ struct login;
 struct loop;
 struct vault_link;
 
+#define LOGIN_ERROR_MAX 2048 /* The aws method reports on each source of credentials. */
+
 enum login_end {
         LOGIN_OK,             /* the record's candidate is the new token */
         LOGIN_REFUSED,        /* these credentials are of no use */
         LOGIN_NO_ANSWER,
-        LOGIN_NO_CREDENTIALS, /* a file is missing, or cannot be read */
+        LOGIN_NO_CREDENTIALS, /* A file is missing or unreadable, or the credentials could not be fetched. */
         LOGIN_NOT_WANTED,     /* of login_unwrap(): the credential is kept, or of no use, and that was said */
 };
 

@@ -1,8 +1,19 @@
 # bao agent: starts
-# leasekeeperd: refuses, auth method "aws" is not supported
-# MIGRATING.md: `aws`, `azure`, `gcp`
+# leasekeeperd: works, without credential_poll_interval
 
 auto_auth {
-  method "aws" { config = { role = "app" } }
-  sink "file" { config = { path = "/run/app/token" } }
+  method "aws" {
+    config = {
+      type = "iam"
+      role = "app"
+      region = "eu-west-1"
+      header_value = "vault.example.org"
+      credential_poll_interval = 30
+    }
+  }
+}
+
+template {
+  contents = "{{ with secret \"kv/app\" }}{{ .Data.password }}{{ end }}"
+  destination = "/run/app/password"
 }
