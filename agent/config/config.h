@@ -95,6 +95,7 @@ struct config_secret {
         uint64_t refresh_usec; /* default 5 min */
         uint64_t verify_usec;  /* rule 15; USEC_NEVER: a third of the TTL (default), 0: never */
         unsigned mint_burst;   /* default 3, MINT_BURST_MAX at most */
+        float renew_at;        /* certificates: the fraction of the lifetime at which one is replaced; 0: about two thirds */
         bool required;         /* default true */
         bool remove_deleted;   /* on_delete = "remove": what was deleted at Vault is served no more */
         bool is_credential;    /* a credential block names it */

@@ -106,6 +106,7 @@ void config_read_bool(struct config_reader *r, const struct hcl_node *value, voi
 void config_read_duration(struct config_reader *r, const struct hcl_node *value, void *field);
 void config_read_count(struct config_reader *r, const struct hcl_node *value, void *field);
 void config_read_rate(struct config_reader *r, const struct hcl_node *value, void *field);
+void config_read_renew_at(struct config_reader *r, const struct hcl_node *value, void *field); /* float */
 void config_read_mode(struct config_reader *r, const struct hcl_node *value, void *field);
 void config_read_user(struct config_reader *r, const struct hcl_node *value, void *field);
 void config_read_group(struct config_reader *r, const struct hcl_node *value, void *field);

@@ -2,6 +2,7 @@
 #include "agent/config/config_read.h"
 
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "agent/config/config_secret.h"
@@ -15,6 +16,19 @@ static void read_key_type(struct config_reader *r, const struct hcl_node *value,
 
         if (i >= 0)
                 *(enum key_type *)field = (enum key_type)i;
+}
+
+void config_read_renew_at(struct config_reader *r, const struct hcl_node *value, void *field)
+{
+        char *end = NULL;
+        double fraction = value->type == HCL_NUMBER || value->type == HCL_STRING ? strtod(value->text, &end) : 0;
+
+        if (end && *end == '\0' && fraction >= 0.1 && fraction <= 0.9)
+                *(float *)field = (float)fraction;
+        else
+                config_error(
+                        r, value,
+                        "\"renew_at\" must be a fraction of the certificate's lifetime from 0.1 to 0.9, such as 0.5");
 }
 
 static void read_on_delete(struct config_reader *r, const struct hcl_node *value, void *field)
@@ -107,6 +121,7 @@ static const struct config_key certificate_keys[] = {
         {"remove_root", CONFIG_KEY_BUILT, config_read_bool, CERTIFICATE_AT(remove_root), NULL},
         {"ttl", CONFIG_KEY_BUILT, config_read_duration, CERTIFICATE_AT(ttl_usec), NULL},
         {"key_type", CONFIG_KEY_BUILT, read_key_type, CERTIFICATE_AT(key_type), NULL},
+        {"renew_at", CONFIG_KEY_BUILT, config_read_renew_at, AT(renew_at), NULL},
 };
 static const struct config_schema certificate_schema = {certificate_keys, array_len(certificate_keys)};
 

@@ -161,6 +161,7 @@ static const struct config_key template_keys[] = {
         {"function_blacklist", CONFIG_KEY_BUILT, read_denylist, AT(denied), NULL},
         {"wait", CONFIG_KEY_REPEATS, read_wait, 0, NULL},
         {"required", CONFIG_KEY_BUILT, config_read_bool, AT(required), NULL},
+        {"renew_at", CONFIG_KEY_BUILT, config_read_renew_at, AT(renew_at), NULL},
         {"allow_disk", CONFIG_KEY_BUILT, config_read_bool, AT(allow_disk), NULL},
         {"command", CONFIG_KEY_BUILT, child_config_read_command, AT(command), NULL},
         {"command_timeout", CONFIG_KEY_BUILT, config_read_duration, AT(command_usec), NULL},
@@ -235,6 +236,8 @@ static void read_variable(struct config_reader *r, const struct hcl_node *value,
 #define AT(field) offsetof(struct renders_config, field)
 static const struct config_key common_keys[] = {
         {"static_secret_render_interval", CONFIG_KEY_BUILT, config_read_duration, AT(refresh_usec), NULL},
+        {"renew_at", CONFIG_KEY_BUILT, config_read_renew_at, AT(renew_at), NULL},
+        {"cpu_limit", CONFIG_KEY_BUILT, config_read_duration, AT(cpu_limit_usec), NULL},
         {"exit_on_retry_failure", CONFIG_KEY_BUILT, config_read_bool, AT(exit_on_failure), NULL},
         {"max_connections_per_host", CONFIG_KEY_IGNORED, NULL, 0,
          "the agent keeps only a few connections and reuses them; remove it"},

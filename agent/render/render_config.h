@@ -26,6 +26,8 @@ struct render_config { /* one template block */
         bool asks_secrets;
         bool writes_files; /* by writeToFile */
         bool is_overruled; /* a later one has its destination: its own text goes nowhere */
+        float renew_at;                  /* for its certificates; after the check, template_config's if it has none; 0: default */
+        uint32_t cpu_limit_msec;         /* from template_config, after the check; 0: default */
         mode_t mode;                     /* MODE_UNSET: as the old file, else 0644 */
         uid_t uid;                       /* (uid_t)-1: leave */
         gid_t gid;                       /* (gid_t)-1: leave */
@@ -50,6 +52,8 @@ struct renders_config {
         struct render_config *items; /* in the order of the files */
         size_t len;
         uint64_t refresh_usec;       /* static_secret_render_interval */
+        uint64_t cpu_limit_usec;     /* of one execution; 0: default */
+        float renew_at;              /* for templates that set none; 0: default */
         bool exit_on_failure;        /* exit_on_retry_failure */
         struct child_config child;
 };
