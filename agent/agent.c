@@ -212,6 +212,18 @@ static void on_clock_step(void *arg)
 
 /* --- start and end --- */
 
+int agent_set_up_log(const struct config_process *process)
+{
+        int r;
+
+        log_setup("leasekeeperd", (enum log_level)process->log_level, process->log_json);
+        log_set_rotation(&process->log_rotation);
+        r = log_to_file(process->log_file);
+        if (r < 0)
+                log_error("opening log_file %s failed: %s", process->log_file, strerror(-r));
+        return r;
+}
+
 static int open_parts(struct agent *a)
 {
         bool confirms_saved = a->options.exit_after_auth || a->config->process.has_child;
@@ -277,6 +289,19 @@ static void close_parts(struct agent *a)
         metrics_free(a->metrics);
 }
 
+/*
+ * A container ends with its main process, which would kill the preStop hook that has just been answered. SIGTERM follows the
+ * hook, and loop_signal_new() has blocked it.
+ */
+static void wait_for_sigterm(void)
+{
+        sigset_t term;
+
+        sigemptyset(&term);
+        sigaddset(&term, SIGTERM);
+        (void)sigtimedwait(&term, NULL, &(struct timespec){.tv_sec = 1});
+}
+
 static void run(struct agent *a)
 {
         struct loop_signal *hup = loop_signal_new(a->loop, SIGHUP, on_hup, a);
@@ -284,6 +309,7 @@ static void run(struct agent *a)
         struct loop_signal *term = loop_signal_new(a->loop, SIGTERM, on_term, a);
         struct loop_signal *intr = loop_signal_new(a->loop, SIGINT, on_term, a);
         struct watchdog *watchdog = NULL;
+        struct revoke_socket *revoke = NULL;
         struct clock_step *clock;
 
         clock = clock_step_new(a->loop, on_clock_step, a);
@@ -291,6 +317,7 @@ static void run(struct agent *a)
         a->extend_timer = loop_timer_new(a->loop, on_extend, a);
         if (open_parts(a) == 0 && start_outputs(a) == 0) {
                 watchdog = watchdog_new(a->loop);
+                revoke = agent_revoke_listen(a);
                 loop_timer_in(a->extend_timer, 0);
                 mem_give_back();
                 auth_start(a->auth);
@@ -303,6 +330,9 @@ static void run(struct agent *a)
         loop_timer_free(a->look_timer);
         loop_timer_free(a->extend_timer);
         watchdog_free(watchdog);
+        agent_revoke_close(revoke);
+        if (a->revoke_requested && config_is_in_pod())
+                wait_for_sigterm();
         loop_signal_free(hup);
         loop_signal_free(usr1);
         loop_signal_free(term);

@@ -12,6 +12,7 @@
 
 struct agent_reload { /* agent_reload.c */
         char *way_at_start, *listeners_at_start; /* of the configuration; to change them takes a restart */
+        char *pid_file_at_start;
         char *error;                             /* why the last one changed nothing; NULL */
         json_t *restart_due;                     /* lines: what the last one could not change; NULL */
 };
@@ -32,6 +33,8 @@ struct agent {
         uint64_t consumers_until_usec; /* at shutdown: when the wait for consumers ends; 0: it has not begun */
         unsigned idle_checks;          /* consecutive checks during that wait that found no consumer */
         bool ready, looking, ending;
+        bool revoke_requested; /* by `token revoke -self`, which overrides on_stop */
+        bool has_revoked_all;
         struct agent_reload reload;
         int exit_code, program_code; /* of the program of exec, or for which it was ended; 0: it says nothing */
 };
@@ -44,6 +47,10 @@ void agent_configure_keepers(struct agent *a); /* passes on what template_config
 
 /* --- agent_control.c --- */
 void agent_control_set(struct agent *a); /* answers what comes from below the seam */
+
+/* --- agent_revoke.c --- */
+struct revoke_socket *agent_revoke_listen(struct agent *a); /* new; NULL if there is no such socket */
+void agent_revoke_close(struct revoke_socket *s);           /* reports the outcome to a waiting command; takes NULL */
 
 /* --- agent_state.c --- */
 int agent_open_state(struct agent *a); /* sets a->state; -errno, logged */

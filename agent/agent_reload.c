@@ -49,6 +49,12 @@ static void warn_if_changed(json_t *warnings, const char *at_start, char *now, c
         json_array_append_new(warnings, json_string(text));
 }
 
+/* Return: new. */
+static char *pid_file_of(const struct config *c)
+{
+        return mem_strdup(c->process.pid_file ? c->process.pid_file : "");
+}
+
 /* Compared with the start, not with the last reload: a second one finds the restart as necessary as the first did. */
 static json_t *what_waits_for_a_restart(const struct agent *a, const struct config *next)
 {
@@ -57,6 +63,7 @@ static json_t *what_waits_for_a_restart(const struct agent *a, const struct conf
         warn_if_changed(warnings, a->reload.way_at_start, config_way_identity(next),
                         "the address, TLS, proxy, timeout or rate_limit setting of the vault block has changed");
         warn_if_changed(warnings, a->reload.listeners_at_start, listeners_identity(next), "the listeners have changed");
+        warn_if_changed(warnings, a->reload.pid_file_at_start, pid_file_of(next), "pid_file has changed");
         return json_pack("{s:o}", "warnings", warnings);
 }
 
@@ -120,6 +127,9 @@ int agent_reload(struct agent *a, json_t **ret_body)
         *ret_body = what_waits_for_a_restart(a, next);
         json_decref(a->reload.restart_due);
         a->reload.restart_due = json_incref(json_object_get(*ret_body, "warnings"));
+        if (agent_set_up_log(&next->process) < 0)
+                json_array_append_new(a->reload.restart_due,
+                                      json_string("log_file cannot be opened; the log goes where it went before"));
         apply(a, next);
         return 200;
 }
@@ -128,12 +138,14 @@ void agent_reload_begin(struct agent *a)
 {
         a->reload.way_at_start = config_way_identity(a->config);
         a->reload.listeners_at_start = listeners_identity(a->config);
+        a->reload.pid_file_at_start = pid_file_of(a->config);
 }
 
 void agent_reload_done(struct agent *a)
 {
         mem_free(a->reload.error);
         json_decref(a->reload.restart_due);
+        mem_free(a->reload.pid_file_at_start);
         mem_free(a->reload.way_at_start);
         mem_free(a->reload.listeners_at_start);
 }

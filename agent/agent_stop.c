@@ -49,7 +49,8 @@ static void on_revoked(void *arg)
                 return;
         leases = keepers_forget_revoked(a->keepers);
         tokens = auth_unrevoked(a->auth);
-        if (leases > 0 || tokens > 0)
+        a->has_revoked_all = leases == 0 && tokens == 0;
+        if (!a->has_revoked_all)
                 log_warn("shutdown: %u lease(s) and %u token(s) were not revoked; %s", leases, tokens,
                          a->config->state_dir ? "the state is kept, so the next start adopts them"
                                               : "they remain valid until they expire");
@@ -69,7 +70,7 @@ static void on_leases_revoked(void *arg)
 
 static void revoke_all(struct agent *a)
 {
-        if (a->config->keep_if_connected)
+        if (a->config->keep_if_connected || a->revoke_requested)
                 keepers_stop(a->keepers, STORE_STOPPING);
         keepers_leave(a->keepers);
         next_step_in(a, on_revoked, REVOKE_WAIT_USEC);
@@ -104,6 +105,11 @@ static void on_mints_saved(void *arg)
 
         if (a->consumers_until_usec) /* a response came after the wait for it had timed out */
                 return;
+        if (a->revoke_requested) {
+                a->consumers_until_usec = clock_boottime_usec();
+                revoke_all(a);
+                return;
+        }
         if (!a->config->revoke_on_stop) {
                 end(a);
                 return;

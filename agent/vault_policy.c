@@ -219,12 +219,12 @@ static void allow_templates(struct needs *n, const struct config *c)
 }
 
 /* A namespace of its own is the beginning of a secret's path. */
-static void allow_secret(struct needs *n, const struct config_secret *s)
+static void allow_secret(struct needs *n, const char *base, const struct config_secret *s)
 {
         size_t top_len = s->namespace_len > 0 ? s->namespace_len + 1 : 0;
         cleanup_free char *path = path_of(s->spec.path + top_len, false);
 
-        n->top = mem_strndup(s->spec.path, top_len);
+        n->top = mem_printf("%s%.*s", base, (int)top_len, s->spec.path);
         (spec_is_read(&s->spec) ? allow_read : allow_write)(n, path);
         if (s->spec.certificate)
                 expect_leases(n);
@@ -298,18 +298,50 @@ static void write_rule(struct buf *b, const char *path, json_int_t can)
         buf_str(b, "] }\n");
 }
 
+/* Appends the parts of a path, each with one slash after it. */
+static void add_namespace(struct buf *b, const char *path, size_t len)
+{
+        cleanup_free char *copy = mem_strndup(path, len);
+        char *rest = copy;
+
+        for (const char *part = strsep(&rest, "/"); part; part = strsep(&rest, "/"))
+                if (*part)
+                        buf_printf(b, "%s/", part);
+}
+
+/* A policy is written in the login's namespace. Return: new: the way from there to the secrets' namespace, "" or "team/". */
+static char *namespace_below_login(const struct config *c, struct buf *notes)
+{
+        const char *of_secrets = c->vault.namespace_ ? c->vault.namespace_ : "", *mount = c->auth.mount_path;
+        const char *of_login = c->vault.login_namespace ? c->vault.login_namespace : of_secrets;
+        const char *auth = strncmp(mount, "auth/", 5) == 0 ? mount : strstr(mount, "/auth/");
+        cleanup_buf struct buf login = BUF_INIT, secrets = BUF_INIT;
+
+        add_namespace(&login, of_login, strlen(of_login));
+        add_namespace(&login, mount, (size_t)(auth - mount));
+        add_namespace(&secrets, of_secrets, strlen(of_secrets));
+        if (strncmp(buf_text(&secrets), buf_text(&login), login.len) == 0)
+                return mem_strdup(buf_text(&secrets) + login.len);
+        buf_str(notes,
+                "# The login's namespace does not contain vault.namespace. The paths of secrets above are relative to "
+                "vault.namespace.\n");
+        return mem_strdup("");
+}
+
 char *vault_policy_text(const struct config *c)
 {
         cleanup_json json_t *paths = json_object(), *leases = json_object();
         struct needs needs = {.paths = paths, .leases = leases};
+        cleanup_free char *base = namespace_below_login(c, &needs.unknown);
         struct buf text = BUF_INIT;
         const char *path;
         json_t *can;
 
         for (size_t i = 0; i < c->secrets_len; i++)
-                allow_secret(&needs, &c->secrets[i]);
-        needs.top = mem_strdup("");
+                allow_secret(&needs, base, &c->secrets[i]);
+        needs.top = mem_strdup(base);
         allow_templates(&needs, c);
+        *needs.top = '\0';
         allow_own_calls(&needs, c);
         needs.top = mem_free(needs.top);
         allow_lease_calls(&needs);

@@ -3,6 +3,7 @@
 
 #include "common/buf.h"
 #include "common/clock.h"
+#include "common/log_rotate.h"
 #include "common/mem.h"
 #include "common/parse.h"
 
@@ -41,6 +42,9 @@ static struct {
         uint64_t lost;
         char *file; /* NULL: none */
         int file_fd;
+        struct log_rotation rotation;
+        uint64_t file_since_usec; /* When the file was first opened or last rotated. */
+        bool rotation_failed;
 } sink = {.program = "", .level = LOG_LEVEL_INFO, .lock = PTHREAD_MUTEX_INITIALIZER, .file_fd = -1};
 
 int log_level_parse(const char *text, enum log_level *ret_level)
@@ -232,16 +236,63 @@ static bool stderr_is_ready(int wait_msec)
         return n != 0;
 }
 
+static int open_file(const char *path)
+{
+        return open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, 0600);
+}
+
+static bool is_rotation_due(void)
+{
+        const struct log_rotation *limit = &sink.rotation;
+        struct stat st;
+
+        if ((!limit->bytes && !limit->usec) || fstat(sink.file_fd, &st) < 0 || !S_ISREG(st.st_mode) || st.st_size == 0)
+                return false;
+        return (limit->bytes && (uint64_t)st.st_size >= limit->bytes) ||
+               (limit->usec && clock_boottime_usec() - sink.file_since_usec >= limit->usec);
+}
+
+/* If it fails, the old file stays in use and gets one warning. */
+static void rotate_file(void)
+{
+        int r = log_rotate(sink.file, sink.rotation.max_files);
+        int fd = r == 0 || r == -ENOENT ? open_file(sink.file) : -1;
+
+        if (fd >= 0) {
+                close(sink.file_fd);
+                sink.file_fd = fd;
+                sink.file_since_usec = clock_boottime_usec();
+        } else if (!sink.rotation_failed) {
+                struct line report;
+                char text[160];
+
+                snprintf(text, sizeof(text), "rotating the log file failed: %s", strerror(r < 0 ? -r : errno));
+                compose(&report, LOG_LEVEL_WARN, text, strlen(text), false);
+                (void)!write(sink.file_fd, report.text, report.len);
+        }
+        sink.rotation_failed = fd < 0;
+}
+
 /* A disk that is full loses lines of the file alone. */
 static void write_to_file(const struct line *l)
 {
-        if (sink.file_fd >= 0)
-                (void)!write(sink.file_fd, l->text, l->len);
+        if (sink.file_fd < 0)
+                return;
+        if (is_rotation_due())
+                rotate_file();
+        (void)!write(sink.file_fd, l->text, l->len);
+}
+
+void log_set_rotation(const struct log_rotation *rotation)
+{
+        pthread_mutex_lock(&sink.lock);
+        sink.rotation = *rotation;
+        pthread_mutex_unlock(&sink.lock);
 }
 
 int log_to_file(const char *path)
 {
-        int fd = path ? open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, 0600) : -1;
+        int fd = path ? open_file(path) : -1;
         int err = path && fd < 0 ? -errno : 0;
         char *copy = mem_strdup(path);
 
@@ -252,6 +303,8 @@ int log_to_file(const char *path)
         pthread_mutex_lock(&sink.lock);
         if (sink.file_fd >= 0)
                 close(sink.file_fd);
+        else
+                sink.file_since_usec = clock_boottime_usec();
         mem_free(sink.file);
         sink.file = copy;
         sink.file_fd = fd;

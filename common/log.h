@@ -14,6 +14,11 @@ struct log_field {
         uint64_t number;
 };
 
+struct log_rotation {
+        uint64_t bytes, usec; /* The file is archived once it has this size or age; 0: no limit. */
+        int max_files;        /* The number of archives to keep; 0: all, -1: none. */
+};
+
 /* "error" "err" "warn" "info" "debug" "trace", in any case; -EINVAL */
 int log_level_parse(const char *text, enum log_level *ret_level);
 int log_format_parse(const char *text, bool *ret_json); /* "standard" or "json", in any case; -EINVAL */
@@ -21,6 +26,7 @@ int log_format_parse(const char *text, bool *ret_json); /* "standard" or "json",
 void log_setup(const char *program, enum log_level level, bool json);
 /* Each line goes there, too; made with mode 0600. path: copied; NULL: nowhere. -errno: it goes on as before. */
 int log_to_file(const char *path);
+void log_set_rotation(const struct log_rotation *rotation); /* The path of log_to_file() must be absolute. */
 void log_reopen(void); /* the file was moved away */
 bool log_enabled(enum log_level level);
 /* One line, without a newline in fmt; control characters are escaped, 4 KiB at most. From any thread, not from a signal handler; errno

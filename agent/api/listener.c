@@ -21,11 +21,14 @@ static void unknown_kind(struct config_reader *r, const struct hcl_node *body, c
 /* label NULL: the block says type = "NAME". Return: NULL after a finding. */
 static const struct listener_kind *find_kind(struct config_reader *r, const struct hcl_node *body, const char *label)
 {
-        const struct hcl_node *type = config_member(body, "type");
-        const char *name = label ? label : type != body ? type->text : NULL;
+        const struct hcl_node *type;
+        const char *name;
 
+        config_fold_keys(r, body, &listener_keys);
+        type = config_member(body, "type");
+        name = label ? label : type != body ? type->text : NULL;
         for (size_t i = 0; name && i < array_len(kinds); i++)
-                if (strcmp(kinds[i]->name, name) == 0)
+                if (config_is_word(r, name, kinds[i]->name))
                         return kinds[i];
         if (!name)
                 config_error(r, body, "the listener has no type; write listener \"unix\" { ... }");
@@ -36,9 +39,9 @@ static const struct listener_kind *find_kind(struct config_reader *r, const stru
 
 static bool apply_role(struct config_reader *r, const struct hcl_node *body, struct listener_block *block)
 {
-        if (!block->role || strcmp(block->role, "default") == 0)
+        if (!block->role || config_is_word(r, block->role, "default"))
                 return true;
-        if (strcmp(block->role, "metrics_only") == 0)
+        if (config_is_word(r, block->role, "metrics_only"))
                 return block->l.metrics_only = true;
         config_error(r, body, "role \"%.60s\" is unknown; use \"default\" or \"metrics_only\"", block->role);
         return false;
@@ -95,12 +98,22 @@ static void read_body(struct config_reader *r, const char *label, const struct h
         if (!l->kind)
                 return;
         l->where = config_where(body);
+        r->in_own_block = l->kind->is_for_units;
         config_read_members(r, body, l->kind->keys, title, &block);
+        r->in_own_block = false;
+        if (r->compat && !l->address)
+                l->address = mem_strdup(l->kind->default_address);
         if (apply_role(r, body, &block)) {
                 check_allowed_hosts(r, body, l);
+                if (l->allows_quit && l->metrics_only)
+                        config_warn(r, config_member(body, "agent_api"),
+                                    "\"agent_api\" in listener is ignored: role \"metrics_only\" serves only metrics "
+                                    "and health");
                 if (l->address) {
                         l->kind->check(r, body, &block);
-                        keep(listeners, l);
+                        r->has_listener = r->has_listener || !l->metrics_only;
+                        if (!block.stays_closed)
+                                keep(listeners, l);
                 } else {
                         config_error(r, body, "%s has no address; add %s", title, l->kind->address_missing);
                 }
@@ -159,8 +172,8 @@ char *listeners_identity(const struct config *c)
         for (size_t i = 0; i < all->len; i++) {
                 const struct listener *l = &all->items[i];
 
-                buf_printf(&b, "%s %s %d %d %o %u %u, ", l->kind->name, l->address, l->metrics_only, l->wants_header,
-                           (unsigned)l->socket_mode, (unsigned)l->socket_uid, (unsigned)l->socket_gid);
+                buf_printf(&b, "%s %s %d %d %d %o %u %u, ", l->kind->name, l->address, l->metrics_only, l->wants_header,
+                           l->allows_quit, (unsigned)l->socket_mode, (unsigned)l->socket_uid, (unsigned)l->socket_gid);
                 for (char **host = l->allowed_hosts; host && *host; host++)
                         buf_printf(&b, "%s, ", *host);
         }

@@ -16,6 +16,7 @@ struct listener {
         uid_t socket_uid; /* (uid_t)-1: leave */
         gid_t socket_gid; /* (gid_t)-1: leave */
         bool wants_header; /* tcp: no call without X-Vault-Request: true */
+        bool allows_quit;  /* agent_api.enable_quit */
         char **allowed_hosts; /* tcp with metrics_only; NULL-terminated. NULL: any Host is served */
         char *where;      /* "FILE:LINE", for messages */
 };
@@ -25,6 +26,8 @@ struct listener {
 struct listener_block { /* while it is read: the keys' offsets count from here */
         struct listener l;
         char *type, *role;
+        bool has_tls_disabled; /* tls_disable = true */
+        bool stays_closed;     /* set by check(), in compatibility mode */
         const struct hcl_node *wants_tls; /* tls_disable = false; NULL: no */
         const struct hcl_node *tls_files[LISTENER_TLS_FILES]; /* the keys that name one; NULL: not given */
         const struct hcl_node *require_header;                /* require_request_header; NULL: not given */
@@ -34,6 +37,7 @@ struct listener_kind {
         const char *name;                 /* as in listener "NAME" */
         const struct config_schema *keys; /* listener_keys, or its own */
         const char *address_missing;      /* what to add where there is no address */
+        const char *default_address;      /* Vault Agent's, for compatibility mode; NULL: none */
         /* Sets what was left out, and adds findings. It has an address. */
         void (*check)(struct config_reader *r, const struct hcl_node *node, struct listener_block *block);
         void (*check_machine)(struct config_reader *r, const struct listener *l); /* would a start fail here? NULL: unknown */

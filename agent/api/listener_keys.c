@@ -23,11 +23,28 @@ static void read_socket_group(struct config_reader *r, const struct hcl_node *va
 
 static void read_tls_disable(struct config_reader *r, const struct hcl_node *value, void *field)
 {
+        struct listener_block *block = field;
         bool disable = true;
 
         config_read_bool(r, value, &disable);
+        block->has_tls_disabled = disable;
         if (!disable)
-                *(const struct hcl_node **)field = value;
+                block->wants_tls = value;
+}
+
+static const struct config_key api_keys[] = {{"enable_quit", CONFIG_KEY_BUILT, config_read_bool, 0, NULL},
+                                             CONFIG_KEY_OTHERS};
+static const struct config_schema api_schema = {api_keys, array_len(api_keys)};
+
+static void read_api_body(struct config_reader *r, const char *label, const struct hcl_node *body, void *allows_quit)
+{
+        (void)label;
+        config_read_members(r, body, &api_schema, "agent_api", allows_quit);
+}
+
+static void read_api(struct config_reader *r, const struct hcl_node *value, void *allows_quit)
+{
+        config_each_body(r, value, false, NULL, read_api_body, allows_quit);
 }
 
 static void read_tls_file(struct config_reader *r, const struct hcl_node *value, void *files)
@@ -71,7 +88,7 @@ static const struct config_key keys[] = {
         {"socket_mode", CONFIG_KEY_BUILT, config_read_mode, AT(l.socket_mode), NULL},
         {"socket_user", CONFIG_KEY_BUILT, read_socket_user, AT(l), NULL},
         {"socket_group", CONFIG_KEY_BUILT, read_socket_group, AT(l), NULL},
-        {"tls_disable", CONFIG_KEY_BUILT, read_tls_disable, AT(wants_tls), NULL},
+        {"tls_disable", CONFIG_KEY_BUILT, read_tls_disable, 0, NULL},
         {"tls_cert_file", TLS_FILE},
         {"tls_key_file", TLS_FILE},
         {"tls_client_ca_file", TLS_FILE},
@@ -107,7 +124,7 @@ static const struct config_key keys[] = {
         {"max_json_token", BOUNDED},
         {"max_token_header_size", BOUNDED},
         {"disable_request_limiter", BOUNDED},
-        {"agent_api", NO_API},
+        {"agent_api", CONFIG_KEY_REPEATS, read_api, AT(l.allows_quit), NULL},
         {"proxy_api", NO_API},
         {"profiling", NO_API},
         {"telemetry", NO_API},

@@ -67,7 +67,10 @@ static void check_role(struct config_reader *r, const struct hcl_node *node, con
                 listener_ignore_header(r, block);
                 return;
         }
-        refuse_tls_files(r, block);
+        if (r->compat)
+                listener_ignore_tls_files(r, block);
+        else
+                refuse_tls_files(r, block);
         if (!socket_port_is_local(l->address))
                 config_error(r, node,
                              "listener \"tcp\" on %.100s would hand secrets to other machines; give it a loopback "
@@ -75,11 +78,49 @@ static void check_role(struct config_reader *r, const struct hcl_node *node, con
                              l->address);
 }
 
+/* Return: why a listener that Vault Agent would open cannot be opened; NULL if it can. */
+static const char *reason_to_stay_closed(const struct config_reader *r, const struct listener_block *block)
+{
+        const struct listener *l = &block->l;
+
+        if (!l->metrics_only && !socket_port_is_local(l->address))
+                return "it is not on a loopback address; use 127.0.0.1, or role = \"metrics_only\"";
+        if (!is_tcp_address(l->address))
+                return "its address is not of the form IP:PORT";
+        if (!l->metrics_only && block->tls_files[0] && !block->has_tls_disabled)
+                return "listeners do not support TLS; set tls_disable = true";
+        if (!l->metrics_only && r->depth == CONFIG_FULL && sockdiag_check() < 0)
+                return "the kernel cannot identify the user behind a TCP connection; load the tcp_diag module";
+        return NULL;
+}
+
+/* Go's ":PORT" means all addresses. */
+static void number_wildcard(struct listener *l)
+{
+        char *numeric = *l->address == ':' ? mem_printf("0.0.0.0%s", l->address) : NULL;
+
+        if (!numeric)
+                return;
+        mem_free(l->address);
+        l->address = numeric;
+}
+
 static void check(struct config_reader *r, const struct hcl_node *node, struct listener_block *block)
 {
         struct listener *l = &block->l;
+        const char *reason;
 
         number_localhost(l);
+        if (r->compat)
+                number_wildcard(l);
+        reason = r->compat ? reason_to_stay_closed(r, block) : NULL;
+        if (reason) {
+                config_warn(r, node,
+                            "listener \"tcp\" on %.100s stays closed, so a program that relies on it will fail: %s",
+                            l->address, reason);
+                block->stays_closed = true;
+                return;
+        }
         if (is_tcp_address(l->address))
                 check_role(r, node, block);
         else
@@ -116,6 +157,7 @@ static struct socket_port *serve(struct output_socket *o, const struct listener 
         struct socket_port *port = mem_new(sizeof(*port));
 
         port->wants_header = l->wants_header;
+        port->allows_quit = l->allows_quit;
         /* Copied, because the port outlives this configuration if the agent reloads. */
         for (char **host = l->allowed_hosts; host && *host; host++) {
                 port->allowed_hosts = mem_resize(port->allowed_hosts, port->allowed_hosts_len + 1, sizeof(char *));
@@ -164,6 +206,7 @@ const struct listener_kind listener_tcp = {
         .name = "tcp",
         .keys = &listener_keys,
         .address_missing = "address = \"127.0.0.1:8201\"",
+        .default_address = "127.0.0.1:8200",
         .check = check,
         .check_machine = check_machine,
         .open = open_port,

@@ -25,6 +25,8 @@ void listener_check_path(struct config_reader *r, const struct hcl_node *node, s
         listener_ignore_header(r, block);
         if (l->socket_mode == MODE_UNSET)
                 l->socket_mode = 0660;
+        if (r->compat)
+                config_make_absolute(&l->address);
         config_claim(r, CLAIM_FILE, l->address, "the socket", l->where);
         if (!config_check_path(r, l->where, "the socket", l->address))
                 return;

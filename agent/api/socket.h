@@ -50,7 +50,8 @@ struct socket_call {
         const char *name; /* the variable segment of the path, decoded, or all of it behind "/v1/"; borrowed; NULL */
 };
 
-struct socket_port { /* a TCP listener */
+struct socket_port { /* a TCP listener, or a UNIX one that allows quit */
+        bool allows_quit;  /* agent_api.enable_quit */
         bool wants_header; /* no call without X-Vault-Request: true */
         char **allowed_hosts; /* of a metrics listener; none means that any Host is served */
         size_t allowed_hosts_len;
@@ -104,6 +105,7 @@ void socket_metrics(const struct socket_call *call);
 void socket_status(const struct socket_call *call);
 void socket_rotate(const struct socket_call *call);
 void socket_reload(const struct socket_call *call);
+void socket_quit(const struct socket_call *call);
 
 /* --- socket_explain.c --- */
 void socket_explain(const struct socket_call *call);

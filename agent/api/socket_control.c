@@ -2,17 +2,21 @@
 #include "agent/api/socket.h"
 
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "agent/api/socket_report.h"
 #include "agent/store/health.h"
 #include "agent/store/policy.h"
 #include "common/buf.h"
 #include "common/http/http_server.h"
+#include "common/log.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
 #include "common/parse.h"
+#include "common/sys/unixsock.h"
 
 static const struct store_control *control_of(const struct socket_call *call, void **ret_arg)
 {
@@ -138,6 +142,14 @@ void socket_reload(const struct socket_call *call)
                 return;
         status = control->reload(&body, arg);
         socket_reply_json(call, status, body ? body : json_object());
+}
+
+/* POST /agent/v1/quit. As in Vault Agent, whoever can connect to a listener with enable_quit may stop the agent. */
+void socket_quit(const struct socket_call *call)
+{
+        log_info("uid %u requested a shutdown through /agent/v1/quit", (unsigned)call->peer->uid);
+        socket_reply_json(call, 200, json_object());
+        (void)kill(getpid(), SIGTERM);
 }
 
 /* --- metrics --- */

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "agent/config/config.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/http/http_server.h"
@@ -109,6 +110,10 @@ void socket_reply_error(const struct socket_call *call, int status, const char *
         socket_reply(call, status, SOCKET_JSON, body, strlen(body));
 }
 
+#define NOT_A_PROXY                                                                                                    \
+        "; this is leasekeeperd, which never forwards a request to Vault and serves only the secret blocks that "      \
+        "allow the caller"
+
 static bool is_read(const struct socket_call *call)
 {
         return (call->endpoint == ENDPOINT_SECRET || call->endpoint == ENDPOINT_WATCH ||
@@ -123,7 +128,8 @@ static bool is_read(const struct socket_call *call)
  */
 void socket_reply_denied(const struct socket_call *call, const char *name)
 {
-        cleanup_free char *text = mem_printf("%s: permission denied", name);
+        bool is_for_proxy = call->endpoint == ENDPOINT_VAULT && call->o->ctx.config->expects_proxy;
+        cleanup_free char *text = mem_printf("%s: permission denied%s", name, is_for_proxy ? NOT_A_PROXY : "");
         cleanup_free char *body = socket_error_body(text);
 
         if (is_read(call))

@@ -63,6 +63,8 @@ static const struct route unix_routes[] = {
         {"/agent/v1/reload", ENDPOINT_RELOAD, "POST", socket_reload},
 };
 
+static const struct route quit_route = {"/agent/v1/quit", ENDPOINT_QUIT, "POST", socket_quit};
+
 static const struct route metrics_routes[] = {
         {"/metrics", ENDPOINT_METRICS, "GET, HEAD", socket_metrics},
         {"/agent/v1/metrics", ENDPOINT_METRICS, "GET, HEAD", socket_metrics},
@@ -140,6 +142,8 @@ static void dispatch(struct socket_call *call, const struct route *routes, size_
         route->answer(call);
 }
 
+static const struct socket_port unix_with_quit = {.allows_quit = true};
+
 static void on_unix_request(struct http_request *req, void *arg)
 {
         const struct peer *peer = http_conn_peer(http_request_conn(req));
@@ -147,8 +151,12 @@ static void on_unix_request(struct http_request *req, void *arg)
         const struct socket_port *port = http_conn_data(http_request_conn(req));
         const char *path = http_request_path(req);
 
-        if (port && !socket_port_admits(port, &call))
+        if (port && port != &unix_with_quit && !socket_port_admits(port, &call))
                 return;
+        if (port && port->allows_quit && strcmp(path, quit_route.path) == 0) {
+                dispatch(&call, &quit_route, 1);
+                return;
+        }
         if (strncmp(path, "/v1/", 4) == 0) {
                 cleanup_free char *name = decode(path + 4, strlen(path + 4));
 
@@ -238,7 +246,10 @@ static struct http_server *server_for_metrics(struct output_socket *o)
 /* The role says what is answered, not where the listener stands. */
 void socket_serve(struct output_socket *o, const struct listener *l, int fd, bool has_peers)
 {
-        http_server_add_listener(l->metrics_only ? server_for_metrics(o) : server_for_all(o), fd, has_peers);
+        if (l->allows_quit && !l->metrics_only)
+                http_server_add_unix_listener(server_for_all(o), fd, &unix_with_quit);
+        else
+                http_server_add_listener(l->metrics_only ? server_for_metrics(o) : server_for_all(o), fd, has_peers);
 }
 
 void socket_serve_port(struct output_socket *o, int fd, struct socket_port *port)

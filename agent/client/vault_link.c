@@ -31,7 +31,7 @@
 struct vault_link {
         struct loop *loop;
         struct vault_nodes *nodes;
-        char *namespace_header;
+        char *namespace_header, *login_namespace_header; /* The second is NULL if it would be the same. */
         struct vault_queue queue;
         struct loop_timer *pump_timer;
 
@@ -77,12 +77,21 @@ static bool is_about_new(enum vault_op op)
         return op == VAULT_LOGIN || op == VAULT_WRAP_LOOKUP || op == VAULT_UNWRAP;
 }
 
+static const char *namespace_header_for(const struct vault_link *link, enum vault_op op)
+{
+        bool is_about_token = op == VAULT_TOKEN_LOOKUP || op == VAULT_TOKEN_RENEW || op == VAULT_TOKEN_REVOKE;
+
+        return link->login_namespace_header && (is_about_new(op) || is_about_token) ? link->login_namespace_header
+                                                                                    : link->namespace_header;
+}
+
 static void on_reply(const struct http_client_reply *http, void *arg);
 static void read_reply(enum vault_op op, const struct http_client_reply *http, struct vault_reply *ret);
 
 static void send_now(struct vault_link *link, struct link_call *c)
 {
-        const char *const headers[] = {"Content-Type: application/json", link->namespace_header, NULL};
+        const char *const headers[] = {"Content-Type: application/json", namespace_header_for(link, c->request.op),
+                                       NULL};
         const struct http_client_request request = {
                 .method = c->request.method,
                 .path = c->request.path,
@@ -500,6 +509,8 @@ struct vault_link *vault_link_new(struct loop *loop, const struct config_vault *
         link->nodes = nodes;
         if (config->namespace_)
                 link->namespace_header = mem_printf("X-Vault-Namespace: %s", config->namespace_);
+        if (config->login_namespace)
+                link->login_namespace_header = mem_printf("X-Vault-Namespace: %s", config->login_namespace);
         vault_queue_init(&link->queue, config->rate_limit, config->rate_burst);
         link->pump_timer = loop_timer_new(loop, on_pump, link);
         link->probe_timer = loop_timer_new(loop, on_probe_due, link);
@@ -533,6 +544,7 @@ struct vault_link *vault_link_free(struct vault_link *link)
         loop_timer_free(link->probe_timer);
         vault_nodes_free(link->nodes);
         mem_free(link->namespace_header);
+        mem_free(link->login_namespace_header);
         mem_free(link->error);
         return mem_free(link);
 }

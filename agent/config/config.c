@@ -14,6 +14,8 @@
 #include "common/mem.h"
 #include "common/parse.h"
 
+#define COMPAT_LOG_USEC (USEC_PER_SEC * 24 * 3600) /* Vault Agent's default log_rotate_duration */
+
 struct files {
         struct hcl_file **items;
         size_t len;
@@ -75,7 +77,8 @@ static void read_state_dir(struct config_reader *r, const struct hcl_node *value
 
 #define IGNORED(why) CONFIG_KEY_IGNORED, NULL, 0, why
 #define AT(field)    offsetof(struct config, process.field)
-#define LOG_FILES    "the agent reopens its log file on SIGHUP, so use logrotate(8) to rotate it; remove this key"
+#define LOG_ROTATION CONFIG_KEY_BUILT, config_read_log_rotation, offsetof(struct config, process), NULL
+#define NO_PROXY     "no request is ever forwarded to Vault, so a program that relies on the proxy will fail"
 #define CONNECTIONS  "the agent keeps only a few connections and reuses them; remove it"
 static const struct config_key top_keys[] = {
         {"vault", CONFIG_KEY_BUILT, config_read_vault, 0, NULL},
@@ -86,17 +89,17 @@ static const struct config_key top_keys[] = {
         {"on_stop", CONFIG_KEY_BUILT, read_on_stop, 0, NULL},
         {"on_hup", CONFIG_KEY_BUILT, read_on_hup, 0, NULL},
         {"state_dir", CONFIG_KEY_BUILT, read_state_dir, 0, NULL},
-        {"cache", IGNORED("the agent always serves its secrets from memory on its socket; remove it")},
-        {"api_proxy", IGNORED("the socket serves only the configured secrets and needs no token; remove it")},
+        {"cache", IGNORED(NO_PROXY)},
+        {"api_proxy", IGNORED(NO_PROXY)},
         {"exit_after_auth", CONFIG_KEY_BUILT, config_read_bool, AT(exit_after_auth), NULL},
         {"pid_file", CONFIG_KEY_BUILT, config_read_string, AT(pid_file), NULL},
         {"log_level", CONFIG_KEY_BUILT, config_read_log_level, offsetof(struct config, process), NULL},
         {"log_format", CONFIG_KEY_BUILT, config_read_log_format, offsetof(struct config, process), NULL},
         {"log_file", CONFIG_KEY_BUILT, config_read_string, AT(log_file), NULL},
-        {"log_rotate_bytes", IGNORED(LOG_FILES)},
-        {"log_rotate_duration", IGNORED(LOG_FILES)},
-        {"log_rotate_max_files", IGNORED(LOG_FILES)},
-        {"log_requests_level", IGNORED(LOG_FILES)},
+        {"log_rotate_bytes", LOG_ROTATION},
+        {"log_rotate_duration", LOG_ROTATION},
+        {"log_rotate_max_files", LOG_ROTATION},
+        {"log_requests_level", IGNORED("no request is forwarded, so none is logged; remove it")},
         {"disable_idle_connections", IGNORED(CONNECTIONS)},
         {"disable_keep_alives", IGNORED(CONNECTIONS)},
         {"disable_mlock",
@@ -141,10 +144,16 @@ static void add_file(struct config_reader *r, struct files *files, const char *p
                                                    : "correct the path or its permissions");
                 return;
         }
-        if (hcl_parse(path, text, len, &f, &error) < 0) {
+        if ((r->compat ? hcl_parse_lenient : hcl_parse)(path, text, len, &f, &error) < 0) {
                 config_error_line(r, error);
                 return;
         }
+        if (f->hidden_line)
+                config_warn(r, &(struct hcl_node){.file = path, .line = f->hidden_line},
+                            "a CR-only line end (carriage return without line feed) in column %u does not end the "
+                            "comment, which "
+                            "hides the text after it; save the file with LF or CRLF line ends",
+                            f->hidden_column);
         files->items = mem_resize(files->items, files->len + 1, sizeof(struct hcl_file *));
         files->items[files->len++] = f;
 }
@@ -240,7 +249,9 @@ static struct config *config_new(void)
         c->vault.rate_limit = 100;
         c->vault.rate_burst = 200;
         c->vault.tries = 12;
-        c->rotate_on_hup = true;
+        c->rotate_on_hup = !config_flags()->compat;
+        if (config_flags()->compat)
+                c->process.log_rotation.usec = COMPAT_LOG_USEC;
         config_parts_new(c);
         return c;
 }
@@ -253,15 +264,18 @@ static void read_files(struct config_reader *r, const struct files *files)
         struct hcl_node root;
 
         schema.keys = keys;
+        for (size_t i = 0; i < files->len; i++)
+                config_fold_keys(r, files->items[i]->root, &schema);
         root = merge(&schema, files);
         r->top = top = config_where(&root);
-        r->has_api_proxy = has_key(&root, "api_proxy");
+        config_find_token_users(r, &root);
         config_read_members(r, &root, &schema, NULL, r->config);
         if (!has_key(&root, "auto_auth"))
                 config_error_at(r, top, "there is no auto_auth block; add auto_auth { method \"approle\" { ... } }");
         config_apply_environment(r);
         if (!r->config->vault.address)
                 r->config->vault.address = mem_strdup("https://127.0.0.1:8200");
+        config_apply_flags(r);
         if (!r->config->state_dir)
                 config_choose_state_dir(r);
         config_complete_auth(r);
@@ -275,9 +289,18 @@ static void read_files(struct config_reader *r, const struct files *files)
                         mem_resize(r->config->secrets, r->config->secrets_len, sizeof(*r->config->secrets));
         mem_free(root.items);
         mem_free(r->memory_folder);
+        mem_free(r->persist_dir);
         mem_free(r->auth_where);
         mem_free(r->method_namespace);
         mem_free(r->state_dir_where);
+}
+
+static bool has_errors(const struct config_findings *f)
+{
+        for (size_t i = 0; i < f->len; i++)
+                if (!f->items[i].is_warning)
+                        return true;
+        return false;
 }
 
 /**
@@ -294,26 +317,27 @@ struct config *config_load(const char *const *paths, size_t paths_len, enum conf
                            struct config_findings *ret_findings)
 {
         struct config_findings findings = {.syntax_only = depth == CONFIG_SYNTAX};
-        struct config_reader r = {
-                .config = config_new(), .findings = &findings, .depth = depth, .paths = paths, .paths_len = paths_len};
+        struct config_reader r = {.config = config_new(),
+                                  .findings = &findings,
+                                  .depth = depth,
+                                  .compat = config_flags()->compat,
+                                  .paths = paths,
+                                  .paths_len = paths_len};
         struct files files = {0};
-        bool is_good = true;
 
         for (size_t i = 0; i < paths_len; i++)
                 add_path(&r, &files, paths[i]);
         if (paths_len == 0)
                 config_error_at(&r, "-config:1", "no configuration was specified; add -config PATH");
-        if (findings.len == 0)
+        if (!has_errors(&findings))
                 read_files(&r, &files);
         for (size_t i = 0; i < files.len; i++)
                 hcl_file_free(files.items[i]);
         mem_free(files.items);
         config_ids_done(&r);
         mem_free(r.claims);
-        for (size_t i = 0; i < findings.len; i++)
-                is_good = is_good && findings.items[i].is_warning;
         *ret_findings = findings;
-        return is_good ? r.config : config_free(r.config);
+        return has_errors(&findings) ? config_free(r.config) : r.config;
 }
 
 void config_findings_log(const struct config_findings *f)

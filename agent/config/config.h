@@ -8,8 +8,10 @@
 #include <sys/types.h>
 
 #include "agent/vault/spec.h"
+#include "common/log.h"
 
-#define MINT_BURST_MAX 100
+#define MINT_BURST_MAX       100
+#define CONFIG_REVOKE_SOCKET "/.vault-token.sock" /* In the directory of a sink named .vault-token. */
 
 struct buf;
 struct format;
@@ -31,6 +33,7 @@ struct config_findings {
 struct config_vault {
         char *address; /* the environment wins over the file, as in Vault Agent; default https://127.0.0.1:8200 */
         char *ca_cert, *ca_path, *client_cert, *client_key, *tls_server_name, *namespace_, *proxy; /* NULL: none */
+        char *login_namespace; /* for the login and the token, if it is not namespace_; else NULL */
         bool skip_verify;
         uint64_t timeout_usec; /* default 60 s */
         double rate_limit;     /* requests a second; 0: none. Default 100 */
@@ -112,6 +115,8 @@ struct config_process {
         bool exit_after_auth, log_json, has_log_level;
         bool has_child; /* exec: the agent lives as long as that program */
         int log_level; /* enum log_level */
+        struct log_rotation log_rotation;
+        char *revoke_socket; /* where `vault token revoke -self` reaches the agent; NULL: nowhere */
 };
 
 struct config {
@@ -124,7 +129,8 @@ struct config {
         gid_t operators_gid;
         bool revoke_on_stop; /* on_stop = "revoke" or "auto" */
         bool keep_if_connected; /* on_stop = "auto" */
-        bool rotate_on_hup;  /* on_hup = "rotate" (default) */
+        bool rotate_on_hup;  /* on_hup = "rotate" (the default, except in compatibility mode) */
+        bool expects_proxy;  /* programs may expect a listener to forward requests, as Vault Agent's does */
         char *state_dir;     /* NULL: the state is kept in memory only */
         char *old_state_dir; /* the default before 0.3.0, if it is to be checked for this configuration's state; or NULL */
         void **parts; /* what the outputs add: config_part() */
@@ -142,6 +148,8 @@ struct config *config_free(struct config *c); /* takes NULL */
 void config_findings_log(const struct config_findings *f);
 char *config_findings_summary(const struct config_findings *f); /* new: one line: what was checked, the result, and what is ignored */
 void config_findings_done(struct config_findings *f);
+
+bool config_is_in_pod(void); /* of Kubernetes */
 
 /* Address, namespace, method and mount, as one line: a state of another one is not ours. */
 char *config_vault_identity(const struct config *c); /* new */

@@ -152,11 +152,13 @@ static void look_at_file(struct config_reader *r, const struct hcl_node *at, con
         if (found < 0 && s->what & SETTING_PEM)
                 return;
         at = config_member(at, s->name);
-        if (found < 0 && s->what & SETTING_CONSUMED)
+        if (found < 0 && s->what & SETTING_CONSUMED && !r->compat)
                 config_warn(r, at,
                             "%s %.200s: %s; the agent can start only with a login saved in state_dir, so put a new "
                             "file there",
                             s->name, path, file_trouble(found));
+        else if (found < 0 && r->compat && found != -EINVAL)
+                config_warn(r, at, "%s %.200s: %s; the login waits for it", s->name, path, file_trouble(found));
         else if (found < 0)
                 config_error(r, at, "%s %.200s: %s; put it there, readable by the agent", s->name, path,
                              file_trouble(found));
@@ -261,12 +263,12 @@ static const struct config_method *find_method(struct config_reader *r, const st
         size_t len;
 
         for (len = 0; len < METHODS_MAX && config_methods[len]; len++) {
-                if (strcmp(name, config_methods[len]->name) == 0)
+                if (config_is_word(r, name, config_methods[len]->name))
                         return config_methods[len];
                 names[len] = config_methods[len]->name;
         }
         for (size_t i = 0; i < array_len(refused); i++) {
-                if (strcmp(name, refused[i].name) == 0) {
+                if (config_is_word(r, name, refused[i].name)) {
                         config_error(r, body, "auth method \"%s\" is not supported; %s", name, refused[i].instead);
                         return NULL;
                 }
@@ -316,7 +318,7 @@ static void finish_method(struct config_reader *r, const struct hcl_node *body, 
         set_defaults(r, a);
         title = mem_printf("config of method \"%s\"", m->name);
         a->mount_path = without_slashes(m->mount_path ? m->mount_path : a->method->mount_path);
-        if (strncmp(a->mount_path, "auth/", 5) != 0 || a->mount_path[5] == '\0')
+        if (strncmp(a->mount_path, "auth/", 5) != 0 && !strstr(a->mount_path, "/auth/")) /* NAMESPACE/auth/NAME */
                 config_error(r, body, "mount_path \"%.100s\" does not begin with auth/; write auth/%.100s",
                              a->mount_path, *a->mount_path ? a->mount_path : m->name);
         if (m->config && config_each_body(r, m->config, false, NULL, read_config_body, title) > 1)
@@ -350,8 +352,7 @@ static void read_method(struct config_reader *r, const struct hcl_node *value, v
                 config_error(r, value, "\"method\" is empty; write method \"approle\" { ... }");
 }
 
-static const char no_sink[] =
-        "a token is never written anywhere; programs read their secrets from the socket or from files";
+static const char no_sink[] = "a token is never written anywhere, so a program that reads it from the sink will fail";
 static const struct config_key auto_auth_keys[] = {
         {"method", CONFIG_KEY_BUILT, read_method, 0, NULL},
         {"sink", CONFIG_KEY_IGNORED, NULL, 0, no_sink},

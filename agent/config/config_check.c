@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/config/config_environment.h"
 #include "common/mem.h"
 #include "common/parse.h"
 
@@ -115,7 +116,12 @@ static void check_somebody_gets_something(struct config_reader *r)
 
         for (size_t i = 0; i < c->secrets_len; i++)
                 anybody = anybody || is_given(&c->secrets[i], has_socket);
-        if (c->secrets_len == 0)
+        if (c->secrets_len == 0 && (r->has_sink || c->expects_proxy))
+                config_error_at(r, r->top,
+                                "the only output is %s, but this agent never writes its token to a sink and never "
+                                "forwards a request to Vault; add template or secret blocks, or keep Vault Agent",
+                                r->has_sink ? "a sink" : "a proxy");
+        else if (c->secrets_len == 0)
                 config_error_at(r, r->top,
                                 "no secret or certificate is configured; add secret \"NAME\" { path = \"...\" allow { "
                                 "user = \"...\" } }");
@@ -133,17 +139,35 @@ static void check_somebody_gets_something(struct config_reader *r)
         }
 }
 
-/* One namespace goes with all requests, the login too. */
+/* Every listener of Vault Agent is a proxy, even without a cache or api_proxy block. Those blocks have their own warning. */
+static void check_listener_use(struct config_reader *r)
+{
+        struct config *c = r->config;
+
+        if (!r->compat || !r->has_listener || c->secrets_len > 0 || c->expects_proxy)
+                return;
+        c->expects_proxy = true;
+        if (r->has_templates)
+                config_warn_at(r, r->top,
+                               "the listener never forwards a request to Vault, so a program that relies on it as a "
+                               "proxy will fail");
+}
+
+/* As in Vault Agent: a flag or variable applies to everything; the method's namespace applies to the login, and is the default. */
 static void apply_method_namespace(struct config_reader *r)
 {
-        char **of_vault = &r->config->vault.namespace_;
+        struct config_vault *v = &r->config->vault;
+        const char *source;
 
-        if (!*of_vault)
-                *of_vault = mem_strdup(r->method_namespace);
-        else if (r->method_namespace && strcmp(*of_vault, r->method_namespace) != 0)
-                config_error_at(r, r->auth_where,
-                                "the auth method's namespace differs from vault.namespace or VAULT_NAMESPACE, which is "
-                                "not supported yet; use the same namespace for both");
+        if (!v->namespace_)
+                v->namespace_ = mem_strdup(r->method_namespace);
+        if (!r->method_namespace || strcmp(v->namespace_, r->method_namespace) == 0)
+                return;
+        if (config_variable("NAMESPACE", &source))
+                config_warn_at(r, r->auth_where, "%s overrides the auth method's namespace; remove one of them",
+                               source);
+        else
+                v->login_namespace = mem_strdup(r->method_namespace);
 }
 
 /**
@@ -156,6 +180,8 @@ void config_check(struct config_reader *r)
         config_check_state_dir(r);
         config_check_process(r);
         config_parts_check(r);
+        config_drop_shared_state_dir(r);
+        check_listener_use(r);
         check_names(r);
         check_budgets(r);
         check_rate(r);

@@ -27,8 +27,11 @@ static const char *non_empty(const char *name)
 const char *config_variable(const char *name, const char **ret_full)
 {
         static const char *const prefixes[] = {"BAO_", "VAULT_"};
+        const char *flag = config_flag_for_variable(name, ret_full);
         static char full[64];
 
+        if (flag)
+                return flag;
         for (size_t i = 0; i < array_len(prefixes); i++) {
                 const char *value;
 

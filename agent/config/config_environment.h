@@ -9,10 +9,13 @@ struct secret;
 #define CONFIG_ENVIRONMENT "environment:1" /* The location of a diagnostic about a variable. */
 
 /*
- * Returns the borrowed value of BAO_NAME or else VAULT_NAME, or NULL if both are unset or empty. ret_full is the variable's
- * name, valid until the next call.
+ * Returns the borrowed value of the corresponding flag, or else BAO_NAME, or else VAULT_NAME; NULL if all are unset or empty.
+ * ret_full is the name of that flag or variable, valid until the next call.
  */
 const char *config_variable(const char *name, const char **ret_full);
+
+/* Returns the borrowed proxy that HTTPS_PROXY, HTTP_PROXY and NO_PROXY select for url, as in a Go program; or NULL. */
+const char *config_environment_proxy(const char *url);
 
 /* Sets ca_pem, system_ca_file and system_ca_dirs from VAULT_CACERT_BYTES, SSL_CERT_FILE and SSL_CERT_DIR. */
 void config_environment_trust(struct http_client_config *http);

@@ -30,6 +30,7 @@ static void vault_done(struct config_vault *v)
         mem_free(v->client_key);
         mem_free(v->tls_server_name);
         mem_free(v->namespace_);
+        mem_free(v->login_namespace);
         mem_free(v->proxy);
 }
 
@@ -46,6 +47,7 @@ struct config *config_free(struct config *c)
         mem_free(c->old_state_dir);
         mem_free(c->process.pid_file);
         mem_free(c->process.log_file);
+        mem_free(c->process.revoke_socket);
         config_parts_free(c);
         return mem_free(c);
 }

@@ -28,6 +28,7 @@ char *config_vault_identity(const struct config *c)
         buf_char(&b, '{');
         add_member(&b, "address", c->vault.address);
         add_member(&b, "namespace", c->vault.namespace_);
+        add_member(&b, "login_namespace", c->vault.login_namespace);
         add_member(&b, "method", c->auth.method->name);
         add_member(&b, "mount", c->auth.mount_path);
         buf_char(&b, '}');

@@ -1,11 +1,13 @@
 /* agent/config/config_process.c: how the process itself behaves, as Vault Agent's keys have it: its pid file, its log, its end. */
 #include "agent/config/config_read.h"
 
+#include <limits.h>
 #include <string.h>
 
 #include "common/fs/fs.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/parse.h"
 
 /* Return: new: the value without surrounding spaces, as Vault Agent reads it. */
 static char *trimmed(const struct hcl_node *value)
@@ -39,6 +41,67 @@ void config_read_log_format(struct config_reader *r, const struct hcl_node *valu
                 config_warn(r, value, "\"log_format\" is ignored: use \"standard\" or \"json\"");
 }
 
+const char *config_parse_rotation(enum config_flag flag, const char *text, struct log_rotation *ret)
+{
+        uint64_t count;
+
+        if (flag == CONFIG_FLAG_LOG_ROTATE_BYTES)
+                return parse_u64(text, strlen(text), INT64_MAX, &ret->bytes) < 0 ? "a number of bytes" : NULL;
+        if (flag == CONFIG_FLAG_LOG_ROTATE_DURATION)
+                return parse_duration(text, &ret->usec) < 0 ? "a duration such as 24h" : NULL;
+        if (flag != CONFIG_FLAG_LOG_ROTATE_MAX_FILES)
+                return NULL;
+        if (strcmp(text, "-1") == 0)
+                ret->max_files = -1;
+        else if (parse_u64(text, strlen(text), INT_MAX, &count) == 0)
+                ret->max_files = (int)count;
+        else
+                return "a number of files, 0 for all or -1 for none";
+        return NULL;
+}
+
+/* Earlier releases ignored these keys. Outside compatibility mode they still do, so that an upgrade deletes no log. */
+void config_read_log_rotation(struct config_reader *r, const struct hcl_node *value, void *process)
+{
+        enum config_flag flag = strcmp(value->key, "log_rotate_bytes") == 0      ? CONFIG_FLAG_LOG_ROTATE_BYTES
+                                : strcmp(value->key, "log_rotate_duration") == 0 ? CONFIG_FLAG_LOG_ROTATE_DURATION
+                                                                                 : CONFIG_FLAG_LOG_ROTATE_MAX_FILES;
+        struct config_process *p = process;
+        const char *expected;
+
+        if (!r->compat) {
+                config_warn(r, value,
+                            "\"%s\" is ignored: it applies only to `leasekeeperd agent`; use the -log-rotate flags or "
+                            "logrotate(8)",
+                            value->key);
+                return;
+        }
+        expected = config_parse_rotation(flag, value->text ? value->text : "", &p->log_rotation);
+        if (expected)
+                config_error(r, value, "\"%s\" must be %s; correct it", value->key, expected);
+}
+
+void config_apply_flags(struct config_reader *r)
+{
+        const struct config_flags *flags = config_flags();
+        const char *const *values = flags->values;
+        struct config_process *p = &r->config->process;
+
+        if (values[CONFIG_FLAG_EXIT_AFTER_AUTH])
+                config_parse_bool(values[CONFIG_FLAG_EXIT_AFTER_AUTH], &p->exit_after_auth);
+        if (values[CONFIG_FLAG_LOG_FILE]) {
+                mem_free(p->log_file);
+                p->log_file = *values[CONFIG_FLAG_LOG_FILE] ? mem_strdup(values[CONFIG_FLAG_LOG_FILE]) : NULL;
+        }
+        for (enum config_flag flag = 0; flag < CONFIG_FLAGS; flag++)
+                if (values[flag])
+                        config_parse_rotation(flag, values[flag], &p->log_rotation);
+        if (flags->has_log_level || !p->has_log_level)
+                p->log_level = flags->has_log_level ? (int)flags->log_level : LOG_LEVEL_INFO;
+        if (flags->has_log_format)
+                p->log_json = flags->log_json;
+}
+
 static void check_file(struct config_reader *r, char **path, const char *what)
 {
         if (!*path)
@@ -48,13 +111,13 @@ static void check_file(struct config_reader *r, char **path, const char *what)
                 config_claim(r, CLAIM_FILE, *path, what, r->top);
 }
 
-static void name_log_in_folder(char **path)
+static void name_log_in_folder(char **path, const char *name)
 {
         char *folder = *path, *slash = folder ? strrchr(folder, '/') : NULL;
 
         if (!slash || slash[1])
                 return;
-        *path = mem_printf("%sleasekeeperd.log", folder);
+        *path = mem_printf("%s%s", folder, name);
         mem_free(folder);
 }
 
@@ -64,9 +127,9 @@ void config_check_process(struct config_reader *r)
 
         if (p->pid_file && fs_is_device(p->pid_file)) /* it would be replaced, and removed at the end */
                 p->pid_file = mem_free(p->pid_file);
-        if (p->log_file && fs_is_null(p->log_file))
+        if (p->log_file && (r->compat ? fs_is_device : fs_is_null)(p->log_file)) /* the log is on stderr anyway */
                 p->log_file = mem_free(p->log_file);
-        name_log_in_folder(&p->log_file);
+        name_log_in_folder(&p->log_file, r->compat ? "agent.log" : "leasekeeperd.log");
         check_file(r, &p->pid_file, "pid_file");
         check_file(r, &p->log_file, "log_file");
 }

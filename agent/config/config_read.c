@@ -1,11 +1,13 @@
 /* agent/config/config_read.c: nodes of the tree into checked values by table; the findings on the way. */
 #include "agent/config/config_read.h"
 
+#include <ctype.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "common/buf.h"
 #include "common/mem.h"
@@ -113,12 +115,28 @@ void config_warn_at(struct config_reader *r, const char *where, const char *fmt,
         va_end(args);
 }
 
-static const struct config_key *find_key(const struct config_schema *schema, const char *name)
+bool config_is_word(const struct config_reader *r, const char *text, const char *word)
+{
+        return (r->compat ? strcasecmp(text, word) : strcmp(text, word)) == 0;
+}
+
+static const struct config_key *find_key(const struct config_reader *r, const struct config_schema *schema,
+                                         const char *name)
 {
         for (size_t i = 0; i < schema->len; i++)
-                if (strcmp(schema->keys[i].name, name) == 0)
+                if (config_is_word(r, name, schema->keys[i].name))
                         return &schema->keys[i];
         return NULL;
+}
+
+void config_fold_keys(const struct config_reader *r, const struct hcl_node *body, const struct config_schema *schema)
+{
+        for (size_t i = 0; r->compat && i < body->items_len; i++) {
+                const struct config_key *key = find_key(r, schema, body->items[i]->key);
+
+                if (key)
+                        memcpy(body->items[i]->key, key->name, strlen(key->name));
+        }
 }
 
 /* list: words with ", " between them, each once */
@@ -135,24 +153,59 @@ static void note_key(char **list, const char *name)
         *list = longer;
 }
 
-static void unknown_key(struct config_reader *r, const struct hcl_node *item, const struct config_schema *schema,
-                        const char *title)
+static bool is_own_block(const char *key)
 {
-        const struct config_key *others = find_key(schema, "*");
+        static const char *const blocks[] = {"secret",     "certificate", "operators",
+                                             "credential", "on_change",   "on_failure"};
+
+        for (size_t i = 0; i < array_len(blocks); i++)
+                if (strcmp(key, blocks[i]) == 0)
+                        return true;
+        return false;
+}
+
+/* Ignoring a misspelling of one of these would silently change which server is trusted, or which identity is presented. */
+static bool is_tls_setting(const struct config_key *key)
+{
+        return key && key->class_ == CONFIG_KEY_BUILT && strcmp(key->name, "tls_disable") != 0 &&
+               (strncmp(key->name, "tls_", 4) == 0 || strncmp(key->name, "ca_", 3) == 0 ||
+                strncmp(key->name, "client_", 7) == 0);
+}
+
+/* Returns the key that was probably meant, or NULL. Other programs' names for the CA file are too far off for parse_nearest(). */
+static const char *suggest_key(const struct config_reader *r, const struct config_schema *schema, const char *key)
+{
+        static const char *const ca_names[] = {"ca_file", "cafile", "ca_cert", "cacert"};
+        cleanup_free char *word = mem_strdup(key);
         const char *names[KEYS_MAX], *near;
         size_t len = 0;
 
+        for (char *p = word; r->compat && *p; p++)
+                *p = (char)tolower((unsigned char)*p);
         for (size_t i = 0; i < schema->len && i < KEYS_MAX; i++)
-                if (&schema->keys[i] != others)
+                if (strcmp(schema->keys[i].name, "*") != 0)
                         names[len++] = schema->keys[i].name;
-        near = parse_nearest(item->key, names, len);
-        if (others)
+        near = parse_nearest(word, names, len);
+        for (size_t i = 0; !near && i < array_len(ca_names) && find_key(r, schema, "ca_cert"); i++)
+                if (strstr(word, ca_names[i]))
+                        near = "ca_cert";
+        return near;
+}
+
+static void unknown_key(struct config_reader *r, const struct hcl_node *item, const struct config_schema *schema,
+                        const char *title)
+{
+        const char *near = suggest_key(r, schema, item->key);
+        bool is_tolerated = find_key(r, schema, "*") ||
+                            (r->compat && !r->in_own_block && !(near && is_tls_setting(find_key(r, schema, near))));
+
+        if (is_tolerated)
                 note_key(&r->findings->ignored, item->key);
-        (others ? config_warn : config_error)(r, item, "unknown key \"%.100s\"%s%.100s%s; %s%s%s", item->key,
-                                              title ? " in " : "", title ? title : "", others ? " is ignored" : "",
-                                              near ? "did you mean \""
-                                                   : "remove it (leasekeeperd.hcl(5) lists the keys)",
-                                              near ? near : "", near ? "\"?" : "");
+        (is_tolerated ? config_warn
+                      : config_error)(r, item, "unknown key \"%.100s\"%s%.100s%s; %s%s%s", item->key,
+                                      title ? " in " : "", title ? title : "", is_tolerated ? " is ignored" : "",
+                                      near ? "did you mean \"" : "remove it (leasekeeperd.hcl(5) lists the keys)",
+                                      near ? near : "", near ? "\"?" : "");
 }
 
 /**
@@ -166,11 +219,12 @@ static void unknown_key(struct config_reader *r, const struct hcl_node *item, co
 void config_read_members(struct config_reader *r, const struct hcl_node *body, const struct config_schema *schema,
                          const char *title, void *target)
 {
-        bool seen[KEYS_MAX] = {false};
+        bool seen[KEYS_MAX] = {false}, was_in_own_block = r->in_own_block;
 
+        config_fold_keys(r, body, schema);
         for (size_t i = 0; i < body->items_len; i++) {
                 const struct hcl_node *item = body->items[i];
-                const struct config_key *key = find_key(schema, item->key);
+                const struct config_key *key = find_key(r, schema, item->key);
                 bool *was_seen;
 
                 if (!key) {
@@ -182,6 +236,7 @@ void config_read_members(struct config_reader *r, const struct hcl_node *body, c
                         note_key(&r->findings->ignored, key->name);
                 else if (!title)
                         note_key(&r->findings->used, key->name);
+                r->in_own_block = was_in_own_block || is_own_block(key->name);
                 switch (key->class_) {
                 case CONFIG_KEY_IGNORED:
                         if (!*was_seen)
@@ -201,11 +256,12 @@ void config_read_members(struct config_reader *r, const struct hcl_node *body, c
                         break;
                 case CONFIG_KEY_REPEATS: key->read(r, item, (char *)target + key->offset); break;
                 }
+                r->in_own_block = was_in_own_block;
                 *was_seen = true;
         }
 }
 
-static bool has_label(const struct hcl_node *body, const struct config_schema *bare)
+static bool has_label(const struct config_reader *r, const struct hcl_node *body, const struct config_schema *bare)
 {
         if (body->items_len == 0)
                 return false;
@@ -217,7 +273,7 @@ static bool has_label(const struct hcl_node *body, const struct config_schema *b
                 for (size_t k = 0; item->type == HCL_LIST && k < item->items_len; k++)
                         if (item->items[k]->type != HCL_OBJECT)
                                 return false;
-                if (bare && find_key(bare, item->key))
+                if (bare && find_key(r, bare, item->key))
                         return false;
         }
         return true;
@@ -258,7 +314,7 @@ size_t config_each_body(struct config_reader *r, const struct hcl_node *value, b
         size_t count = 0;
 
         if (value->type == HCL_OBJECT) {
-                if (labelled && has_label(value, bare))
+                if (labelled && has_label(r, value, bare))
                         return each_labelled(r, value, fn, arg);
                 fn(r, NULL, value, arg);
                 return 1;
@@ -470,7 +526,7 @@ int config_read_choice(struct config_reader *r, const struct hcl_node *value, co
         cleanup_buf struct buf b = BUF_INIT;
 
         for (size_t i = 0; value->type == HCL_STRING && i < len; i++)
-                if (strcmp(value->text, names[i]) == 0)
+                if (config_is_word(r, value->text, names[i]))
                         return (int)i;
         for (size_t i = 0; i < len; i++)
                 buf_printf(&b, "%s\"%s\"", i == 0 ? "" : i + 1 == len ? " or " : ", ", names[i]);

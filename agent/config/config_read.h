@@ -6,6 +6,7 @@
 #include <stddef.h>
 
 #include "agent/config/config.h"
+#include "agent/config/config_flags.h"
 #include "agent/config/hcl.h"
 
 struct id_answer;
@@ -32,6 +33,8 @@ struct config_reader {
         struct config *config;
         struct config_findings *findings;
         enum config_depth depth;
+        bool compat;                  /* compatibility mode: Vault Agent's conventions apply */
+        bool in_own_block;            /* a block that Vault Agent does not have is being read, so unknown keys are errors */
         const char *const *paths;     /* of the configuration, as given; borrowed */
         size_t paths_len;
         const char *top;              /* "FILE:1", for what is missing altogether; borrowed */
@@ -43,6 +46,9 @@ struct config_reader {
         bool has_socket;              /* programs can read secrets through a listener */
         bool has_templates;           /* they name secrets that stand in no block */
         bool has_api_proxy;           /* there is such a block, which is ignored */
+        bool has_sink, has_listener;  /* likewise; a listener counts even if it stays closed */
+        bool is_state_in_volume;      /* state_dir was chosen among the volumes of a pod */
+        char *persist_dir;            /* the path of cache.persist; NULL: none */
         struct config_ids users, groups;
         struct config_claim *claims;
         size_t claims_len;
@@ -89,6 +95,11 @@ struct config_schema {
 /* Reads each member of body into target as the schema says; title ("listener \"unix\"") is for messages, NULL at the top. */
 void config_read_members(struct config_reader *r, const struct hcl_node *body, const struct config_schema *schema,
                          const char *title, void *target);
+
+/* Compares a key, method name or enumerated value; in compatibility mode without regard to case. */
+bool config_is_word(const struct config_reader *r, const char *text, const char *word);
+/* In compatibility mode, rewrites the keys of body as the schema spells them. config_read_members() does so itself. */
+void config_fold_keys(const struct config_reader *r, const struct hcl_node *body, const struct config_schema *schema);
 
 /* One block: label NULL where it has none. */
 typedef void (*config_body_fn)(struct config_reader *r, const char *label, const struct hcl_node *body, void *arg);
@@ -139,6 +150,11 @@ void config_read_vault(struct config_reader *r, const struct hcl_node *value, vo
 void config_read_auto_auth(struct config_reader *r, const struct hcl_node *value, void *config);
 void config_read_log_level(struct config_reader *r, const struct hcl_node *value, void *process);
 void config_read_log_format(struct config_reader *r, const struct hcl_node *value, void *process);
+void config_read_log_rotation(struct config_reader *r, const struct hcl_node *value, void *process);
+/* Stores the value of a log-rotate flag in ret; other flags are passed over. Return: NULL, or what the value must be. */
+const char *config_parse_rotation(enum config_flag flag, const char *text, struct log_rotation *ret);
+void config_apply_flags(struct config_reader *r);       /* those about the process; config_variable() covers the others */
+void config_find_token_users(struct config_reader *r, const struct hcl_node *root); /* sinks, cache and api_proxy */
 void config_check_process(struct config_reader *r);
 void config_read_secret(struct config_reader *r, const struct hcl_node *value, void *config);
 void config_read_certificate(struct config_reader *r, const struct hcl_node *value, void *config);
@@ -148,6 +164,7 @@ void config_check_vault(struct config_reader *r);       /* the vault block with 
 void config_check(struct config_reader *r);             /* what only shows when all is read */
 char *config_default_state_dir(const struct config_reader *r); /* new: before it is made specific to the configuration */
 void config_choose_state_dir(struct config_reader *r);  /* if the configuration names none */
+void config_drop_shared_state_dir(struct config_reader *r); /* once the outputs have claimed their paths */
 void config_check_state_dir(struct config_reader *r);   /* would a start find or make it? */
 
 /* --- config_hook.c: for each block that may have hooks; hooks: a struct config_hooks --- */

@@ -12,8 +12,9 @@
 #include "common/fs/fs.h"
 #include "common/mem.h"
 
-#define UNIT_CONFIG     "/etc/leasekeeper/agent.hcl"
-#define SERVICE_ACCOUNT "/var/run/secrets/kubernetes.io"
+#define UNIT_CONFIG      "/etc/leasekeeper/agent.hcl"
+#define SERVICE_ACCOUNT  "/var/run/secrets/kubernetes.io"
+#define INJECTOR_SECRETS "/vault/secrets"
 
 /* Is it on memory, and may we write there? */
 static bool is_ours(const char *dir)
@@ -41,7 +42,7 @@ char *config_default_state_dir(const struct config_reader *r)
         return mem_strdup("/run/leasekeeper/state");
 }
 
-static bool is_in_pod(void)
+bool config_is_in_pod(void)
 {
         const char *host = getenv("KUBERNETES_SERVICE_HOST");
 
@@ -62,6 +63,46 @@ static char *absolute_paths(const struct config_reader *r)
         return buf_take(&all);
 }
 
+static bool is_at_or_below(const char *path, const char *dir)
+{
+        return strcmp(path, dir) == 0 || config_lies_in(path, dir);
+}
+
+static bool is_private_volume(const char *dir)
+{
+        cleanup_free char *real = realpath(dir, NULL);
+
+        return real && is_ours(real) && !is_at_or_below(real, "/dev/shm") && !is_at_or_below(real, INJECTOR_SECRETS);
+}
+
+/*
+ * Returns a new path in a volume that the application does not mount, or NULL. The persistent cache is shared by the injector's
+ * init container and its sidecar, which so adopts the leases. The home directory, known by the sink in it, belongs to one
+ * container; only the injector, which sets VAULT_CONFIG, is known to keep it from the application.
+ */
+static char *state_dir_in_pod(struct config_reader *r)
+{
+        const char *socket_path = r->config->process.revoke_socket;
+        cleanup_free char *home = socket_path && getenv("VAULT_CONFIG") ? config_folder_of(socket_path) : NULL;
+
+        if (r->persist_dir && is_private_volume(r->persist_dir))
+                return mem_printf("%s/leasekeeper", r->persist_dir);
+        if (r->persist_dir)
+                config_warn_at(r, r->top,
+                               "the persistent cache %.200s cannot hold the token and leases, so they are not handed "
+                               "over; make it a memory-backed emptyDir that only the agent's containers mount",
+                               r->persist_dir);
+        return home && is_private_volume(home) ? mem_printf("%s/.leasekeeper", home) : NULL;
+}
+
+/* Vault Agent needs no state, so in compatibility mode the lack of a tmpfs must not prevent the start. */
+static bool can_hold_state(const char *dir)
+{
+        cleanup_free char *above = config_folder_of(dir);
+
+        return is_ours(above);
+}
+
 /*
  * Each configuration has a directory of its own; that of the packaged unit keeps the plain name. In a pod, /dev/shm is
  * shared by all containers and any other tmpfs may be a shared volume, so nothing is saved unless a directory is named.
@@ -74,12 +115,22 @@ void config_choose_state_dir(struct config_reader *r)
         struct config *c = r->config;
         char hex[DIGEST_HEX_LEN + 1];
 
-        if (r->depth == CONFIG_FULL && is_in_pod() && !(runtime && runtime[0] == '/')) {
+        if (r->depth == CONFIG_FULL && config_is_in_pod() && !(runtime && runtime[0] == '/')) {
                 c->old_state_dir = shared;
+                c->state_dir = r->compat ? state_dir_in_pod(r) : NULL;
+                r->is_state_in_volume = c->state_dir != NULL;
+                if (!c->state_dir)
+                        config_warn_at(
+                                r, r->top,
+                                "state_dir is not set in a Kubernetes pod, so nothing is saved and each restart logs "
+                                "in "
+                                "again, which fails if the credential file was removed after reading; set it to a "
+                                "memory-backed emptyDir that only this container mounts");
+        } else if (r->depth == CONFIG_FULL && r->compat && !can_hold_state(shared)) {
+                mem_free(shared);
                 config_warn_at(r, r->top,
-                               "state_dir is not set in a Kubernetes pod, so nothing is saved and each restart logs in "
-                               "again, which fails if the credential file was removed after reading; set it to a "
-                               "memory-backed emptyDir that only this container mounts");
+                               "there is no writable tmpfs for the state, so nothing is saved and each restart logs in "
+                               "again; set state_dir to a directory on a tmpfs");
         } else if (r->depth == CONFIG_SYNTAX || strcmp(paths, UNIT_CONFIG) == 0) {
                 c->state_dir = shared;
         } else {
@@ -136,6 +187,35 @@ static void check_on_machine(struct config_reader *r, const char *where)
                                dir, (unsigned)st.st_uid);
 }
 
+/* A volume that receives a template's file is shared with the application, whatever it is called. */
+static bool has_output_in(const struct config_reader *r, const char *dir)
+{
+        const struct config_process *p = &r->config->process;
+
+        for (size_t i = 0; i < r->claims_len; i++) {
+                const struct config_claim *claim = &r->claims[i];
+
+                if (claim->kind != CLAIM_INPUT && claim->path != p->pid_file && claim->path != p->log_file &&
+                    config_lies_in(claim->path, dir))
+                        return true;
+        }
+        return false;
+}
+
+void config_drop_shared_state_dir(struct config_reader *r)
+{
+        struct config *c = r->config;
+        cleanup_free char *volume = r->is_state_in_volume ? config_folder_of(c->state_dir) : NULL;
+
+        if (!volume || !has_output_in(r, volume))
+                return;
+        config_warn_at(r, r->top,
+                       "%.200s also holds files for the application, so the token and leases are not saved there; set "
+                       "state_dir to a memory-backed emptyDir that only the agent mounts",
+                       volume);
+        c->state_dir = mem_free(c->state_dir);
+}
+
 void config_check_state_dir(struct config_reader *r)
 {
         const char *where = r->state_dir_where ? r->state_dir_where : r->top;
@@ -144,7 +224,7 @@ void config_check_state_dir(struct config_reader *r)
         if (!dir || !config_check_path(r, where, "state_dir", dir) || r->depth != CONFIG_FULL)
                 return;
         check_on_machine(r, where);
-        if (is_in_pod() && config_lies_in(dir, "/dev/shm"))
+        if (config_is_in_pod() && config_lies_in(dir, "/dev/shm"))
                 config_warn_at(r, where,
                                "state_dir %.200s is shared by all containers of the pod, which could read the Vault "
                                "token; use a memory-backed emptyDir that only this container mounts",

@@ -103,6 +103,12 @@ void config_read_vault(struct config_reader *r, const struct hcl_node *value, vo
                 config_error(r, value, "\"vault\" appears twice; keep one block");
 }
 
+/* source is the name of a flag or variable. */
+static const char *where_of(const char *source)
+{
+        return *source == '-' ? CONFIG_COMMAND_LINE : CONFIG_ENVIRONMENT;
+}
+
 static void apply_text(struct config_reader *r, const char *name, const char *key, char **field)
 {
         const char *full, *value = config_variable(name, &full);
@@ -110,10 +116,10 @@ static void apply_text(struct config_reader *r, const char *name, const char *ke
         if (!value)
                 return;
         if (!parse_is_utf8(value, strlen(value))) {
-                config_error_at(r, CONFIG_ENVIRONMENT, "%s is not UTF-8 text; correct it", full);
+                config_error_at(r, where_of(full), "%s is not UTF-8 text; correct it", full);
                 return;
         }
-        if (*field && strcmp(*field, value) != 0)
+        if (*field && strcmp(*field, value) != 0 && *full != '-')
                 config_warn_at(r, CONFIG_ENVIRONMENT,
                                "%s overrides vault.%s in the configuration file; unset it to use the file's value",
                                full, key);
@@ -152,7 +158,7 @@ static void warn_of_ignored(struct config_reader *r)
         static const char *const tokens[] = {"VAULT_TOKEN", "BAO_TOKEN"};
 
         for (size_t i = 0; i < array_len(proxies); i++)
-                if (getenv(proxies[i]) && !r->config->vault.proxy)
+                if (getenv(proxies[i]) && !r->config->vault.proxy && !r->compat)
                         config_warn_at(r, CONFIG_ENVIRONMENT, "%s is ignored; use VAULT_PROXY_ADDR to set a proxy",
                                        proxies[i]);
         for (size_t i = 0; i < array_len(tokens); i++)
@@ -181,6 +187,8 @@ void config_apply_environment(struct config_reader *r)
         apply_text(r, "TLS_SERVER_NAME", "tls_server_name", &v->tls_server_name);
         apply_text(r, "NAMESPACE", "namespace", &v->namespace_);
         apply_text(r, "PROXY_ADDR", "proxy", &v->proxy);
+        if (r->compat && !v->proxy)
+                apply_text(r, "HTTP_PROXY", "proxy", &v->proxy);
         value = config_variable("SKIP_VERIFY", &full);
         if (value && !config_parse_bool(value, &v->skip_verify))
                 config_error_at(r, CONFIG_ENVIRONMENT, "%s is neither true nor false; correct it", full);
@@ -225,7 +233,7 @@ static char *origin(struct config_reader *r, const char *key, const char *name)
         const char *full;
 
         if (config_variable(name, &full))
-                return mem_strdup(CONFIG_ENVIRONMENT);
+                return mem_strdup(where_of(full));
         return r->vault ? config_where(config_member(r->vault, key)) : mem_strdup(r->top);
 }
 
@@ -275,6 +283,11 @@ static void check_trust(struct config_reader *r)
         trust = http_trust_new(&all);
         if (http_trust_load(trust))
                 config_error_at(r, where, "%s; correct vault.ca_path", http_trust_error(trust));
+        else if (http_trust_is_unlistable(v->ca_path))
+                config_warn_at(r, where,
+                               "CA directory %.200s cannot be listed, so only certificates with `openssl rehash` names "
+                               "are found; make it readable",
+                               v->ca_path);
         else if (http_trust_warning(trust))
                 config_warn_at(r, where, "skipping %s", http_trust_warning(trust));
         http_trust_free(trust);
@@ -340,6 +353,23 @@ static void check_addresses(struct config_reader *r)
         *all = mem_strdup(buf_text(&clean));
 }
 
+/* There is one proxy for all nodes, so the first address selects it. */
+static void choose_proxy(struct config_reader *r)
+{
+        struct config_vault *v = &r->config->vault;
+        cleanup_free char *addresses = mem_strdup(v->address);
+        char *rest = addresses;
+        const char *proxy = config_environment_proxy(strsep(&rest, ","));
+
+        v->proxy = mem_strdup(proxy);
+        for (const char *address = strsep(&rest, ","); address; address = strsep(&rest, ","))
+                if (config_environment_proxy(address) != proxy)
+                        config_error_at(r, CONFIG_ENVIRONMENT,
+                                        "the proxy variables treat %.200s differently from the first Vault address; "
+                                        "list all or none of the addresses in NO_PROXY",
+                                        address);
+}
+
 /**
  * config_check_vault() - checks how Vault is reached
  * @r: the configuration, read, with the environment applied; collects findings
@@ -352,6 +382,8 @@ void config_check_vault(struct config_reader *r)
                 origin(r, v->client_cert ? "client_cert" : "client_key", v->client_cert ? "CLIENT_CERT" : "CLIENT_KEY");
 
         check_addresses(r);
+        if (r->compat && !v->proxy)
+                choose_proxy(r);
         if (v->skip_verify)
                 config_warn_at(r, verify_where,
                                "tls_skip_verify lets anyone on the network path impersonate Vault; set ca_cert to "

@@ -29,6 +29,7 @@ struct parser {
         struct hcl_lexer lx;
         struct hcl_file *tree; /* borrowed */
         unsigned depth, hints;
+        bool allows_trailing_comma;
         char *error; /* new; the first one */
 };
 
@@ -177,7 +178,7 @@ static int parse_list(struct parser *p, struct hcl_node *node)
                 if (!at_sign(p, ','))
                         return expected(p, "\",\" or \"]\"");
                 r = next(p);
-                if (r == 0 && p->lx.is_json && at_sign(p, ']'))
+                if (r == 0 && p->lx.is_json && !p->allows_trailing_comma && at_sign(p, ']'))
                         return fail(p, p->lx.token_line, "JSON does not allow a comma before \"]\"; remove it");
         }
         p->depth--;
@@ -257,7 +258,7 @@ static int parse_members(struct parser *p, struct hcl_node *node, bool is_root)
                         r = next(p);
                         if (r < 0)
                                 return r;
-                        if (p->lx.is_json && at_sign(p, '}'))
+                        if (p->lx.is_json && !p->allows_trailing_comma && at_sign(p, '}'))
                                 return fail(p, p->lx.token_line, "JSON does not allow a comma before \"}\"; remove it");
                 } else if (p->lx.is_json && !at_sign(p, '}')) {
                         return expected(p, "\",\" or \"}\"");
@@ -339,6 +340,33 @@ static int check_text(struct parser *p, const char *text, size_t len)
         return 0;
 }
 
+static int parse(bool is_lenient, const char *name, const char *text, size_t len, struct hcl_file **ret_file,
+                 char **ret_error)
+{
+        struct hcl_file *f = mem_new(sizeof(*f));
+        struct parser p = {.allows_trailing_comma = is_lenient};
+        int r;
+
+        f->name = mem_strdup(name);
+        p.tree = f;
+        f->root = node_new(&p, 1, NULL);
+        r = check_text(&p, text, len);
+        if (r == 0) {
+                hcl_lexer_start(&p.lx, text, len);
+                r = parse_root(&p, f->root);
+                f->hidden_line = p.lx.hidden_line;
+                f->hidden_column = p.lx.hidden_column;
+                hcl_lexer_done(&p.lx);
+        }
+        if (r < 0) {
+                hcl_file_free(f);
+                *ret_error = p.error;
+                return r;
+        }
+        *ret_file = f;
+        return 0;
+}
+
 /**
  * hcl_parse() - reads one text into a tree
  * @name: the file's name, for messages; copied
@@ -352,26 +380,12 @@ static int check_text(struct parser *p, const char *text, size_t len)
  */
 int hcl_parse(const char *name, const char *text, size_t len, struct hcl_file **ret_file, char **ret_error)
 {
-        struct hcl_file *f = mem_new(sizeof(*f));
-        struct parser p = {0};
-        int r;
+        return parse(false, name, text, len, ret_file, ret_error);
+}
 
-        f->name = mem_strdup(name);
-        p.tree = f;
-        f->root = node_new(&p, 1, NULL);
-        r = check_text(&p, text, len);
-        if (r == 0) {
-                hcl_lexer_start(&p.lx, text, len);
-                r = parse_root(&p, f->root);
-                hcl_lexer_done(&p.lx);
-        }
-        if (r < 0) {
-                hcl_file_free(f);
-                *ret_error = p.error;
-                return r;
-        }
-        *ret_file = f;
-        return 0;
+int hcl_parse_lenient(const char *name, const char *text, size_t len, struct hcl_file **ret_file, char **ret_error)
+{
+        return parse(true, name, text, len, ret_file, ret_error);
 }
 
 /**

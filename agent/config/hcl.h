@@ -24,11 +24,14 @@ struct hcl_node {
 struct hcl_file {
         char *name;
         struct hcl_node *root; /* an object */
+        unsigned hidden_line, hidden_column; /* the first bare carriage return behind which a comment hides text; 0: none */
         struct hcl_chunk *chunks; /* where the tree lies */
 };
 
 /* 0, or -EBADMSG: ret_error (new) is "FILE:LINE: what is wrong; what to do". */
 int hcl_parse(const char *name, const char *text, size_t len, struct hcl_file **ret_file, char **ret_error);
+/* The same, but JSON may have a comma before "}" and "]", as in Vault Agent. */
+int hcl_parse_lenient(const char *name, const char *text, size_t len, struct hcl_file **ret_file, char **ret_error);
 struct hcl_file *hcl_file_free(struct hcl_file *f); /* takes NULL; returns NULL */
 const char *hcl_type_text(enum hcl_type type);      /* "a string", "a number" ... */
 

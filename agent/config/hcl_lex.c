@@ -85,13 +85,22 @@ void hcl_lexer_done(struct hcl_lexer *lx)
         buf_done(&lx->text);
 }
 
-/* Return false at a CR-only line end: the comment would silently swallow the lines after it. */
-static bool skip_line(struct hcl_lexer *lx)
+/* As in HCL 1, only a line feed ends a comment, although an editor may show what follows a carriage return as a new line. */
+static void skip_line(struct hcl_lexer *lx)
 {
-        for (; lx->pos < lx->end && *lx->pos != '\n'; lx->pos++)
-                if (*lx->pos == '\r' && blame(lx, lx->pos))
-                        return false;
-        return true;
+        const char *cr = NULL;
+
+        for (; lx->pos < lx->end && *lx->pos != '\n'; lx->pos++) {
+                if (*lx->pos == '\r') {
+                        cr = lx->pos;
+                } else if (cr && *lx->pos != ' ' && *lx->pos != '\t') {
+                        if (!lx->hidden_line && *lx->pos != '#' && !has(lx, "//")) {
+                                lx->hidden_line = lx->line;
+                                lx->hidden_column = lookalike_column(lx->start, cr);
+                        }
+                        cr = NULL;
+                }
+        }
 }
 
 static bool skip_block_comment(struct hcl_lexer *lx)
@@ -118,8 +127,7 @@ static bool skip_blank(struct hcl_lexer *lx)
                 } else if (*lx->pos == ' ' || *lx->pos == '\t' || *lx->pos == '\r') {
                         lx->pos++;
                 } else if (!lx->is_json && (*lx->pos == '#' || has(lx, "//"))) {
-                        if (!skip_line(lx))
-                                return false;
+                        skip_line(lx);
                 } else if (!lx->is_json && has(lx, "/*")) {
                         if (!skip_block_comment(lx))
                                 return false;

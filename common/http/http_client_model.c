@@ -251,7 +251,8 @@ static CURLcode set_trust(struct http_client_model *m, const struct http_client_
         if (code == CURLE_OK && (has_own || config->system_ca_file))
                 code = curl_easy_setopt(m->easy, CURLOPT_CAINFO, NULL);
         if (code == CURLE_OK && (has_own || config->system_ca_dirs))
-                code = curl_easy_setopt(m->easy, CURLOPT_CAPATH, NO_CA_DIRECTORY);
+                code = curl_easy_setopt(m->easy, CURLOPT_CAPATH,
+                                        http_trust_is_unlistable(config->ca_path) ? config->ca_path : NO_CA_DIRECTORY);
         if (code != CURLE_OK || !adds || config->skip_verify)
                 return code;
         code = curl_easy_setopt(m->easy, CURLOPT_SSL_CTX_FUNCTION, on_curl_tls);

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/buf.h"
 #include "common/http/http_client.h"
@@ -109,6 +110,13 @@ static void add_directory(struct sources *all, const char *label, const char *di
                         add_directory(all, label, path, SOURCE_OPTIONAL, depth + 1);
         }
         free((void *)entries);
+}
+
+bool http_trust_is_unlistable(const char *dir)
+{
+        struct stat st;
+
+        return dir && stat(dir, &st) == 0 && S_ISDIR(st.st_mode) && eaccess(dir, R_OK) < 0 && eaccess(dir, X_OK) == 0;
 }
 
 static void read_sources(const struct http_trust *t, struct sources *ret)
@@ -309,9 +317,9 @@ struct http_trust *http_trust_new(const struct http_client_config *config)
         struct http_trust *t = mem_new(sizeof(*t));
 
         t->file = mem_strdup(config->ca_cert);
-        t->dir = mem_strdup(config->ca_path);
+        t->dir = http_trust_is_unlistable(config->ca_path) ? NULL : mem_strdup(config->ca_path);
         t->pem = mem_strdup(config->ca_pem);
-        if (!t->file && !t->dir && !t->pem) {
+        if (!t->file && !config->ca_path && !t->pem) {
                 t->system_file = mem_strdup(config->system_ca_file);
                 t->system_dirs = mem_strdup(config->system_ca_dirs);
         }

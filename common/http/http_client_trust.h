@@ -2,6 +2,8 @@
 #ifndef COMMON_HTTP_CLIENT_TRUST_H
 #define COMMON_HTTP_CLIENT_TRUST_H
 
+#include <stdbool.h>
+
 struct http_client_config;
 struct http_trust;
 struct x509_store_st; /* X509_STORE */
@@ -9,6 +11,9 @@ struct x509_store_st; /* X509_STORE */
 /* New. Copies ca_cert, ca_path, ca_pem, system_ca_file and system_ca_dirs, and reads nothing yet. */
 struct http_trust *http_trust_new(const struct http_client_config *config);
 struct http_trust *http_trust_free(struct http_trust *t);
+
+/* A ca_path that can be searched but not listed, such as one with mode 0711, is left to libcurl, which opens files by hash name. */
+bool http_trust_is_unlistable(const char *dir);
 
 /* Reads the files, and parses them if they have changed. Returns NULL, or a borrowed message that names the file. */
 const char *http_trust_load(struct http_trust *t);

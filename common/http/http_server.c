@@ -329,6 +329,14 @@ void http_server_add_local_listener(struct http_server *s, int fd, const void *d
         l->data = data;
 }
 
+void http_server_add_unix_listener(struct http_server *s, int fd, const void *data)
+{
+        struct http_listener *l = add_listener(s, fd, NULL);
+
+        l->look_up = unixsock_peer;
+        l->data = data;
+}
+
 void http_server_add_tcp_listener(struct http_server *s, int fd, const void *data)
 {
         add_listener(s, fd, NULL)->data = data;

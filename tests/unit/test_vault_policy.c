@@ -26,7 +26,9 @@
 static char *policy_of(const char *method_name, struct config_secret *secrets, size_t len)
 {
         const struct config_method method = {.name = method_name};
-        struct config c = {.auth.method = &method, .secrets = secrets, .secrets_len = len};
+        struct config c = {.auth = {.method = &method, .mount_path = (char[]){"auth/any"}},
+                           .secrets = secrets,
+                           .secrets_len = len};
         char *text;
 
         config_parts_new(&c);

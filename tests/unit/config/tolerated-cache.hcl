@@ -1,5 +1,5 @@
-# expect warning 4: "cache" is ignored: the agent always serves its secrets from memory on its socket
-# expect warning 13: "api_proxy" is ignored: the socket serves only the configured secrets
+# expect warning 4: "cache" is ignored: no request is ever forwarded to Vault, so a program that relies on the proxy will fail
+# expect warning 13: "api_proxy" is ignored: no request is ever forwarded to Vault
 
 cache {
   use_auto_auth_token = "force"

@@ -1,5 +1,5 @@
 # bao agent: starts
-# leasekeeperd: refuses, no secret or certificate is configured
+# leasekeeperd: refuses, the only output is
 # MIGRATING.md: whose only output is a `sink`
 
 pid_file = "./agent.pid"

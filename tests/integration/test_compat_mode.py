@@ -1,0 +1,255 @@
+"""`vault agent`: the conventions of compatibility mode, and that they do not apply without the word."""
+
+import http.client
+import json
+import os
+import signal
+import socket
+import subprocess
+
+import pytest
+from compat_agent import TEMPLATE, CompatAgent
+from plain_agent import daemons, servers
+from vault import FakeVault
+
+POD = {"KUBERNETES_SERVICE_HOST": "127.0.0.1"}
+INJECTED = {**POD, "VAULT_CONFIG": "e30="}
+SINK = 'sink "file" { config = { path = "@/.vault-token" } }\n method "approle" {'
+
+
+@pytest.fixture
+def vault():
+    with FakeVault(tls=False) as fake:
+        yield fake
+
+
+@pytest.fixture
+def agent(scratch, vault):
+    agent = CompatAgent(scratch, vault.address).configure(TEMPLATE)
+    yield agent
+    agent.stop()
+
+
+def counts(vault):
+    return vault.model.counts["login"], vault.model.counts["mint"]
+
+
+def ask_port(port, method, path, headers=None):
+    return daemons.ask(http.client.HTTPConnection("127.0.0.1", port, timeout=30), method, path, headers=headers)
+
+
+def assert_only_compat_accepts(agent, warning=""):
+    result = agent.check()
+    assert result.returncode == 0 and warning in result.stdout, result.stdout
+    agent.words = []
+    assert agent.check().returncode == 1
+    agent.words = ["agent"]
+
+
+# --- the configuration ---
+
+
+def test_case_is_ignored(agent):
+    agent.configure(TEMPLATE + 'On_Hup = "RELOAD"\nListener { Type = "UNIX" Address = "@/agent.sock" Role = "Default" }')
+    for word in ("auto_auth", "method", "approle", "role_id_file_path", "template", "destination", "address"):
+        agent.edit(word, word.title())
+    assert_only_compat_accepts(agent, "Ignored: nothing")
+    agent.start()
+    assert agent.read("out").startswith("v-approle") and agent.ask("GET", "health").status == 200
+
+
+@pytest.mark.parametrize(("old", "new"), [
+    ("template {", 'ui = true\n template {'),
+    ("vault {", "vault {\n tls_disable = true"),
+    ('method "approle" {', 'method "approle" {\n comment = "x"'),
+    ("role_id_file_path", 'token_path = "/x"\n role_id_file_path'),
+    ("destination", 'note = "x"\n destination'),
+])
+def test_unknown_key_is_a_warning(agent, old, new):
+    assert_only_compat_accepts(agent.edit(old, new), "unknown key")
+
+
+@pytest.mark.parametrize(("old", "new", "advice"), [
+    ("vault {", 'vault {\n ca_crt = "/x"', "ca_cert"),
+    ("vault {", 'vault {\n CACert = "/x"', "ca_cert"),
+    ("vault {", 'vault {\n tls_ca_file = "/x"', "ca_cert"),
+    ("vault {", 'vault {\n tls_servername = "x"', "tls_server_name"),
+    ("vault {", 'vault {\n client_crt = "/x"', "client_cert"),
+    ("template {", 'secret "s" { path = "kv/s" allow { user = "root" unti = "a.service" } }\n template {', "unit"),
+    ("destination", 'on_change { command = ["true"] timeot = "1s" }\n destination', "timeout"),
+])
+def test_unknown_key_that_affects_security_is_an_error(agent, old, new, advice):
+    result = agent.edit(old, new).check()
+    assert result.returncode == 1 and f'did you mean "{advice}"?\n' in result.stdout, result.stdout
+
+
+def test_json_may_have_trailing_commas(agent):
+    agent.configure_as_injector(agent.dir).edit(', "role": "app", "token_path": "/none/token"', ",").edit("}]", "},]")
+    assert_only_compat_accepts(agent)
+
+
+def test_credential_file_may_appear_after_the_start(agent):
+    (agent.dir / "role-id").unlink()
+    assert_only_compat_accepts(agent, "the login waits for it")
+    agent.launch("-exit-after-auth").wait_log("next try in")
+    servers.write_private(agent.dir / "role-id", "role")
+    assert agent.wait() == 0 and agent.read("out")
+
+
+def test_sighup_reloads_without_rotating(agent, vault):
+    agent.start().edit("{{ (", "user={{ (")
+    before = agent.read("out")
+    agent.process.send(signal.SIGHUP)
+    agent.process.wait_for("the new file", lambda: agent.read("out").startswith("user="))
+    assert agent.stop() == 0
+    assert agent.read("out") == "user=" + before and counts(vault) == (1, 1)
+
+
+def test_proxy_variable_counts(agent, vault):
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        proxy.settimeout(30)
+        env = {"HTTPS_PROXY": f"127.0.0.1:{proxy.getsockname()[1]}", "NO_PROXY": "other.invalid"}
+        agent.edit(vault.address, "https://vault.invalid:8200").launch(env=env)
+        with proxy.accept()[0] as connection, connection.makefile() as request:
+            assert request.readline().startswith("CONNECT vault.invalid:8200 ")
+    assert "is ignored" not in agent.log()
+
+
+# --- sinks, proxies and listeners ---
+
+
+@pytest.mark.parametrize("words", [["agent"], []])
+@pytest.mark.parametrize(("output", "text"), [("a sink", ""), ("a proxy", 'api_proxy {}\nlistener "unix" { address = "@/s" }')])
+def test_file_with_only_a_sink_or_proxy_is_refused_for_that_reason(agent, words, output, text):
+    agent.configure(text).words = words
+    if not text:
+        agent.edit('method "approle" {', SINK)
+    result = agent.check()
+    assert result.returncode == 1 and f"the only output is {output}, but this agent never writes its token" in result.stdout
+
+
+def test_sink_and_proxy_beside_a_template_are_explained(agent, vault):
+    port = servers.free_port()
+    agent.configure(TEMPLATE + f'listener "tcp" {{ address = "127.0.0.1:{port}" tls_disable = true tls_cert_file = "/x" }}')
+    assert_only_compat_accepts(agent.edit('method "approle" {', SINK), "relies on it as a proxy will fail")
+    agent.start()
+    assert "reads it from the sink will fail" in agent.log() and not (agent.dir / ".vault-token").exists()
+    answer = ask_port(port, "GET", "/v1/kv/other")
+    assert answer.status == 403 and "never forwards a request" in answer.text
+    assert not vault.requests("kv/other")
+
+
+@pytest.mark.parametrize("keys", ['address = "0.0.0.0:%d" tls_disable = true', 'address = ":%d" tls_disable = true',
+                                  'address = "agent.invalid:%d" tls_disable = true',
+                                  'address = "127.0.0.1:%d" tls_cert_file = "/x" tls_key_file = "/y"'])
+def test_listener_that_cannot_be_served_stays_closed(agent, keys):
+    port = servers.free_port()
+    assert_only_compat_accepts(agent.configure(TEMPLATE + f'listener "tcp" {{ {keys % port} }}'), "stays closed")
+    assert agent.start().read("out")
+    with pytest.raises(ConnectionRefusedError):
+        ask_port(port, "GET", "/agent/v1/health")
+
+
+@pytest.mark.parametrize("words", [["agent"], []])
+def test_quit_works_only_on_the_listener_that_enables_it(agent, vault, words):
+    port, api = servers.free_port(), "agent_api { enable_quit = true }"
+    agent.configure(TEMPLATE + 'listener "unix" { address = "@/agent.sock" }\n'
+                    f'listener "tcp" {{ address = "127.0.0.1:{port}" require_request_header = true {api} }}').words = words
+    assert agent.start().ask("POST", "quit").status == 404
+    assert ask_port(port, "GET", "/agent/v1/quit").status == 405
+    assert ask_port(port, "POST", "/agent/v1/quit", {"Origin": "https://page.example"}).status == 403
+    assert ask_port(port, "POST", "/agent/v1/quit").status == 200
+    assert agent.wait() == 0 and len(vault.model.leases) == 1
+    agent.configure(TEMPLATE + f'listener "unix" {{ address = "@/agent.sock" {api} }}')
+    assert agent.start().ask("POST", "quit").status == 200
+    assert agent.wait() == 0
+
+
+# --- vault token revoke -self ---
+
+
+@pytest.mark.parametrize("env", [{}, POD])
+def test_token_revoke_makes_the_agent_revoke_and_exit(agent, vault, env):
+    agent.configure_as_injector(agent.dir, state_dir=str(agent.state)).start(env=env)
+    path = agent.dir / ".vault-token.sock"
+    assert path.stat().st_mode & 0o777 == 0o600
+    with socket.socket(socket.AF_UNIX) as silent:
+        silent.connect(str(path))
+        result = agent.command("token", "revoke", f"-address={vault.address}", "-ca-cert=/none", "-tls-skip-verify", "-self")
+    assert result.returncode == 0 and result.stdout.startswith("Success! "), result.stdout
+    assert not vault.model.tokens and not vault.model.leases
+    assert agent.wait() == 0
+    assert not path.exists() and os.listdir(agent.state) == ["lock"]
+
+
+def test_token_revoke_reports_a_failed_revocation(agent, vault):
+    agent.configure_as_injector(agent.dir, state_dir=str(agent.state)).start()
+    vault.down()
+    result = agent.command("token", "revoke", "-self")
+    assert result.returncode == 2 and "could not revoke everything" in result.stdout
+    assert (agent.state / "tokens.json").exists()
+
+
+def test_token_revoke_leaves_the_agent_alone_if_another_token_is_meant(agent, vault):
+    agent.configure_as_injector(agent.dir, state_dir=str(agent.state)).start()
+    for words, env, message in [(["-self"], {"VAULT_TOKEN": "hvs.mine"}, "VAULT_TOKEN is set"),
+                                (["-self"], {"HOME": str(agent.state)}, "cannot reach the agent"),
+                                (["hvs.mine"], {}, "only -self"), (["-self=false"], {}, "only -self")]:
+        result = agent.command("token", "revoke", *words, env=env)
+        assert result.returncode == 2 and message in result.stdout and "hvs." not in result.stdout
+    assert agent.process.running() and len(vault.model.tokens) == 1
+
+
+def test_other_vault_commands_are_refused(agent):
+    result = agent.command("kv", "get", "secret/app")
+    assert result.returncode == 2 and "only agent and token revoke -self" in result.stdout
+    assert agent.command("version").stdout.startswith("leasekeeperd ")
+
+
+# --- the state in a pod ---
+
+
+@pytest.fixture
+def volume(agent, tmp_path):
+    """The path at which the agent sees @/volume, a tmpfs directory, outside /dev/shm."""
+    (agent.dir / "volume").mkdir()
+    mount = ["unshare", "--mount", "sh", "-ec", 'mount --bind "$0" "$1"; shift; exec "$@"', f"{agent.dir}/volume", str(tmp_path)]
+    if subprocess.run([*mount, "true"], check=False, capture_output=True).returncode != 0:
+        pytest.skip("needs a mount namespace")
+    agent.prefix = mount + agent.prefix
+    return tmp_path
+
+
+def persist(path):
+    return {"use_auto_auth_token": "true", "persist": {"type": "kubernetes", "path": str(path)}}
+
+
+def saved_tokens(agent):
+    return [str(path.relative_to(agent.dir)) for path in agent.dir.rglob("tokens.json")]
+
+
+@pytest.mark.root
+def test_init_container_hands_over_through_the_persistent_cache(agent, vault, volume):
+    assert agent.configure_as_injector(agent.dir, cache=persist(volume), exit_after_auth=True).run(env=INJECTED) == 0
+    user = agent.read("out")
+    agent.config = agent.dir / "sidecar.json"
+    agent.configure_as_injector(agent.dir, cache=persist(volume)).start(env=INJECTED)
+    assert agent.read("out") == user and counts(vault) == (1, 1)
+    assert saved_tokens(agent) == ["volume/leasekeeper/tokens.json"]
+
+
+@pytest.mark.root
+def test_injected_sidecar_keeps_its_leases_in_its_home_across_a_restart(agent, vault, volume):
+    agent.configure_as_injector(volume).start(env=INJECTED).stop()
+    agent.start(env=INJECTED)
+    assert counts(vault) == (1, 1) and saved_tokens(agent) == ["volume/.leasekeeper/tokens.json"]
+
+
+@pytest.mark.root
+def test_state_is_never_saved_where_the_application_may_look(agent, volume):
+    shared = [{"destination": f"{volume}/files/out", "contents": "text"}]
+    for home, env, more in [(volume, POD, {}), (agent.dir, INJECTED, {"cache": persist(agent.dir)}),
+                            (agent.dir, INJECTED, {"cache": persist(volume), "template": shared}),
+                            (volume, INJECTED, {"template": shared})]:
+        assert agent.configure_as_injector(home, **more).run("-exit-after-auth", env=env) == 0
+        assert saved_tokens(agent) == [], json.dumps(more)

@@ -1,0 +1,149 @@
+"""Vault Agent's flags and keys that apply in both modes, the log's settings, and input that earlier releases accepted."""
+
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+
+import pytest
+from compat_agent import TEMPLATE, CompatAgent
+from vault import FakeVault
+
+SOCKET = 'listener "unix" { address = "@/agent.sock" }\n'
+
+
+@pytest.fixture
+def vault():
+    with FakeVault() as fake:
+        yield fake
+
+
+@pytest.fixture
+def agent(scratch, vault):
+    agent = CompatAgent(scratch, vault.address, ca_file=vault.ca_cert).configure(TEMPLATE)
+    agent.words = []
+    yield agent
+    agent.stop()
+
+
+def namespaces(vault, path):
+    return {request.headers.get("x-vault-namespace") for request in vault.requests(path)}
+
+
+def archives(agent):
+    return sorted(path for path in agent.dir.iterdir() if re.fullmatch(r"agent-\d{19}\.log", path.name))
+
+
+@pytest.mark.parametrize("words", [["-config", "agent.hcl"], ["--config=agent.hcl"], ["---config", "agent.hcl"],
+                                   ["-config", "--odd"], ["-config", "agent"], ["-log-level", "WARN", "--config", "policy"],
+                                   ["-config=agent.hcl", "--log-format=standard", "-exit-after-auth", "---check"]])
+def test_command_lines_of_earlier_releases_mean_the_same(agent, words):
+    for name in ("--odd", "agent", "policy"):
+        shutil.copy(agent.config, agent.dir / name)
+    result = agent.command(*words, "-check=syntax")
+    assert result.returncode == 0 and "Valid: " in result.stdout and "Not checked: users" in result.stdout, result.stdout
+
+
+def test_flag_overrides_variable_and_file(agent, vault):
+    agent.edit(vault.address, "https://file.invalid").edit(vault.ca_cert, "/none")
+    env = {"VAULT_ADDR": "https://variable.invalid", "VAULT_NAMESPACE": "variable"}
+    flags = [f"-address={vault.address}", "-ca-cert", vault.ca_cert, "-namespace=flag", "-tls-server-name=localhost"]
+    assert agent.run(*flags, "-exit-after-auth=true", env=env) == 0
+    assert namespaces(vault, "auth/*") == namespaces(vault, "database/*") == {"flag"}
+
+
+def test_false_flags_override_the_file(agent):
+    agent.configure(TEMPLATE + SOCKET + "exit_after_auth = true").edit("vault {", "vault {\n tls_skip_verify = true")
+    agent.launch("-exit-after-auth=false", "-tls-skip-verify=false").wait_log("ready: ")
+    assert agent.ask("POST", "reload").status == 200 and "impersonate" not in agent.log()
+
+
+@pytest.mark.parametrize("flags", [["-ca-cert=/none"], ["-ca-path=/none"], ["-address=nonsense"],
+                                   ["-client-cert=/none", "-client-key=/none"]])
+def test_error_in_a_flag_is_located_on_the_command_line(agent, flags):
+    result = agent.check(*flags)
+    assert result.returncode == 1 and "command line:1: " in result.stdout
+
+
+def test_login_namespace_may_differ(agent, vault):
+    agent.edit("vault {", 'vault {\n namespace = "org/team"').edit('"approle" {', '"approle" {\n namespace = "org"')
+    agent.edit("template {", 'on_stop = "revoke"\ntemplate {').start().stop()
+    assert namespaces(vault, "auth/*") == {"org"} and vault.requests("auth/token/revoke-self")
+    assert namespaces(vault, "database/*") == {"org/team"}
+    policy = agent.command("policy", "-config", str(agent.config)).stdout
+    assert 'path "team/database/creds/db"' in policy and 'path "auth/token/renew-self"' in policy
+
+
+def test_variable_overrides_the_login_namespace(agent, vault):
+    agent.edit('"approle" {', '"approle" {\n namespace = "org"')
+    assert agent.run("-exit-after-auth", env={"VAULT_NAMESPACE": "variable"}) == 0
+    assert namespaces(vault, "auth/*") == {"variable"} and "overrides the auth method's namespace" in agent.log()
+
+
+# --- the log ---
+
+
+def test_log_is_rotated_by_size_and_only_its_own_archives_are_deleted(agent):
+    (agent.dir / "agent-other.log").write_text("")
+    flags = [f"-log-file={agent.dir}/agent.log", "-log-rotate-bytes=1", "-log-rotate-max-files=2"]
+    assert agent.run(*flags, "-exit-after-auth") == 0
+    lines = agent.log().splitlines(keepends=True)
+    assert len(lines) > 3 and (agent.dir / "agent-other.log").exists()
+    assert [path.read_text() for path in [*archives(agent), agent.dir / "agent.log"]] == lines[-3:]
+
+
+def test_log_rotation_keys_apply_only_in_compatibility_mode(agent):
+    agent.configure(TEMPLATE + 'log_file = "@/agent.log"\nlog_rotate_duration = "1us"')
+    assert agent.run("-exit-after-auth") == 0 and not archives(agent)
+    first = agent.log()
+    agent.words = ["agent"]
+    assert agent.run("-exit-after-auth") == 0 and archives(agent)
+    assert "".join(path.read_text() for path in archives(agent)) + agent.read("agent.log") == first + agent.log()
+
+
+def test_reload_applies_log_settings(agent):
+    agent.configure(TEMPLATE + SOCKET + 'log_file = "@/first"').start()
+    agent.configure(TEMPLATE + SOCKET + 'log_file = "@/second"\nlog_format = "json"')
+    assert agent.ask("POST", "reload").status == 200
+    assert json.loads(agent.read("second").splitlines()[0])["message"] == "configuration reloaded"
+    agent.configure(TEMPLATE + SOCKET + 'log_file = "@/none/third"\nlog_level = "error"\npid_file = "@/pid"')
+    answer = agent.ask("POST", "reload").text
+    assert "log_file cannot be opened" in answer and "pid_file has changed" in answer
+    assert agent.read("second").count("configuration reloaded") == 1
+
+
+def test_log_flag_outlasts_a_reload_and_sighup_reopens_its_file(agent):
+    agent.words = ["agent"]
+    agent.launch(f"-log-file={agent.dir}/agent.log", "-log-level=info").wait_log("ready: ")
+    (agent.dir / "agent.log").rename(agent.dir / "moved")
+    agent.configure(TEMPLATE + 'log_level = "error"').process.send(signal.SIGHUP)
+    agent.process.wait_for("the new log file", lambda: "configuration reloaded" in agent.read("agent.log"))
+
+
+# --- accepted by 0.2.0 ---
+
+
+def test_ca_path_may_be_searchable_but_not_listable(agent, vault):
+    directory = agent.dir / "cas"
+    directory.mkdir()
+    shutil.copy(vault.ca_cert, directory / "ca.pem")
+    subprocess.run(["openssl", "rehash", directory], check=True)
+    directory.chmod(0o111)
+    if os.geteuid() == 0:
+        agent.prefix += ["--bounding-set=-dac_override,-dac_read_search"]
+    try:
+        assert agent.edit(f'ca_cert = "{vault.ca_cert}"', 'ca_path = "@/cas"').run("-exit-after-auth") == 0, agent.log()
+    finally:
+        directory.chmod(0o700)
+    assert "cannot be listed" in agent.log()
+
+
+@pytest.mark.parametrize(("comment", "hides"), [("# one\r# two\n", False), ("// one\r \n", False), ("# one\r\r\n", False),
+                                                ("# one\r", False), ('# one\rpid_file = "@/pid"\n', True),
+                                                ('# one\r# two\r  on_hup = "wrong"\r', True)])
+def test_comment_may_contain_a_bare_carriage_return(agent, comment, hides):
+    result = agent.configure(TEMPLATE + comment).check()
+    assert result.returncode == 0 and "pid_file" not in result.stdout, result.stdout
+    assert ("hides the text after it" in result.stdout) == hides
