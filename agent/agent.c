@@ -212,18 +212,6 @@ static void on_clock_step(void *arg)
 
 /* --- start and end --- */
 
-int agent_set_up_log(const struct config_process *process)
-{
-        int r;
-
-        log_setup("leasekeeperd", (enum log_level)process->log_level, process->log_json);
-        log_set_rotation(&process->log_rotation);
-        r = log_to_file(process->log_file);
-        if (r < 0)
-                log_error("opening log_file %s failed: %s", process->log_file, strerror(-r));
-        return r;
-}
-
 static int open_parts(struct agent *a)
 {
         bool confirms_saved = a->options.exit_after_auth || a->config->process.has_child;

@@ -6,7 +6,6 @@
 #include <stddef.h>
 
 struct config;
-struct config_process;
 struct runner;
 
 struct agent_options {
@@ -15,9 +14,6 @@ struct agent_options {
         bool exit_after_auth;
         struct runner *runner; /* stolen: runs programs */
 };
-
-/* Applies the log settings. Return: 0, or -errno if log_file cannot be opened, which is logged; the old file then stays in use. */
-int agent_set_up_log(const struct config_process *process);
 
 /* Steals config. Return: the process's exit code, once it was told to end. */
 int agent_run(const struct agent_options *options, struct config *config);

@@ -127,7 +127,7 @@ int agent_reload(struct agent *a, json_t **ret_body)
         *ret_body = what_waits_for_a_restart(a, next);
         json_decref(a->reload.restart_due);
         a->reload.restart_due = json_incref(json_object_get(*ret_body, "warnings"));
-        if (agent_set_up_log(&next->process) < 0)
+        if (config_set_up_log(&next->process) < 0)
                 json_array_append_new(a->reload.restart_due,
                                       json_string("log_file cannot be opened; the log goes where it went before"));
         apply(a, next);

@@ -123,7 +123,7 @@ static int start(const struct command_line *cl, struct runner *runner)
         struct config *config = config_load(cl->paths, cl->paths_len, CONFIG_FULL, &findings);
         cleanup_free char *pid_file = NULL;
         int code = findings.in_template ? 2 : 1;
-        bool ready = config && agent_set_up_log(&config->process) == 0 && has_random_numbers();
+        bool ready = config && config_set_up_log(&config->process) == 0 && has_random_numbers();
 
         config_findings_log(&findings);
         config_findings_done(&findings);

@@ -58,11 +58,11 @@ static const char *find_stranger(const struct http_request *req)
         return host && socket_port_is_local(host) ? NULL : "a Host header that is not a loopback name or address";
 }
 
-/* Vault Agent does not require the header for its own endpoints either. */
-static bool is_exempt(const struct http_request *req)
+static bool is_for_probes(const struct http_request *req)
 {
         const char *path = http_request_path(req);
 
+        /* Vault Agent does not require the header for quit either. */
         return strcmp(path, "/agent/v1/health") == 0 || strcmp(path, "/agent/v1/metrics") == 0 ||
                strcmp(path, "/agent/v1/quit") == 0;
 }
@@ -76,7 +76,7 @@ bool socket_port_admits(const struct socket_port *port, const struct socket_call
                                    stranger);
                 return false;
         }
-        if (port->wants_header && !is_exempt(call->req) && (!header || strcmp(header, "true") != 0)) {
+        if (port->wants_header && !is_for_probes(call->req) && (!header || strcmp(header, "true") != 0)) {
                 socket_reply_error(call, 412, "missing 'X-Vault-Request' header");
                 return false;
         }

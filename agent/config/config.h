@@ -149,6 +149,8 @@ void config_findings_log(const struct config_findings *f);
 char *config_findings_summary(const struct config_findings *f); /* new: one line: what was checked, the result, and what is ignored */
 void config_findings_done(struct config_findings *f);
 
+/* Applies the log settings. Return: 0, or -errno if log_file cannot be opened, which is logged; the old file then stays in use. */
+int config_set_up_log(const struct config_process *process);
 bool config_is_in_pod(void); /* of Kubernetes */
 
 /* Address, namespace, method and mount, as one line: a state of another one is not ours. */

@@ -133,3 +133,15 @@ void config_check_process(struct config_reader *r)
         check_file(r, &p->pid_file, "pid_file");
         check_file(r, &p->log_file, "log_file");
 }
+
+int config_set_up_log(const struct config_process *process)
+{
+        int r;
+
+        log_setup("leasekeeperd", (enum log_level)process->log_level, process->log_json);
+        log_set_rotation(&process->log_rotation);
+        r = log_to_file(process->log_file);
+        if (r < 0)
+                log_error("opening log_file %s failed: %s", process->log_file, strerror(-r));
+        return r;
+}
