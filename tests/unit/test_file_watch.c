@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -201,6 +202,82 @@ static void folder_that_is_not_there_at_first_is_looked_for(void **state)
         assert_int_equal(told_within(s, 2 * USEC_PER_SEC), 1);
 }
 
+/* Runs a shell script in the test's directory. */
+static void shell(const struct scene *s, const char *script)
+{
+        pid_t pid = fork();
+        int status;
+
+        if (pid == 0) {
+                if (chdir(s->dir) == 0)
+                        execl("/bin/sh", "sh", "-ec", script, NULL);
+                _exit(127);
+        }
+        assert_int_equal(waitpid(pid, &status, 0), pid);
+        assert_int_equal(status, 0);
+}
+
+static void watch_again(struct scene *s)
+{
+        file_watch_free(s->watch);
+        s->watch = file_watch_new(s->loop, (const char *const[]){s->path, NULL}, on_change, s);
+}
+
+static void changes_along_the_path_are_noticed(void **state)
+{
+        static const char *const cases[][4] = {
+                /* The starting point, then changes that must each be noticed. */
+                {"echo 1 >secret-id", "rm secret-id", "echo 2 >secret-id", "mv secret-id away"},
+                {"mkdir a; echo 1 >a/f; ln -s a/f secret-id", "echo 2 >a/f", "echo 3 >a/g; mv a/g a/f", "rm a/f"},
+                {"mkdir a b; touch a/f b/f; ln -s a/f secret-id", "ln -sf \"$PWD/b/f\" secret-id", "echo 2 >b/f"},
+                {"mkdir -p a/x b/x; touch a/x/f b/x/f; ln -s a current; ln -s current/x/f secret-id",
+                 "ln -s b new; mv -T new current", "echo 2 >b/x/f"},
+                {"mkdir -p v/..1/d v/..2/d; touch v/..1/d/f v/..2/d/f; ln -s ..1 v/..data; ln -s ..data/d v/d; "
+                 "ln -s v/d/f secret-id",
+                 "ln -s ..2 v/..tmp; mv -T v/..tmp v/..data", "ln -s ..1 v/..tmp; mv -T v/..tmp v/..data"},
+                {"mkdir -p a/x b/x; touch a/x/f b/x/f; ln -s a/x/f secret-id", "mv a old; mv b a", "echo 2 >a/x/f"},
+                {"mkdir a; echo 1 >a/f; ln a/f secret-id", "echo 2 >a/f"},
+                {"ln -s secret-id secret-id", "rm secret-id; echo 1 >secret-id"},
+        };
+        struct scene *s = *state;
+
+        for (size_t i = 0; i < array_len(cases); i++) {
+                shell(s, cases[i][0]);
+                watch_again(s);
+                for (size_t k = 1; k < 4 && cases[i][k]; k++) {
+                        shell(s, cases[i][k]);
+                        if (told_within(s, 10 * USEC_PER_SEC) != 1)
+                                fail_msg("not noticed: %s (after: %s)", cases[i][k], cases[i][0]);
+                }
+                shell(s, "rm -rf ./*");
+        }
+}
+
+static void writer_that_keeps_the_file_open_is_noticed(void **state)
+{
+        struct scene *s = *state;
+        FILE *f = fopen(s->path, "w");
+
+        assert_non_null(f);
+        watch_again(s);
+        assert_true(fputs("content", f) >= 0 && fflush(f) == 0);
+        assert_int_equal(told_within(s, 10 * USEC_PER_SEC), 1);
+        fclose(f);
+}
+
+static void former_target_of_a_link_is_ignored(void **state)
+{
+        struct scene *s = *state;
+
+        shell(s, "touch a b; ln -s a secret-id");
+        watch_again(s);
+        shell(s, "ln -sf b secret-id");
+        assert_int_equal(told_within(s, 10 * USEC_PER_SEC), 1);
+        shell(s, "echo 2 >a; rm a");
+        assert_int_equal(told_within(s, USEC_PER_SEC / 3), 0);
+        shell(s, "rm b");
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -212,6 +289,9 @@ int main(void)
                 cmocka_unit_test_setup_teardown(folder_that_comes_back_is_watched_again, setup, teardown),
                 cmocka_unit_test_setup_teardown(folder_in_the_place_of_one_moved_away_is_watched, setup, teardown),
                 cmocka_unit_test_setup_teardown(folder_that_is_not_there_at_first_is_looked_for, setup, teardown),
+                cmocka_unit_test_setup_teardown(changes_along_the_path_are_noticed, setup, teardown),
+                cmocka_unit_test_setup_teardown(writer_that_keeps_the_file_open_is_noticed, setup, teardown),
+                cmocka_unit_test_setup_teardown(former_target_of_a_link_is_ignored, setup, teardown),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
