@@ -14,7 +14,8 @@
 #include "common/parse.h"
 #include "common/secret.h"
 
-#define DEFAULT_MODE 0644
+#define DEFAULT_MODE       0644
+#define CPU_LIMIT_MAX_USEC (20 * USEC_PER_SEC) /* below the watchdog timeout of the systemd unit */
 
 /* --- the text --- */
 
@@ -104,6 +105,11 @@ static void parse(struct config_reader *r, struct render_config *c)
         template_findings_done(&findings);
         if (t)
                 check_calls(r, c, t);
+        if (t && template_wrong_encoding(t))
+                config_warn_at(
+                        r, c->where,
+                        "template: %.200s is encoded as %s, so it is copied without being rendered; save it as UTF-8",
+                        c->name, template_wrong_encoding(t));
         template_free(t);
 }
 
@@ -124,10 +130,11 @@ bool render_check_limits(const struct config *config, struct config_findings *fi
         for (size_t i = 0; i < all->len; i++) {
                 struct template_findings none = {0};
                 struct template *t = all->items[i].text ? render_parse(&all->items[i], &none) : NULL;
+                const struct template_options options = {.cpu_limit_msec = all->items[i].cpu_limit_msec};
                 cleanup_secret struct secret *output = NULL;
                 char *error = NULL;
 
-                if (t && template_execute(t, &world, NULL, &output, &error) == -EMSGSIZE) {
+                if (t && template_execute(t, &world, &options, &output, &error) == -EMSGSIZE) {
                         config_error_line(&reader, mem_strdup(error));
                         fits = false;
                 }
@@ -262,12 +269,28 @@ static void check_one(struct config_reader *r, struct render_config *c)
         parse(r, c);
 }
 
+static void apply_template_config(struct config_reader *r, const struct renders_config *all)
+{
+        if (all->len > 0 && all->cpu_limit_usec > CPU_LIMIT_MAX_USEC)
+                config_error_at(r, all->items[0].where,
+                                "template: cpu_limit in template_config may be at most 20s, because the agent does "
+                                "nothing else while it executes a template");
+        for (size_t i = 0; i < all->len; i++) {
+                struct render_config *c = &all->items[i];
+
+                c->cpu_limit_msec = (uint32_t)((all->cpu_limit_usec + USEC_PER_MSEC - 1) / USEC_PER_MSEC);
+                if (c->renew_at == 0)
+                        c->renew_at = all->renew_at;
+        }
+}
+
 void render_config_check(struct config_reader *r, struct renders_config *all)
 {
         if (all->len > 0) /* it grew by doubling */
                 all->items = mem_resize(all->items, all->len, sizeof(*all->items));
         for (size_t i = 0; i < all->len; i++)
                 check_one(r, &all->items[i]);
+        apply_template_config(r, all);
         claim(r, all);
         if (r->depth == CONFIG_FULL)
                 render_warnings(all, on_warning, r);

@@ -3,7 +3,8 @@
 #include <errno.h>
 #include <ifaddrs.h>
 #include <net/if.h>
-#include <regex.h>
+#define PCRE2_CODE_UNIT_WIDTH 8
+#include <pcre2.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -94,39 +95,71 @@ static bool is_better(const struct found *a, const struct found *b)
         return a->bits < b->bits;
 }
 
-int template_address(void *context, const char *function, const char *argument, char *ret_text, size_t text_cap)
+/* The DFA matcher does not backtrack, so a short name is matched quickly by any pattern. Return: 1, 0 or -E2BIG. */
+static int match_name(const pcre2_code *pattern, const char *name)
 {
-        bool by_name = strcmp(function, "GetInterfaceIP") == 0, private = strcmp(function, "GetPrivateIP") == 0;
-        struct found best = {.text = ""};
+        pcre2_match_data *data = pcre2_match_data_create(1, NULL);
+        int workspace[4096], found;
+
+        if (!data)
+                mem_exhausted();
+        found = pcre2_dfa_match(pattern, (PCRE2_SPTR)name, strlen(name), 0, PCRE2_DFA_SHORTEST, data, NULL, workspace,
+                                array_len(workspace));
+        pcre2_match_data_free(data);
+        if (found == PCRE2_ERROR_NOMATCH)
+                return 0;
+        return found < 0 ? -E2BIG : 1;
+}
+
+/* pattern: of the interface's name; NULL: any interface with a private or public address. */
+static int find_best(const pcre2_code *pattern, bool private, struct found *best)
+{
         char default_name[IF_NAMESIZE];
         struct ifaddrs *all;
-        regex_t name;
+        int r = 0;
 
-        (void)context;
-        if ((!by_name && !private && strcmp(function, "GetPublicIP") != 0) || by_name != (argument[0] != '\0') ||
-            regcomp(&name, argument, REG_EXTENDED | REG_NOSUB) != 0)
-                return -EINVAL;
         find_default(default_name);
         if (getifaddrs(&all) < 0)
-                all = NULL;
-        for (const struct ifaddrs *a = all; a; a = a->ifa_next) {
+                return -errno;
+        for (const struct ifaddrs *a = all; a && r >= 0; a = a->ifa_next) {
                 struct found one;
 
                 if (!a->ifa_addr || (a->ifa_addr->sa_family != AF_INET && a->ifa_addr->sa_family != AF_INET6) ||
                     is_in(a->ifa_addr, local, array_len(local)))
                         continue;
-                if (by_name ? regexec(&name, a->ifa_name, 0, NULL, 0) != 0
-                            : !(a->ifa_flags & IFF_UP) || is_in(a->ifa_addr, special, array_len(special)) != private)
+                r = pattern ? match_name(pattern, a->ifa_name)
+                            : (a->ifa_flags & IFF_UP) && is_in(a->ifa_addr, special, array_len(special)) == private;
+                if (r <= 0)
                         continue;
-                one = (struct found){.is_default = !by_name && strcmp(a->ifa_name, default_name) == 0,
+                one = (struct found){.is_default = !pattern && strcmp(a->ifa_name, default_name) == 0,
                                      .is_ipv4 = a->ifa_addr->sa_family == AF_INET,
                                      .bits = network_bits(a)};
                 inet_ntop(a->ifa_addr->sa_family, bytes_of(a->ifa_addr), one.text, sizeof(one.text));
-                if (is_better(&one, &best))
-                        best = one;
+                if (is_better(&one, best))
+                        *best = one;
         }
-        if (all)
-                freeifaddrs(all);
-        regfree(&name);
+        freeifaddrs(all);
+        return r;
+}
+
+int template_address(void *context, const char *function, const char *argument, char *ret_text, size_t text_cap)
+{
+        bool by_name = strcmp(function, "GetInterfaceIP") == 0, private = strcmp(function, "GetPrivateIP") == 0;
+        struct found best = {.text = ""};
+        pcre2_code *pattern = NULL;
+        PCRE2_SIZE offset;
+        int r = 0;
+
+        (void)context;
+        if ((!by_name && !private && strcmp(function, "GetPublicIP") != 0) || by_name != (argument[0] != '\0'))
+                return -EINVAL;
+        if (by_name)
+                pattern = pcre2_compile((PCRE2_SPTR)argument, PCRE2_ZERO_TERMINATED, 0, &r, &offset, NULL);
+        if (by_name && !pattern)
+                return r == PCRE2_ERROR_PATTERN_TOO_LARGE ? -E2BIG : -EBADMSG;
+        r = find_best(pattern, private, &best);
+        pcre2_code_free(pattern);
+        if (r < 0)
+                return r;
         return snprintf(ret_text, text_cap, "%s", best.text) < (int)text_cap ? 0 : -EMSGSIZE;
 }

@@ -196,6 +196,7 @@ static struct value fit(struct run *r, const struct function *f, char type, stru
                 const char *text;
         } wanted[] = {{'s', VALUE_STRING, "a string"},
                       {'i', VALUE_INT, "an integer (int)"},
+                      {'b', VALUE_BOOL, "true or false"},
                       {'m', VALUE_MAP, "a map"},
                       {'l', VALUE_STRINGS, "a list of strings ([]string)"},
                       {'L', VALUE_LIST, "a list ([]interface {})"}};
@@ -203,7 +204,7 @@ static struct value fit(struct run *r, const struct function *f, char type, stru
 
         if (type == 'a' || type == 'v')
                 return v;
-        if (v.type == VALUE_NONE && type != 's' && type != 'i')
+        if (v.type == VALUE_NONE && type != 's' && type != 'i' && type != 'b')
                 return nothing_as(r, type);
         for (size_t i = 0; i < array_len(wanted); i++) {
                 if (wanted[i].letter != type || wanted[i].type == v.type)
@@ -427,6 +428,9 @@ static enum flow walk_range(struct run *r, struct value dot, const struct node *
         struct run_hold held;
 
         r->at = n->pipe;
+        if (v.type ==
+            VALUE_MAP) /* The body may add or remove keys, and Go visits those that were there at the start. */
+                v = value_copy_map(r, v);
         hold(r, &held, &v, 1);
         if (!walk_all(r, n, v) && n->otherwise)
                 flow = walk(r, dot, n->otherwise);

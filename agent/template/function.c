@@ -4,6 +4,7 @@
 #include <fnmatch.h>
 #include <string.h>
 
+#include "agent/template/sprig.h"
 #include "common/mem.h"
 #include "common/parse.h"
 
@@ -52,6 +53,8 @@ static const struct function functions[] = {
         {"split", "ss", function_split},
         {"splitToMap", "sss", function_split_to_map},
         {"join", "sl", function_join},
+        {"regexMatch", "ss", function_regex_match},
+        {"regexReplaceAll", "sss", function_regex_replace_all},
         {"executeTemplate", "sa*", function_execute_template},
         /* encodings */
         {"base64Encode", "s", function_base64_encode},
@@ -83,6 +86,7 @@ static const struct function functions[] = {
         {"loop", "a*", function_loop},
         {"explodeMap", "m", function_explode_map},
         {"mergeMap", "mm", function_merge_map},
+        {"mergeMapWithOverride", "mm", function_merge_map_with_override},
         {"scratch", "", function_scratch},
         /* numbers */
         {"add", "aa", function_add},
@@ -98,14 +102,11 @@ static const struct function functions[] = {
 static const struct {
         const char *name, *advice;
 } missing[] = {
-        {"mergeMapWithOverride", "write mergeMap with the two maps in the other order"},
         {"parseYAML", "keep the document as JSON and use parseJSON"},
-        {"regexMatch", "use contains, or eq beside trimPrefix or trimSuffix"},
-        {"regexReplaceAll", "use replaceAll, trimPrefix, trimSuffix or split"},
         {"plugin", "templates cannot run programs; write the program's input with writeToFile, and run it as the template's command"},
         {"call", "function values are not supported; call the function by name"},
         {"spew_*", "it is for debugging; use toJSONPretty"},
-        {"sprig_*", "use the function of the same purpose without the prefix: toUpper, trimSpace, base64Encode, toJSON ..."},
+        {"sprig_*", "TEMPLATES.md lists the supported Sprig functions"},
         {"nomad*", "Nomad is not supported; keep the value in a secret, or in the environment"},
         {"caLeaf", "Consul is not supported; use pkiCert"},
         {"caRoots", "Consul is not supported; use secret \"pki/cert/ca\""},
@@ -128,11 +129,16 @@ static const struct {
 };
 /* clang-format on */
 
+static const struct function_table own_functions = {functions, array_len(functions)};
+static const struct function_table *const tables[] = {&own_functions, &sprig_text_functions,
+                                                      &sprig_collection_functions};
+
 const struct function *function_find(struct text name)
 {
-        for (size_t i = 0; i < array_len(functions); i++)
-                if (text_is(name, functions[i].name))
-                        return &functions[i];
+        for (size_t t = 0; t < array_len(tables); t++)
+                for (size_t i = 0; i < tables[t]->len; i++)
+                        if (text_is(name, tables[t]->items[i].name))
+                                return &tables[t]->items[i];
         return NULL;
 }
 
@@ -147,18 +153,36 @@ static bool matches(struct text name, const char *pattern)
 
 size_t function_count(void)
 {
-        return array_len(functions);
+        size_t count = 0;
+
+        for (size_t t = 0; t < array_len(tables); t++)
+                count += tables[t]->len;
+        return count;
 }
 
 const struct function *function_at(size_t i)
 {
-        return &functions[i];
+        size_t t = 0;
+
+        while (t + 1 < array_len(tables) && i >= tables[t]->len)
+                i -= tables[t++]->len;
+        return &tables[t]->items[i];
 }
 
-/* As in Vault Agent, a glob leaves Go's built-in functions alone: "*" does not deny eq or printf. They precede "secret". */
+/* Go's built-in functions precede "secret". */
+static bool is_built_in(const struct function *f)
+{
+        const struct function *at = functions;
+
+        while (at != f && at->call != function_secret)
+                at++;
+        return at->call != function_secret;
+}
+
+/* As in Vault Agent, a glob leaves Go's built-in functions alone: "*" does not deny eq or printf. */
 bool function_is_denied_by(const struct function *f, const char *entry)
 {
-        return strcmp(entry, f->name) == 0 || (fnmatch(entry, f->name, 0) == 0 && f >= function_find(TEXT("secret")));
+        return strcmp(entry, f->name) == 0 || (fnmatch(entry, f->name, 0) == 0 && !is_built_in(f));
 }
 
 bool function_matches_unsupported(const char *entry)

@@ -6,13 +6,18 @@
 #include "agent/template/value.h"
 
 /*
- * parameters: one letter each, as Go would type them: s string, i int, a anything, l []string, L []interface{}, m map of anything,
+ * parameters: one letter each, as Go would type them: s string, i int, b bool, a anything, l []string, L []interface{}, m map of anything,
  * v a value as it is (of Go's own functions; nothing counts as nothing). A star behind the last: any number of those, or none.
  * A caller finds args checked against it.
  */
 struct function {
         const char *name, *parameters;
         struct value (*call)(struct run *r, struct value *args, size_t len);
+};
+
+struct function_table {
+        const struct function *items;
+        size_t len;
 };
 
 const struct function *function_find(struct text name); /* NULL: there is none */
@@ -58,6 +63,14 @@ FUNCTION(function_indent);
 FUNCTION(function_split);
 FUNCTION(function_split_to_map);
 FUNCTION(function_join);
+struct value function_split_exactly(struct run *r, struct text t, struct text separator); /* `split` without its trimming */
+
+FUNCTION(function_regex_match);
+FUNCTION(function_regex_replace_all);
+FUNCTION(function_sprig_regex_replace_all);
+FUNCTION(function_sprig_regex_replace_all_literal);
+FUNCTION(function_sprig_regex_find);
+FUNCTION(function_sprig_regex_find_all);
 
 FUNCTION(function_base64_encode);
 FUNCTION(function_base64_decode);
@@ -88,6 +101,7 @@ FUNCTION(function_in_list);
 FUNCTION(function_loop);
 FUNCTION(function_explode_map);
 FUNCTION(function_merge_map);
+FUNCTION(function_merge_map_with_override);
 FUNCTION(function_scratch);
 
 FUNCTION(function_add);

@@ -149,31 +149,40 @@ struct value function_explode_map(struct run *r, struct value *a, size_t len)
         return made;
 }
 
-/* Of the first map all stays that is not empty. */
-static void merge(struct run *r, struct value_map *into, const struct value_map *from, unsigned depth)
+/* Without `overrides`, what is not empty in the first map stays. Maps under the same key are merged in turn. */
+static void merge(struct run *r, struct value_map *into, const struct value_map *from, bool overrides, unsigned depth)
 {
         if (depth > RUN_NESTING_MAX)
                 run_fail_bound(r, "the value is nested deeper than %d", RUN_NESTING_MAX);
-        for (size_t i = 0; i < from->len; i++) {
+        for (size_t i = 0; into != from && i < from->len; i++) {
                 const struct value *had = value_find(into, from->entries[i].key), *v = &from->entries[i].value;
 
                 run_step(r, 1);
-                if (v->type == VALUE_NONE || v->type == VALUE_NIL)
+                if (value_is_missing(*v) && !overrides)
                         continue;
-                if (!had || !value_truth(*had))
+                if (had && had->type == VALUE_MAP && v->type == VALUE_MAP && value_truth(*had))
+                        merge(r, had->map, v->map, overrides, depth + 1);
+                else if (overrides || !had || !value_truth(*had))
                         value_set(r, into, from->entries[i].key, *v);
-                else if (had->type == VALUE_MAP && v->type == VALUE_MAP && had->map != v->map)
-                        merge(r, had->map, v->map, depth + 1);
         }
+}
+
+static struct value merge_all(struct run *r, struct value *maps, size_t len, bool overrides)
+{
+        for (size_t i = 1; i < len; i++)
+                merge(r, maps[0].map, maps[i].map, overrides, 0);
+        maps[0].map->is_nil = false;
+        return maps[0];
 }
 
 struct value function_merge_map(struct run *r, struct value *a, size_t len)
 {
-        (void)len;
-        if (a[0].map != a[1].map)
-                merge(r, a[0].map, a[1].map, 0);
-        a[0].map->is_nil = false;
-        return a[0];
+        return merge_all(r, a, len, false);
+}
+
+struct value function_merge_map_with_override(struct run *r, struct value *a, size_t len)
+{
+        return merge_all(r, a, len, true);
 }
 
 struct value function_scratch(struct run *r, struct value *a, size_t len)

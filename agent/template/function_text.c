@@ -196,17 +196,25 @@ struct value function_indent(struct run *r, struct value *a, size_t len)
         return value_text(build_done(&b));
 }
 
-struct value function_split(struct run *r, struct value *a, size_t len)
+struct value function_split_exactly(struct run *r, struct text t, struct text separator)
 {
-        struct text t = trimmed(r, a[1].text, (struct text){NULL, 0});
         struct value made = value_list(r, VALUE_STRINGS, 0);
 
-        (void)len;
-        while (t.len || (t.p && made.list->len)) {
-                value_append(r, made, value_text(next_piece(&t, a[0].text)));
+        if (t.len == 0 && separator.len > 0)
+                value_append(r, made, value_text(TEXT("")));
+        for (bool more = t.len > 0; more; more = t.p != NULL) {
+                value_append(r, made, value_text(next_piece(&t, separator)));
                 run_step(r, 1);
         }
         return made;
+}
+
+struct value function_split(struct run *r, struct value *a, size_t len)
+{
+        struct text t = trimmed(r, a[1].text, (struct text){NULL, 0});
+
+        (void)len;
+        return t.len > 0 ? function_split_exactly(r, t, a[0].text) : value_list(r, VALUE_STRINGS, 0);
 }
 
 struct value function_split_to_map(struct run *r, struct value *a, size_t len)

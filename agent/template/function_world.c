@@ -126,22 +126,18 @@ static void read_address(struct run *r, struct text t, char name[ADDRESS_MAX], c
         argument[end - from - 1] = '\0';
 }
 
-/*
- * regcomp() cannot be interrupted, and it copies a subexpression for each repetition, so its cost can be exponential in the length
- * of the pattern. Estimate that cost from above.
- */
-static void check_interface_pattern(struct run *r, const char *pattern)
+_Noreturn static void fail_lookup(struct run *r, int error)
 {
-        double cost = 1;
-
-        for (const char *p = pattern; *p; p++) {
-                if (strchr("(*+?", *p))
-                        cost *= 2;
-                if (*p == '{' || *p == ',')
-                        cost *= 1 + (double)strtoul(p + 1, NULL, 10);
-        }
-        if (cost > 1024)
+        if (error == -EINVAL)
+                run_fail(r, "unsupported address lookup; use GetPrivateIP, GetPublicIP or GetInterfaceIP \"eth0\"");
+        if (error == -EBADMSG)
+                run_fail(r, "the interface pattern is not a valid regular expression");
+        if (error == -E2BIG)
                 run_fail_bound(r, "the interface pattern has too many groups and repetitions; simplify it");
+        run_fail(r,
+                 "listing the network interfaces failed: %s; this needs a netlink socket: under systemd, add "
+                 "RestrictAddressFamilies=AF_NETLINK in a drop-in",
+                 strerror(-error));
 }
 
 struct value function_sockaddr(struct run *r, struct value *a, size_t len)
@@ -154,12 +150,11 @@ struct value function_sockaddr(struct run *r, struct value *a, size_t len)
                 value_append(r, list, a[i]);
         all = function_join(r, joined, 2);
         read_address(r, function_trim_space(r, &all, 1).text, name, argument);
-        check_interface_pattern(r, argument);
         if (!r->world->address)
                 run_fail(r, "address lookups are not available here");
         got = r->world->address(r->world->context, name, argument, found, sizeof(found));
         if (got < 0)
-                run_fail(r, "unsupported address lookup; use GetPrivateIP, GetPublicIP or GetInterfaceIP \"eth0\"");
+                fail_lookup(r, got);
         return copied(r, found);
 }
 

@@ -101,7 +101,7 @@ static uint64_t cpu_nsec(void)
 
 void run_start_clock(struct run *r)
 {
-        r->cpu_deadline_nsec = cpu_nsec() + UINT64_C(1000000) * RUN_CPU_MSEC;
+        r->cpu_deadline_nsec = cpu_nsec() + UINT64_C(1000000) * r->cpu_limit_msec;
 }
 
 /*
@@ -135,8 +135,10 @@ bool run_is_late(struct run *r)
 void run_check_time(struct run *r)
 {
         if (run_is_late(r))
-                run_fail_bound(r, "the template takes too long: more than %d ms of CPU time; simplify it or split it",
-                               RUN_CPU_MSEC);
+                run_fail_bound(r,
+                               "the template takes too long: more than %u ms of CPU time; simplify it, or raise "
+                               "cpu_limit in template_config",
+                               r->cpu_limit_msec);
 }
 
 void run_step(struct run *r, size_t count)

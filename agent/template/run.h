@@ -11,7 +11,7 @@
 
 #define RUN_MEMORY_MAX  ((size_t)128 * 1024 * 1024)
 #define RUN_STEPS_MAX   10000000U /* each node, each loop iteration, each list item that a function visits */
-#define RUN_CPU_MSEC    700       /* leaves time to finish one library call and wipe the memory within a second */
+#define RUN_CPU_MSEC    700       /* the default; leaves time to finish one library call and wipe the memory within a second */
 #define RUN_DEPTH_MAX   2500      /* of blocks, expressions and templates within each other: what the stack holds */
 #define RUN_NESTING_MAX 200       /* lists in lists, expressions in expressions */
 
@@ -54,6 +54,7 @@ struct run {
         size_t variables_len, variables_room, frame; /* frame: the first one that the current template sees */
         uint32_t next_item; /* of those at the top of the text: an incomplete pass goes on with it after a failure */
         uint32_t steps;
+        uint32_t cpu_limit_msec;
         uint64_t cpu_deadline_nsec; /* on the thread's CPU clock */
         struct timespec last_tick;  /* when that clock was last read */
         bool is_late;               /* the deadline has passed */
@@ -83,7 +84,7 @@ void run_collect(struct run *r);            /* frees unreachable memory if enoug
 void run_start_clock(struct run *r);
 int run_call_answer(struct run *r, const struct template_ask *ask, struct template_reply *ret, char **ret_error); /* world->answer() */
 bool run_is_late(struct run *r);    /* for code that must not be left by longjmp(), such as a qsort() comparison */
-void run_check_time(struct run *r); /* fails past RUN_CPU_MSEC */
+void run_check_time(struct run *r); /* fails past the limit */
 
 static inline void run_check_time_at(struct run *r, size_t offset) /* for loops over the bytes of a string */
 {

@@ -131,13 +131,6 @@ static struct value secret_of(struct run *r, const struct template_ask *ask, con
         return record(r, "*dependency.Secret", members, array_len(members));
 }
 
-static int compare_texts(const void *a, const void *b, void *run)
-{
-        const struct value *x = a, *y = b;
-
-        return run_is_late(run) ? 0 : text_compare(x->text, y->text);
-}
-
 static struct value texts_of(struct run *r, struct value list)
 {
         list.type = VALUE_STRINGS;
@@ -156,9 +149,7 @@ static struct value names_of(struct run *r, const struct template_reply *reply)
         if (list.type != VALUE_LIST)
                 return nil_list(r, VALUE_STRINGS);
         list = texts_of(r, list);
-        if (list.list->len)
-                qsort_r(list.list->items, list.list->len, sizeof(*list.list->items), compare_texts, r);
-        run_check_time(r);
+        value_sort_strings(r, list);
         return list;
 }
 

@@ -636,24 +636,6 @@ static void top(struct parser *p)
         p->t->root = made;
 }
 
-/* In UTF-16 no delimiter is recognized, so the template would be copied to its destination unrendered. */
-static void check_encoding(struct parser *p)
-{
-        struct text source = p->t->source;
-        const char *encoding = lookalike_wide_encoding(source.p, source.len);
-        cleanup_free char *narrow = NULL;
-        size_t len = 0;
-
-        if (!encoding || text_find(source, p->t->left))
-                return;
-        narrow = mem_new(source.len);
-        for (size_t i = 0; i < source.len; i++)
-                if (source.p[i] != '\0')
-                        narrow[len++] = source.p[i];
-        if (text_find((struct text){narrow, len}, p->t->left))
-                tree_fault(p->findings, p->t, 0, "the file is encoded as %s; save it as UTF-8", encoding);
-}
-
 bool syntax_parse(struct template *t, struct template_findings *findings)
 {
         size_t before = findings->len;
@@ -662,7 +644,6 @@ bool syntax_parse(struct template *t, struct template_findings *findings)
         p->t = t;
         p->findings = findings;
         p->lexer = (struct lexer){.source = t->source, .left = t->left, .right = t->right};
-        check_encoding(p);
         if (setjmp(p->escape) == 0) {
                 advance(p);
                 top(p);

@@ -38,6 +38,9 @@ struct template *template_parse(const struct template_source *src, struct templa
 struct template *template_free(struct template *t); /* takes NULL, returns NULL */
 void template_findings_done(struct template_findings *f);
 
+/* Return: "UTF-16" or "UTF-32" if that encoding hides the delimiters, so that the source is copied unrendered; otherwise NULL. */
+const char *template_wrong_encoding(const struct template *t);
+
 /* Does an entry of function_denylist match a function, either ours or one that only Vault Agent has? */
 bool template_denylist_entry_matches(const char *entry);
 
@@ -113,11 +116,13 @@ struct template_world {
                      char **ret_error); /* called at the end of a complete pass alone, in order */
 };
 
-/* What world.address may be: of this machine's interfaces. -EINVAL: another function than those three. */
+/* What world.address may be: of this machine's interfaces. -EINVAL: another function than those three;
+ * -EBADMSG, -E2BIG: the interface pattern is invalid, or too complex. Any other error is from listing the interfaces. */
 int template_address(void *context, const char *function, const char *argument, char *ret_text, size_t text_cap);
 
 struct template_options {
         bool error_on_missing_key;
+        uint32_t cpu_limit_msec; /* 0: the default */
 };
 
 #define TEMPLATE_INCOMPLETE 1

@@ -120,6 +120,43 @@ void value_set(struct run *r, struct value_map *m, struct text key, struct value
         m->entries[at].value = v;
 }
 
+void value_remove(struct run *r, struct value_map *m, struct text key)
+{
+        bool found;
+        size_t at = place_of(m, key, &found);
+
+        run_step(r, (m->len - at) / 16);
+        if (!found)
+                return;
+        m->len--;
+        memmove(m->entries + at, m->entries + at + 1, (m->len - at) * sizeof(*m->entries));
+}
+
+struct value value_copy_map(struct run *r, struct value map)
+{
+        struct value copy = value_map(r, map.type);
+        size_t size = map.map->len * sizeof(struct value_entry);
+
+        *copy.map = *map.map;
+        copy.map->room = map.map->len;
+        copy.map->entries = size > 0 ? memcpy(run_take(r, size), map.map->entries, size) : NULL;
+        return copy;
+}
+
+static int compare_strings(const void *a, const void *b, void *run)
+{
+        const struct value *x = a, *y = b;
+
+        return run_is_late(run) ? 0 : text_compare(x->text, y->text);
+}
+
+void value_sort_strings(struct run *r, struct value list)
+{
+        if (list.list->len > 0)
+                qsort_r(list.list->items, list.list->len, sizeof(*list.list->items), compare_strings, r);
+        run_check_time(r);
+}
+
 const struct value *value_find(const struct value_map *m, struct text key)
 {
         bool found;
@@ -166,6 +203,16 @@ bool value_truth(struct value v)
         case VALUE_SCRATCH: return true;
         default: return value_len(v) > 0;
         }
+}
+
+bool value_is_list(struct value v)
+{
+        return v.type == VALUE_LIST || v.type == VALUE_STRINGS;
+}
+
+bool value_is_missing(struct value v)
+{
+        return v.type == VALUE_NONE || v.type == VALUE_NIL;
 }
 
 bool value_is_nil(struct value v)

@@ -86,10 +86,15 @@ struct value value_map(struct run *r, enum value_type type);
 
 void value_append(struct run *r, struct value list, struct value item);
 void value_set(struct run *r, struct value_map *m, struct text key, struct value v);
+void value_remove(struct run *r, struct value_map *m, struct text key);
+struct value value_copy_map(struct run *r, struct value map); /* the values are shared */
+void value_sort_strings(struct run *r, struct value list);
 const struct value *value_find(const struct value_map *m, struct text key); /* borrowed; NULL: absent */
 const struct value *value_member(const struct value_record *record, struct text name);
 
 bool value_truth(struct value v);
+bool value_is_list(struct value v);
+bool value_is_missing(struct value v);       /* an untyped nil */
 bool value_is_nil(struct value v);           /* of any kind */
 size_t value_len(struct value v);            /* of texts, lists, maps */
 struct value value_plain(struct value v);    /* VALUE_NIL as VALUE_NONE: what a pipeline gives */

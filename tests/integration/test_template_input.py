@@ -80,6 +80,12 @@ def test_the_manual_has_an_example_for_every_function():
     assert shown == set(functions) - {"scratch"} | {f"scratch.{method}" for method in methods}
 
 
+def test_the_manual_lists_every_sprig_function():
+    sources = "".join(path.read_text() for path in Path(TOP, "agent", "template").glob("sprig_*.c"))
+    rows = re.findall(r"^\| \w+ \| (`.*) \|$", MANUAL.split("### Sprig")[1].split("\n#")[0], re.M)
+    assert sorted(re.findall(r"\w+", " ".join(rows))) == sorted(re.findall(r'\{"sprig_(\w+)"', sources)) != []
+
+
 @pytest.mark.vault
 def test_the_examples_of_the_manual_render_as_shown(agent):
     (agent.dir / "motd").write_text("hello")
@@ -185,6 +191,19 @@ def test_a_runaway_template_is_refused_within_a_second(agent, name):
     assert not agent.output.exists()
 
 
+@pytest.mark.parametrize("flag", ["-check", "-exit-after-auth"])
+def test_cpu_limit_replaces_the_default(agent, flag):
+    agent.configure(RUNAWAY["one call of printf"][0], top='template_config { cpu_limit = "900ms" exit_on_retry_failure = true }')
+    result = agent.run(flag)
+    assert_refused(result, "more than 900 ms of CPU time", "raise cpu_limit")
+    assert result.cpu_seconds > 0.85
+
+
+def test_cpu_limit_has_a_maximum(agent):
+    agent.configure("x", top='template_config { cpu_limit = "21s" }')
+    assert_refused(agent.run("-check"), "at most 20s")
+
+
 def test_check_applies_the_limits_of_an_execution(agent):
     assert_refused_in_time(agent.check(RUNAWAY["output"][0]), "48 MiB")
     assert agent.check('{{ writeToFile "copy" "" "" "0600" "x" }}').code == 0
@@ -250,7 +269,10 @@ def test_a_refused_configuration_names_the_cause_and_the_column(agent, text, lin
 def test_a_wide_encoding_is_named(agent, encoding):
     name = encoding[:6].upper()
     assert_refused(agent.check_config(agent.head.encode(encoding)), f"encoded as {name}")
-    assert_refused(agent.check('user={{ env "USER" }}\n'.encode(encoding)), f"template:1:1: the file is encoded as {name}")
+    source = 'user={{ env "USER" }}\n'.encode(encoding)
+    result = agent.render(source)
+    assert result.code == 0 and f"template is encoded as {name}, so it is copied without being rendered" in result.log, result.log
+    assert agent.output.read_bytes() == source
 
 
 def test_a_latin_1_byte_is_located(agent):
