@@ -113,7 +113,7 @@ def test_a_login_that_vault_refuses_is_told_and_does_not_hammer(stand):
 def test_a_secret_has_the_documented_shape(stand, agent):
     answer = stand.app_peer.ask(agent.socket, "GET", "/agent/v1/secrets/db?consumer=a")
     body = answer.json()
-    assert set(body) == {"name", "kind", "version", "issued_at", "expires_at", "stale", "data"}
+    assert set(body) == {"name", "kind", "version", "issued_at", "expires_at", "grace_ms", "stale", "data"}
     assert (body["name"], body["kind"], body["stale"]) == ("db", "dynamic", False)
     assert set(body["data"]) == {"username", "password"}
     assert answer.headers["etag"] == f'W/"{body["version"]}"'
