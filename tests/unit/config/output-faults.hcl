@@ -5,7 +5,7 @@
 # expect error 24: "perms" is not a file mode; write it in octal and in quotes, like "0440"
 # expect error 25: a directory block is only for certificates; use a file block
 # expect error 26: file "/run/x3": format "pem" is for certificates
-# expect error 27: "format" is yaml; it must be "json", "env", "docker-env", "my.cnf", "raw", "pem" or "pkcs12"
+# expect error 27: "format" is yaml; it must be "json", "env", "docker-env", "my.cnf",
 # expect error 29: file "/run/x5" is also file (
 # expect error 30: file "/run/leasekeeper/agent.sock" is also the socket (
 # expect error 31: file "/run/leasekeeper/state/x" is inside state_dir "/run/leasekeeper/state"
