@@ -8,14 +8,17 @@
 #include "agent/store/policy.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
+#include "common/json/json_text.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
 #include "common/parse.h"
+#include "common/secret.h"
 #include "common/sys/unixsock.h"
 
 #define LISTS       1024 /* readers are found by their secret */
 #define READERS_MAX 64   /* of one list; more are told again */
+#define REASON_MAX  200
 #define DENIED_MAX  64
 #define DENIED_USEC (60 * USEC_PER_SEC)
 
@@ -39,7 +42,7 @@ struct callers {
 };
 
 struct socket_audit {
-        struct callers readers[LISTS], denied;
+        struct callers readers[LISTS], denied, rejected;
         struct metric_series *denials;
 };
 
@@ -52,6 +55,7 @@ struct socket_audit *socket_audit_new(const struct output_context *ctx)
         for (size_t i = 0; i < LISTS; i++)
                 TAILQ_INIT(&a->readers[i].all);
         TAILQ_INIT(&a->denied.all);
+        TAILQ_INIT(&a->rejected.all);
         return a;
 }
 
@@ -65,8 +69,8 @@ static void drop(struct callers *list, struct caller *c)
 
 struct socket_audit *socket_audit_free(struct socket_audit *a)
 {
-        for (size_t i = 0; a && i <= LISTS; i++) {
-                struct callers *list = i < LISTS ? &a->readers[i] : &a->denied;
+        for (size_t i = 0; a && i < LISTS + 2; i++) {
+                struct callers *list = i < LISTS ? &a->readers[i] : i == LISTS ? &a->denied : &a->rejected;
 
                 while (!TAILQ_EMPTY(&list->all))
                         drop(list, TAILQ_FIRST(&list->all));
@@ -140,18 +144,29 @@ void socket_audit_count_denied(struct socket_audit *a)
         metric_series_inc(a->denials, 1);
 }
 
-void socket_audit_denied(struct socket_audit *a, const struct peer *peer, const char *name)
+/* Returns the peer's entry if a line may be logged for it now. Otherwise counts the suppressed line and returns NULL. */
+static struct caller *rate_limit(struct callers *list, const struct peer *peer)
 {
-        struct caller *c = find_process(&a->denied, peer, NULL);
+        struct caller *c = find_process(list, peer, NULL);
         uint64_t now = clock_boottime_usec();
 
-        socket_audit_count_denied(a);
         if (!c || now - c->said_usec >= DENIED_USEC)
-                c = find_unit(&a->denied, DENIED_MAX, peer, NULL);
+                c = find_unit(list, DENIED_MAX, peer, NULL);
         if (c->said_usec && now - c->said_usec < DENIED_USEC) {
                 c->unsaid++;
-                return;
+                return NULL;
         }
+        c->said_usec = now;
+        return c;
+}
+
+void socket_audit_denied(struct socket_audit *a, const struct peer *peer, const char *name)
+{
+        struct caller *c = rate_limit(&a->denied, peer);
+
+        socket_audit_count_denied(a);
+        if (!c)
+                return;
         log_fields(LOG_LEVEL_WARN, "denied",
                    (const struct log_field[]){{"name", name, 0},
                                               {"uid", NULL, c->uid},
@@ -159,7 +174,50 @@ void socket_audit_denied(struct socket_audit *a, const struct peer *peer, const 
                                               {"pid", NULL, (uint64_t)c->pid},
                                               {"unsaid", NULL, c->unsaid}},
                    5);
-        c->said_usec = now;
+        c->unsaid = 0;
+}
+
+/* A driver's error message may quote the connection string. It usually names the user, which is what an operator needs. */
+static bool quotes_secret(const char *reason, const struct secret *data)
+{
+        struct json_text object = {0}, name, value;
+        const char *pos = NULL;
+        char unused[1];
+
+        (void)json_text_read(secret_bytes(data), secret_len(data), &object, unused, 0);
+        while (json_text_next(object, &pos, &name, &value)) {
+                cleanup_secret struct secret *text = secret_new(value.len);
+
+                if (value.kind == JSON_TEXT_STRING && !json_text_is(name, "username") &&
+                    json_text_string(value, text) == 0 && secret_len(text) > 0 &&
+                    memmem(reason, strlen(reason), secret_bytes(text), secret_len(text)))
+                        return true;
+        }
+        return false;
+}
+
+void socket_audit_rejected(struct socket_audit *a, const struct peer *peer, const struct store_secret *s,
+                           const char *consumer, const char *reason)
+{
+        const struct store_version *v = store_current(s);
+        struct caller *c = rate_limit(&a->rejected, peer);
+        cleanup_free char *shown = NULL;
+
+        if (!c)
+                return;
+        if (!reason)
+                reason = "-";
+        else if (strcmp(reason, "denied") != 0 && (!v || quotes_secret(reason, v->data)))
+                reason = "(withheld: it may contain the secret)";
+        shown = mem_strndup(reason, strnlen(reason, REASON_MAX));
+        log_fields(LOG_LEVEL_WARN, "rejected",
+                   (const struct log_field[]){{"name", store_name(s), 0},
+                                              {"version", NULL, store_last_number(s)},
+                                              {"uid", NULL, c->uid},
+                                              {"consumer", consumer, 0},
+                                              {"reason", shown, 0},
+                                              {"unsaid", NULL, c->unsaid}},
+                   6);
         c->unsaid = 0;
 }
 

@@ -13,6 +13,9 @@ struct socket_audit *socket_audit_free(struct socket_audit *a);          /* take
 void socket_audit_read(struct socket_audit *a, const struct peer *peer, const struct store_secret *s);
 /* Logged once a minute for a user and unit; the log's next line says how many there were in between. */
 void socket_audit_denied(struct socket_audit *a, const struct peer *peer, const char *name);
+/* A consumer has rejected the current version. Logged as often as a denial. reason may be NULL. */
+void socket_audit_rejected(struct socket_audit *a, const struct peer *peer, const struct store_secret *s, const char *consumer,
+                           const char *reason);
 void socket_audit_count_denied(struct socket_audit *a); /* for who says himself whom he denied what */
 void socket_audit_forget(struct socket_audit *a, const struct store_secret *s); /* it is removed */
 

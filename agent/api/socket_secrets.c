@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "agent/api/socket_audit.h"
 #include "agent/api/socket_report.h"
 #include "agent/store/policy.h"
 #include "common/buf.h"
@@ -203,10 +204,12 @@ void socket_reject(const struct socket_call *call)
                 return;
         reason = json_str(r.body, "reason");
         if (store_reject(call->o->ctx.store, r.s, call->peer->uid, r.consumer, r.version,
-                         reason && strcmp(reason, "denied") == 0) > 0)
+                         reason && strcmp(reason, "denied") == 0) > 0) {
                 socket_reply_error(call, 409, "%s: version %" PRIu64 " is not current, or was not given to consumer %s",
                                    call->name, r.version, r.consumer);
-        else
+        } else {
+                socket_audit_rejected(call->o->audit, call->peer, r.s, r.consumer, reason);
                 socket_reply(call, 202, "application/json", "{}", 2);
+        }
         json_decref(r.body);
 }

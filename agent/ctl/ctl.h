@@ -27,9 +27,9 @@ struct ctl_reply {
 
 int ctl_call(const char *socket, const char *method, const char *path, struct ctl_reply *ret_reply);
 void ctl_reply_done(struct ctl_reply *r);
-/* line: without its end, borrowed; false ends the stream. Return: 0: fn ended it, else as ctl_call(), -EPIPE: the agent did. */
-typedef bool (*ctl_line_fn)(const char *line, size_t len, void *arg);
-int ctl_stream(const char *socket, const char *path, ctl_line_fn fn, void *arg, struct ctl_reply *ret_refusal);
+/* type and data are borrowed; false ends the stream. Return: 0: fn ended it, else as ctl_call(), -EPIPE: the agent did. */
+typedef bool (*ctl_event_fn)(const char *type, const char *data, size_t len, void *arg);
+int ctl_stream(const char *socket, const char *path, ctl_event_fn fn, void *arg, struct ctl_reply *ret_refusal);
 
 /* --- what the commands share: ctl_say.c --- */
 /* Names and errors can derive from secrets, so control characters are escaped as in the agent's log: \n, \x1b. */
@@ -47,6 +47,11 @@ int ctl_write_lines(const char *text, size_t len); /* the same; control characte
 /* --- ctl_when.c --- */
 void ctl_add_duration(struct buf *b, uint64_t usec);       /* two units say enough: "1 h 5 min" */
 void ctl_add_when(struct buf *b, const char *rfc3339);     /* "in 5 min", "3 s ago"; "-" for what is no time, and NULL */
+
+/* --- ctl_leases.c: the leases in a secret's status entry --- */
+void ctl_add_holders(struct buf *b, const json_t *secret);            /* "exec (old), file:/run/db"; "-" if there are none */
+void ctl_print_holders(const json_t *secret);                         /* one indented line per holder */
+void ctl_print_unrevoked(const json_t *secret, const char *prefix);   /* one line per lease that could not be revoked */
 
 /* --- the commands: each returns the exit code --- */
 int ctl_get(const char *socket, const char *name, const char *field);

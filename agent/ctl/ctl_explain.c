@@ -59,6 +59,9 @@ static void print_next(const json_t *secret)
         const char *error = json_str(secret, "last_error");
         cleanup_buf struct buf when = BUF_INIT;
 
+        if (!cause && action && strcmp(action, "revoke") == 0 &&
+            json_array_size(json_object_get(secret, "unrevoked")) > 0)
+                why = "a replaced lease has not been revoked yet";
         if (at)
                 ctl_add_when(&when, at);
         ctl_print("  next: %s%s%s%s%s", action ? action : "?", at ? " " : "", buf_text(&when), why ? ": " : "",
@@ -167,6 +170,8 @@ static void print_secret(const json_t *secret, const struct ctl_who *who, const 
         ctl_print("%s: %s, %s%s%s; from %s", json_str(secret, "name"), json_str(secret, "kind"),
                   json_str(secret, "state"), expires ? ", expires " : "", buf_text(&when), json_str(secret, "path"));
         print_next(secret);
+        ctl_print_holders(secret);
+        ctl_print_unrevoked(secret, "  ");
         print_rules(secret, who, unit);
         print_files(secret);
         print_credentials(secret);

@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "common/client/lk_conn.h"
+#include "common/client/lk_stream.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
@@ -131,43 +132,23 @@ void ctl_reply_done(struct ctl_reply *r)
 
 /* --- streams --- */
 
-struct lines {
-        struct secret *line;
-        ctl_line_fn fn;
+struct events {
+        struct lk_stream stream;
+        ctl_event_fn fn;
         void *arg;
 };
 
-static const char *line_text(const struct secret *line, size_t *ret_len)
+static int split_events(const char *bytes, size_t len, void *arg)
 {
-        const char *text = secret_len(line) ? secret_bytes(line) : "";
-        size_t len = secret_len(line);
+        struct events *e = arg;
 
-        if (len > 0 && text[len - 1] == '\r')
-                len--;
-        *ret_len = len;
-        return text;
-}
+        for (size_t used; len > 0; bytes += used, len -= used) {
+                int r = lk_stream_next(&e->stream, bytes, len, &used);
 
-static int cut_lines(const char *bytes, size_t len, void *arg)
-{
-        struct lines *l = arg;
-
-        while (len > 0) {
-                const char *lf = memchr(bytes, '\n', len);
-                size_t n = lf ? (size_t)(lf - bytes) : len, line_len;
-                int err = secret_append(l->line, bytes, n);
-                const char *text;
-
-                if (err < 0)
-                        return err;
-                if (!lf)
-                        return 0;
-                text = line_text(l->line, &line_len);
-                if (!l->fn(text, line_len, l->arg))
+                if (r < 0)
+                        return r;
+                if (r == 1 && !e->fn(e->stream.type, e->stream.data.p, e->stream.data.len, e->arg))
                         return 1;
-                secret_reset(l->line);
-                bytes += n + 1;
-                len -= n + 1;
         }
         return 0;
 }
@@ -176,16 +157,15 @@ static int cut_lines(const char *bytes, size_t len, void *arg)
  * ctl_stream() - a request whose answer has no end
  * @socket:      the agent's
  * @path:        with its query, percent-encoded
- * @fn:          gets each line
+ * @fn:          gets each event
  * @arg:         for fn
  * @ret_refusal: filled where the answer is no 200; status 0 otherwise; ctl_reply_done() it
  *
  * Return: 0: fn has had enough, or a refusal; -EPIPE: the agent ended the stream; else as ctl_call().
  */
-int ctl_stream(const char *socket, const char *path, ctl_line_fn fn, void *arg, struct ctl_reply *ret_refusal)
+int ctl_stream(const char *socket, const char *path, ctl_event_fn fn, void *arg, struct ctl_reply *ret_refusal)
 {
-        cleanup_secret struct secret *line = secret_new(CTL_BODY_MAX);
-        struct lines lines = {line, fn, arg};
+        struct events events = {.stream = {.line.max = CTL_BODY_MAX, .data.max = CTL_BODY_MAX}, .fn = fn, .arg = arg};
         struct lk_conn c = LK_CONN_CLOSED;
         bool enough = false;
         int err = open_conn(&c, socket, "GET", path);
@@ -196,9 +176,10 @@ int ctl_stream(const char *socket, const char *path, ctl_line_fn fn, void *arg, 
         if (err == 0 && c.reply.status != 200) {
                 err = read_reply(&c, ret_refusal);
         } else if (err == 0) {
-                err = go_on(&c, STREAM_TIMEOUT_S, cut_lines, &lines, &enough);
+                err = go_on(&c, STREAM_TIMEOUT_S, split_events, &events, &enough);
                 err = enough ? 0 : err >= 0 || err == -EPROTO || err == -ECONNRESET ? -EPIPE : err;
         }
+        lk_stream_done(&events.stream);
         lk_conn_close(&c);
         return err;
 }

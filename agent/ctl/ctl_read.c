@@ -97,30 +97,19 @@ int ctl_get(const char *socket, const char *name, const char *field)
         return err;
 }
 
-struct events {
-        char event[16];
-        int err; /* of stdout */
-};
-
-/* "secret {...}", "lease {...}", "lost {...}": a line an event. */
-static bool on_line(const char *line, size_t len, void *arg)
+/* Prints "secret {...}", "lease {...}" or "lost {...}" as one line. arg receives the result of writing. */
+static bool print_event(const char *type, const char *data, size_t len, void *arg)
 {
-        struct events *e = arg;
-        cleanup_secret struct secret *out = NULL;
+        cleanup_secret struct secret *out = secret_new(strlen(type) + len + 2);
+        int *write_error = arg;
 
-        if (len > 7 && strncmp(line, "event: ", 7) == 0) {
-                snprintf(e->event, sizeof(e->event), "%.*s", (int)(len - 7), line + 7);
-                return true;
-        }
-        if (len <= 6 || strncmp(line, "data: ", 6) != 0)
-                return true;
-        out = secret_new(strlen(e->event) + len);
-        (void)secret_append_str(out, e->event);
+        (void)secret_append_str(out, type);
         (void)secret_append(out, " ", 1);
-        (void)secret_append(out, line + 6, len - 6);
+        if (len > 0)
+                (void)secret_append(out, data, len);
         (void)secret_append(out, "\n", 1);
-        e->err = write_json(out);
-        return e->err == 0;
+        *write_error = write_json(out);
+        return *write_error == 0;
 }
 
 /**
@@ -134,22 +123,21 @@ static bool on_line(const char *line, size_t len, void *arg)
 int ctl_watch(const char *socket, char *const *names, size_t names_len)
 {
         cleanup_buf struct buf path = BUF_INIT;
-        struct events events = {0};
         struct ctl_reply refusal;
-        int err;
+        int err, write_error = 0;
 
         buf_str(&path, "/agent/v1/watch");
         for (size_t i = 0; i < names_len; i++) {
                 buf_str(&path, i == 0 ? "?name=" : "&name=");
                 buf_percent(&path, names[i], "");
         }
-        err = ctl_stream(socket, buf_text(&path), on_line, &events, &refusal);
+        err = ctl_stream(socket, buf_text(&path), print_event, &write_error, &refusal);
         if (err < 0)
                 err = ctl_unreachable(socket, err);
         else if (refusal.status)
                 err = ctl_refused(&refusal);
         else
-                err = written(events.err);
+                err = written(write_error);
         ctl_reply_done(&refusal);
         return err;
 }

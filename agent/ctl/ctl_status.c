@@ -50,14 +50,8 @@ static char *next_text(const json_t *secret)
 static char *held_text(const json_t *secret)
 {
         struct buf b = BUF_INIT;
-        json_t *item;
-        size_t i;
 
-        json_array_foreach (json_object_get(secret, "held_by"), i, item) {
-                buf_printf(&b, "%s%s", b.len ? ", " : "", or_dash(json_string_value(item)));
-        }
-        if (b.len == 0)
-                buf_char(&b, '-');
+        ctl_add_holders(&b, secret);
         return buf_take(&b);
 }
 
@@ -139,10 +133,12 @@ static void print_troubles(const json_t *status)
         size_t i;
 
         json_array_foreach (json_object_get(status, "secrets"), i, item) {
+                cleanup_free char *prefix = mem_printf("%s: ", or_dash(json_str(item, "name")));
                 const char *error = json_str(item, "last_error");
 
                 if (error && *error)
-                        ctl_print("%s: %s", or_dash(json_str(item, "name")), error);
+                        ctl_print("%s%s", prefix, error);
+                ctl_print_unrevoked(item, prefix);
         }
         json_array_foreach (json_object_get(status, "warnings"), i, item) {
                 if (json_is_string(item))

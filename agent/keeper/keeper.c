@@ -217,6 +217,7 @@ void keeper_free(struct keeper *k)
         spec_free(k->asked_for);
         mem_free(k->name);
         mem_free(k->error);
+        mem_free(k->revoke_error);
         mem_free(k);
 }
 

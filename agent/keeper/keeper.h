@@ -30,6 +30,7 @@ struct keeper { /* by size, not by sense, at its end: ten thousand of them are t
         struct store_version *unpublished; /* the content of life.current, where the state does not have it yet; NULL */
         uint64_t unpublished_usec;         /* CLOCK_BOOTTIME: since when */
         char *error;                       /* the last failure; NULL */
+        char *revoke_error;                /* why the last revocation failed, unless with a 403; NULL */
         uint64_t refreshed_usec;           /* wall clock of the last good answer */
         uint64_t fetched_by;               /* the start of the fingerprint of the identity that fetched life.current; 0: unknown */
 
@@ -106,6 +107,9 @@ void keeper_mint_over(struct keeper *k); /* answered or given up: the mint does 
 
 void keeper_fail(struct keeper *k, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 void keeper_good(struct keeper *k);
+
+/* keepers_status.c: the number of replaced leases whose revocation was forbidden by the policy, or has failed otherwise. */
+unsigned keeper_unrevoked(const struct keeper *k, bool forbidden);
 
 /* The content of the life's current version: served, or not published yet. NULL: there is none. */
 const struct store_version *keeper_current(const struct keeper *k);

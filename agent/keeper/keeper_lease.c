@@ -68,10 +68,10 @@ static void revoke_failed(struct keeper *k, uint64_t number, const struct vault_
                                  "expire; add: path \"sys/leases/revoke\" { capabilities = [\"update\"] }");
                 k->all->said_no_revoke = true;
         } else if (lease) {
-                cleanup_free char *failure = keeper_call_failure(reply);
-
+                mem_free(k->revoke_error);
+                k->revoke_error = keeper_call_failure(reply);
                 log_warn("%s: revoking the lease of version %llu failed: %s; retrying until it expires", k->name,
-                         (unsigned long long)number, failure);
+                         (unsigned long long)number, k->revoke_error);
         }
 }
 

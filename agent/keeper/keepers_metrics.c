@@ -37,6 +37,20 @@ static void write_lives(struct metric_rows *rows, void *arg)
         }
 }
 
+static void write_unrevoked(struct metric_rows *rows, void *arg)
+{
+        const struct keepers *all = arg;
+
+        for (const struct keeper *k = all->first; k; k = k->next) {
+                unsigned failing = keeper_unrevoked(k, false), forbidden = keeper_unrevoked(k, true);
+
+                if (failing > 0)
+                        metric_row(rows, failing, k->name, "failing");
+                if (forbidden > 0)
+                        metric_row(rows, forbidden, k->name, "forbidden");
+        }
+}
+
 void keepers_metrics_add(struct keepers *all, struct metrics *m)
 {
         all->rotations = metrics_add(m, METRIC_COUNTER, "leasekeeper_secret_rotations_total",
@@ -53,6 +67,9 @@ void keepers_metrics_add(struct keepers *all, struct metrics *m)
                                        "Revocations of replaced leases, by outcome.", "outcome", NULL);
         for (int outcome = VAULT_OK; outcome <= VAULT_MALFORMED; outcome++)
                 metric_inc(all->revocations, 0, vault_outcome_text((enum vault_outcome)outcome));
+        metrics_add_rows(m, METRIC_GAUGE, "leasekeeper_unrevoked_leases",
+                         "Replaced leases that could not be revoked and have not expired, by reason.", "secret,reason",
+                         write_unrevoked, all);
         metrics_add_rows(m, METRIC_GAUGE, "leasekeeper_secret_next_action_timestamp_seconds",
                          "Unix time of the next scheduled action for this secret; 0 if none is scheduled.", "secret",
                          write_next_actions, all);

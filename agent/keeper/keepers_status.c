@@ -93,6 +93,59 @@ static json_t *holders_of(const struct keeper *k)
         return all;
 }
 
+static bool is_unrevoked(const struct lease *l)
+{
+        return !l->gone && (l->revoke_refused || l->revoke_backoff.failures > 0);
+}
+
+unsigned keeper_unrevoked(const struct keeper *k, bool forbidden)
+{
+        unsigned n = 0;
+
+        for (size_t i = 0; i < k->life.replaced_len && !k->has_heir; i++)
+                n += is_unrevoked(&k->life.replaced[i]) && k->life.replaced[i].revoke_refused == forbidden;
+        return n;
+}
+
+static const char *revoke_error_of(const struct keeper *k)
+{
+        return k->revoke_error ? k->revoke_error : "unknown error";
+}
+
+static json_t *unrevoked_of(const struct keeper *k, struct instant now)
+{
+        json_t *list = json_array();
+
+        for (size_t i = 0; i < k->life.replaced_len; i++) {
+                const struct lease *l = &k->life.replaced[i];
+                uint64_t left_usec = usec_sub(lease_last_usec(l, now), now.boot_usec);
+
+                if (!is_unrevoked(l))
+                        continue;
+                json_array_append_new(list, json_pack("{s:I, s:o, s:s, s:s?}", "version", (json_int_t)l->number,
+                                                      "expires_at", time_or_null(usec_add(now.wall_usec, left_usec)),
+                                                      "reason", l->revoke_refused ? "forbidden" : "failing", "error",
+                                                      l->revoke_refused ? "the policy forbids sys/leases/revoke"
+                                                                        : revoke_error_of(k)));
+        }
+        return list;
+}
+
+/* A policy without sys/leases/revoke is supported, so a 403 does not affect health. Returns whether there is a failure. */
+static bool report_failing_revocation(const struct keeper *k, struct health *h)
+{
+        cleanup_free char *detail = NULL;
+
+        if (keeper_unrevoked(k, false) == 0)
+                return false;
+        detail = mem_printf("a replaced lease cannot be revoked, so its credentials may still work: %s",
+                            revoke_error_of(k));
+        /* A secret that has left the configuration has no allow rules, so only operators see its name. */
+        health_of_secret(h, k->cfg ? k->cfg : &(struct config_secret){.name = k->name}, "a lease cannot be revoked",
+                         detail);
+        return true;
+}
+
 /* A static secret is read, not minted. */
 static const char *step_text(const struct keeper *k, enum life_step step)
 {
@@ -130,6 +183,7 @@ json_t *keepers_describe(const struct store_secret *s)
         json_object_set_new(j, "refreshed_usec", json_integer((json_int_t)k->refreshed_usec));
         json_object_set_new(j, "required", json_boolean(k->cfg->required));
         json_object_set_new(j, "held_by", holders_of(k));
+        json_object_set_new(j, "unrevoked", unrevoked_of(k, now));
         json_object_set_new(j, "last_error", k->error ? json_string(k->error) : json_null());
         return j;
 }
@@ -188,6 +242,8 @@ bool keepers_all_good(const struct keepers *all, struct health *h)
         for (const struct keeper *k = all->first; k; k = k->next) {
                 enum condition condition = k->cfg ? condition_of(k) : VALID;
 
+                if (report_failing_revocation(k, h))
+                        good = false;
                 if (condition > DEGRADED)
                         continue;
                 if (condition <= FAILING)

@@ -67,7 +67,7 @@ const char *lk_text(const struct lk_event *event, const char *member);
 int lk_ack(struct lk *lk, const char *name, uint64_t version);
 /*
  * "That version does not work." reason: "denied" where a server refused the login (the agent then asks Vault, and replaces it if
- * needed); any other text is accepted but not logged. Tried once: say it again while it stays so. Return: as lk_ack(), or -ENOMEM.
+ * needed); any other text is only logged, so it must not contain secrets. Tried once: say it again while it stays so. Return: as lk_ack(), or -ENOMEM.
  */
 int lk_reject(struct lk *lk, const char *name, uint64_t version, const char *reason);
 /* Has each secret told once more by an LK_SECRET event with again set, the same version too. Return: 0. */

@@ -325,3 +325,23 @@ tests:
             exp_annotations:
               summary: "n: one request in a hundred takes longer than 2s"
               runbook: docs/MONITORING.md#notesslow
+
+  # A revocation fails for five minutes. Another one succeeds after a minute, and the policy forbids a third.
+  - interval: 5s
+    input_series:
+      - series: 'leasekeeper_unrevoked_leases{instance="a",secret="db",reason="failing"}'
+        values: '1x60 stale'
+      - series: 'leasekeeper_unrevoked_leases{instance="a",secret="brief",reason="failing"}'
+        values: '1x12 stale'
+      - series: 'leasekeeper_unrevoked_leases{instance="a",secret="report",reason="forbidden"}'
+        values: '2x120'
+    alert_rule_test:
+      - {alertname: LeaseNotRevoked, eval_time: 55s, exp_alerts: []}
+      - alertname: LeaseNotRevoked
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, secret: db, reason: failing}
+            exp_annotations:
+              summary: "db: a replaced lease cannot be revoked, so its credentials may still work"
+              runbook: docs/MONITORING.md#leasenotrevoked
+      - {alertname: LeaseNotRevoked, eval_time: 6m, exp_alerts: []}

@@ -366,6 +366,36 @@ static void status_tells_what_is_wrong(void **state)
         run_done(&r);
 }
 
+static int explain_all(struct world *w, const char *arg)
+{
+        (void)arg;
+        return ctl_explain(w->path, NULL, NULL, NULL);
+}
+
+static void status_and_explain_name_the_holders(void **state)
+{
+        static const char *const keys[] = {"file:/run/db", "template:/run/x", "secret:db", "exec", "socket:7/app"};
+        struct world *w = *state;
+        json_t *holders = json_array();
+        struct run r;
+
+        world_add(w, "db", "database/creds/notes", getuid());
+        set_status(w, "dynamic", 8, 1);
+        for (size_t i = 0; i < array_len(keys); i++)
+                json_array_append_new(holders, json_pack("{s:i, s:b, s:s}", "version", i < 3 ? 8 : 7, "current", i < 3,
+                                                         "holder", keys[i]));
+        json_object_set_new(json_array_get(json_object_get(w->status, "secrets"), 0), "holders", holders);
+        begin(w, &r, status_table, NULL);
+        finish(w, &r);
+        assert_non_null(strstr(buf_text(&r.text[0]), "  exec (old), socket:7/app (old), file:/run/db and 2 more\n"));
+        run_done(&r);
+        begin(w, &r, explain_all, NULL);
+        finish(w, &r);
+        assert_non_null(strstr(buf_text(&r.text[0]), "\n  current version 8 is held by secret:db\n"
+                                                     "  replaced version 7 is held by exec\n"));
+        run_done(&r);
+}
+
 static void status_is_json_for_programs(void **state)
 {
         struct world *w = *state;
@@ -410,6 +440,7 @@ int main(void)
                 T(rotate_tells_what_is_waited_for),
                 T(rotate_that_cannot_says_when),
                 T(status_is_a_table_for_people),
+                T(status_and_explain_name_the_holders),
                 T(status_tells_what_is_wrong),
                 T(status_is_json_for_programs),
                 T(health_is_the_exit_code),

@@ -74,6 +74,14 @@ groups:
         annotations:
           summary: "{{ $labels.secret }}: a rotation was delayed by the rate limit for new credentials (mint_burst)"
           runbook: docs/MONITORING.md#mintbudgetreached
+      # A policy without sys/leases/revoke is supported, so the reason "forbidden" does not fire.
+      - alert: LeaseNotRevoked
+        expr: leasekeeper_unrevoked_leases{reason="failing"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.secret }}: a replaced lease cannot be revoked, so its credentials may still work"
+          runbook: docs/MONITORING.md#leasenotrevoked
       - alert: CredentialRefused
         expr: >
           sum by (instance, secret, outcome) (increase(notesd_credential_swaps_total{outcome!="ok"}[10m])) > 0

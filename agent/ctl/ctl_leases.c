@@ -1,0 +1,73 @@
+/* agent/ctl/ctl_leases.c: describes who holds a secret's leases, and which could not be revoked, for status and explain. */
+#include "agent/ctl/ctl.h"
+
+#include <inttypes.h>
+
+#include "common/buf.h"
+
+#define TABLE_HOLDERS_MAX 3
+
+static const char *or_unknown(const char *text)
+{
+        return text ? text : "?";
+}
+
+static uint64_t version_of(const json_t *item)
+{
+        uint64_t version = 0;
+
+        (void)json_u64(item, "version", &version);
+        return version;
+}
+
+static void add_holder(struct buf *b, const char *name, const char *suffix, size_t *count)
+{
+        if (++*count <= TABLE_HOLDERS_MAX)
+                buf_printf(b, "%s%s%s", *count > 1 ? ", " : "", or_unknown(name), suffix);
+}
+
+/* The holders of replaced versions come first, because they delay a revocation. */
+void ctl_add_holders(struct buf *b, const json_t *secret)
+{
+        const json_t *holders = json_object_get(secret, "holders");
+        size_t i, count = 0;
+        json_t *item;
+
+        json_array_foreach (holders, i, item)
+                if (!json_flag(item, "current"))
+                        add_holder(b, json_str(item, "holder"), " (old)", &count);
+        json_array_foreach (holders, i, item)
+                if (json_flag(item, "current"))
+                        add_holder(b, json_str(item, "holder"), "", &count);
+        if (!holders) /* An agent before 0.4.0 reports only held_by. */
+                json_array_foreach (json_object_get(secret, "held_by"), i, item)
+                        add_holder(b, json_string_value(item), "", &count);
+        if (count > TABLE_HOLDERS_MAX)
+                buf_printf(b, " and %zu more", count - TABLE_HOLDERS_MAX);
+        if (count == 0)
+                buf_char(b, '-');
+}
+
+void ctl_print_holders(const json_t *secret)
+{
+        json_t *item;
+        size_t i;
+
+        json_array_foreach (json_object_get(secret, "holders"), i, item)
+                ctl_print("  %s version %" PRIu64 " is held by %s", json_flag(item, "current") ? "current" : "replaced",
+                          version_of(item), or_unknown(json_str(item, "holder")));
+}
+
+void ctl_print_unrevoked(const json_t *secret, const char *prefix)
+{
+        json_t *item;
+        size_t i;
+
+        json_array_foreach (json_object_get(secret, "unrevoked"), i, item) {
+                cleanup_buf struct buf when = BUF_INIT;
+
+                ctl_add_when(&when, json_str(item, "expires_at"));
+                ctl_print("%sthe lease of version %" PRIu64 " cannot be revoked and expires %s: %s", prefix,
+                          version_of(item), buf_text(&when), or_unknown(json_str(item, "error")));
+        }
+}
