@@ -12,6 +12,7 @@
 
 #include "agent/ctl/ctl_exec.h"
 #include "common/client/leasekeeper.h"
+#include "common/client/lk_grace.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
@@ -33,6 +34,7 @@ struct exec {
         bool has_started;     /* there was one */
         bool restarts;        /* the child was told to end, and another one follows */
         uint64_t change_usec; /* when a change is acted upon; USEC_NEVER: there is none */
+        uint64_t wait_usec;   /* how long further changes are waited for */
         uint64_t kill_usec;   /* when a child that was told to end is killed */
         int code;             /* ours; GOES_ON until it is known */
 };
@@ -111,6 +113,12 @@ static void on_secret(struct exec *x, const struct lk_event *e)
 {
         cleanup_free char *error = NULL;
 
+        /*
+         * The child's lease is revoked one grace period after its replacement arrives. Leave most of that time for the child to exit.
+         * The shortest period seen counts, because a change of the TTL gives the old and the new lease different periods.
+         */
+        if (lk_grace_usec(x->lk) / 4 < x->wait_usec)
+                x->wait_usec = lk_grace_usec(x->lk) / 4;
         if (exec_env_take(x->env, e->name, e->version, e->data, e->data_len, &error) == 0)
                 return;
         if (!x->has_started) {
@@ -242,7 +250,7 @@ static void do_what_is_due(struct exec *x)
         if (!is_change_due(x)) {
                 x->change_usec = USEC_NEVER;
         } else if (x->change_usec == USEC_NEVER) {
-                x->change_usec = now + DEBOUNCE_USEC;
+                x->change_usec = now + x->wait_usec;
         } else if (now >= x->change_usec) {
                 x->change_usec = USEC_NEVER;
                 act_on_change(x, now);
@@ -310,6 +318,7 @@ static int run_program(const char *socket, const struct exec_options *options)
                          .env = exec_env_new(options),
                          .signal_fd = -1,
                          .change_usec = USEC_NEVER,
+                         .wait_usec = DEBOUNCE_USEC,
                          .kill_usec = USEC_NEVER,
                          .code = GOES_ON};
         int err = open_watch(&x);

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/client/lk_grace.h"
 #include "common/client/lk_handle.h"
 
 #define EVENT_MAX   ((size_t)40 << 20) /* A secret has at most 32 MiB of JSON, which is passed on unchanged. */
@@ -99,6 +100,14 @@ static const char *text_of(const struct lk_members *m, const char *name)
         const struct lk_member *member = lk_members_find(m, name);
 
         return member && member->kind == LK_MEMBER_STRING ? member->text : "";
+}
+
+uint64_t lk_grace_usec(const struct lk *lk)
+{
+        uint64_t ms;
+
+        return read_u64(lk_members_find(&lk->event, "grace_ms"), &ms) && ms < UINT64_MAX / 1000 ? ms * 1000
+                                                                                                : UINT64_MAX;
 }
 
 void lk_watch_forget_event(struct lk *lk)

@@ -366,6 +366,43 @@ static void changes_that_come_together_are_one_restart(void **state)
         run_done(&r);
 }
 
+static void publish_short_lease(struct world *w, unsigned user)
+{
+        cleanup_free char *data = mem_printf("{\"username\":\"u%u\"}", user);
+        struct store_version v = {.issued_usec = clock_realtime_usec(),
+                                  .end_boot_usec = clock_boottime_usec() + 60 * USEC_PER_SEC,
+                                  .end_wall_usec = USEC_NEVER,
+                                  .data = secret_new_from(data, strlen(data)),
+                                  .lease_id = mem_strdup("database/creds/notes/abc"),
+                                  .lease_usec = 5 * USEC_PER_SEC};
+
+        store_publish(w->store, store_find(w->store, "db"), &v);
+}
+
+/* A stall can delay any one restart, so the test asks for one of five to beat the usual wait of two seconds. */
+static void short_grace_period_shortens_the_wait_for_further_changes(void **state)
+{
+        struct world *w = *state;
+        uint64_t took_usec = USEC_NEVER;
+        struct run r;
+
+        add_db(w);
+        BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", SERVICE);
+        wait_for_text(w, &r, "user u1\n");
+        for (unsigned user = 2; user < 7 && took_usec >= 2 * USEC_PER_SEC; user++) {
+                cleanup_free char *line = mem_printf("user u%u\n", user);
+                uint64_t start_usec = clock_monotonic_usec();
+
+                publish_short_lease(w, user);
+                wait_for_text(w, &r, line);
+                took_usec = clock_monotonic_usec() - start_usec;
+        }
+        kill(r.pid, SIGTERM);
+        finish(w, &r);
+        assert_true(took_usec < 2 * USEC_PER_SEC);
+        run_done(&r);
+}
+
 /* A secret that was lost and is back, an agent that was away: what the program has is still right. */
 static void equal_content_restarts_nothing(void **state)
 {
@@ -524,6 +561,7 @@ int main(void)
                 on_a_world(agent_and_secret_are_waited_for),
                 on_a_world(a_signal_ends_the_wait),
                 on_a_world(changes_that_come_together_are_one_restart),
+                on_a_world(short_grace_period_shortens_the_wait_for_further_changes),
                 on_a_world(equal_content_restarts_nothing),
                 on_a_world(a_version_that_does_not_fit_is_rejected_and_the_program_goes_on),
                 on_a_world(a_program_that_does_not_end_is_killed),

@@ -1,0 +1,12 @@
+/* common/client/lk_grace.h: the grace period of a version, for `leasekeeper exec`. The shared library does not export it. */
+#ifndef COMMON_CLIENT_LK_GRACE_H
+#define COMMON_CLIENT_LK_GRACE_H
+
+#include <stdint.h>
+
+struct lk;
+
+/* Valid while an LK_SECRET event is. Returns UINT64_MAX if the version has no lease or the agent does not report the period. */
+uint64_t lk_grace_usec(const struct lk *lk);
+
+#endif
