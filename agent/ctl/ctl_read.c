@@ -97,19 +97,24 @@ int ctl_get(const char *socket, const char *name, const char *field)
         return err;
 }
 
-/* Prints "secret {...}", "lease {...}" or "lost {...}" as one line. arg receives the result of writing. */
+struct printer {
+        struct secret *line;
+        int err; /* of stdout */
+};
+
+/* Prints "secret {...}", "lease {...}" or "lost {...}" as one line. */
 static bool print_event(const char *type, const char *data, size_t len, void *arg)
 {
-        cleanup_secret struct secret *out = secret_new(strlen(type) + len + 2);
-        int *write_error = arg;
+        struct printer *p = arg;
 
-        (void)secret_append_str(out, type);
-        (void)secret_append(out, " ", 1);
+        (void)secret_append_str(p->line, type);
+        (void)secret_append(p->line, " ", 1);
         if (len > 0)
-                (void)secret_append(out, data, len);
-        (void)secret_append(out, "\n", 1);
-        *write_error = write_json(out);
-        return *write_error == 0;
+                (void)secret_append(p->line, data, len);
+        (void)secret_append(p->line, "\n", 1);
+        p->err = write_json(p->line);
+        secret_reset(p->line);
+        return p->err == 0;
 }
 
 /**
@@ -123,21 +128,23 @@ static bool print_event(const char *type, const char *data, size_t len, void *ar
 int ctl_watch(const char *socket, char *const *names, size_t names_len)
 {
         cleanup_buf struct buf path = BUF_INIT;
+        cleanup_secret struct secret *line = secret_new(2 * CTL_BODY_MAX); /* More than any event needs. */
+        struct printer printer = {.line = line};
         struct ctl_reply refusal;
-        int err, write_error = 0;
+        int err;
 
         buf_str(&path, "/agent/v1/watch");
         for (size_t i = 0; i < names_len; i++) {
                 buf_str(&path, i == 0 ? "?name=" : "&name=");
                 buf_percent(&path, names[i], "");
         }
-        err = ctl_stream(socket, buf_text(&path), print_event, &write_error, &refusal);
+        err = ctl_stream(socket, buf_text(&path), print_event, &printer, &refusal);
         if (err < 0)
                 err = ctl_unreachable(socket, err);
         else if (refusal.status)
                 err = ctl_refused(&refusal);
         else
-                err = written(write_error);
+                err = written(printer.err);
         ctl_reply_done(&refusal);
         return err;
 }

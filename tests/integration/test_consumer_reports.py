@@ -26,7 +26,8 @@ def start(scratch):
 
 def reject(agent, version, reason):
     connection = daemons.UnixConnection(str(agent.dir / "agent.sock"))
-    return daemons.ask(connection, "POST", "/agent/v1/secrets/db/reject", {"version": version, "consumer": "app", "reason": reason}).status
+    body = {"version": version, "consumer": "app", "reason": reason}
+    return daemons.ask(connection, "POST", "/agent/v1/secrets/db/reject", body).status
 
 
 def rejections(agent):
