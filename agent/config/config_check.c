@@ -15,6 +15,8 @@ static void claim_paths(struct config_reader *r)
         const char *auth_where = r->auth_where ? r->auth_where : r->top;
 
         config_claim(r, CLAIM_FOLDER, c->state_dir, "state_dir", r->state_dir_where ? r->state_dir_where : r->top);
+        if (r->compat) /* Some Vault Agent configurations renew their own secret ID with a template. */
+                return;
         for (size_t i = 0; i < config_auth_settings(&c->auth); i++)
                 if (!(c->auth.method->settings[i].what &
                       SETTING_PEM)) /* one file may hold both, and a template may renew it */

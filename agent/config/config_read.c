@@ -231,6 +231,9 @@ void config_read_members(struct config_reader *r, const struct hcl_node *body, c
                         unknown_key(r, item, schema, title);
                         continue;
                 }
+                if (r->compat && !r->in_own_block && item->type == HCL_STRING && !*item->text &&
+                    key->read != config_read_string)
+                        continue; /* Vault Agent reads "" as the default, whatever the type. */
                 was_seen = &seen[key - schema->keys];
                 if (key->class_ == CONFIG_KEY_IGNORED)
                         note_key(&r->findings->ignored, key->name);
@@ -473,9 +476,10 @@ void config_read_rate(struct config_reader *r, const struct hcl_node *value, voi
  */
 void config_read_mode(struct config_reader *r, const struct hcl_node *value, void *field)
 {
+        bool is_octal = r->compat && strcmp(value->key, "socket_mode") == 0; /* as Vault Agent reads it */
         const char *text = value->text;
-        bool good = (value->type == HCL_STRING || (value->type == HCL_NUMBER && *text == '0')) && *text != '\0' &&
-                    strspn(text, "01234567") == strlen(text) && strlen(text) <= 5;
+        bool good = (value->type == HCL_STRING || (value->type == HCL_NUMBER && (*text == '0' || is_octal))) &&
+                    *text != '\0' && strspn(text, "01234567") == strlen(text) && strlen(text) <= 5;
         unsigned long mode = good ? strtoul(text, NULL, 8) : 0;
 
         if (!good || mode > 0777)

@@ -27,7 +27,7 @@ static void read_num_retries(struct config_reader *r, const struct hcl_node *val
 {
         unsigned tries = 0;
 
-        if (value->text && strcmp(value->text, "-1") == 0)
+        if (value->text && (r->compat ? *value->text == '-' : strcmp(value->text, "-1") == 0))
                 tries = 1;
         else
                 config_read_count(r, value, &tries);

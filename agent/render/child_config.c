@@ -1,6 +1,7 @@
 /* agent/render/child_config.c: the exec block: the program that lives on the variables of env_template blocks. */
 #include "agent/render/render_config.h"
 
+#include <ctype.h>
 #include <pwd.h>
 #include <signal.h>
 #include <string.h>
@@ -45,8 +46,12 @@ static void read_restarts(struct config_reader *r, const struct hcl_node *value,
 
 static void read_signal(struct config_reader *r, const struct hcl_node *value, void *field)
 {
-        int signo = value->type == HCL_STRING ? parse_signal(value->text) : 0;
+        cleanup_free char *name = mem_strdup(value->type == HCL_STRING ? value->text : "");
+        int signo;
 
+        for (char *p = name; r->compat && *p; p++)
+                *p = (char)toupper((unsigned char)*p);
+        signo = parse_signal(name);
         if (signo)
                 *(int *)field = signo;
         else

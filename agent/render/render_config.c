@@ -109,6 +109,22 @@ static void read_group(struct config_reader *r, const struct hcl_node *value, vo
                 config_read_group(r, value, field);
 }
 
+/* Vault Agent reads an unquoted number as decimal, which JSON files rely on, and drops the bits above 0777. */
+static void read_perms(struct config_reader *r, const struct hcl_node *value, void *field)
+{
+        uint64_t mode;
+
+        if (!r->compat || value->type != HCL_NUMBER || *value->text == '0' ||
+            parse_u64(value->text, strlen(value->text), 07777, &mode) < 0) {
+                config_read_mode(r, value, field);
+                return;
+        }
+        *(mode_t *)field = mode & 0777;
+        config_warn(r, value,
+                    "perms = %s is decimal and means mode %04o; write the mode in octal and in quotes, like \"0440\"",
+                    value->text, (unsigned)(mode & 0777));
+}
+
 /* An entry may hold several names, separated by commas. function_denylist and function_blacklist add up. */
 static void read_denylist(struct config_reader *r, const struct hcl_node *value, void *field)
 {
@@ -146,7 +162,7 @@ static const struct config_key template_keys[] = {
         {"contents", CONFIG_KEY_BUILT, config_read_string, AT(contents), NULL},
         {"destination", CONFIG_KEY_BUILT, config_read_string, AT(destination), NULL},
         {"create_dest_dirs", CONFIG_KEY_BUILT, config_read_bool, AT(create_folders), NULL},
-        {"perms", CONFIG_KEY_BUILT, config_read_mode, AT(mode), NULL},
+        {"perms", CONFIG_KEY_BUILT, read_perms, AT(mode), NULL},
         {"user", CONFIG_KEY_BUILT, read_user, AT(uid), NULL},
         {"group", CONFIG_KEY_BUILT, read_group, AT(gid), NULL},
         {"uid", CONFIG_KEY_BUILT, read_user, AT(uid), NULL},

@@ -83,6 +83,28 @@ def test_unknown_key_that_affects_security_is_an_error(agent, old, new, advice):
     assert result.returncode == 1 and f'did you mean "{advice}"?\n' in result.stdout, result.stdout
 
 
+@pytest.mark.parametrize(("old", "new"), [
+    ("vault {", 'vault {\n tls_skip_verify = ""'),
+    ("vault {", "vault {\n retry { num_retries = -5 }"),
+    ('method "approle" {', 'method "approle" {\n min_backoff = ""'),
+    ("/out", "/secret-id"),
+    ("template {", 'listener "unix" { address = "@/s" socket_mode = 660 }\n template {'),
+])
+def test_value_that_vault_agent_accepts_is_accepted(agent, old, new):
+    assert_only_compat_accepts(agent.edit(old, new))
+
+
+def test_signal_name_may_be_in_lower_case(agent):
+    assert_only_compat_accepts(agent.configure('env_template "A" { contents = "a" }\n'
+                                               'exec { command = ["true"] restart_stop_signal = "sigint" }'))
+
+
+@pytest.mark.parametrize(("number", "mode"), [(416, 0o640), (640, 0o200)])
+def test_unquoted_perms_are_decimal(agent, number, mode):
+    assert_only_compat_accepts(agent.edit("destination", f"perms = {number}\n destination"), f"means mode {mode:04o}")
+    assert agent.run("-exit-after-auth") == 0 and (agent.dir / "out").stat().st_mode & 0o7777 == mode
+
+
 def test_json_may_have_trailing_commas(agent):
     agent.configure_as_injector(agent.dir).edit(', "role": "app", "token_path": "/none/token"', ",").edit("}]", "},]")
     assert_only_compat_accepts(agent)
