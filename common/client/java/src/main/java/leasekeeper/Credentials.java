@@ -1,0 +1,9 @@
+package leasekeeper;
+
+/** One version of the secret. It is immutable, so a user name is never paired with another version's password. */
+record Credentials(long version, String username, String password) {
+    @Override
+    public String toString() {
+        return "version " + version;
+    }
+}

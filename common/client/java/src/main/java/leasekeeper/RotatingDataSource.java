@@ -1,0 +1,114 @@
+package leasekeeper;
+
+import com.zaxxer.hikari.HikariDataSource;
+import com.zaxxer.hikari.SQLExceptionOverride;
+import com.zaxxer.hikari.util.DriverDataSource;
+import com.zaxxer.hikari.util.PropertyElf;
+import com.zaxxer.hikari.util.UtilityElf;
+import java.io.PrintWriter;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.SQLFeatureNotSupportedException;
+import java.util.logging.Logger;
+import javax.sql.DataSource;
+
+/** Connects HikariCP's two extension points, the source of physical connections and the exception hook, to a Rotation. */
+final class RotatingDataSource implements DataSource {
+    private final HikariDataSource pool;
+    private final Agent agent;
+    private final DataSource givenSource;
+    private volatile Rotation rotation;
+    private DataSource driver;
+
+    RotatingDataSource(HikariDataSource pool, Agent agent) {
+        this.pool = pool;
+        this.agent = agent;
+        givenSource = pool.getDataSource();
+    }
+
+    /** Builds the source that the pool would have used. This happens late, because Spring configures a bean after creating it. */
+    private synchronized DataSource driver() throws SQLException {
+        if (driver != null) {
+            return driver;
+        }
+        if (givenSource != null) {
+            driver = givenSource;
+        } else if (pool.getDataSourceClassName() != null) {
+            DataSource source = UtilityElf.createInstance(pool.getDataSourceClassName(), DataSource.class);
+            PropertyElf.setTargetFromProperties(source, pool.getDataSourceProperties());
+            driver = source;
+        } else if (pool.getJdbcUrl() == null) {
+            throw new SQLException("the pool needs jdbcUrl, dataSourceClassName or dataSource");
+        } else if (pool.getJdbcUrl().matches("(?i).*[?&;](user|password)=.*")) {
+            throw new SQLException("remove user and password from jdbcUrl; they would override the secret");
+        } else {
+            driver = new DriverDataSource(pool.getJdbcUrl(), pool.getDriverClassName(), pool.getDataSourceProperties(), null, null);
+        }
+        return driver;
+    }
+
+    @Override
+    public Connection getConnection() throws SQLException {
+        synchronized (this) {
+            if (rotation == null) {
+                rotation = new Rotation(pool, driver(), agent);
+                rotation.start();
+            }
+        }
+        return rotation.connect();
+    }
+
+    /** The secret takes precedence over a user name and password in the pool's configuration. */
+    @Override
+    public Connection getConnection(String username, String password) throws SQLException {
+        return getConnection();
+    }
+
+    /** The sessions of a dropped user can stay open and only lose their privileges, so the pool would never log in again. */
+    SQLExceptionOverride exceptionHook(SQLExceptionOverride next) {
+        return new SQLExceptionOverride() {
+            @java.lang.Override
+            public Override adjudicate(SQLException e) {
+                if (SqlErrors.mayMeanRevoked(e)) {
+                    rotation.verify();
+                }
+                return next != null ? next.adjudicate(e) : Override.CONTINUE_EVICT;
+            }
+        };
+    }
+
+    @Override
+    public void setLoginTimeout(int seconds) throws SQLException {
+        driver().setLoginTimeout(seconds);
+    }
+
+    @Override
+    public int getLoginTimeout() throws SQLException {
+        return driver().getLoginTimeout();
+    }
+
+    @Override
+    public void setLogWriter(PrintWriter out) throws SQLException {
+        driver().setLogWriter(out);
+    }
+
+    @Override
+    public PrintWriter getLogWriter() throws SQLException {
+        return driver().getLogWriter();
+    }
+
+    @Override
+    public Logger getParentLogger() throws SQLFeatureNotSupportedException {
+        throw new SQLFeatureNotSupportedException();
+    }
+
+    @Override
+    public <T> T unwrap(Class<T> type) throws SQLException {
+        return type.isInstance(driver()) ? type.cast(driver()) : driver().unwrap(type);
+    }
+
+    @Override
+    public boolean isWrapperFor(Class<?> type) throws SQLException {
+        return type.isInstance(driver()) || driver().isWrapperFor(type);
+    }
+}

@@ -1,0 +1,3 @@
+.PHONY: test-java
+test-java: deps all
+	$(Q)tests/java/run.sh $(PYTEST_ARGS)

@@ -1,0 +1,54 @@
+"""Controls src/Commands.java in a JVM of its own. build.sh compiles it."""
+
+import select
+import subprocess
+from pathlib import Path
+
+BUILD = Path(__file__).resolve().parents[2] / "build/java/tests"
+
+
+class JavaError(Exception):
+    """A command threw an exception."""
+
+
+def jdbc_url(pool):
+    if pool.is_postgresql:
+        return f"jdbc:postgresql://{pool.host}:{pool.port}/{pool.database}?sslmode=disable"
+    return f"jdbc:mariadb://{pool.host}:{pool.port}/{pool.database}?allowPublicKeyRetrieval=true"
+
+
+class Jvm:
+    def __init__(self, log, socket, options=("-XX:TieredStopAtLevel=1",)):
+        self.log_path = Path(log)
+        classpath = f"{BUILD / 'classes'}:{(BUILD / 'classpath').read_text()}"
+        command = ["setpriv", "--pdeathsig", "KILL", "env", f"LEASEKEEPER_SOCKET={socket}", "java", "-XX:+UseSerialGC", *options,
+                   "-cp", classpath, "example.Commands"]
+        with self.log_path.open("w") as errors:
+            self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, text=True)
+
+    def __call__(self, verb, *arguments, name="main"):
+        print(verb, name, *arguments, sep="\t", file=self.process.stdin, flush=True)
+        assert select.select([self.process.stdout], [], [], 90)[0], f"{verb} timed out"
+        status, _, text = self.process.stdout.readline().rstrip("\n").partition(" ")
+        if status != "ok":
+            raise JavaError(text or self.log())
+        return text
+
+    def manage(self, pool, secret="db", socket=None, name="main", **settings):
+        settings = {"jdbcUrl": jdbc_url(pool), "maximumPoolSize": 3, **settings}
+        self("manage", secret, socket or pool.socket, *(f"{k}={v}" for k, v in settings.items() if v is not None), name=name)
+
+    def start_load(self, sql, threads=6, pause_ms=20, name="main"):
+        self("load", threads, pause_ms, sql, name=name)
+
+    def stop_load(self):
+        """Return the number of commits and of failed transactions."""
+        commits, failures = map(int, self("stop").split())
+        return commits, failures
+
+    def log(self):
+        return self.log_path.read_text()
+
+    def stop(self):
+        self.process.kill()
+        self.process.communicate()
