@@ -18,6 +18,7 @@ _numbers = itertools.count(1)
 
 POLICY = """
 path "MOUNT/creds/app" { capabilities = ["read"] }
+path "MOUNT-kv/*" { capabilities = ["read"] }
 path "sys/leases/*" { capabilities = ["update"] }
 """
 
@@ -111,6 +112,14 @@ class PoolFixture:
     def fixed_user(self) -> dict[str, str]:
         """Return the username and password of a user that the agent does not know, as a baseline for benchmarks."""
         return self.vault.read(self.path)["data"]
+
+    def write_static_secrets(self, secrets: dict[str, dict[str, Any]]) -> dict[str, str]:
+        """Write each secret to a new KV mount that the agent may read, and return their paths. Call it only once."""
+        provision.mount(self.vault, f"{self.mount}-kv", "kv")
+        paths = {name: f"{self.mount}-kv/{name}" for name in secrets}
+        for name, data in secrets.items():
+            self.vault.write(paths[name], data)
+        return paths
 
     def snapshot(self) -> tuple[set[str], set[str]]:
         """Return the users that Vault has created and not dropped, and the users that have a connection."""

@@ -167,16 +167,11 @@ def test_pool_waits_for_an_agent_that_starts_late_and_stops_its_threads_when_clo
 def test_static_secret_with_special_characters_and_errors_without_secrets(pool, java):
     user, password = f"{pool.database}_static", "p\"\\ ä€🔑\t{}" + provision.random_password()
     pool.sql(f"CREATE ROLE {user} LOGIN PASSWORD '{password}'")
-    kv = f"{pool.mount}-kv"
-    provision.mount(pool.vault, kv, "kv")
-    policy = f"sys/policies/acl/{pool.mount}"
-    pool.vault.call("PUT", policy, {"policy": pool.vault.read(policy)["data"]["policy"] + f'path "{kv}/*" {{ capabilities = ["read"] }}'})
     secrets = {"good": {"nested": {"password": "other", "version": 1}, "user": user, "password": password},
                "wrong": {"username": user, "password": password + "x"}, "incomplete": {"password": password}}
-    for name, data in secrets.items():
-        pool.vault.write(f"{kv}/{name}", data)
+    paths = pool.write_static_secrets(secrets)
     pool.stop()
-    pool.start_agent(more="\n".join(f'secret "{n}" {{\n path = "{kv}/{n}"\n allow {{ user = "@UID" }}\n}}' for n in secrets))
+    pool.start_agent(more="\n".join(f'secret "{n}" {{\n path = "{paths[n]}"\n allow {{ user = "@UID" }}\n}}' for n in secrets))
 
     java.manage(pool, "good", jdbcUrl=None, username="ignored", dataSourceClassName="org.postgresql.ds.PGSimpleDataSource",
                 **{"dataSource.url": jdbc_url(pool)})
