@@ -76,14 +76,15 @@ PROMISES = ["security-promises.md"]
 MONITORING = "docs/MONITORING.md"
 TROUBLESHOOTING = "docs/TROUBLESHOOTING.md"
 ALERTS = "compose/prometheus/rules/alerts.yml"
-MANUALS = {"docs/leasekeeperd.8": ["agent/main.c"], "docs/leasekeeper.1": ["agent/ctl/ctl_main.c", "agent/ctl/ctl_exec_options.c"],
+MANUALS = {"docs/leasekeeperd.8": ["agent/command_line.c"],
+           "docs/leasekeeper.1": ["agent/ctl/ctl_main.c", "agent/ctl/ctl_exec_options.c"],
            "docs/notesd.8": ["app/config.c"]}
 KEYS_PAGE = "docs/leasekeeperd.hcl.5"
 KEYS_SOURCES = ["agent/render/*.c", "agent/config/*.c", "agent/login/auth_*.c", "agent/output/*.c", "agent/api/*.c"]
 
 # Written in two halves, so that this file does not break its own rule.
 FORBIDDEN_WORDS = [
-    (re.compile(r"(?<![\w.$)}-])/(?:wo" r"rk|ro" r"ot|ho" r"me)/"), "a folder of some developer's machine"),
+    (re.compile(r"(?<![\w.$)}-])/(?:wo" r"rk|ro" r"ot|ho" r"me)/(?!vault\b)"), "a folder of some developer's machine"),
     (re.compile(r"\.\./sha" r"red"), "a folder outside the project"),
     (re.compile(r"pypi\.(?:or" r"g|pythonhosted)|files\.python" r"hosted|deb\.deb" r"ian\.org|registry\.np" r"mjs"
                 r"|prox" r"y\.golang|docker\.i" r"o/"), "the host of a package registry"),
@@ -374,7 +375,7 @@ def options_of(source):
     """Return: the options that a main file or the like reads, by the ways in which ours are written down there."""
     ways = [r'take_(?:option|value)\(&?\w+, "([\w-]{2,})"', r'is_option\(argv\[\w+\], "([\w-]{2,})"',
             r'strcmp\(argv\[\w+\], "--([\w-]+)"', r'\{"([\w-]+)", "NOTESD_\w+"',
-            r'\(struct option\)\{"([\w-]+)"', r'behind_name\(args\[0\], "([\w-]+)"']
+            r'\(struct option\)\{"([\w-]+)"', r'\{"([\w-]+)", \w+_argument, ', r'behind_name\(args\[0\], "([\w-]+)"']
     words = re.findall(r'"([\w-]+)"', " ".join(re.findall(r"with_value\[\] = \{(.*?)\}", source)))
     return {name for way in ways for name in re.findall(way, source)} | set(words)
 

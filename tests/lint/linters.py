@@ -12,6 +12,7 @@ from pathlib import Path
 
 EXEMPT = Path("tests/lint/exempt.txt")
 TOOLS = Path("build/lint/bin")
+PYTHON_LIBRARY = "common/client/python/"
 SOURCE_DIRECTORIES = (".ci", "agent", "app", "common", "compose", "docs", "systemd", "tests")
 
 
@@ -24,13 +25,17 @@ def new_files(*suffixes: str) -> list[str]:
 def commands(flags: list[str]) -> dict[str, list[list[str]]]:
     """Return each linter's commands. There is one per file for clang-tidy, which is the slow one."""
     python = new_files(".py")
-    source = [name for name in python if not name.startswith("tests/")]
+    source = [name for name in python if not name.startswith(("tests/", PYTHON_LIBRARY))]
+    library = [name for name in python if name.startswith(PYTHON_LIBRARY)]
     ruff = [str(TOOLS / "ruff"), "check", "--config=tests/lint/ruff.toml", "--no-cache", "--quiet", "--output-format=concise"]
     mypy = [str(TOOLS / "mypy"), "--config-file=tests/lint/mypy.ini"]
+    # The library imports frameworks that only its own virtual environment has.
+    library_mypy = ["env", f"MYPYPATH={PYTHON_LIBRARY}", *mypy, "--python-executable=build/python/bin/python",
+                    "--cache-dir=build/lint-cache/library"]
     return {
         "clang-tidy": [["clang-tidy", "--quiet", name, "--", "-x", "c", *flags] for name in new_files(".c", ".h")],
         "ruff": [[*ruff, *python]] if python else [],
-        "mypy": [[*mypy, *source]] if source else [],
+        "mypy": [[*command, *files] for command, files in ((mypy, source), (library_mypy, library)) if files],
     }
 
 
