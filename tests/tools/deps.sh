@@ -12,7 +12,7 @@ BUILD_PACKAGES="gcc make pkg-config libc6-dev libevent-dev libcurl4-openssl-dev 
 SERVER_PACKAGES="ca-certificates mariadb-server-core mariadb-client-core openssl python3 python3-venv util-linux procps"
 TEST_PACKAGES="git curl libcmocka-dev python3-pytest python3-pytest-xdist clang libclang-rt-dev clang-format clang-tidy shellcheck
         chromium chromium-driver slowhttptest galera-4 python3-sqlalchemy python3-pymysql openssh-client libwrap0
-        python3-botocore"
+        python3-botocore python3-mysqldb"
 BAO_DIR=build/openbao
 VAULT_PIN=2.0.1
 # This release answers error 1524 instead of 1045 for some unknown users, and the tests need that case.
@@ -55,6 +55,7 @@ unpack() {
 if [ "${1:-all}" != demo ]; then
         unpack nginx
         install_pinned build/clients tests/requirements-clients.txt
+        install_pinned build/python tests/requirements-python.txt
         install_pinned build/http-tools tests/requirements-http.txt
         install_pinned build/lint tests/requirements-lint.txt
         unpack stunnel4
