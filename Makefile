@@ -13,7 +13,9 @@ WARN  := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wcast-
          -Wimplicit-fallthrough -Wvla -Wundef $(WERROR)
 # Branch protection by the processor has another name on each architecture, or none.
 BRANCH := $(or $(if $(findstring x86_64,$(shell $(CC) -dumpmachine)),-fcf-protection),$(if $(findstring aarch64,$(shell $(CC) -dumpmachine)),-mbranch-protection=standard))
-HARD  := -fstack-protector-strong -fstack-clash-protection $(BRANCH) -fPIE $(if $(SAN),,-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3)
+# Level 3 needs gcc 12 or clang. With an older compiler glibc warns about it.
+FORTIFY := $(shell $(CC) -O2 -Werror -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -include features.h -E -x c /dev/null >/dev/null 2>&1 && echo 3 || echo 2)
+HARD  := -fstack-protector-strong -fstack-clash-protection $(BRANCH) -fPIE $(if $(SAN),,-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=$(FORTIFY))
 OPT   ?= $(if $(SAN),-O1 -fno-omit-frame-pointer,-O2)
 SANF  := $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all)
 PKGS_COMMON := libevent libevent_pthreads libsystemd jansson openssl
@@ -157,15 +159,17 @@ Parts of make test (PYTEST_ARGS='-k NAME' selects tests in any pytest suite)
   unit              run the unit tests and simulations, and replay the fuzzing corpus (ONLY='unit/test_loop sim/%')
   integration       run the integration and browser tests
 
-More tests (.ci/run runs test and the first four)
+More tests (.ci/run runs test and the first five)
   sanitize          run the unit tests and a smoke set under ASan and UBSan; sanitize-all runs everything
   test-vault        test logins, leases, templates, policy and restarts on HashiCorp Vault
   test-mysql        test the app on MySQL, with MariaDB's and with Oracle's client library
+  test-java         test the Java library with HikariCP and Spring Boot (installs a JDK and Maven)
   test-deploy       test the package under systemd, and the containers (needs root)
   test-cluster      test failover on three-node clusters
   test-kubernetes   run kubernetes.yaml and injector pods on a real kubelet (needs root and micromamba)
   test-nomad        run the Nomad job on a real Nomad client (needs root and micromamba)
   test-debian13     run make test on Debian 13, in a container
+  test-oldest       build and test with the oldest supported compiler and libraries (needs micromamba)
   test-vm           test the package in a virtual machine
   compat            compare templates and configurations with bao agent, or with vault agent (VAULT=vault)
   faults            inject each numbered fault (FAULTS=17,18 selects some)

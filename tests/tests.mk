@@ -1,6 +1,7 @@
 # Builds and starts the test suites; tests/README.md describes them. Included by the Makefile.
 .PHONY: test lint unit integration sanitized-example faults fuzz fuzz-targets sanitize sanitize-all sanitize-threads mutants model proof \
-        analyze coverage compat history soak screenshots bench scale test-vault test-mysql test-deploy test-debian13 test-cluster test-vm
+        analyze coverage compat history soak screenshots bench scale test-vault test-mysql test-deploy test-debian13 test-cluster test-vm \
+        test-oldest
 
 SRC_UNIT   := $(wildcard tests/unit/test_*.c tests/sim/test_*.c)
 UNIT_BIN   := $(patsubst %.c,$(BUILD)/%,$(SRC_UNIT))
@@ -26,6 +27,7 @@ $(STEPPED_BIN): LDFLAGS += $(patsubst %,-Wl$(,)--wrap=%,clock_boottime_usec cloc
 # These hold the clock, and the jitter, still.
 $(BUILD)/tests/unit/test_auth: LDFLAGS += -Wl,--wrap=clock_boottime_usec
 $(BUILD)/tests/unit/test_db_hosts: LDFLAGS += -Wl,--wrap=backoff_random
+$(BUILD)/tests/unit/test_old_libcurl: LDFLAGS += -Wl,--wrap=curl_easy_setopt -Wl,--wrap=clock_boottime_usec
 # Its system calls fail one by one.
 $(BUILD)/tests/unit/test_fs_faults: LDFLAGS += $(patsubst %,-Wl$(,)--wrap=%,close fchmod fsync getrandom mkdirat openat renameat symlinkat write)
 
@@ -93,5 +95,7 @@ test-debian13: deps
 	$(Q)DEBIAN13_ALL=1 tests/deploy/run.sh -k debian_13
 test-cluster: deps all
 	$(Q)tests/cluster/run.sh $(PYTEST_ARGS)
+test-oldest: deps
+	$(Q)tests/oldest/run.sh $(PYTEST_ARGS)
 test-vm: deps
 	$(Q)tests/vm/run.sh $(PYTEST_ARGS)

@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <string.h>
-#include <sys/pidfd.h>
 
 #include "agent/api/listener.h"
 #include "agent/api/socket_report.h"
@@ -12,6 +11,7 @@
 #include "common/http/http_server.h"
 #include "common/mem.h"
 #include "common/parse.h"
+#include "common/sys/pidfd.h"
 #include "common/sys/unixsock.h"
 
 #define ID_MAX (UINT32_MAX - 1)
@@ -57,7 +57,7 @@ static int read_peer(const struct socket_call *call, struct peer *ret)
         if (has_uid != 0 || has_gid < 0 || has_pid < 0 || read_groups(call, ret) < 0)
                 return -EINVAL;
         if (has_pid == 0)
-                ret->pidfd = pidfd_open(ret->pid, 0);
+                ret->pidfd = pidfd_new(ret->pid);
         return has_pid == 0 && ret->pidfd < 0 ? -ESRCH : 0;
 }
 

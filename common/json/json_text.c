@@ -437,6 +437,13 @@ static struct secret *decode(struct json_text v)
         return text;
 }
 
+#if JANSSON_VERSION_HEX < 0x020e00
+/* Before jansson 2.14 a name cannot contain a NUL, so an object with such a name is refused. */
+#define json_object_getn(object, key, len) json_object_get(object, key)
+#define json_object_setn_new_nocheck(object, key, len, value)                                                          \
+        (strlen(key) == (len) ? json_object_set_new_nocheck(object, key, value) : (json_decref(value), -1))
+#endif
+
 static json_t *build(struct walk *w);
 
 /* false: its name is there already, or one further down is there twice. */

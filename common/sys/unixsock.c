@@ -9,11 +9,11 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/un.h>
 #include <unistd.h>
 
 #include "common/mem.h"
+#include "common/sys/pidfd.h"
 
 #ifndef SO_PEERGROUPS
 #define SO_PEERGROUPS 59
@@ -184,7 +184,7 @@ int unixsock_peer(int fd, struct peer *ret_peer)
         if (getsockopt(fd, SOL_SOCKET, SO_PEERPIDFD, &pidfd, &len) == 0) {
                 p.pidfd = pidfd; /* the kernel makes it close-on-exec */
         } else if (errno == ENOPROTOOPT) {
-                p.pidfd = p.pid > 0 ? (int)syscall(SYS_pidfd_open, p.pid, 0) : -1;
+                p.pidfd = p.pid > 0 ? pidfd_new(p.pid) : -1;
         } else if (errno != ENODATA) {
                 r = -errno;
                 goto fail;
