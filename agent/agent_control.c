@@ -39,11 +39,11 @@ static void on_rejected(struct store_secret *s, bool denied, void *arg)
         keepers_rejected(a->keepers, s, denied);
 }
 
-static void on_held(struct store_secret *s, uint64_t version, enum store_holder holder, bool held, void *arg)
+static void on_wake(const char *name, void *arg)
 {
         struct agent *a = arg;
 
-        keepers_held(a->keepers, s, version, holder, held);
+        keepers_wake(a->keepers, name);
 }
 
 static int on_rotate(const char *name, json_t **ret_body, uint64_t *ret_retry_after_usec, void *arg)
@@ -165,38 +165,18 @@ static json_t *on_describe(const struct store_secret *s, void *arg)
         return keepers_describe(s);
 }
 
-static struct store_secret *on_want(const struct spec *spec, bool required, void *arg)
+static struct store_secret *on_resolve(const struct spec *spec, struct store_secret **ret_successor, void *arg)
 {
         struct agent *a = arg;
 
-        return keepers_want(a->keepers, spec, required);
+        return keepers_resolve(a->keepers, spec, ret_successor);
 }
 
-static void on_unwant(struct store_secret *s, void *arg)
+static void on_refresh_implicit(uint64_t refresh_usec, void *arg)
 {
         struct agent *a = arg;
 
-        keepers_unwant(a->keepers, s);
-}
-
-static bool on_lives(const struct store_secret *s, uint64_t version, void *arg)
-{
-        (void)arg;
-        return keepers_lives(s, version);
-}
-
-static void on_keep_saved(json_t *names, void *arg)
-{
-        struct agent *a = arg;
-
-        keepers_keep_saved(a->keepers, names);
-}
-
-static void on_refresh_wanted(uint64_t refresh_usec, void *arg)
-{
-        struct agent *a = arg;
-
-        keepers_refresh_wanted(a->keepers, refresh_usec);
+        keepers_refresh_implicit(a->keepers, refresh_usec);
 }
 
 static const char *on_trouble(const struct store_secret *s, unsigned *ret_tries, void *arg)
@@ -217,17 +197,14 @@ void agent_control_set(struct agent *a)
                 .given = on_given,
                 .acked = on_acked,
                 .rejected = on_rejected,
-                .held = on_held,
+                .wake = on_wake,
                 .rotate = on_rotate,
                 .reload = on_reload,
                 .status = on_status,
                 .describe = on_describe,
                 .health = on_health,
-                .want = on_want,
-                .unwant = on_unwant,
-                .lives = on_lives,
-                .keep_saved = on_keep_saved,
-                .refresh_wanted = on_refresh_wanted,
+                .resolve = on_resolve,
+                .refresh_implicit = on_refresh_implicit,
                 .trouble = on_trouble,
                 .give_up = on_give_up,
         };

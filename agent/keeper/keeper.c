@@ -8,10 +8,12 @@
 #include "agent/pki/keymaker.h"
 #include "agent/pki/keypair.h"
 #include "agent/rules/token.h"
+#include "agent/store/holds.h"
 #include "agent/store/rights.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
+#include "common/parse.h"
 
 #define GONE_GRACE_USEC (30 * USEC_PER_SEC) /* the default, where the state does not tell what was configured */
 
@@ -276,4 +278,35 @@ bool keeper_is_outdated(const struct keeper *k)
         const struct store_version *v = keeper_current(k);
 
         return v && v->before;
+}
+
+/* A removed block is revoked whoever holds it (rule 14). No implicit secret has a name that a block could have. */
+static void follow_holds(struct keeper *k, const struct lease *lease)
+{
+        bool held = *lease->id != '\0' && !k->has_heir && holds_of(k->all->ctx.store, k->name, lease->number) &&
+                    (k->cfg || !parse_is_name(k->name, strlen(k->name)));
+
+        if (held != lease->held)
+                life_hold(&k->life, keeper_now(), lease->number, held);
+}
+
+void keeper_follow_outputs(struct keeper *k)
+{
+        const struct store_dependents *dependents = k->wanted && k->secret ? store_dependents(k->secret) : NULL;
+
+        if (k->life.has_current)
+                follow_holds(k, &k->life.current);
+        for (size_t i = 0; i < k->life.replaced_len; i++)
+                follow_holds(k, &k->life.replaced[i]);
+        k->life.retiring = dependents && TAILQ_EMPTY(&dependents->list);
+        if (!dependents || k->wanted->required == (dependents->required > 0))
+                return;
+        k->wanted->required = dependents->required > 0;
+        if (!k->wanted->required) /* The agent may be ready now. */
+                store_set_config(k->all->ctx.store, k->secret, k->wanted);
+}
+
+bool keeper_is_unused(const struct keeper *k)
+{
+        return k->life.retiring && !k->stopped && !(k->life.has_current && k->life.current.held);
 }

@@ -74,7 +74,6 @@ struct keepers {
         struct keymaker *keymaker;
         const struct config *config;   /* the one in use */
         struct spec_index *configured; /* keepers_wanted.c; NULL: nobody has asked yet */
-        json_t *kept_saved;            /* of keepers_keep_saved(); NULL: not told yet, so it holds for all */
         uint64_t wanted_refresh_usec;
         bool begun;   /* all that the state holds is known */
         bool can_ask; /* the gate is open and there is a token */
@@ -114,6 +113,9 @@ unsigned keeper_unrevoked(const struct keeper *k, bool forbidden);
 /* The content of the life's current version: served, or not published yet. NULL: there is none. */
 const struct store_version *keeper_current(const struct keeper *k);
 bool keeper_is_outdated(const struct keeper *k); /* was it made for other parameters than are configured? */
+/* Bring life.retiring, `required` and each lease's `held` up to date with the store's dependents and holds. */
+void keeper_follow_outputs(struct keeper *k);
+bool keeper_is_unused(const struct keeper *k); /* an implicit secret without dependents, whose current lease is not held */
 void keeper_drop_unpublished(struct keeper *k);
 
 /* keepers_farewell.c: one of those that keepers_finish() waits for may have been answered. */

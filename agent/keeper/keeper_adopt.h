@@ -7,6 +7,5 @@
 /* cfg NULL: nobody wants it any more, and name is its state_key(). */
 struct keeper *keeper_adopt(struct keepers *all, const char *name, const struct config_secret *cfg);
 void keeper_leave(struct keeper *k);
-bool keeper_judge_saved(struct keeper *k); /* by keepers_keep_saved(). Return: was a lease let go? */
 
 #endif

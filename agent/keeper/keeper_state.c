@@ -45,8 +45,6 @@ static json_t *pack_lease(const struct lease *l)
         set_flag(j, "acked", l->acked);
         set_flag(j, "rejected", l->rejected);
         set_flag(j, "revoke_refused", l->revoke_refused);
-        /* What hooks hold they save themselves, and the agent's child ended with it. */
-        set_flag(j, "in_template", l->held & STORE_TEMPLATES);
         set_time(j, "issued_wall_usec", l->issued_wall_usec);
         set_time(j, "end_usec", l->end_usec);
         set_time(j, "late_usec", l->late_usec);
@@ -75,7 +73,6 @@ static int unpack_lease(struct keeper *k, const json_t *j, struct lease *ret_lea
         l.verify_every_usec = time_of(j, "verify_every_usec");
         if (l.verify_every_usec == USEC_NEVER)
                 l.verify_every_usec = 0;
-        l.held = json_flag(j, "in_template") ? STORE_TEMPLATE_SAVED : 0;
         l.movable = json_flag(j, "movable");
         l.failing = json_flag(j, "failing");
         l.acked = json_flag(j, "acked");
@@ -125,7 +122,7 @@ static void pack_version(const struct keeper *k, const struct store_version *v, 
 /* Versions that no lease is held of are of no interest any more, however they went. */
 static void forget_versions(const struct keeper *k)
 {
-        uint64_t held[LIFE_REPLACED_MAX + 1];
+        cleanup_free uint64_t *held = mem_array(k->life.replaced_len + 1, sizeof(*held));
         size_t len = 0;
 
         if (k->life.has_current)

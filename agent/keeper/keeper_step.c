@@ -183,7 +183,7 @@ static void wait(struct keeper *k, const struct life_action *action, struct inst
         keeper_publish_end(k);
         save_wish(k);
         tell_wait(k, action, now);
-        loop_timer_at(k->timer, action->at_usec);
+        loop_timer_at(k->timer, keeper_is_unused(k) ? 0 : action->at_usec);
 }
 
 static bool is_finished(const struct keeper *k)
@@ -212,6 +212,7 @@ static bool do_next(struct keeper *k)
         /* Another secret's lookup may have revealed the mount since the last step, and with it the need for the budget. */
         if (k->life.in_flight == LIFE_WAIT)
                 keeper_guess_kind(k);
+        keeper_follow_outputs(k);
         action = life_next(&k->life, now);
         switch (action.step) {
         case LIFE_WAIT: wait(k, &action, now); return false;

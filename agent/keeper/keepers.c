@@ -1,6 +1,8 @@
 /* agent/keeper/keepers.c: the secrets under care: adopted, configured, told of tokens, of Vault and of their readers. */
 #include "agent/keeper/keepers.h"
 
+#include <string.h>
+
 #include "agent/keeper/keeper.h"
 #include "agent/keeper/keeper_adopt.h"
 #include "agent/keeper/keeper_publish.h"
@@ -48,7 +50,6 @@ struct keepers *keepers_free(struct keepers *all)
         loop_timer_free(all->reaper);
         keymaker_free(all->keymaker);
         mem_free(all->farewell);
-        json_decref(all->kept_saved);
         keepers_forget_specs(all);
         mounts_done(&all->mounts);
         stray_tokens_done(&all->strays);
@@ -323,16 +324,20 @@ void keepers_rejected(struct keepers *all, struct store_secret *s, bool denied)
         keeper_step(k);
 }
 
-void keepers_held(struct keepers *all, struct store_secret *s, uint64_t version, uint8_t holder, bool held)
+static void wake(struct keeper *k)
 {
-        struct keeper *k = store_tag(s);
-        const struct lease *lease = life_find(&k->life, version);
-        bool is_news =
-                held && holder == STORE_TEMPLATE && lease && *lease->id != '\0' && !(lease->held & STORE_TEMPLATES);
+        keeper_follow_outputs(k);
+        if (k->all->begun && !k->finished)
+                loop_timer_in(k->timer, 0);
+}
 
-        (void)all;
-        life_hold(&k->life, keeper_now(), version, holder, held);
-        if (is_news) /* the next life may be unable to write that file */
-                keeper_save(k);
-        keeper_step(k);
+void keepers_wake(struct keepers *all, const char *name)
+{
+        struct store_secret *s = store_find(all->ctx.store, name);
+
+        if (s)
+                wake(store_tag(s));
+        for (struct keeper *k = s || !all->begun ? NULL : all->first; k; k = k->next) /* It may be leaving. */
+                if (!k->cfg && strcmp(k->name, name) == 0)
+                        wake(k);
 }

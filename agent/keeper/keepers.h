@@ -79,22 +79,13 @@ unsigned keepers_forget_revoked(struct keepers *all);
 void keepers_given(struct keepers *all, struct store_secret *s);
 void keepers_acked(struct keepers *all, struct store_secret *s);
 void keepers_rejected(struct keepers *all, struct store_secret *s, bool denied);
-void keepers_held(struct keepers *all, struct store_secret *s, uint64_t version, uint8_t holder,
-                  bool held);                                                 /* as store_hold_version() */
+void keepers_wake(struct keepers *all, const char *name); /* as store_control.wake */
 
-/* --- what outputs want that nobody configured (docs/LEASES.md) --- */
+/* --- implicit secrets, which only templates name (docs/LEASES.md) --- */
 
-/*
- * The secret that is made for spec: a configured one where there is one, else it comes into being, named after its path, and is kept as
- * they are. required: as in a block; of several who want it one is enough. Its current version may be there at once. Borrowed until it leaves the store.
- */
-struct store_secret *keepers_want(struct keepers *all, const struct spec *spec, bool required);
-void keepers_unwant(struct keepers *all,
-                    struct store_secret *s); /* it leaves as a removed one does; a configured one stays */
-bool keepers_lives(const struct store_secret *s, uint64_t version); /* it is current, or its lease is held still */
-void keepers_keep_saved(struct keepers *all, json_t *names); /* as store_control.keep_saved */
-void keepers_refresh_wanted(struct keepers *all,
-                            uint64_t refresh_usec); /* how often those without a lease are read again */
+/* As store_control.resolve. A new implicit secret is named after its path, and its saved version may be there at once. */
+struct store_secret *keepers_resolve(struct keepers *all, const struct spec *spec, struct store_secret **ret_successor);
+void keepers_refresh_implicit(struct keepers *all, uint64_t refresh_usec); /* how often those without a lease are read again */
 /* Why there is nothing new of it, and how often that was tried; NULL: nothing fails. Borrowed until the loop's next turn. */
 const char *keepers_trouble(const struct store_secret *s, unsigned *ret_tries);
 

@@ -5,11 +5,14 @@
 #include "agent/keeper/keeper_step.h"
 #include "agent/rules/token.h"
 #include "agent/store/health.h"
+#include "agent/store/holds.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/mem.h"
 
 #define NAMED_MAX 20 /* in one line about what is missing: ten thousand names help nobody, and cost each time */
+
+#define HOLDERS_MAX 64 /* outputs that are listed for one lease */
 
 #define NOTHING_VALID "nothing valid"
 
@@ -42,7 +45,7 @@ int keepers_rotate(struct keepers *all, const char *name, enum life_why why, jso
                 uint64_t wait;
 
                 next = k->next;
-                if (!k->cfg || (name && strcmp(k->name, name) != 0))
+                if (!k->cfg || k->life.retiring || (name && strcmp(k->name, name) != 0))
                         continue;
                 found++;
                 life_wish(&k->life, why, now.boot_usec);
@@ -75,22 +78,50 @@ static json_t *time_or_null(uint64_t wall_usec)
         return wall_usec == USEC_NEVER || wall_usec == 0 ? json_null() : json_string(clock_rfc3339(wall_usec, text));
 }
 
-static json_t *holders_of(const struct keeper *k)
+static void add_holder(json_t *holders, const struct keeper *k, const struct lease *lease, const char *prefix,
+                       const char *name)
 {
-        json_t *all = json_array(), *some;
+        json_array_append_new(holders, json_pack("{s:I, s:b, s:s+}", "version", (json_int_t)lease->number, "current",
+                                                 lease == &k->life.current, "holder", prefix, name));
+}
 
-        for (size_t i = 0; i < k->life.replaced_len; i++) {
-                some = store_holders(k->secret, k->life.replaced[i].number);
-                json_array_extend(all, some);
-                json_decref(some);
-                if (k->life.replaced[i].held & STORE_HOOK)
-                        json_array_append_new(all, json_string("(hook)"));
-                if (k->life.replaced[i].held & STORE_TEMPLATES)
-                        json_array_append_new(all, json_string("(template)"));
-                if (k->life.replaced[i].held & STORE_CHILD)
-                        json_array_append_new(all, json_string("(child)"));
+/* `held_by` lists the readers of replaced leases, and the kinds of output that hold them. `holders` names every holder. */
+static void add_holders(const struct keeper *k, const struct lease *lease, json_t *held_by, json_t *holders)
+{
+        static const char *const kinds[][2] = {
+                {"secret:", "(hook)"}, {"template:", "(template)"}, {"exec", "(child)"}, {"file:", "(file)"}};
+        bool is_replaced = lease != &k->life.current;
+        cleanup_json json_t *readers = is_replaced ? store_holders(k->secret, lease->number) : NULL;
+        json_t *outputs = lease->held ? holds_of(k->all->ctx.store, k->name, lease->number) : NULL, *item;
+        const char *holder;
+        size_t i, listed = 0;
+
+        json_array_extend(held_by, readers);
+        json_array_foreach (readers, i, item)
+                add_holder(holders, k, lease, "socket:", json_string_value(item));
+        json_object_foreach (outputs, holder, item)
+                if (listed++ < HOLDERS_MAX)
+                        add_holder(holders, k, lease, "", holder);
+        for (i = 0; is_replaced && i < array_len(kinds); i++) {
+                json_object_foreach (outputs, holder, item) {
+                        if (strncmp(holder, kinds[i][0], strlen(kinds[i][0])) == 0) {
+                                json_array_append_new(held_by, json_string(kinds[i][1]));
+                                break;
+                        }
+                }
         }
-        return all;
+}
+
+static void describe_holders(const struct keeper *k, json_t *entry)
+{
+        json_t *held_by = json_array(), *holders = json_array();
+
+        for (size_t i = 0; i < k->life.replaced_len; i++)
+                add_holders(k, &k->life.replaced[i], held_by, holders);
+        if (k->life.has_current)
+                add_holders(k, &k->life.current, held_by, holders);
+        json_object_set_new(entry, "held_by", held_by);
+        json_object_set_new(entry, "holders", holders);
 }
 
 static bool is_unrevoked(const struct lease *l)
@@ -182,8 +213,8 @@ json_t *keepers_describe(const struct store_secret *s)
         json_object_set_new(j, "refreshed_at", time_or_null(k->refreshed_usec));
         json_object_set_new(j, "refreshed_usec", json_integer((json_int_t)k->refreshed_usec));
         json_object_set_new(j, "required", json_boolean(k->cfg->required));
-        json_object_set_new(j, "held_by", holders_of(k));
         json_object_set_new(j, "unrevoked", unrevoked_of(k, now));
+        describe_holders(k, j);
         json_object_set_new(j, "last_error", k->error ? json_string(k->error) : json_null());
         return j;
 }

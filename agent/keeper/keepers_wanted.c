@@ -103,70 +103,33 @@ static struct config_secret *config_of(const struct keepers *all, const struct s
         return cfg;
 }
 
-struct store_secret *keepers_want(struct keepers *all, const struct spec *spec, bool required)
+struct store_secret *keepers_resolve(struct keepers *all, const struct spec *spec, struct store_secret **ret_successor)
 {
-        cleanup_free char *identity = spec_identity(spec);
+        cleanup_free char *identity = spec_identity(spec), *name = NULL;
         const char *configured = name_map_get(index_of(all)->names, identity);
-        struct store_secret *there;
+        struct store_secret *block = configured ? store_find(all->ctx.store, configured) : NULL, *implicit = NULL;
         struct config_secret *cfg;
         struct keeper *k;
-        char *name;
 
-        if (configured) {
-                there = store_find(all->ctx.store, configured);
-                k = there ? store_tag(there) : NULL;
-                if (k)
-                        k->in_template = true;
-                return there;
-        }
-        name = name_of(all, spec, identity, &there);
-        if (there) {
-                k = store_tag(there);
-                if (k->wanted && k->wanted->required != required) {
-                        k->wanted->required = required;
-                        store_set_config(all->ctx.store, there, k->wanted); /* the agent may be ready now */
-                }
-                mem_free(name);
-                return there;
-        }
-        cfg = config_of(all, spec, name);
-        cfg->required = required;
+        if (block)
+                ((struct keeper *)store_tag(block))->in_template = true;
+        if (!block || !store_usable(block))
+                name = name_of(all, spec, identity, &implicit);
+        if (block && !(implicit && store_usable(implicit)))
+                return block;
+        *ret_successor = block;
+        if (implicit)
+                return implicit;
+        cfg = config_of(all, spec, mem_strdup(name));
         k = keeper_adopt(all, cfg->name, cfg);
         k->wanted = cfg;
         k->in_template = true;
-        if (!all->begun) /* keepers_begin() takes the first step */
-                return k->secret;
-        loop_timer_in(k->timer, 0);
-        vault_link_hurry(all->ctx.link, all->nothing_valid > 0);
+        if (all->begun) /* Its first dependent wakes it. */
+                vault_link_hurry(all->ctx.link, all->nothing_valid > 0);
         return k->secret;
 }
 
-void keepers_unwant(struct keepers *all, struct store_secret *s)
-{
-        struct keeper *k = store_tag(s);
-
-        (void)all;
-        if (k->wanted)
-                keeper_leave(k);
-}
-
-bool keepers_lives(const struct store_secret *s, uint64_t version)
-{
-        const struct keeper *k = store_tag(s);
-
-        return life_find(&k->life, version) != NULL;
-}
-
-void keepers_keep_saved(struct keepers *all, json_t *names)
-{
-        json_decref(all->kept_saved);
-        all->kept_saved = names;
-        for (struct keeper *k = all->first; k; k = k->next)
-                if (!k->finished && keeper_judge_saved(k))
-                        loop_timer_in(k->timer, 0);
-}
-
-void keepers_refresh_wanted(struct keepers *all, uint64_t refresh_usec)
+void keepers_refresh_implicit(struct keepers *all, uint64_t refresh_usec)
 {
         if (all->wanted_refresh_usec == refresh_usec)
                 return;

@@ -4,10 +4,10 @@
 #include <stddef.h>
 
 #include "agent/config/config_part.h"
-#include "agent/runner/runner_turn.h"
+#include "agent/output/target.h"
 #include "common/mem.h"
 
-/* They start, and hear of a new version, in this order: files are written before the socket tells of it. */
+/* They start in this order. The targets hear of a new version first, so files are written before the socket announces it. */
 static const struct output_kind *const kinds[] = {&output_file, &output_template, &output_socket, &output_hook};
 
 const size_t config_parts_len = array_len(kinds);
@@ -19,7 +19,7 @@ const struct config_part *config_part_at(size_t i)
 
 struct outputs {
         void *selves[array_len(kinds)]; /* NULL: has not started */
-        struct runner_turns *turns;
+        struct targets *targets;
 };
 
 struct outputs *outputs_stop(struct outputs *o)
@@ -28,7 +28,7 @@ struct outputs *outputs_stop(struct outputs *o)
                 if (o->selves[i])
                         kinds[i]->stop(o->selves[i]);
         if (o)
-                runner_turns_free(o->turns);
+                targets_free(o->targets);
         return mem_free(o);
 }
 
@@ -37,8 +37,7 @@ int outputs_start(const struct output_context *ctx, struct outputs **ret_outputs
         struct outputs *o = mem_new(sizeof(*o));
         struct output_context own = *ctx;
 
-        own.outputs = o;
-        own.turns = o->turns = runner_turns_new(ctx->loop, ctx->runner);
+        own.targets = o->targets = targets_new(ctx);
         for (size_t i = 0; i < array_len(kinds); i++) {
                 int err = kinds[i]->start(&own, &o->selves[i]);
 
@@ -65,14 +64,6 @@ bool outputs_are_current(const struct outputs *o)
         return true;
 }
 
-bool outputs_have_written(const struct outputs *o, const struct store_secret *s)
-{
-        for (size_t i = 0; o && i < array_len(kinds); i++)
-                if (o->selves[i] && kinds[i]->has_written && !kinds[i]->has_written(o->selves[i], s))
-                        return false;
-        return true;
-}
-
 void outputs_warn(const struct outputs *o, json_t *warnings)
 {
         for (size_t i = 0; o && i < array_len(kinds); i++)
@@ -85,13 +76,6 @@ void outputs_troubles(const struct outputs *o, struct health *h)
         for (size_t i = 0; o && i < array_len(kinds); i++)
                 if (kinds[i]->troubles)
                         kinds[i]->troubles(o->selves[i], h);
-}
-
-void outputs_write_hooks(const struct outputs *o, struct metric_rows *rows)
-{
-        for (size_t i = 0; o && i < array_len(kinds); i++)
-                if (o->selves[i] && kinds[i]->write_hooks)
-                        kinds[i]->write_hooks(o->selves[i], rows);
 }
 
 bool outputs_leave(const struct outputs *o)

@@ -1,11 +1,18 @@
 /* agent/output/place.c: files and directories of secrets: on memory, whole, touched only when their content differs. */
 #include "agent/output/place.h"
 
+#include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <libgen.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/log.h"
 #include "common/mem.h"
+
+#define STAMP_PRIME UINT64_C(0x100000001b3) /* of FNV-1a */
 
 static int check_memory(const struct place *p, char **ret_error)
 {
@@ -68,6 +75,44 @@ int place_write(const struct place *p, const struct fs_file *files, size_t len, 
 int place_remove(const char *path, bool is_directory)
 {
         return is_directory ? fs_remove_directory(path) : fs_remove_file(path);
+}
+
+/* Timestamps are coarser than a quick overwrite, so the start of the content counts too, if the agent may read it. */
+static uint64_t stamp_of(int dir_fd, const char *name)
+{
+        unsigned char head[4096];
+        struct stat st;
+        uint64_t stamp;
+        ssize_t len;
+        int fd;
+
+        if (fstatat(dir_fd, name, &st, 0) < 0)
+                return 0;
+        if (!S_ISREG(st.st_mode))
+                return 1;
+        stamp = ((st.st_ino * STAMP_PRIME + st.st_size) * STAMP_PRIME + st.st_mtim.tv_sec) * STAMP_PRIME +
+                st.st_mtim.tv_nsec;
+        fd = openat(dir_fd, name, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+        if (fd < 0)
+                return stamp;
+        len = read(fd, head, sizeof(head));
+        close(fd);
+        for (ssize_t i = 0; i < len; i++)
+                stamp = (stamp ^ head[i]) * STAMP_PRIME;
+        explicit_bzero(head, sizeof(head));
+        return stamp;
+}
+
+uint64_t place_stamp(const char *path)
+{
+        uint64_t stamp = stamp_of(AT_FDCWD, path);
+        DIR *dir = stamp == 1 ? opendir(path) : NULL;
+
+        for (const struct dirent *entry; dir && (entry = readdir(dir));)
+                stamp += stamp_of(dirfd(dir), entry->d_name);
+        if (dir)
+                closedir(dir);
+        return stamp;
 }
 
 void place_sweep(json_t *swept, const char *path)

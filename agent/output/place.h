@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "common/fs/fs.h"
 #include "common/json/json.h"
@@ -22,6 +23,8 @@ struct place {
  */
 int place_write(const struct place *p, const struct fs_file *files, size_t len, char **ret_error);
 int place_remove(const char *path, bool is_directory); /* 0 also where there is nothing */
+/* Return: a number that changes when the file, or a file in the directory, is replaced or modified; 0 if there is none. */
+uint64_t place_stamp(const char *path);
 /* Removes what a killed agent left half-written beside path, once a folder. swept: an object, with a member for each that is done. */
 void place_sweep(json_t *swept, const char *path);
 

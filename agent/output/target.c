@@ -1,99 +1,277 @@
-/* agent/output/target.c: what is kept up to date, and tried again after a failure. */
+/* agent/output/target.c: creates and removes targets, and schedules their writes. */
 #include "agent/output/target.h"
 
-#include <stddef.h>
+#include <string.h>
 
-#include "common/backoff.h"
+#include "agent/config/config.h"
+#include "agent/output/place.h"
+#include "agent/state/records.h"
+#include "agent/store/holds.h"
+#include "common/buf.h"
+#include "common/clock.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
+#include "common/name_map.h"
 
-#define RETRY_BASE_USEC (1 * USEC_PER_SEC)
-#define RETRY_CAP_USEC  (60 * USEC_PER_SEC)
+/* --- when a target is written --- */
 
-struct failure {
-        char *trouble;
-        struct loop_timer *retry;
-        struct backoff backoff;
-};
-
-struct target {
-        struct loop *loop;
-        void (*again)(void *arg);
-        void *arg;
-        uint64_t version;
-        struct failure *failure; /* NULL: the last try succeeded, or there was none */
-};
-
-static void forget_failure(struct target *t)
+static void set_queued(struct target *t, bool is_queued)
 {
-        if (!t->failure)
-                return;
-        loop_timer_free(t->failure->retry);
-        mem_free(t->failure->trouble);
-        t->failure = mem_free(t->failure);
-}
+        struct target_group *g = t->group;
+        const struct target *last = TAILQ_LAST(&g->queue, target_queue);
 
-struct target *target_new(struct loop *loop, void (*again)(void *arg), void *arg)
-{
-        struct target *t = mem_new(sizeof(*t));
-
-        t->loop = loop;
-        t->again = again;
-        t->arg = arg;
-        return t;
-}
-
-struct target *target_free(struct target *t)
-{
-        if (!t)
-                return NULL;
-        forget_failure(t);
-        return mem_free(t);
-}
-
-uint64_t target_version(const struct target *t)
-{
-        return t->version;
-}
-
-const char *target_trouble(const struct target *t)
-{
-        return t->failure ? t->failure->trouble : NULL;
-}
-
-bool target_succeed(struct target *t, uint64_t version)
-{
-        bool had_failed = t->failure != NULL;
-
-        forget_failure(t);
-        t->version = version;
-        return had_failed;
-}
-
-bool target_fail(struct target *t, char *trouble)
-{
-        struct failure *f = t->failure;
-        bool is_first = !f;
-
-        if (is_first) {
-                t->failure = f = mem_new(sizeof(*f));
-                f->retry = loop_timer_new(t->loop, t->again, t->arg);
-                f->backoff = (struct backoff){.base_usec = RETRY_BASE_USEC, .cap_usec = RETRY_CAP_USEC};
+        if (t->is_queued && !is_queued)
+                TAILQ_REMOVE(&g->queue, t, queue);
+        if (!t->is_queued && is_queued) {
+                g->is_sorted = !last || (g->is_sorted && last->order < t->order);
+                TAILQ_INSERT_TAIL(&g->queue, t, queue);
+                loop_timer_in(g->timer, 0);
         }
-        loop_timer_in(f->retry, backoff_next(&f->backoff, backoff_random()));
-        mem_free(f->trouble);
-        f->trouble = trouble;
+        t->is_queued = is_queued;
+}
+
+static void schedule(struct target *t)
+{
+        uint64_t now = clock_boottime_usec(), due = t->delivery.due_usec;
+
+        set_queued(t, due <= now);
+        if (due == USEC_NEVER && t->delivery.state == DELIVERY_WRITTEN && t->check_usec > 0)
+                due = usec_add(now, t->check_usec);
+        loop_timer_at(t->timer, t->is_queued ? USEC_NEVER : due);
+}
+
+static void on_target_timer(void *arg)
+{
+        struct target *t = arg;
+
+        if (t->delivery.due_usec == USEC_NEVER && (t->stamp == 0 || place_stamp(target_name(t)) != t->stamp))
+                delivery_on_change(&t->delivery, clock_boottime_usec(), 0,
+                                   0); /* The file was deleted or overwritten. */
+        schedule(t);
+}
+
+static void on_group_timer(void *arg)
+{
+        struct target_group *g = arg;
+        uint64_t end = clock_boottime_usec() + LOOP_SLICE_USEC;
+
+        for (size_t i = 0; !g->is_sorted && i < g->len; i++) {
+                if (!g->items[i]->is_queued)
+                        continue;
+                TAILQ_REMOVE(&g->queue, g->items[i], queue);
+                TAILQ_INSERT_TAIL(&g->queue, g->items[i], queue);
+        }
+        g->is_sorted = true;
+        while (!TAILQ_EMPTY(&g->queue)) {
+                g->kind->write(TAILQ_FIRST(&g->queue));
+                if (clock_boottime_usec() >= end && !TAILQ_EMPTY(&g->queue)) {
+                        loop_timer_in(g->timer, 0);
+                        return;
+                }
+        }
+        dependencies_sweep(g);
+        if (g->kind->on_idle)
+                g->kind->on_idle(g);
+}
+
+void target_changed(struct target *t, uint64_t quiet_usec, uint64_t most_usec)
+{
+        delivery_on_change(&t->delivery, clock_boottime_usec(), quiet_usec, most_usec);
+        schedule(t);
+}
+
+static void end_attempt(struct target *t, char *error)
+{
+        mem_free(t->error);
+        t->error = error;
+        dependencies_end(t, t->delivery.state == DELIVERY_WRITTEN);
+        target_save(t);
+        schedule(t);
+        actions_wake(t);
+}
+
+void target_missing(struct target *t)
+{
+        delivery_on_missing(&t->delivery);
+        end_attempt(t, NULL);
+}
+
+bool target_failed(struct target *t, char *error)
+{
+        bool is_first = !t->error;
+
+        delivery_on_failed(&t->delivery,
+                           (struct instant){.boot_usec = clock_boottime_usec(), .random = backoff_random()});
+        t->is_delayed = true;
+        end_attempt(t, error);
+        if (is_first)
+                actions_alert(t);
         return is_first;
 }
 
-void target_outdate(struct target *t)
+/* A secret's hooks may have run before a delayed template had asked for the secret, or without waiting for an optional one. */
+static void tell_hooks_of_first_file(const struct target *t)
 {
-        t->version = 0;
+        for (const struct dependency *d = t->dependencies; d; d = d->next) {
+                struct target *hooks = d->is_asked && !d->is_in_file && d->secret ? dependency_hooks(d->secret) : NULL;
+
+                if (!hooks || hooks == t)
+                        continue;
+                delivery_on_first_copy(&hooks->delivery);
+                if (t->is_delayed)
+                        delivery_on_written(&hooks->delivery, hooks->delivery.written, true);
+                target_save(hooks);
+                actions_wake(hooks);
+        }
 }
 
-void target_stop(struct target *t)
+void target_written(struct target *t, json_t *snapshot, bool is_changed)
 {
-        forget_failure(t);
-        t->version = 0;
+        if (is_changed) {
+                tell_hooks_of_first_file(t);
+                t->round = t->group->all->round;
+        }
+        t->is_delayed = false;
+        t->stamp = t->check_usec > 0 ? place_stamp(target_name(t)) : 0;
+        delivery_on_written(&t->delivery, snapshot, is_changed);
+        end_attempt(t, NULL);
+}
+
+void target_reset(struct target *t)
+{
+        delivery_done(&t->delivery);
+        end_attempt(t, NULL);
+}
+
+/* --- which targets there are --- */
+
+void target_set_actions(struct target *t, char *const *command, const struct config_hooks *hooks)
+{
+        size_t hooks_len = hooks ? hooks->len : 0;
+        struct action *actions =
+                command || hooks_len ? mem_array(hooks_len + (command != NULL), sizeof(*actions)) : NULL;
+        struct buf id = BUF_INIT;
+        bool is_failing = t->error != NULL;
+        unsigned len = 0, tries;
+
+        for (size_t i = 0; command && command[i]; i++)
+                buf_printf(&id, "%zu:%s", strlen(command[i]), command[i]);
+        if (command)
+                actions[len++] = (struct action){.id = buf_take(&id), .role = ACTION_COMMAND};
+        for (size_t i = 0; i < hooks_len; i++)
+                actions[len++] = (struct action){.id = mem_strdup(hooks->items[i].text),
+                                                 .config = &hooks->items[i],
+                                                 .role = hooks->items[i].on_failure ? ACTION_ALERT : ACTION_HOOK};
+        for (const struct dependency *d = t->dependencies; d; d = d->next)
+                is_failing = is_failing || (d->is_asked && dependency_error(d, &tries));
+        delivery_set_actions(&t->delivery, actions, len, is_failing);
+        target_save(t);
+        actions_wake(t);
+}
+
+static void target_free(struct target *t, bool is_removed)
+{
+        struct targets *all = t->group->all;
+
+        if (t->group->kind->done)
+                t->group->kind->done(t, is_removed);
+        dependencies_begin(t);
+        dependencies_end(t, true);
+        if (is_removed) {
+                holds_set(all->ctx.store, t->key, &t->held, NULL);
+                records_put(all->records, t->key, NULL, &t->record_digest);
+                actions_wake(t);
+        }
+        set_queued(t, false);
+        if (t->is_busy)
+                TAILQ_REMOVE(&all->busy, t, busy);
+        delivery_done(&t->delivery);
+        loop_timer_free(t->timer);
+        json_decref(t->held);
+        mem_free(t->error);
+        mem_free(t->key);
+        mem_free(t);
+}
+
+void target_group_begin(struct target_group *g, const struct config *config, size_t most)
+{
+        g->all->ctx.config = config;
+        g->previous = name_map_new(g->len);
+        for (size_t i = 0; i < g->len; i++)
+                name_map_put(g->previous, target_name(g->items[i]), g->items[i]);
+        g->old = g->items;
+        g->old_len = g->len;
+        g->items = mem_array(most + 1, sizeof(struct target *));
+        g->len = 0;
+        g->is_sorted = TAILQ_EMPTY(&g->queue);
+}
+
+struct target *target_claim(struct target_group *g, const char *name, json_t **ret_record)
+{
+        struct target *t = name_map_get(g->previous, name);
+
+        name_map_remove(g->previous, name);
+        if (!t) {
+                t = mem_new(g->kind->size);
+                t->delivery = DELIVERY_INIT;
+                t->group = g;
+                t->key = mem_printf("%s%s", g->kind->prefix, name);
+                t->timer = loop_timer_new(g->all->ctx.loop, on_target_timer, t);
+                *ret_record = target_restore(t);
+        }
+        t->order = (unsigned)g->len;
+        return g->items[g->len++] = t;
+}
+
+void target_group_end(struct target_group *g)
+{
+        for (size_t i = 0; i < g->old_len; i++) {
+                if (name_map_get(g->previous, target_name(g->old[i])) != g->old[i])
+                        continue;
+                name_map_remove(g->previous, target_name(g->old[i]));
+                target_free(g->old[i], true);
+        }
+        g->previous = name_map_free(g->previous);
+        g->old = mem_free((void *)g->old);
+        records_sweep(g->all->records, g->kind->prefix, g->kind->on_leftover);
+        loop_timer_in(g->timer, 0);
+}
+
+void target_group_init(struct target_group *g, struct targets *all, const struct target_kind *kind)
+{
+        *g = (struct target_group){.all = all, .kind = kind, .next = all->groups};
+        TAILQ_INIT(&g->queue);
+        g->timer = loop_timer_new(all->ctx.loop, on_group_timer, g);
+        all->groups = g;
+}
+
+/* Groups end in the reverse order of their creation. */
+void target_group_done(struct target_group *g)
+{
+        g->all->is_ending = true;
+        for (size_t i = 0; i < g->len; i++)
+                target_free(g->items[i], false);
+        dependencies_sweep(g);
+        mem_free((void *)g->items);
+        loop_timer_free(g->timer);
+        g->all->groups = g->next;
+}
+
+struct targets *targets_new(const struct output_context *ctx)
+{
+        struct targets *all = mem_new(sizeof(*all));
+
+        all->ctx = *ctx;
+        all->records = records_open(ctx->config->state_dir);
+        actions_init(all);
+        store_subscribe(ctx->store, dependencies_on_store, all);
+        return all;
+}
+
+struct targets *targets_free(struct targets *all)
+{
+        store_unsubscribe(all->ctx.store, dependencies_on_store, all);
+        actions_done(all);
+        records_free(all->records);
+        return mem_free(all);
 }

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "agent/render/render.h"
-#include "agent/runner/runner.h"
+#include "agent/store/holds.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
@@ -19,12 +19,12 @@
 
 struct child {
         struct renders *all;
-        struct runner_run *run;    /* NULL: no program runs */
-        char *program;             /* for messages */
-        struct secret *variables;  /* what it has; with restart_on_secret_changes = "never" what it could have */
-        struct render_edge *edges; /* the versions that it has */
-        struct loop_timer *timer;  /* until a change is acted upon; until a program that was told to end is killed */
-        int stop_signo;            /* as configured when it started */
+        struct runner_run *run;   /* NULL: no program runs */
+        char *program;            /* for messages */
+        struct secret *variables; /* what it has; with restart_on_secret_changes = "never" what it could have */
+        json_t *held;             /* the leases in its environment */
+        struct loop_timer *timer; /* until a change is acted upon; until a program that was told to end is killed */
+        int stop_signo;           /* as configured when it started */
         uint64_t kill_usec;
         bool is_stopping; /* it was told to end */
         bool is_leaving;  /* the agent ends: no other one follows */
@@ -57,12 +57,12 @@ int child_set_variable(struct render *r, const struct secret *value, char **ret_
 /* New: "NAME=value" strings, each with its NUL; NULL: not all are there. */
 static struct secret *all_variables(const struct renders *all)
 {
-        struct secret *block = secret_new(all->len * VARIABLE_MAX); /* too many are the runner's to refuse */
+        struct secret *block = secret_new(all->group.len * VARIABLE_MAX); /* too many are the runner's to refuse */
 
-        for (size_t i = 0; i < all->len; i++) {
-                const struct render *r = all->items[i];
+        for (size_t i = 0; i < all->group.len; i++) {
+                const struct render *r = render_at(all, i);
 
-                if (!r->complete || !r->variable ||
+                if (r->target.delivery.state != DELIVERY_WRITTEN || !r->variable ||
                     secret_append(block, secret_bytes(r->variable), secret_len(r->variable)) < 0)
                         return secret_free(block);
         }
@@ -73,8 +73,8 @@ static bool is_given(const struct renders *all, const char *entry)
 {
         size_t len = strcspn(entry, "=");
 
-        for (size_t i = 0; i < all->len; i++) {
-                const char *name = all->items[i]->cfg->destination;
+        for (size_t i = 0; i < all->group.len; i++) {
+                const char *name = render_at(all, i)->cfg->destination;
 
                 if (strlen(name) == len && strncmp(name, entry, len) == 0)
                         return true;
@@ -92,7 +92,7 @@ static const char **environment_of(const struct renders *all, const struct secre
         for (size_t i = 0; list[i]; i++)
                 if (!is_given(all, list[i]))
                         list[len++] = list[i];
-        list = mem_resize(list, len + all->len + 1, sizeof(*list));
+        list = mem_resize(list, len + all->group.len + 1, sizeof(*list));
         for (; entry < end; entry += strlen(entry) + 1)
                 list[len++] = entry;
         list[len] = NULL;
@@ -101,19 +101,16 @@ static const char **environment_of(const struct renders *all, const struct secre
 
 /* --- the versions that it uses --- */
 
-/* Their leases live on while a program has them (rule 3): what the one before had is let go when the next one starts, or none does. */
+/* The environment is the program's "file": its leases are kept until the next program starts, or none does. */
 static void use_current(struct child *c)
 {
-        struct renders *all = c->all;
-        struct render_edge *before = c->edges;
+        const struct target_group *g = &c->all->group;
+        cleanup_json json_t *snapshot = NULL;
 
-        c->edges = NULL;
-        for (size_t i = 0; i < all->len; i++)
-                if (all->items[i]->cfg->is_variable)
-                        render_wants_hand_over(all->wants, all->items[i]->edges, &c->edges);
-        if (before)
-                loop_timer_in(all->timer, 0); /* for the sweep */
-        render_wants_drop(all->wants, &before);
+        for (size_t i = 0; i < g->len; i++)
+                if (g->items[i]->is_private)
+                        snapshot_merge(&snapshot, g->items[i]->delivery.written);
+        holds_set(g->all->ctx.store, "exec", &c->held, snapshot);
 }
 
 /* --- the program --- */
@@ -128,7 +125,7 @@ static int code_of(const struct runner_end *end)
 static void on_end(const struct runner_end *end, void *arg)
 {
         struct child *c = arg;
-        const struct output_context *ctx = &c->all->ctx;
+        const struct output_context *ctx = &c->all->group.all->ctx;
         cleanup_free char *trouble = runner_end_trouble(end);
         bool was_told = c->is_stopping && !end->error;
         int code = c->is_leaving ? 0 : code_of(end);
@@ -161,7 +158,7 @@ static void start(struct child *c, struct secret *variables)
         c->kill_usec = cfg->kill_usec;
         c->is_outdated = false;
         log_info("exec: starting %s", c->program);
-        c->run = runner_run(c->all->ctx.runner, &command, on_end, c);
+        c->run = runner_run(c->all->group.all->ctx.runner, &command, on_end, c);
 }
 
 static void stop(struct child *c)
@@ -189,12 +186,12 @@ static void look(struct child *c, bool is_due)
 {
         cleanup_secret struct secret *variables = NULL;
 
-        if (c->is_stopping || c->is_leaving || c->all->due_len > 0)
+        if (c->is_stopping || c->is_leaving || !TAILQ_EMPTY(&c->all->group.queue))
                 return;
         if (!c->all->config->child.command) {
                 if (c->run)
                         stop(c);
-                else if (c->edges)
+                else
                         use_current(c);
                 return;
         }
@@ -236,7 +233,7 @@ struct child *child_new(struct renders *all)
         struct child *c = mem_new(sizeof(*c));
 
         c->all = all;
-        c->timer = loop_timer_new(all->ctx.loop, on_timer, c);
+        c->timer = loop_timer_new(all->group.all->ctx.loop, on_timer, c);
         return c;
 }
 
@@ -247,7 +244,7 @@ struct child *child_free(struct child *c)
         runner_drop(c->run);
         loop_timer_free(c->timer);
         secret_free(c->variables);
-        render_wants_drop(c->all->wants, &c->edges);
+        json_decref(c->held);
         mem_free(c->program);
         return mem_free(c);
 }

@@ -1,107 +1,101 @@
-/* agent/render/render.c: a template is rendered when what it needs is another, each by itself. */
+/* agent/render/render.c: runs one template and writes its output. */
 #include "agent/render/render.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "agent/config/config.h"
 #include "agent/render/child.h"
 #include "agent/render/render_file.h"
 #include "agent/render/render_world.h"
-#include "agent/rules/instant.h"
 #include "common/clock.h"
 #include "common/fs/file_watch.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
-/* --- what is due --- */
+/* Running a template once for each of its N secrets would cost N squared. */
+#define PACED_SECRETS 32
+#define PACE_USEC     (2 * USEC_PER_MSEC) /* for each secret beyond that number */
 
-void render_set_due(struct render *r)
+/* `wait` applies only to a file that may already be in use. */
+static void on_input(void *arg)
 {
-        struct renders *all = r->all;
+        struct render *r = arg;
+        const struct targets *all = r->target.group->all;
+        bool is_written = r->target.delivery.state == DELIVERY_WRITTEN;
+        bool debounces = is_written && !all->ctx.ends_once_current;
+        uint64_t pace = debounces || r->missing > 0 ? usec_sub(r->paced_usec, clock_boottime_usec()) : 0;
 
-        if (r->due || !r->cfg || all->is_ending)
-                return;
-        if (all->due_len == all->due_cap) {
-                all->due_cap = all->due_cap ? 2 * all->due_cap : 16;
-                all->due = mem_resize(all->due, all->due_cap, sizeof(struct render *));
+        if (debounces && r->cfg->quiet_usec > 0)
+                target_changed(&r->target, usec_max(r->cfg->quiet_usec, pace), usec_max(r->cfg->latest_usec, pace));
+        else
+                target_changed(&r->target, pace, pace);
+}
+
+void render_on_secret(struct dependency *d, enum store_change change)
+{
+        struct render *r = (struct render *)d->target;
+
+        if (change == STORE_NEW && d->is_missing) {
+                d->is_missing = false;
+                r->missing--;
         }
-        r->due = true;
-        all->due[all->due_len++] = r;
-        loop_timer_in(all->timer, 0);
+        if (change == STORE_FAILING) /* Commands no longer wait for this template. */
+                loop_timer_in(renders_of(d->target)->patience, 0);
+        else if (change == STORE_NEW || change == STORE_METADATA || change == STORE_LOST)
+                on_input(r);
 }
 
-/* `wait` is for files that somebody uses already. */
-void render_on_changed(struct render *r)
+const char *render_fetch_error(const struct render *r, const char **ret_name, unsigned *ret_tries)
 {
-        uint64_t now = clock_boottime_usec();
+        for (const struct dependency *d = r->target.dependencies; d; d = d->next) {
+                const char *error = d->is_missing ? dependency_error(d, ret_tries) : NULL;
 
-        if (!r->cfg || !r->wait || !r->complete || r->all->ctx.ends_once_current) {
-                render_set_due(r);
-                return;
+                if (error) {
+                        *ret_name = store_name(d->secret);
+                        return error;
+                }
         }
-        if (r->latest_usec == 0)
-                r->latest_usec = now + r->cfg->latest_usec;
-        loop_timer_at(r->wait, usec_min(now + r->cfg->quiet_usec, r->latest_usec));
+        return NULL;
 }
 
-static void on_file(void *arg)
+static void fail(struct render *r, char *error)
 {
-        render_on_changed(arg);
+        if (target_failed(&r->target, error))
+                log_error("template %s: %s; the previous output is kept; retrying at least once a minute",
+                          r->cfg->destination, error);
 }
 
-/* --- one template --- */
-
-static void fail(struct render *r, char *trouble)
-{
-        r->complete = false;
-        if (!target_fail(r->target, trouble))
-                return;
-        log_error("template %s: %s; the previous output is kept; retrying at least once a minute", r->cfg->destination,
-                  trouble);
-        render_on_failing(r);
-}
-
-static void write_output(struct render *r, const struct secret *output)
+static void write_output(struct render *r, const struct secret *output, json_t *snapshot)
 {
         const struct render_config *c = r->cfg;
         const struct render_file f = {.path = c->destination,
                                       .owner = {c->uid, c->gid, c->mode},
                                       .create_folders = c->create_folders,
                                       .backup = c->backup};
-        char *error = NULL;
+        cleanup_free char *error = NULL;
         int err;
 
-        render_owed_save(r, true);
+        target_save_ahead(&r->target, snapshot);
         if (c->is_overruled)
                 err = secret_len(output) > 0 ? 0 : RENDER_FILE_SAME;
         else
                 err = render_file_write(&f, secret_bytes(output), secret_len(output), &error);
         if (err < 0) {
-                render_owed_save(r, false);
                 fail(r,
                      mem_printf("%s: writing %s failed: %s", c->name, c->destination, error ? error : strerror(-err)));
-                mem_free(error);
                 return;
         }
-        r->complete = true;
-        if (target_succeed(r->target, 1))
+        if (r->target.error)
                 log_info("template %s rendered after an earlier failure", c->destination);
         else if (err != RENDER_FILE_SAME)
                 log_info("template %s rendered", c->destination);
-        if (err != RENDER_FILE_SAME) {
-                render_command_due(r);
-                render_hooks_due(r);
-        }
-        r->was_written = true;
-        render_wants_written(r->all->wants, r->edges);
-        render_settle(r);
+        r->target.version += err != RENDER_FILE_SAME;
+        target_written(&r->target, snapshot, err != RENDER_FILE_SAME);
 }
 
-static void set_variable(struct render *r, const struct secret *output)
+static void set_variable(struct render *r, const struct secret *output, json_t *snapshot)
 {
         char *error = NULL;
 
@@ -109,9 +103,9 @@ static void set_variable(struct render *r, const struct secret *output)
                 fail(r, error);
                 return;
         }
-        r->complete = true;
-        if (target_succeed(r->target, 1))
+        if (r->target.error)
                 log_info("env_template %s rendered after an earlier failure", r->cfg->destination);
+        target_written(&r->target, snapshot, false);
 }
 
 static bool same_files(char *const *a, char *const *b)
@@ -124,7 +118,7 @@ static bool same_files(char *const *a, char *const *b)
 static void before_read(struct render *r, const char *path)
 {
         if (!r->watch)
-                r->watch = file_watch_new(r->all->ctx.loop, (const char *const[]){NULL}, on_file, r);
+                r->watch = file_watch_new(r->target.group->all->ctx.loop, (const char *const[]){NULL}, on_input, r);
         if (r->watch)
                 file_watch_add(r->watch, path);
 }
@@ -139,42 +133,65 @@ static void watch_files(struct render *r, struct render_pass *p)
                 return;
         r->files = p->files;
         p->files = old;
-        r->watch = r->files ? file_watch_new(r->all->ctx.loop, (const char *const *)r->files, on_file, r) : NULL;
+        r->watch = r->files ? file_watch_new(r->target.group->all->ctx.loop, (const char *const *)r->files, on_input, r)
+                            : NULL;
         file_watch_free(wider); /* last: the kernel's queue of changes goes with the last watch */
 }
 
-void render_now(struct render *r)
+static unsigned count_secrets(const struct target *t)
 {
-        struct renders *all = r->all;
-        struct render_pass p = {.store = all->ctx.store,
-                                .wants = all->wants,
+        unsigned count = 0;
+
+        for (const struct dependency *d = t->dependencies; d; d = d->next)
+                count += d->is_asked;
+        return count;
+}
+
+void render_now(struct target *t)
+{
+        struct render *r = (struct render *)t;
+        const struct output_context *ctx = &t->group->all->ctx;
+        struct render_pass p = {.store = ctx->store,
                                 .render = r,
                                 .cfg = r->cfg,
-                                .state_dir = all->ctx.config->state_dir,
-                                .swept = all->swept,
-                                .edges = &r->edges,
-                                .before_read = before_read,
-                                .number = ++all->passes};
-        struct secret *output = NULL;
+                                .state_dir = ctx->config->state_dir,
+                                .swept = renders_of(t)->swept,
+                                .before_read = before_read};
+        cleanup_secret struct secret *output = NULL;
         char *error = NULL;
-        int err = render_pass_run(&p, &output, &error);
+        int err;
 
+        if (t->group->all->is_ending) {
+                target_missing(t);
+                return;
+        }
+        dependencies_begin(t);
+        err = render_pass_run(&p, &output, &error);
+        r->missing = p.missing;
+        r->paced_usec = clock_boottime_usec() + usec_sub(count_secrets(t), PACED_SECRETS) * PACE_USEC;
         if (err != TEMPLATE_INCOMPLETE)
                 r->waits_usec = 0;
         else if (r->waits_usec == 0)
                 r->waits_usec = clock_boottime_usec();
+        t->is_delayed = t->is_delayed || err == TEMPLATE_INCOMPLETE;
         watch_files(r, &p);
-        render_pass_done(&p);
-        render_wants_keep(all->wants, &r->edges, p.number);
-        if (err < 0) {
+        if (err < 0)
                 fail(r, error);
-        } else if (err == TEMPLATE_INCOMPLETE) { /* what it waits for tells when it is there */
-                target_stop(r->target);
-                r->complete = false;
-        } else if (r->cfg->is_variable) {
-                set_variable(r, output);
-        } else {
-                write_output(r, output);
-        }
-        secret_free(output);
+        else if (err == TEMPLATE_INCOMPLETE)
+                target_missing(t);
+        else if (r->cfg->is_variable)
+                set_variable(r, output, p.snapshot);
+        else
+                write_output(r, output, p.snapshot);
+        render_pass_done(&p);
+}
+
+void render_done(struct target *t, bool is_removed)
+{
+        struct render *r = (struct render *)t;
+
+        (void)is_removed; /* As with Vault Agent, the file of a removed template stays. */
+        secret_free(r->variable);
+        file_watch_free(r->watch);
+        child_config_free_list(r->files);
 }

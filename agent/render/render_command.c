@@ -1,69 +1,18 @@
-/* agent/render/render_command.c: the commands of templates: after all files of a pass, in the order of the configuration, equal ones once. */
+/* agent/render/render_command.c: the command line and environment of template commands and of the exec program. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "agent/config/config.h"
 #include "agent/render/render.h"
-#include "agent/runner/runner.h"
-#include "common/clock.h"
-#include "common/log.h"
-#include "common/loop/loop.h"
 #include "common/mem.h"
 
-static void on_again(void *arg)
-{
-        struct render *r = arg;
-
-        if (r->in_run) /* that is its try */
-                return;
-        r->command_due = true;
-        r->retry = ++r->all->retries;
-        render_command_next(r->all);
-}
-
-struct target *render_command_new(struct render *r)
-{
-        return r->cfg->command ? target_new(r->all->ctx.loop, on_again, r) : NULL;
-}
-
-void render_command_due(struct render *r)
-{
-        if (!r->command)
-                return;
-        r->owes_command = r->command_due = true;
-        r->retry = 0;
-        r->in_run = false; /* what runs now may have read the old file */
-}
-
-/* --- one command --- */
-
-static bool is_equal(const struct render_config *a, const struct render_config *b)
-{
-        char **x = a->command, **y = b->command;
-
-        while (*x && *y && strcmp(*x, *y) == 0)
-                x++, y++;
-        return !*x && !*y;
-}
-
-void render_command_inherit(struct render *r, const struct render *old)
-{
-        r->is_offered = old->is_offered && r->command;
-        if (old->is_offered && !r->command)
-                render_wants_end_offer(r->all->wants, r->edges, false);
-        if (!old->owes_command || !r->command)
-                return;
-        render_command_due(r);
-        r->in_run = old->in_run && is_equal(r->cfg, old->cfg);
-        r->command_due = !r->in_run;
-}
-
-/* What speaks of the agent alone, or would let its child speak for it. */
+/* The agent's token, and what the service manager passes to the agent alone. */
 static bool is_ours(const char *variable)
 {
-        static const char *const names[] = {"VAULT_TOKEN=", "BAO_TOKEN=", "NOTIFY_SOCKET=",        "WATCHDOG_",
-                                            "LISTEN_",      "MAINPID=",   "CREDENTIALS_DIRECTORY="};
+        static const char *const names[] = {"VAULT_TOKEN=",    "BAO_TOKEN=",  "NOTIFY_SOCKET=",        "WATCHDOG_USEC=",
+                                            "WATCHDOG_PID=",   "LISTEN_PID=", "LISTEN_PIDFDID=",       "LISTEN_FDS=",
+                                            "LISTEN_FDNAMES=", "MAINPID=",    "CREDENTIALS_DIRECTORY="};
 
         for (size_t i = 0; i < array_len(names); i++)
                 if (strncmp(variable, names[i], strlen(names[i])) == 0)
@@ -100,51 +49,6 @@ struct runner_command render_program(char *const *command, const char *const *en
                                        .shares_output = true};
 }
 
-/* The program has what the command found, also where the file is another one by now. What hooks told of stays until they succeed. */
-static void end_offers(const struct renders *all, bool has_succeeded)
-{
-        for (size_t i = 0; i < all->followed_len; i++) {
-                struct render *r = all->followed[i];
-
-                if (!r->is_offered)
-                        continue;
-                r->is_offered = false;
-                render_wants_end_offer(all->wants, r->edges, has_succeeded && !r->hooks);
-                render_settle(r);
-        }
-}
-
-static void on_end(const struct runner_end *end, void *arg)
-{
-        cleanup_free char *trouble = runner_end_trouble(end);
-        struct renders *all = arg;
-        struct render *first = NULL;
-
-        all->run = NULL;
-        end_offers(all, !trouble);
-        for (size_t i = 0; i < all->followed_len; i++) {
-                struct render *r = all->followed[i];
-
-                if (!r->in_run)
-                        continue;
-                r->in_run = false;
-                if (trouble) { /* one tries again for all of them: a required one, for that is judged */
-                        first = first && (first->required || !r->required) ? first : r;
-                        continue;
-                }
-                r->owes_command = false;
-                render_settle(r);
-                if (target_succeed(r->command, 1))
-                        log_info("template %s: the command succeeded after an earlier failure", r->cfg->destination);
-        }
-        if (first && target_fail(first->command,
-                                 mem_printf("the command of template %s failed: %s", first->cfg->destination, trouble)))
-                log_error("%s; retrying at least once a minute", target_trouble(first->command));
-        render_command_next(all);
-        if (render_may_give_up(all))
-                loop_timer_in(all->judge, 0);
-}
-
 /* New, and so are its texts. Vault Agent tells its commands the way to Vault; the agent's own environment goes before. */
 static char **command_environment(const struct config_vault *v)
 {
@@ -174,67 +78,16 @@ static char **command_environment(const struct config_vault *v)
         return env;
 }
 
-static void begin(struct renders *all, const struct render_config *cfg)
+struct runner_run *render_run_command(const struct target *t, runner_fn on_end, void *arg)
 {
-        char **env = command_environment(&all->ctx.config->vault);
+        const struct render_config *cfg = ((const struct render *)t)->cfg;
+        const struct output_context *ctx = &t->group->all->ctx;
+        char **env = command_environment(&ctx->config->vault);
         struct runner_command command = render_program(cfg->command, (const char *const *)env);
+        struct runner_run *run;
 
         command.timeout_usec = cfg->command_usec;
-        for (size_t i = 0; i < all->followed_len; i++) {
-                struct render *r = all->followed[i];
-
-                if (!r->owes_command || !is_equal(r->cfg, cfg))
-                        continue;
-                r->in_run = r->is_offered = true;
-                r->command_due = false;
-                render_wants_offer(all->wants, r->edges);
-        }
-        all->run = runner_run(all->ctx.runner, &command, on_end, all);
+        run = runner_run(ctx->runner, &command, on_end, arg);
         child_config_free_list(env);
-}
-
-/* --- the next --- */
-
-/* At the start secrets come one after the other: their files are waited for, but not for ever. */
-static bool waits_for_files(const struct renders *all)
-{
-        if (clock_boottime_usec() >= all->patience_usec)
-                return false;
-        for (size_t i = 0; i < all->len; i++)
-                if (!all->items[i]->complete && !target_trouble(all->items[i]->target) &&
-                    !render_wants_fail(all->wants, all->items[i]->edges))
-                        return true;
-        return false;
-}
-
-/* Those of new files first; those that failed take turns. */
-static struct render *next_of(const struct renders *all)
-{
-        struct render *next = NULL;
-
-        for (size_t i = 0; i < all->followed_len; i++)
-                if (all->followed[i]->command_due && (!next || all->followed[i]->retry < next->retry))
-                        next = all->followed[i];
-        return next;
-}
-
-void render_command_next(struct renders *all)
-{
-        const struct render *next = all->run ? NULL : next_of(all);
-
-        if (all->followed_len == 0 || all->due_len > 0) /* once they are done this is called again */
-                return;
-        if (waits_for_files(all)) {
-                loop_timer_at(all->commands, all->patience_usec);
-                return;
-        }
-        render_hooks_run(all);
-        if (next)
-                begin(all, next->cfg);
-}
-
-void render_command_drop(struct renders *all)
-{
-        runner_drop(all->run);
-        all->run = NULL;
+        return run;
 }

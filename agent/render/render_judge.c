@@ -13,42 +13,33 @@
 
 bool render_may_give_up(const struct renders *all)
 {
-        return all->ctx.ends_once_current || all->config->exit_on_failure;
+        return all->group.all->ctx.ends_once_current || all->config->exit_on_failure;
 }
 
 enum outlook { GOOD, WAITING, HOPELESS };
 
-/* A command that fails ends nobody who stays. */
-static enum outlook outlook_of_command(const struct render *r, char **ret_why)
-{
-        const char *trouble = r->owes_command ? target_trouble(r->command) : NULL;
-
-        if (!r->owes_command || !r->all->ctx.ends_once_current)
-                return GOOD;
-        if (!trouble) /* else another template has the same one, and tries it again for both */
-                return r->command_due || r->in_run ? WAITING : GOOD;
-        *ret_why = mem_strdup(trouble);
-        return HOPELESS;
-}
-
-/* ret_why: new, with HOPELESS */
+/* ret_why: new, with HOPELESS. A failing command ends only a one-shot run. */
 static enum outlook outlook_of(const struct render *r, char **ret_why)
 {
-        unsigned tries = 0, most = r->all->ctx.config->vault.tries;
-        const char *trouble = target_trouble(r->target), *why = NULL, *missing;
+        const struct target *t = &r->target;
+        const struct output_context *ctx = &t->group->all->ctx;
+        const char *error = t->error, *name = NULL;
+        unsigned tries = 0;
 
-        if (r->all->ctx.ends_once_current ? !r->required : !r->cfg->error_is_fatal)
+        if (ctx->ends_once_current ? !t->is_required : !r->cfg->error_is_fatal)
                 return GOOD;
-        if (r->complete)
-                return outlook_of_command(r, ret_why);
-        if (trouble) {
-                *ret_why = mem_strdup(trouble);
+        if (t->delivery.state == DELIVERY_WRITTEN && ctx->ends_once_current)
+                error = actions_error(t, true);
+        if (error) {
+                *ret_why = mem_strdup(error);
                 return HOPELESS;
         }
-        missing = render_wants_missing(r->all->wants, r->edges, &why, &tries);
-        if (!missing || !why || (tries < most && clock_boottime_usec() < r->waits_usec + TRIES_USEC))
+        if (t->delivery.state == DELIVERY_WRITTEN)
+                return ctx->ends_once_current && r->cfg->command && t->delivery.actions[0].is_pending ? WAITING : GOOD;
+        error = render_fetch_error(r, &name, &tries);
+        if (!error || (tries < ctx->config->vault.tries && clock_boottime_usec() < r->waits_usec + TRIES_USEC))
                 return WAITING;
-        *ret_why = mem_printf("template %s needs %s: %s", r->cfg->name, missing, why);
+        *ret_why = mem_printf("template %s needs %s: %s", r->cfg->name, name, error);
         return HOPELESS;
 }
 
@@ -58,14 +49,12 @@ void render_on_judge(void *renders)
         struct renders *all = renders;
         uint64_t now = clock_boottime_usec();
         cleanup_free char *reason = NULL;
-        const struct store_control *control;
-        bool waiting = all->due_len > 0;
-        void *control_arg;
+        bool waiting = !TAILQ_EMPTY(&all->group.queue);
 
-        for (size_t i = 0; i < all->len; i++) {
+        for (size_t i = 0; i < all->group.len; i++) {
                 char *why = NULL;
 
-                waiting = outlook_of(all->items[i], &why) == WAITING || waiting;
+                waiting = outlook_of(render_at(all, i), &why) == WAITING || waiting;
                 if (reason)
                         mem_free(why);
                 else
@@ -79,7 +68,6 @@ void render_on_judge(void *renders)
                 loop_timer_in(all->judge, JUDGE_USEC);
                 return;
         }
-        control = store_control(all->ctx.store, &control_arg);
-        if (reason)
-                control->give_up(reason, control_arg);
+        if (reason && !all->group.all->is_ending)
+                store_give_up(all->group.all->ctx.store, reason);
 }

@@ -9,10 +9,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "agent/render/render_config.h"
+#include "agent/render/render.h"
+#include "agent/render/render_spec.h"
 #include "agent/output/place.h"
 #include "agent/render/render_file.h"
-#include "agent/store/store.h"
+#include "agent/vault/spec.h"
 #include "common/clock.h"
 #include "common/json/json_text.h"
 #include "common/mem.h"
@@ -53,18 +54,44 @@ static void fill(const struct template_ask *ask, const struct store_version *v, 
         ret->data_len = secret_len(data);
 }
 
-/* A version that was made for other parameters is for those who could read it before, and none of them asks here. */
+/* Return: the secret that answers the request. NULL, with ret_error (new): no template may have that. */
+static struct store_secret *resolve(const struct render_pass *p, const struct template_ask *ask, char **ret_error)
+{
+        void *arg;
+        const struct store_control *control = store_control(p->store, &arg);
+        struct store_secret *s = NULL, *successor = NULL;
+        struct spec spec = render_spec_of(ask);
+
+        if (spec.parameters && secret_len(spec.parameters) == 0)
+                *ret_error = mem_printf("%s: the arguments are longer than 1 MiB; shorten them", ask->path);
+        else if (spec_gives_token(&spec))
+                *ret_error = mem_printf("%s returns a Vault token, and the agent never hands out tokens", ask->path);
+        else
+                s = control->resolve(&spec, &successor, arg);
+        if (successor)
+                (void)dependency_add(&p->render->target, successor);
+        spec_done(&spec);
+        return s;
+}
+
 static int answer(void *context, const struct template_ask *ask, struct template_reply *ret, char **ret_error)
 {
         struct render_pass *p = context;
-        struct store_secret *s = render_wants_get(p->wants, p->render, p->edges, ask, p->number, ret_error);
-        const struct store_version *v = s ? store_current(s) : NULL;
+        struct store_secret *s = resolve(p, ask, ret_error);
+        const struct store_version *v = s ? store_usable(s) : NULL;
+        struct dependency *d;
 
         if (!s)
                 return -EACCES;
-        if (!v || v->before)
+        d = dependency_add(&p->render->target, s);
+        if (!v) {
+                p->missing += !d->is_missing;
+                d->is_missing = true;
                 return 0;
+        }
         (void)store_give(p->store, s, geteuid(), NULL); /* whoever reads the file may have it the moment it is there */
+        if (v->lease_id)
+                snapshot_add(&p->snapshot, store_name(s), v->number);
         fill(ask, v, ret);
         return 1;
 }
@@ -213,4 +240,5 @@ void render_pass_done(struct render_pass *p)
         for (char **file_ = p->files; file_ && *file_; file_++)
                 mem_free(*file_);
         p->files = mem_free(p->files);
+        json_decref(p->snapshot);
 }

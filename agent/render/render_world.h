@@ -2,20 +2,21 @@
 #ifndef AGENT_RENDER_WORLD_H
 #define AGENT_RENDER_WORLD_H
 
-#include "agent/render/render_wants.h"
+#include "agent/template/template.h"
 #include "common/json/json.h"
 
+struct render;
 struct render_config;
+struct store;
 
 struct render_pass { /* one execution */
         struct store *store;
-        struct render_wants *wants;
         struct render *render;
         const struct render_config *cfg;
         const char *state_dir;
         json_t *swept; /* for place_sweep() */
-        struct render_edge **edges;
-        unsigned number;
+        json_t *snapshot; /* the leased versions that it has used */
+        unsigned missing; /* the number of secrets without a version */
         void (*before_read)(struct render *r, const char *path); /* of each file */
         char **files; /* that were read: NULL-terminated, new; NULL: none */
         size_t files_len;

@@ -30,7 +30,7 @@ struct lease {
         bool doubtful;        /* a renewal's answer says it may be gone: look it up now */
         bool gone;            /* Vault does not know it any more */
         bool acked, rejected; /* by its consumers */
-        uint8_t held;         /* a bit for each kind of holder, store.h: what has it is kept until it has another */
+        bool held;            /* by an output: it is renewed and not revoked, even when it has been replaced */
         bool unnamed;         /* somebody without a name was given it: nothing shortens its g */
         bool warned;          /* the warnings of a renewal were logged */
         bool revoke_refused;  /* 403: left to its end (rule 16) */

@@ -74,7 +74,7 @@ static bool is_kept(const struct life *l, const struct lease *lease)
 {
         bool unwanted = l->has_current ? l->current.rejected && !l->current.acked : l->lost_unwanted;
 
-        if (lease->held && (!l->leaving || l->unclaimed))
+        if (lease->held)
                 return true;
         if (!unwanted || !lease->acked)
                 return false;
@@ -119,7 +119,7 @@ static void offer_mint(const struct life *l, struct plan *p, enum life_why why, 
 {
         uint64_t at = usec_max(due_usec, l->mint_retry_usec), ready;
 
-        if (p->best.step != LIFE_WAIT || at == USEC_NEVER)
+        if (p->best.step != LIFE_WAIT || at == USEC_NEVER || l->retiring)
                 return;
         if (at > p->now.boot_usec) {
                 p->best.at_usec = usec_min(p->best.at_usec, at);

@@ -14,7 +14,7 @@
 #include "agent/rules/lease.h"
 
 #define LIFE_AWAY_USEC    (2 * USEC_PER_SEC) /* so often it is asked at least whether Vault is there again (rule 4): what waits goes on within 5 s */
-#define LIFE_REPLACED_MAX 4 /* replaced versions that may wait for their end at once */
+#define LIFE_REPLACED_MAX 4 /* replaced versions that may wait for their end at once, not counting held ones */
 
 enum life_step {
         LIFE_WAIT,
@@ -65,7 +65,7 @@ struct life { /* by size, not by sense: ten thousand of them are to be small */
         uint64_t last_number;  /* of the newest version; the next is one more */
 
         struct lease current;   /* where has_current */
-        struct lease *replaced; /* oldest first; at most LIFE_REPLACED_MAX; NULL while there is none */
+        struct lease *replaced; /* oldest first; NULL while there is none */
         size_t replaced_len;
 
         uint64_t wish_usec; /* `wish`: not before */
@@ -92,7 +92,7 @@ struct life { /* by size, not by sense: ten thousand of them are to be small */
         bool mint_failing;
         bool in_flight_drew; /* it drew on the bucket */
         bool leaving;        /* gone from the configuration: only what was replaced is seen to its end */
-        bool unclaimed;      /* leaving, but a template may still ask for it: what is held is kept */
+        bool retiring;       /* no output needs another version: its leases are only renewed */
         bool away;           /* Vault cannot be asked, or there is no token: only ends count */
         bool denied_again;   /* a second one came, at least 1.5 s after the first */
         bool no_look_ups;    /* the policy forbids them (rule 15) */
@@ -158,9 +158,8 @@ void life_reconfigured(struct life *l, struct instant now); /* l->config is anot
 void life_on_acked(struct life *l, uint64_t number);
 void life_all_moved_on(struct life *l, struct instant now, uint64_t number); /* rule 3: revoke it at once */
 void life_put_off(struct life *l, uint64_t usec); /* all that was replaced is revoked so much later */
-/* holder, one bit, uses that version; held false: it does no more, and a replaced one that nobody holds has its g from now on. */
-void life_hold(struct life *l, struct instant now, uint64_t number, uint8_t holder, bool held);
-bool life_let_go(struct life *l, struct instant now, uint8_t holder); /* of each version. Were there any? */
+/* When the last hold on a replaced version ends, its grace period begins. */
+void life_hold(struct life *l, struct instant now, uint64_t number, bool held);
 void life_on_reject(struct life *l, struct instant now, bool denied);        /* of the current version; denied: the server refused the login */
 
 void life_on_vault_away(struct life *l); /* nothing can be asked until life_on_vault_back() */

@@ -45,24 +45,30 @@ static void remove_replaced(struct life *l, size_t i)
                 l->replaced = mem_free(l->replaced);
 }
 
-/* Which one is left to its end where there are too many: what nobody acknowledged goes first. */
-static size_t least_needed(const struct life *l)
+/* Of too many replaced leases that nothing holds, one is left to expire: the oldest unacknowledged one, or else the oldest. */
+static void make_room(struct life *l)
 {
-        for (size_t i = 0; i < l->replaced_len; i++)
-                if (!l->replaced[i].acked && !l->replaced[i].held)
-                        return i;
-        return 0;
+        size_t unheld = 0, victim = 0;
+
+        for (size_t i = 0; i < l->replaced_len; i++) {
+                if (l->replaced[i].held)
+                        continue;
+                if (unheld++ == 0 || (l->replaced[victim].acked && !l->replaced[i].acked))
+                        victim = i;
+        }
+        if (unheld >= LIFE_REPLACED_MAX)
+                remove_replaced(l, victim);
 }
 
 /* steals lease's members */
-static void add_replaced(struct life *l, struct lease *lease)
+static void add_replaced(struct life *l, struct lease *lease, bool may_evict)
 {
         if (*lease->id == '\0') { /* without a lease there is nothing to revoke */
                 lease_end(lease);
                 return;
         }
-        if (l->replaced_len == LIFE_REPLACED_MAX)
-                remove_replaced(l, least_needed(l));
+        if (may_evict)
+                make_room(l);
         l->replaced = mem_resize(l->replaced, l->replaced_len + 1, sizeof(*l->replaced));
         l->replaced[l->replaced_len++] = *lease;
 }
@@ -117,7 +123,7 @@ static void retire_current(struct life *l, struct instant now)
         lease_replaced(&old, now, l->config.grace_usec);
         if (unwanted && !old.unnamed)
                 old.revoke_usec = now.boot_usec;
-        add_replaced(l, &old);
+        add_replaced(l, &old, true);
 }
 
 /* How long it is until another one is needed, at most: the pace of the budget. */
@@ -224,7 +230,7 @@ void life_discard(struct life *l, struct instant now, const struct lease_grant *
         lease_begin(&lease, now, grant, 0);
         lease.number = ++l->last_number;
         lease.revoke_usec = now.boot_usec;
-        add_replaced(l, &lease);
+        add_replaced(l, &lease, true);
 }
 
 static bool is_slow(enum vault_outcome outcome)
@@ -383,7 +389,7 @@ void life_lost(struct life *l, enum life_why why)
         l->lost_unwanted = l->current.rejected && !l->current.acked;
         if (why != LIFE_WHY_GONE && may_live_on(l)) {
                 l->current.revoke_usec = 0;
-                add_replaced(l, &l->current);
+                add_replaced(l, &l->current, true);
         } else {
                 lease_end(&l->current);
         }
@@ -430,30 +436,15 @@ void life_put_off(struct life *l, uint64_t usec)
                 l->replaced[i].revoke_usec = usec_add(l->replaced[i].revoke_usec, usec);
 }
 
-void life_hold(struct life *l, struct instant now, uint64_t number, uint8_t holder, bool held)
+void life_hold(struct life *l, struct instant now, uint64_t number, bool held)
 {
         struct lease *lease = find(l, number);
 
-        if (!lease || ((lease->held & holder) != 0) == held)
+        if (!lease || lease->held == held)
                 return;
-        lease->held ^= holder;
+        lease->held = held;
         if (!lease->held && lease != &l->current && !lease->revoke_refused)
                 lease_replaced(lease, now, l->config.grace_usec);
-}
-
-bool life_let_go(struct life *l, struct instant now, uint8_t holder)
-{
-        bool any = false;
-
-        for (size_t i = 0; i <= l->replaced_len; i++) {
-                const struct lease *lease = i < l->replaced_len ? &l->replaced[i] : &l->current;
-
-                if ((lease != &l->current || l->has_current) && (lease->held & holder)) {
-                        life_hold(l, now, lease->number, holder, false);
-                        any = true;
-                }
-        }
-        return any;
 }
 
 /*
@@ -543,6 +534,6 @@ void life_adopt_replaced(struct life *l, struct instant now, const struct lease 
         struct lease r = *lease;
 
         lease_replaced(&r, now, l->config.grace_usec);
-        add_replaced(l, &r);
+        add_replaced(l, &r, false); /* The holds may not be known yet. */
         l->last_number = usec_max(l->last_number, lease->number);
 }

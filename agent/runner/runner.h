@@ -18,7 +18,7 @@ struct runner;
 struct runner_run; /* one program that runs */
 
 /*
- * What is to be run: argv, shell, signo with pid_file, or action with unit. All is copied. The program gets umask 022, a
+ * What is to be run: argv, shell, signo with pid_file, or action with unit. All is copied. The program gets the umask that the agent was started with, a
  * process group of its own, no descriptor but 0-2, and of the environment what stands here. At the timeout its whole group gets SIGTERM,
  * and SIGKILL 5 s later.
  */

@@ -10,7 +10,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
-#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -81,7 +80,6 @@ static int become(const struct runner_command *c, pid_t helper, int output_fd)
         (void)setsid(); /* a group of its own, and no terminal's keys */
         if (set_descriptors(output_fd) < 0)
                 return fail("start", 126);
-        umask(022);
         if (set_owner(c) < 0)
                 return fail("switching to its user", 126);
         if (!c->shares_folder && chdir("/") < 0)

@@ -122,6 +122,7 @@ struct store *store_new(void)
         st->by_name.compare = compare_names;
         st->by_path.compare = compare_paths;
         st->consumers = consumers_new();
+        st->holds = json_object();
         return st;
 }
 
@@ -140,6 +141,7 @@ struct store *store_free(struct store *st)
         mem_free(st->by_name.items);
         mem_free(st->by_path.items);
         consumers_free(st->consumers);
+        json_decref(st->holds);
         mem_free(st->subscribers);
         return mem_free(st);
 }
@@ -164,6 +166,7 @@ struct store_secret *store_add(struct store *st, const struct config_secret *cfg
         s->cfg = cfg;
         s->kind = kind;
         s->first_version = first_version;
+        TAILQ_INIT(&s->dependents.list);
         index_insert(&st->by_name, s);
         index_insert(&st->by_path, s);
         return s;
@@ -440,6 +443,11 @@ enum secret_kind store_kind(const struct store_secret *s)
 const struct store_version *store_current(const struct store_secret *s)
 {
         return s->current.data ? &s->current : NULL;
+}
+
+const struct store_version *store_usable(const struct store_secret *s)
+{
+        return s->current.before ? NULL : store_current(s);
 }
 
 uint64_t store_last_number(const struct store_secret *s)

@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/queue.h>
 #include <sys/types.h>
 
 #include "agent/rules/kind.h"
@@ -54,13 +55,10 @@ void store_version_judge(struct store_version *v, const struct config_secret *ol
 #define STORE_STOPPING "agent stopping" /* to store_lose() with on_stop = "revoke": the files are unlinked too */
 #define STORE_DELETED  "it was deleted at Vault" /* to store_lose() with on_delete = "remove": the same */
 
-enum store_holder { /* what keeps a version for a program that uses it: one bit each */
-        STORE_HOOK = 1,     /* it is told of new ones by a hook */
-        STORE_TEMPLATE = 2, /* it reads a file that a template wrote */
-        STORE_CHILD = 4,    /* it is the agent's own child, and has it in its environment */
-        STORE_TEMPLATE_SAVED = 8, /* STORE_TEMPLATE in an earlier life of the agent */
+struct store_dependents { /* The outputs that use a secret; agent/output/dependency.c maintains them. */
+        TAILQ_HEAD(dependency_list, dependency) list;
+        unsigned required; /* how many of them the agent's readiness depends on */
 };
-#define STORE_TEMPLATES (STORE_TEMPLATE | STORE_TEMPLATE_SAVED)
 
 enum store_change {
         STORE_NEW,    /* another version is current */
@@ -121,7 +119,7 @@ struct store_control {
         void (*given)(struct store_secret *s, void *arg);
         void (*acked)(struct store_secret *s, void *arg);
         void (*rejected)(struct store_secret *s, bool denied, void *arg);
-        void (*held)(struct store_secret *s, uint64_t version, enum store_holder holder, bool held, void *arg);
+        void (*wake)(const char *name, void *arg); /* The holds or the dependents of a secret have changed. */
         /* name NULL: all. HTTP status 202, 404, 429, 503. */
         int (*rotate)(const char *name, json_t **ret_body, uint64_t *ret_retry_after_usec, void *arg);
         int (*reload)(json_t **ret_body, void *arg); /* HTTP status 200, 400, 503 */
@@ -130,14 +128,11 @@ struct store_control {
         /* HTTP status 200, 503. ret_status: static, "ok". h: gets the reasons; NULL: nobody listens. */
         int (*health)(struct health *h, const char **ret_status, void *arg);
         /*
-         * The secret that is made for spec, configured or not: one that is not comes into being. Borrowed until STORE_REMOVED is told; its
-         * current version may be there at once. required: the agent is not ready without it. unwant() what nobody needs any more.
+         * Return: the secret for spec, borrowed until it is removed: a block, or else an implicit secret that exists while it has
+         * dependents. While a new block has no version yet, the implicit secret is returned and the block is *ret_successor.
          */
-        struct store_secret *(*want)(const struct spec *spec, bool required, void *arg);
-        void (*unwant)(struct store_secret *s, void *arg);
-        bool (*lives)(const struct store_secret *s, uint64_t version, void *arg); /* it is current, or its lease is held still */
-        void (*keep_saved)(json_t *names, void *arg); /* STORE_TEMPLATE_SAVED holds only for the secrets that are keys of it. Steals */
-        void (*refresh_wanted)(uint64_t refresh_usec, void *arg); /* how often those without a lease are read again */
+        struct store_secret *(*resolve)(const struct spec *spec, struct store_secret **ret_successor, void *arg);
+        void (*refresh_implicit)(uint64_t refresh_usec, void *arg); /* how often implicit secrets without a lease are read again */
         /* Why there is nothing new of it, and how often that was tried. Borrowed, for this moment; NULL: nothing fails */
         const char *(*trouble)(const struct store_secret *s, unsigned *ret_tries, void *arg);
         void (*give_up)(const char *why, void *arg); /* the process ends with 1: the configuration wants it so */
@@ -163,6 +158,7 @@ const char *store_name(const struct store_secret *s);
 enum secret_kind store_kind(const struct store_secret *s);
 const struct store_version *store_current(
         const struct store_secret *s);                    /* borrowed until the next change; NULL: nothing valid */
+const struct store_version *store_usable(const struct store_secret *s); /* the same, unless it was made for other parameters */
 uint64_t store_last_number(const struct store_secret *s); /* the current or last version's; 0: none yet */
 bool store_is_removed(const struct store_secret *s);      /* it left the configuration: dead after this STORE_LOST */
 bool store_is_stopping(const struct store_secret *s);     /* the agent ends, and revokes it */
@@ -179,11 +175,9 @@ int store_ack(struct store *st, struct store_secret *s, uid_t uid, const char *c
 /* 1: not current, or not given to it. */
 int store_reject(struct store *st, struct store_secret *s, uid_t uid, const char *consumer, uint64_t version,
                  bool denied);
-/*
- * A program behind holder uses this one: its lease is kept, also when it is replaced, until that is over (rule 3).
- * Not to be called while a change is told.
- */
-void store_hold_version(struct store *st, struct store_secret *s, uint64_t version, enum store_holder holder, bool held);
+struct store_dependents *store_dependents(struct store_secret *s);
+void store_wake(struct store *st, const char *name);  /* calls store_control.wake */
+void store_give_up(struct store *st, const char *why); /* calls store_control.give_up */
 size_t store_consumers(const struct store *st); /* all that are known, for the metric */
 size_t store_watchers(const struct store *st);  /* open streams and long polls, named or not */
 void store_count_watcher(struct store *st, bool connected);

@@ -14,6 +14,7 @@ struct store_secret {
         char *reason; /* NULL: not fetched yet */
         void *tag;
         struct readers readers;
+        struct store_dependents dependents;
         const struct store_mount *mount; /* one of the store's; NULL: not known */
         enum secret_kind kind;
         bool removed;
@@ -37,6 +38,7 @@ struct store {
         struct store_mount **mounts; /* each that was ever told, once */
         size_t mounts_len;
         struct consumers *consumers;
+        json_t *holds; /* snapshot key -> {holder: true} */
         size_t watchers;
         struct subscriber *subscribers;
         size_t subscribers_len;

@@ -88,10 +88,20 @@ int store_reject(struct store *st, struct store_secret *s, uid_t uid, const char
         return 0;
 }
 
-void store_hold_version(struct store *st, struct store_secret *s, uint64_t version, enum store_holder holder, bool held)
+struct store_dependents *store_dependents(struct store_secret *s)
 {
-        if (st->control.held)
-                st->control.held(s, version, holder, held, st->control_arg);
+        return &s->dependents;
+}
+
+void store_wake(struct store *st, const char *name)
+{
+        if (st->control.wake)
+                st->control.wake(name, st->control_arg);
+}
+
+void store_give_up(struct store *st, const char *why)
+{
+        st->control.give_up(why, st->control_arg);
 }
 
 size_t store_consumers(const struct store *st)

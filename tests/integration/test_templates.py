@@ -180,12 +180,12 @@ def test_a_command_that_was_owed_runs_after_a_restart(run):
     agent = run(template("a", "x", 'command = "test -e @DIR@/allowed && echo done >@DIR@/out/ran"')
                 + template("b", "y", 'on_change { exec = ["/bin/sh", "-c", "test -e @DIR@/allowed && echo done >@DIR@/out/told"] }'))
     wait_until("both failures", lambda: "the command of template" in agent.log() and 'on_change "' in agent.log())
-    assert glob.glob(os.path.join(agent.folder, "run/state-*/owed-*"))
+    assert glob.glob(os.path.join(agent.folder, "run/state-*/outputs.jsonl"))
     agent.stop(signal.SIGKILL)
     cases.write(os.path.join(agent.folder, "allowed"), "")
     agent.start()
     assert agent.wait_for("ran", 10) == agent.wait_for("told", 10) == "done\n"
-    wait_until("the state to forget them", lambda: not glob.glob(os.path.join(agent.folder, "run/state-*/owed-*")))
+    wait_until("the state to forget them", lambda: not glob.glob(os.path.join(agent.folder, "run/state-*/outputs.jsonl")))
 
 
 def test_a_restart_keeps_the_user_of_a_program_whose_command_fails(run):

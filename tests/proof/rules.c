@@ -215,7 +215,7 @@ static struct lease any_lease(struct token *t)
                 .gone = any_flag(),
                 .acked = any_flag(),
                 .rejected = any_flag(),
-                .held = (uint8_t)any_int(0, 255),
+                .held = any_flag(),
                 .unnamed = any_flag(),
                 .revoke_refused = any_flag(),
                 .revoke_usec = any_usec(),
@@ -261,7 +261,7 @@ static void any_life(struct life *l, struct bucket *b, struct token *t, bool has
                 .mint_failing = any_flag(),
                 .in_flight_drew = any_flag(),
                 .leaving = any_flag(),
-                .unclaimed = any_flag(),
+                .retiring = any_flag(),
                 .away = any_flag(),
                 .denied_again = any_flag(),
                 .no_look_ups = any_flag(),
@@ -319,13 +319,12 @@ static void disturb(struct life *l, struct token *t, struct instant now)
         case 9: life_on_acked(l, number); break;
         case 10: life_all_moved_on(l, now, number); break;
         case 11: life_put_off(l, usec); break;
-        case 12: life_hold(l, now, number, (uint8_t)any_int(0, 255), any_flag()); break;
+        case 12: life_hold(l, now, number, any_flag()); break;
         case 13: life_on_reject(l, now, any_flag()); break;
         case 14: life_on_vault_away(l); break;
         case 15: life_on_vault_back(l, now); break;
         case 16: life_on_token_gone(l, now, t); break;
         case 17: life_adopt_replaced(l, now, &saved); break;
-        case 18: life_let_go(l, now, (uint8_t)any_int(0, 255)); break;
         default: life_adopt_current(l, now, &saved); break;
         }
 }
@@ -358,7 +357,7 @@ static void use_life(bool has_current, size_t replaced_len)
         case 2: ask(&l, now); break;
         default: life_done(&l); break;
         }
-        //@ assert l.replaced_len <= 4;
+        //@ assert l.replaced_len <= replaced_len + 1;
 }
 
 /* REPLACED: how many replaced versions there are; each number is a run of its own, side by side. */

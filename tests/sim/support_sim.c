@@ -195,7 +195,8 @@ static void check_invariants(struct sim *s)
                 s->live_max = live;
         sim_check(s, s->live_max <= s->o.live_max);
         sim_check(s, s->served_dead_s < 1e-3);
-        sim_check(s, s->life.replaced_len <= LIFE_REPLACED_MAX);
+        for (size_t i = 0, unheld = 0; i < s->life.replaced_len; i++)
+                sim_check(s, s->life.replaced[i].held || ++unheld <= LIFE_REPLACED_MAX);
         sim_check(s, !s->flight.flying || (int)s->life.in_flight == s->flight.op);
         sim_check(s, s->flight.flying || s->life.in_flight == LIFE_WAIT);
         sim_check(s, sim_let_go(s) == NULL);

@@ -261,8 +261,8 @@ static void lease_made_under_the_old_token_is_replaced_under_the_new_one(void **
         world_run_to(login_s - 4);
         assert_int_equal(world.leases, 1);
         assert_int_equal(world.logins, 1);
-        world_run_to(login_s + 26);
         world_at(DB)->back_s = 0;
+        world_run_to(login_s + 24.5);
         assert_int_equal(world.logins, 2);
         assert_false(world.token[0].revoked); /* it would take the lease along that nobody has yet */
         world_run_to(login_s + 71);           /* the answer, and g */

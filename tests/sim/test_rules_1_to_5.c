@@ -298,7 +298,7 @@ static void rule_3_version_behind_a_failing_hook_is_kept(void **state)
         struct sim *s = sim_new(.lease_s = 600, .live_max = 3);
 
         sim_run_to(s, 10);
-        life_hold(&s->life, sim_instant(s), 100, 1, true);
+        life_hold(&s->life, sim_instant(s), 100, true);
         sim_wish(s, LIFE_WHY_ROTATE);
         sim_run_for(s, 3000); /* five lives */
         assert_non_null(life_find(&s->life, 100));
@@ -310,8 +310,8 @@ static void rule_3_version_behind_a_failing_hook_is_kept(void **state)
         assert_null(life_find(&s->life, 101));
         assert_non_null(life_find(&s->life, 100));
 
-        life_hold(&s->life, sim_instant(s), 102, 1, true);
-        life_hold(&s->life, sim_instant(s), 100, 1, false);
+        life_hold(&s->life, sim_instant(s), 102, true);
+        life_hold(&s->life, sim_instant(s), 100, false);
         sim_run_for(s, 29); /* the program may have begun to leave it this moment: g */
         assert_non_null(life_find(&s->life, 100));
         sim_run_for(s, 2);
@@ -321,23 +321,19 @@ static void rule_3_version_behind_a_failing_hook_is_kept(void **state)
         (void)state;
 }
 
-/* What a template's file has, and what a hook told of, are two things. */
-static void rule_3_version_is_kept_until_nobody_holds_it(void **state)
+/* Held leases do not count towards the limit on replaced leases, so none of them is left to expire. */
+static void rule_3_held_versions_are_never_evicted(void **state)
 {
-        struct sim *s = sim_new(.lease_s = 600, .live_max = 3);
+        struct sim *s = sim_new(.lease_s = 600, .live_max = 8);
 
-        sim_run_to(s, 10);
-        life_hold(&s->life, sim_instant(s), 100, 1, true);
-        life_hold(&s->life, sim_instant(s), 100, 2, true);
-        life_hold(&s->life, sim_instant(s), 100, 2, true);
-        sim_wish(s, LIFE_WHY_ROTATE);
-        sim_run_for(s, 60);
-        life_hold(&s->life, sim_instant(s), 100, 1, false);
-        sim_run_for(s, 60);
-        assert_non_null(life_find(&s->life, 100));
-        life_hold(&s->life, sim_instant(s), 100, 2, false);
-        sim_run_for(s, 31);
-        assert_null(life_find(&s->life, 100));
+        for (uint64_t number = 100; number < 106; number++) {
+                sim_run_for(s, 700);
+                life_hold(&s->life, sim_instant(s), number, true);
+                sim_wish(s, LIFE_WHY_ROTATE);
+        }
+        sim_run_for(s, 3000);
+        assert_int_equal(sim_live(s), 7);
+        assert_int_equal(sim_count(s, LIFE_REVOKE), 0);
         sim_free(s);
         (void)state;
 }
@@ -815,7 +811,7 @@ int main(void)
                 cmocka_unit_test(rule_3_rejected_version_with_unnamed_readers_has_its_g),
                 cmocka_unit_test(rule_3_kept_version_outlives_the_rejected_one),
                 cmocka_unit_test(rule_3_version_behind_a_failing_hook_is_kept),
-                cmocka_unit_test(rule_3_version_is_kept_until_nobody_holds_it),
+                cmocka_unit_test(rule_3_held_versions_are_never_evicted),
                 cmocka_unit_test(rule_3_reject_means_the_version_that_goes),
                 cmocka_unit_test(rule_3_rejected_version_is_replaced_at_once_though_a_token_came_too),
                 cmocka_unit_test(rule_3_lost_version_that_may_live_is_revoked),

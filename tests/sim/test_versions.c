@@ -552,8 +552,11 @@ static void rule_14_files_of_a_secret_that_left_meanwhile_are_removed(void **sta
         world_start();
         world_run_for(1);
         assert_false(is_there("kept.json") || is_there("other.json"));
-        assert_true(file_says("state/files.jsonl", "\"any\""));
-        assert_false(file_says("state/files.jsonl", "\"db\""));
+        world_kill();
+        world_start(); /* A start compacts the journal. */
+        world_run_for(1);
+        assert_true(file_says("state/outputs.jsonl", "\"any\""));
+        assert_false(file_says("state/outputs.jsonl", "\"db\""));
         (void)state;
 }
 

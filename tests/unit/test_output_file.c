@@ -2,11 +2,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,7 +18,8 @@
 #include "agent/format/format.h"
 #include "agent/output/output.h"
 #include "agent/output/place.h"
-#include "agent/output/written.h"
+#include "agent/output/target.h"
+#include "agent/state/records.h"
 #include "agent/store/health.h"
 #include "agent/store/store.h"
 #include "common/buf.h"
@@ -40,6 +43,7 @@ struct world {
         struct config_secret secret;
         struct config config;
         struct store_secret *s;
+        struct targets *targets;
         void *self;
 };
 
@@ -57,11 +61,23 @@ static void set_output(struct world *w, size_t i, const char *file, const struct
         w->secret.outputs_len = i + 1;
 }
 
+static void start_with(struct world *w, const struct config *config)
+{
+        struct output_context ctx = {.loop = w->loop, .store = w->store, .config = config};
+
+        ctx.targets = w->targets = targets_new(&ctx);
+        assert_int_equal(output_file.start(&ctx, &w->self), 0);
+}
+
 static void start(struct world *w)
 {
-        const struct output_context ctx = {.loop = w->loop, .store = w->store, .config = &w->config};
+        start_with(w, &w->config);
+}
 
-        assert_int_equal(output_file.start(&ctx, &w->self), 0);
+static void stop(const struct world *w)
+{
+        output_file.stop(w->self);
+        targets_free(w->targets);
 }
 
 static int world_new(void **state)
@@ -93,7 +109,7 @@ static int world_free(void **state)
         struct world *w = *state;
 
         if (w->self)
-                output_file.stop(w->self);
+                stop(w);
         store_free(w->store);
         loop_free(w->loop);
         for (size_t i = 0; i < array_len(w->outputs); i++) {
@@ -255,7 +271,7 @@ static void disks_are_refused_at_each_write(void **state)
                 publish(w, "{\"password\":\"p-1\"}");
                 assert_int_not_equal(access(path, F_OK), 0);
                 assert_false(output_file.is_current(w->self));
-                output_file.stop(w->self);
+                stop(w);
                 w->outputs[0].allow_disk = true;
                 start(w);
                 run_until_current(w);
@@ -439,15 +455,13 @@ static void a_file_that_was_never_written_is_not_removed(void **state)
                 config.secrets = &changed;
                 store_set_config(w->store, w->s, &changed);
                 if (restarts) {
-                        const struct output_context ctx = {.loop = w->loop, .store = w->store, .config = &config};
-
-                        output_file.stop(w->self);
-                        assert_int_equal(output_file.start(&ctx, &w->self), 0);
+                        stop(w);
+                        start_with(w, &config);
                 } else {
                         output_file.reconfigure(w->self, &config);
                 }
                 assert_content(w, "db.env", theirs);
-                output_file.stop(w->self);
+                stop(w);
                 w->self = NULL;
                 store_set_config(w->store, w->s, &w->secret);
         }
@@ -523,24 +537,26 @@ static void start_with_state(struct world *w)
 
 static void restart_without_blocks(struct world *w)
 {
-        output_file.stop(w->self);
+        stop(w);
         w->secret.outputs_len = 0;
         start(w);
 }
 
-static void count_file(const struct written_file *file, void *count)
-{
-        (void)file;
-        ++*(unsigned *)count;
-}
-
-/* As the next start would find it after a kill. */
+/* The number of files that the next start would find after a kill. */
 static unsigned remembered(const struct world *w)
 {
-        unsigned count = 0;
+        cleanup_free char *path = mem_printf("%s/outputs.jsonl", w->folder), *text = records_read_text(path);
+        cleanup_json json_t *last = json_object();
 
-        written_load(w->folder, count_file, &count);
-        return count;
+        for (char *line = text ? strtok(text, "\n") : NULL; line; line = strtok(NULL, "\n")) {
+                cleanup_json json_t *record = json_read(line, strlen(line), NULL, 0);
+
+                if (json_str(record, "secret"))
+                        json_object_set_new(last, json_str(record, "key"), json_true());
+                else if (record)
+                        json_object_del(last, json_str(record, "key"));
+        }
+        return (unsigned)json_object_size(last);
 }
 
 static void a_failed_first_write_is_not_remembered(void **state)
@@ -556,7 +572,7 @@ static void a_failed_first_write_is_not_remembered(void **state)
         assert_int_equal(remembered(w), 2);
         restart_without_blocks(w);
         assert_content(w, "theirs.pem", "theirs");
-        assert_false(exists(w, "db.json") || exists(w, "last.json") || exists(w, "files.jsonl"));
+        assert_false(exists(w, "db.json") || exists(w, "last.json") || exists(w, "outputs.jsonl"));
 }
 
 static void a_removed_file_is_forgotten(void **state)
@@ -571,10 +587,10 @@ static void a_removed_file_is_forgotten(void **state)
         assert_content(w, "db.json", "theirs");
 }
 
-static void files_are_forgotten_at_once_and_in_place(void **state)
+static void files_are_forgotten_at_once_and_the_journal_stays_small(void **state)
 {
         struct world *w = *state;
-        cleanup_free char *list = mem_printf("%s/files.jsonl", w->folder);
+        cleanup_free char *list = mem_printf("%s/outputs.jsonl", w->folder);
         struct stat before, after;
 
         set_output(w, 1, "second.json", &format_json);
@@ -582,19 +598,42 @@ static void files_are_forgotten_at_once_and_in_place(void **state)
         start_with_state(w);
         publish(w, "{}");
         assert_int_equal(stat(list, &before), 0);
-        for (unsigned i = 0; i < 10; i++) { /* the first and the last leave by turns */
+        for (unsigned i = 0; i < 500; i++) { /* the first and the last leave by turns */
                 w->secret.outputs = &w->outputs[(i + 1) % 2];
                 w->secret.outputs_len = 2;
                 output_file.reconfigure(w->self, &w->config);
                 assert_int_equal(remembered(w), 2);
                 assert_int_equal(stat(list, &after), 0);
-                assert_true(i > 0 || after.st_ino == before.st_ino); /* a full tmpfs has no room for another */
-                assert_true(after.st_size < 2 * before.st_size);
+                assert_true(after.st_size < 30 * before.st_size);
         }
         w->secret.outputs_len = 1;
         output_file.reconfigure(w->self, &w->config);
         assert_int_equal(remembered(w), 1);
         restart_without_blocks(w);
+}
+
+/* A limit on the size of files refuses the append, as a full tmpfs does. */
+static void file_is_forgotten_when_the_journal_cannot_grow(void **state)
+{
+        struct world *w = *state;
+        cleanup_free char *list = mem_printf("%s/outputs.jsonl", w->folder);
+        struct rlimit limit;
+        struct stat st;
+
+        set_output(w, 1, "second.json", &format_json);
+        start_with_state(w);
+        publish(w, "{}");
+        assert_int_equal(stat(list, &st), 0);
+        assert_int_equal(getrlimit(RLIMIT_FSIZE, &limit), 0);
+        (void)signal(SIGXFSZ, SIG_IGN);
+        assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){(rlim_t)st.st_size, limit.rlim_max}), 0);
+        w->secret.outputs_len = 1;
+        output_file.reconfigure(w->self, &w->config);
+        assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
+        assert_int_equal(remembered(w), 1);
+        put(w, "second.json", "theirs");
+        restart_without_blocks(w);
+        assert_content(w, "second.json", "theirs");
 }
 
 static void nothing_is_removed_through_a_link_of_somebody_else(void **state)
@@ -622,9 +661,9 @@ static void a_line_cut_short_spoils_no_other(void **state)
         struct world *w = *state;
 
         start_with_state(w);
-        put(w, "files.jsonl", "\n{\"secret\":\"db\",\"pa");
+        put(w, "outputs.jsonl", "\n{\"format\":1,\"ke");
         publish(w, "{}");
-        output_file.stop(w->self);
+        stop(w);
         store_lose(w->store, w->s, "it has ended");
         start(w);
         assert_int_equal(remembered(w), 1);
@@ -636,24 +675,24 @@ static void a_line_cut_short_spoils_no_other(void **state)
 static void a_list_that_cannot_be_read_is_set_aside(void **state)
 {
         struct world *w = *state;
-        cleanup_free char *list = mem_printf("%s/files.jsonl", w->folder);
+        cleanup_free char *list = mem_printf("%s/outputs.jsonl", w->folder);
         struct stat readable;
 
         set_output(w, 1, "second.json", &format_json);
         start_with_state(w);
         publish(w, "{}");
-        output_file.stop(w->self);
+        stop(w);
         assert_int_equal(stat(list, &readable), 0);
         assert_int_equal(truncate(list, (off_t)1 << 30), 0); /* too large: no mode keeps root from reading */
         start(w);
         w->secret.outputs_len = 1;
         output_file.reconfigure(w->self, &w->config);
         put(w, "second.json", "theirs");
-        if (!exists(w, "files.jsonl.aside"))
+        if (!exists(w, "outputs.jsonl.aside"))
                 assert_int_equal(truncate(list, readable.st_size), 0);
         restart_without_blocks(w);
         assert_content(w, "second.json", "theirs");
-        assert_true(exists(w, "files.jsonl.aside") && !exists(w, "db.json"));
+        assert_true(exists(w, "outputs.jsonl.aside") && !exists(w, "db.json"));
 }
 
 static void lists_of_earlier_versions_are_taken_over(void **state)
@@ -697,7 +736,8 @@ int main(void)
                 T(pem_of_something_else_is_an_error),
                 T(a_failed_first_write_is_not_remembered),
                 T(a_removed_file_is_forgotten),
-                T(files_are_forgotten_at_once_and_in_place),
+                T(files_are_forgotten_at_once_and_the_journal_stays_small),
+                T(file_is_forgotten_when_the_journal_cannot_grow),
                 T(nothing_is_removed_through_a_link_of_somebody_else),
                 T(a_line_cut_short_spoils_no_other),
                 T(a_list_that_cannot_be_read_is_set_aside),

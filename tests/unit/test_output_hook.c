@@ -12,8 +12,9 @@
 
 #include "agent/config/config.h"
 #include "agent/output/output.h"
-#include "agent/runner/runner_turn.h"
+#include "agent/output/target.h"
 #include "agent/store/health.h"
+#include "agent/store/holds.h"
 #include "agent/store/store.h"
 #include "common/buf.h"
 #include "common/clock.h"
@@ -30,7 +31,7 @@ struct world {
         char folder[64], *log, *broken;
         struct loop *loop;
         struct runner *runner;
-        struct runner_turns *turns;
+        struct targets *targets;
         struct metrics *metrics;
         struct store *store;
         struct config config;
@@ -38,7 +39,6 @@ struct world {
         struct config_hook hooks[2][HOOKS_MAX];
         char *texts[2][HOOKS_MAX], **argvs[2][HOOKS_MAX];
         struct store_secret *s[2];
-        uint64_t held[2][8]; /* versions */
         void *self;
 };
 
@@ -46,46 +46,28 @@ static char names[2][8] = {"db", "tls"};
 
 /* --- the scene --- */
 
-static void on_held(struct store_secret *s, uint64_t version, enum store_holder holder, bool held, void *arg)
-{
-        struct world *w = arg;
-        uint64_t *list = w->held[s == w->s[1]];
-        size_t i = 0;
-
-        assert_int_equal(holder, STORE_HOOK);
-        while (i < 8 && list[i] != version)
-                i++;
-        if (i == 8 && held)
-                for (i = 0; list[i];)
-                        i++;
-        if (i < 8)
-                list[i] = held ? version : 0;
-}
-
 static bool is_held(const struct world *w, uint64_t version)
 {
-        for (size_t i = 0; i < 8; i++)
-                if (w->held[0][i] == version)
-                        return true;
-        return false;
+        return holds_of(w->store, "db", version) != NULL;
 }
 
 static void start(struct world *w)
 {
-        const struct output_context ctx = {.loop = w->loop,
-                                           .store = w->store,
-                                           .metrics = w->metrics,
-                                           .config = &w->config,
-                                           .runner = w->runner,
-                                           .turns = w->turns,
-                                           .ends_once_current = true};
+        struct output_context ctx = {.loop = w->loop,
+                                     .store = w->store,
+                                     .metrics = w->metrics,
+                                     .config = &w->config,
+                                     .runner = w->runner,
+                                     .ends_once_current = true};
 
+        ctx.targets = w->targets = targets_new(&ctx);
         assert_int_equal(output_hook.start(&ctx, &w->self), 0);
 }
 
 static void stop(struct world *w)
 {
         output_hook.stop(w->self);
+        targets_free(w->targets);
         w->self = NULL;
         w->metrics = metrics_free(w->metrics);
         w->metrics = metrics_new();
@@ -93,7 +75,6 @@ static void stop(struct world *w)
 
 static int world_new(void **state)
 {
-        static const struct store_control control = {.held = on_held};
         static bool set_up;
         struct world *w = mem_new(sizeof(*w));
 
@@ -107,10 +88,8 @@ static int world_new(void **state)
         w->runner = runner_new();
         w->loop = loop_new();
         runner_attach(w->runner, w->loop);
-        w->turns = runner_turns_new(w->loop, w->runner);
         w->metrics = metrics_new();
         w->store = store_new();
-        store_set_control(w->store, &control, w);
         w->config = (struct config){.secrets = w->secrets, .secrets_len = 2, .state_dir = w->folder};
         for (size_t i = 0; i < 2; i++) {
                 w->secrets[i].name = w->secrets[i].spec.path = names[i];
@@ -136,8 +115,7 @@ static int world_free(void **state)
         cleanup_free char *command = mem_printf("rm -r %s", w->folder);
 
         if (w->self)
-                output_hook.stop(w->self);
-        runner_turns_free(w->turns);
+                stop(w);
         runner_free(w->runner);
         store_free(w->store);
         metrics_free(w->metrics);
@@ -424,7 +402,7 @@ static void on_failure_runs_when_it_begins_to_fail(void **state)
 static void nothing_is_left_of_a_removed_secret(void **state)
 {
         struct world *w = *state;
-        cleanup_free char *file = mem_printf("%s/hooks-db.json", w->folder);
+        cleanup_free char *file = mem_printf("%s/outputs.jsonl", w->folder);
 
         add_hook(w, 0, "sleep 1000", false);
         start(w);

@@ -1,4 +1,4 @@
-/* tests/unit/test_place.c: what stands at a path, and how something that fails is tried again. */
+/* tests/unit/test_place.c: what stands at a path. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,8 +12,6 @@
 #include <cmocka.h>
 
 #include "agent/output/place.h"
-#include "agent/output/target.h"
-#include "common/loop/loop.h"
 #include "common/mem.h"
 
 static const struct fs_owner owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = 0500};
@@ -65,39 +63,22 @@ static void a_directory_is_the_same_when_all_its_files_are(void **state)
         assert_int_equal(place_remove(path, true), 0);
 }
 
-struct job {
-        struct loop *loop;
-        struct target *target;
-        unsigned tries;
-};
-
-static void on_again(void *arg)
+static void stamp_changes_with_a_file_in_a_directory(void **state)
 {
-        struct job *job = arg;
+        cleanup_free char *path = mem_printf("%s/pair", (char *)*state), *key = mem_printf("%s/key", path),
+                          *error = NULL;
+        const struct place place = {.path = path, .owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = 0700}};
+        const struct fs_file files[] = {{"cert", "one", 3}, {"key", "two", 3}};
+        uint64_t stamp;
 
-        job->tries++;
-        loop_stop(job->loop);
-}
-
-static void a_failure_is_tried_again_and_told_once(void **state)
-{
-        struct job job = {.loop = loop_new()};
-
-        (void)state;
-        job.target = target_new(job.loop, on_again, &job);
-        assert_false(target_succeed(job.target, 1));
-        assert_true(target_fail(job.target, mem_strdup("no room")));
-        assert_false(target_fail(job.target, mem_strdup("still no room")));
-        assert_string_equal(target_trouble(job.target), "still no room");
-        assert_int_equal(target_version(job.target), 1);
-        loop_run(job.loop); /* until it is tried again */
-        assert_int_equal(job.tries, 1);
-        assert_true(target_succeed(job.target, 2));
-        assert_null(target_trouble(job.target));
-        target_outdate(job.target);
-        assert_int_equal(target_version(job.target), 0);
-        target_free(job.target);
-        loop_free(job.loop);
+        assert_int_equal(place_stamp(path), 0);
+        assert_int_equal(place_write(&place, files, 2, &error), 0);
+        stamp = place_stamp(path);
+        assert_int_equal(chmod(key, 0400), 0);
+        assert_int_equal(place_stamp(path), stamp);
+        assert_int_equal(unlink(key), 0);
+        assert_int_not_equal(place_stamp(path), stamp);
+        assert_int_equal(place_remove(path, true), 0);
 }
 
 int main(void)
@@ -106,7 +87,7 @@ int main(void)
                 cmocka_unit_test_setup_teardown(the_same_content_touches_nothing, folder_new, folder_free),
                 cmocka_unit_test_setup_teardown(a_directory_is_the_same_when_all_its_files_are, folder_new,
                                                 folder_free),
-                cmocka_unit_test(a_failure_is_tried_again_and_told_once),
+                cmocka_unit_test_setup_teardown(stamp_changes_with_a_file_in_a_directory, folder_new, folder_free),
         };
 
         return cmocka_run_group_tests_name("place", tests, NULL, NULL);

@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-#include "agent/runner/runner_turn.h"
+#include "agent/runner/runner.h"
 #include "agent/runner/runner_wire.h"
 #include "common/clock.h"
 #include "common/fs/fs.h"
@@ -169,7 +169,7 @@ static void a_list_goes_through_no_shell(void **state)
 }
 
 /*
- * The caller's environment, folder, umask, descriptors and signals are no business of it. Signals 32 and 33 are the C library's
+ * The caller's environment, folder, descriptors and signals are no business of it. Signals 32 and 33 are the C library's
  * own: nobody can set them, and under make they are ignored from the start.
  */
 static void it_gets_nothing_of_ours(void **state)
@@ -179,12 +179,12 @@ static void it_gets_nothing_of_ours(void **state)
 
         run(*state,
             &(struct runner_command){
-                    .shell = "env | grep -v -e ^PWD -e ^_= -e ^SHLVL | sort; pwd; umask; ls /proc/self/fd; "
+                    .shell = "env | grep -v -e ^PWD -e ^_= -e ^SHLVL | sort; pwd; ls /proc/self/fd; "
                              "grep -e SigBlk -e SigIgn /proc/self/status | sed s/180000000$/000000000/; cat",
                     .env = env},
             &e);
         /* The fourth descriptor is the one with which ls reads the folder. */
-        assert_string_equal(e.output, "GIVEN=x y\n" RUNNER_PATH "\n/\n0022\n0\n1\n2\n3\n"
+        assert_string_equal(e.output, "GIVEN=x y\n" RUNNER_PATH "\n/\n0\n1\n2\n3\n"
                                       "SigBlk:\t0000000000000000\nSigIgn:\t0000000000000000\n");
 }
 
@@ -565,77 +565,6 @@ static void an_environment_is_wiped_after_use(void **state)
         assert_int_equal(memscan_count_in(helper, 7), 0);
 }
 
-static struct runner_turn *take(struct world *w, struct runner_turns *t, const char *shell, struct ended *e)
-{
-        *e = (struct ended){.world = w};
-        w->waiting++;
-        return runner_turn_take(t, &(struct runner_command){.shell = shell}, on_end, e);
-}
-
-static void in_turn_equal_ones_are_one(void **state)
-{
-        struct world *w = *state;
-        struct runner_turns *t = runner_turns_new(w->loop, w->runner);
-        cleanup_free char *slow = mem_printf("echo a; echo slow >>%s/log; sleep 0.3", w->folder);
-        cleanup_free char *quick = mem_printf("echo quick >>%s/log; exit 3", w->folder),
-                          *log = mem_printf("%s/log", w->folder);
-        cleanup_free char *text = NULL;
-        struct ended ends[4];
-        size_t len;
-
-        take(w, t, slow, &ends[0]);
-        take(w, t, quick, &ends[1]);
-        take(w, t, slow, &ends[2]);
-        take(w, t, quick, &ends[3]);
-        wait_for_ends(w);
-        assert_int_equal(fs_read_whole(log, 100, &text, &len), 0);
-        assert_string_equal(text, "slow\nquick\n");
-        for (size_t i = 0; i < 4; i++) {
-                assert_int_equal(ends[i].times, 1);
-                assert_int_equal(ends[i].end.exit_code, i % 2 ? 3 : 0);
-                assert_string_equal(ends[i].output, i % 2 ? "" : "a\n");
-        }
-        runner_turns_free(t);
-}
-
-static struct runner_turn *other;
-
-static void on_end_drop_other(const struct runner_end *end, void *arg)
-{
-        (void)end;
-        runner_turn_drop(other);
-        other = NULL;
-        (void)arg;
-}
-
-/* Who is told may drop who would be told next, who waits, and who runs. */
-static void in_turn_any_may_be_dropped(void **state)
-{
-        struct world *w = *state;
-        struct runner_turns *t = runner_turns_new(w->loop, w->runner);
-        struct runner_turn *waiting, *running;
-        struct ended dropped[3], last;
-
-        runner_turn_take(t, &(struct runner_command){.shell = "true"}, on_end_drop_other, NULL);
-        other = take(w, t, "true", &dropped[0]);
-        running = take(w, t, "sleep 1000", &dropped[1]);
-        waiting = take(w, t, "false", &dropped[2]);
-        while (other)
-                turn_loop(w);
-        turn_loop(w);
-        runner_turn_drop(waiting);
-        runner_turn_drop(running);
-        w->waiting = 0;
-        take(w, t, "exit 6", &last);
-        wait_for_ends(w);
-        assert_int_equal(last.end.exit_code, 6);
-        assert_int_equal(dropped[0].times + dropped[1].times + dropped[2].times, 0);
-        take(w, t, "sleep 1000", &last);
-        turn_loop(w);
-        runner_turns_free(t);
-        w->waiting = 0;
-}
-
 /* What comes of a damaged frame is nothing: no byte beyond it is read. */
 static void a_damaged_frame_gives_nothing(void **state)
 {
@@ -686,8 +615,6 @@ int main(void)
                 IN_WORLD(it_runs_as_its_user),
                 IN_WORLD(an_environment_may_be_large),
                 IN_WORLD(an_environment_is_wiped_after_use),
-                IN_WORLD(in_turn_equal_ones_are_one),
-                IN_WORLD(in_turn_any_may_be_dropped),
                 cmocka_unit_test(a_damaged_frame_gives_nothing),
         };
 

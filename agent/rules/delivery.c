@@ -1,0 +1,209 @@
+/* agent/rules/delivery.c: when an output is written, when its actions run, and which leases it keeps. */
+#include "agent/rules/delivery.h"
+
+#include <string.h>
+
+#include "common/mem.h"
+
+#define RETRY_BASE_USEC USEC_PER_SEC
+#define RETRY_CAP_USEC  (60 * USEC_PER_SEC)
+
+static uint64_t retry_at(struct backoff *b, struct instant now)
+{
+        b->base_usec = RETRY_BASE_USEC;
+        b->cap_usec = RETRY_CAP_USEC;
+        return usec_add(now.boot_usec, backoff_next(b, now.random));
+}
+
+static void free_actions(struct delivery *d)
+{
+        delivery_foreach(a, d)
+        {
+                mem_free(a->id);
+                mem_free(a->error);
+                json_decref(a->applied);
+                json_decref(a->running);
+        }
+        mem_free(d->actions);
+}
+
+void delivery_done(struct delivery *d)
+{
+        free_actions(d);
+        json_decref(d->written);
+        *d = DELIVERY_INIT;
+}
+
+json_t *delivery_holds(const struct delivery *d)
+{
+        json_t *holds = json_incref(d->written);
+
+        delivery_foreach(a, d)
+        {
+                snapshot_merge(&holds, a->applied);
+                snapshot_merge(&holds, a->running);
+        }
+        return holds;
+}
+
+enum action_status delivery_status(const struct delivery *d)
+{
+        enum action_status status = ACTIONS_DONE;
+
+        delivery_foreach(a, d)
+        {
+                if (a->error)
+                        return ACTIONS_FAILING;
+                if (a->is_pending)
+                        status = ACTIONS_PENDING;
+        }
+        return status;
+}
+
+uint64_t delivery_action_due(const struct delivery *d, const struct action *a)
+{
+        delivery_foreach(command, d) if (a->role == ACTION_HOOK && command->role == ACTION_COMMAND &&
+                                         command->is_pending) return USEC_NEVER;
+        return a->is_pending && !a->is_running ? a->retry_usec : USEC_NEVER;
+}
+
+/* --- the file --- */
+
+void delivery_on_change(struct delivery *d, uint64_t now_usec, uint64_t quiet_usec, uint64_t most_usec)
+{
+        if (d->latest_usec == 0)
+                d->latest_usec = usec_add(now_usec, most_usec);
+        if (d->due_usec > now_usec)
+                d->due_usec = usec_min(usec_add(now_usec, quiet_usec), d->latest_usec);
+}
+
+static void end_attempt(struct delivery *d, enum delivery_state state)
+{
+        d->state = state;
+        d->due_usec = USEC_NEVER;
+        d->latest_usec = 0;
+        if (state != DELIVERY_FAILED)
+                backoff_reset(&d->backoff);
+}
+
+void delivery_on_missing(struct delivery *d)
+{
+        end_attempt(d, DELIVERY_WAITING);
+}
+
+void delivery_on_failed(struct delivery *d, struct instant now)
+{
+        end_attempt(d, DELIVERY_FAILED);
+        d->due_usec = retry_at(&d->backoff, now);
+}
+
+static void trigger(struct action *a)
+{
+        a->is_pending = true;
+        a->is_outdated = a->is_running;
+        a->retry_usec = 0;
+}
+
+void delivery_on_written(struct delivery *d, json_t *snapshot, bool is_changed)
+{
+        end_attempt(d, DELIVERY_WRITTEN);
+        snapshot_set(&d->written, snapshot);
+        delivery_foreach(a, d)
+        {
+                if (a->role == ACTION_ALERT)
+                        continue;
+                if (is_changed)
+                        trigger(a);
+                if (!a->is_pending || !a->applied)
+                        snapshot_set(&a->applied, snapshot);
+        }
+}
+
+void delivery_on_first_copy(struct delivery *d)
+{
+        delivery_foreach(a, d) if (a->role != ACTION_ALERT) snapshot_merge(&a->applied, d->written);
+}
+
+void delivery_on_alert(struct delivery *d)
+{
+        delivery_foreach(a, d) if (a->role == ACTION_ALERT) trigger(a);
+}
+
+/* --- the actions --- */
+
+void delivery_on_start(const struct delivery *d, struct action *a)
+{
+        a->is_running = true;
+        a->is_outdated = false;
+        if (a->role != ACTION_ALERT)
+                snapshot_set(&a->running, d->written);
+}
+
+void delivery_on_end(const struct delivery *d, struct action *a, struct instant now, char *error)
+{
+        a->retry_usec = error ? retry_at(&a->backoff, now) : 0;
+        if (a->is_outdated)
+                a->retry_usec = 0;
+        if (!error) {
+                backoff_reset(&a->backoff);
+                a->is_pending = a->is_outdated;
+                if (a->role != ACTION_ALERT)
+                        snapshot_set(&a->applied, a->is_outdated ? a->running : d->written);
+        }
+        mem_free(a->error);
+        a->error = error;
+        a->is_running = false;
+        snapshot_set(&a->running, NULL);
+}
+
+/* Return: whether the old configuration had the same action, whose state has then moved to `a`. */
+static bool continue_action(const struct delivery *d, struct action *a)
+{
+        delivery_foreach(old, d)
+        {
+                if (!old->id || old->role != a->role || strcmp(old->id, a->id) != 0)
+                        continue;
+                mem_free(a->id);
+                old->config = a->config;
+                *a = *old;
+                a->retry_usec = 0; /* The operator may have removed the cause of its failure. */
+                *old = (struct action){0};
+                return true;
+        }
+        return false;
+}
+
+static void inherit(struct action *actions, const bool *is_new, unsigned len, const struct action *removed)
+{
+        bool has_same_role = false;
+
+        for (unsigned i = 0; i < len; i++)
+                has_same_role = has_same_role || (is_new[i] && actions[i].role == removed->role);
+        for (unsigned i = 0; i < len; i++) {
+                if (!is_new[i] || actions[i].role == ACTION_ALERT ||
+                    (has_same_role && actions[i].role != removed->role))
+                        continue;
+                actions[i].is_pending = true;
+                snapshot_merge(&actions[i].applied, removed->applied);
+                snapshot_merge(&actions[i].applied, removed->running);
+        }
+}
+
+void delivery_set_actions(struct delivery *d, struct action *actions, unsigned len, bool is_failing)
+{
+        cleanup_free bool *is_new = mem_array(len + 1, sizeof(*is_new));
+
+        for (unsigned i = 0; i < len; i++)
+                is_new[i] = !continue_action(d, &actions[i]);
+        delivery_foreach(removed, d) if (removed->is_pending && removed->role != ACTION_ALERT)
+                inherit(actions, is_new, len, removed);
+        free_actions(d);
+        d->actions = actions;
+        d->actions_len = len;
+        for (unsigned i = 0; i < len; i++) {
+                if (actions[i].role == ACTION_ALERT)
+                        actions[i].is_pending = actions[i].is_pending || (is_new[i] && is_failing);
+                else if (!actions[i].applied)
+                        snapshot_set(&actions[i].applied, d->written);
+        }
+}

@@ -1,0 +1,71 @@
+/*
+ * agent/rules/delivery.h: the state of one output and of the actions that tell programs about it. Pure: no I/O, no clock.
+ *
+ * A lease is kept while it is in the file, was in the file when a running action started, or was in the file when an action
+ * last succeeded (LEASES.md, rule 3). delivery_holds() is the only place that decides this.
+ */
+#ifndef AGENT_DELIVERY_H
+#define AGENT_DELIVERY_H
+
+#include "agent/rules/instant.h"
+#include "agent/rules/snapshot.h"
+#include "common/backoff.h"
+
+enum delivery_state { DELIVERY_WAITING, DELIVERY_WRITTEN, DELIVERY_FAILED }; /* the result of the last attempt to write */
+enum action_status { ACTIONS_DONE, ACTIONS_PENDING, ACTIONS_FAILING };
+enum action_role {
+        ACTION_COMMAND, /* a template's command */
+        ACTION_HOOK,    /* on_change; it waits for the command to succeed */
+        ACTION_ALERT,   /* on_failure; it holds nothing and nothing waits for it */
+};
+
+struct action {
+        char *id;           /* what it runs; identifies it across reloads and restarts */
+        const void *config; /* borrowed by whoever runs it */
+        char *error;        /* why the last run failed; NULL if it did not */
+        json_t *applied;    /* the file at its last success; before that, the first file */
+        json_t *running;    /* the file when the current run started */
+        struct backoff backoff;
+        uint64_t retry_usec; /* 0: this is its first attempt for the current file */
+        enum action_role role;
+        bool is_pending, is_running;
+        bool is_outdated; /* the file has changed during the current run */
+};
+
+struct delivery {
+        json_t *written; /* what the file contains */
+        struct action *actions;
+        struct backoff backoff;
+        uint64_t due_usec;    /* the next attempt to write; USEC_NEVER: none is planned */
+        uint64_t latest_usec; /* the limit for postponing that attempt; 0: it is not being postponed */
+        unsigned actions_len;
+        enum delivery_state state;
+};
+
+#define DELIVERY_INIT ((struct delivery){.due_usec = USEC_NEVER})
+#define delivery_foreach(a, d) for (struct action *a = (d)->actions; (a) && (a) < (d)->actions + (d)->actions_len; (a)++)
+
+void delivery_done(struct delivery *d); /* frees everything and leaves DELIVERY_INIT */
+json_t *delivery_holds(const struct delivery *d); /* new: the snapshot of all leases that must be kept */
+enum action_status delivery_status(const struct delivery *d);
+uint64_t delivery_action_due(const struct delivery *d, const struct action *a); /* when it may start; USEC_NEVER: not planned */
+
+/* An input has changed. Writing waits until quiet_usec has passed without a change, but no longer than most_usec. */
+void delivery_on_change(struct delivery *d, uint64_t now_usec, uint64_t quiet_usec, uint64_t most_usec);
+void delivery_on_missing(struct delivery *d);                    /* an input is not available; the file stays */
+void delivery_on_failed(struct delivery *d, struct instant now); /* the file stays, and writing is retried */
+void delivery_on_written(struct delivery *d, json_t *snapshot, bool is_changed);
+/* Another file that the actions cover has received `written` as its first content, which programs read unprompted. */
+void delivery_on_first_copy(struct delivery *d);
+void delivery_on_alert(struct delivery *d); /* something has begun to fail */
+
+void delivery_on_start(const struct delivery *d, struct action *a);
+void delivery_on_end(const struct delivery *d, struct action *a, struct instant now, char *error); /* steals error; NULL: success */
+
+/*
+ * Replace the actions. Steals `actions`, in which only id, role and config are set. An action that stays keeps its state.
+ * The work of a removed one passes to the new actions of its role or, if there are none, to all new ones.
+ */
+void delivery_set_actions(struct delivery *d, struct action *actions, unsigned len, bool is_failing);
+
+#endif

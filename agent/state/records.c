@@ -1,0 +1,192 @@
+/* agent/state/records.c: the journal of output records. It is one file because every file on a tmpfs occupies a page. */
+#include "agent/state/records.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "agent/state/state.h"
+#include "common/buf.h"
+#include "common/digest.h"
+#include "common/fs/fs.h"
+#include "common/log.h"
+#include "common/mem.h"
+
+#define SPARE_LINES 64 /* The journal is compacted when it has this many more obsolete lines than current ones. */
+#define UNSAVED     1  /* A digest that matches no line. */
+
+struct records {
+        char *path;        /* NULL: nothing is saved */
+        json_t *unclaimed; /* key -> line */
+        size_t current, obsolete;
+        bool is_failing;
+};
+
+/* Return: new. The line break comes first, so that a line cut short by a crash cannot damage the next one. */
+static char *line_of(const char *key, json_t *record)
+{
+        cleanup_json json_t *top = json_pack("{s:i, s:s}", "format", STATE_FORMAT, "key", key);
+        cleanup_free char *text = NULL;
+
+        json_object_update(top, record);
+        text = json_write(top, false);
+        return mem_printf("\n%s", text);
+}
+
+static uint64_t digest_of(const char *line)
+{
+        char hex[DIGEST_HEX_LEN + 1];
+
+        digest_hex(line, hex);
+        hex[15] = '\0';
+        return strtoull(hex, NULL, 16) + UNSAVED + 1;
+}
+
+/* Return: new: key -> its last line. The lines stay text, because ten thousand parsed records take ten megabytes. */
+static json_t *read_lines(const char *path)
+{
+        cleanup_free char *text = records_read_text(path);
+        json_t *lines = json_object();
+        bool is_damaged = false;
+        char *rest = NULL;
+
+        for (char *line = text ? strtok_r(text, "\n", &rest) : NULL; line; line = strtok_r(NULL, "\n", &rest)) {
+                cleanup_json json_t *top = json_read(line, strlen(line), NULL, 0);
+                const char *key = json_str(top, "key");
+
+                if (!key)
+                        is_damaged = true;
+                else if (json_object_size(top) > 2)
+                        json_object_set_new(lines, key, json_sprintf("\n%s", line));
+                else
+                        json_object_del(lines, key);
+        }
+        if (is_damaged)
+                records_warn_damaged(path);
+        return lines;
+}
+
+static int write_lines(struct records *r, json_t *lines)
+{
+        const struct fs_owner owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = 0600};
+        cleanup_buf struct buf text = BUF_INIT;
+        const char *key;
+        json_t *line;
+
+        r->current = json_object_size(lines);
+        r->obsolete = 0;
+        json_object_foreach (lines, key, line)
+                buf_str(&text, json_string_value(line));
+        return text.len > 0 ? fs_write_whole(r->path, text.data, text.len, &owner) : fs_remove_file(r->path);
+}
+
+/* Overwrite a record's lines in place, which needs no space. A stale record could get somebody else's file removed. */
+static int erase(const struct records *r, const char *deletion)
+{
+        cleanup_free char *text = records_read_text(r->path);
+        cleanup_free char *start = mem_printf("%.*s,", (int)strlen(deletion) - 1, deletion);
+        int err = 0, fd = open(r->path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
+
+        if (fd < 0)
+                return errno == ENOENT ? 0 : -errno;
+        for (char *at = text; at && err == 0 && (at = strstr(at, start));) {
+                size_t len = strcspn(at + 1, "\n") + 1;
+
+                memset(at, '\n', len);
+                err = pwrite(fd, at, len, at - text) < 0 ? -errno : 0;
+        }
+        close(fd);
+        return err;
+}
+
+void records_put(struct records *r, const char *key, json_t *record, uint64_t *digest)
+{
+        cleanup_free char *line = r->path && (record || *digest) ? line_of(key, record) : NULL;
+        uint64_t next = line && record ? digest_of(line) : 0;
+        off_t err;
+
+        if (!line || next == *digest)
+                return;
+        err = fs_append(r->path, line, strlen(line));
+        if (err < 0 && !record)
+                err = erase(r, line);
+        if (err < 0 && !r->is_failing)
+                log_warn("%s: cannot save the record of %s: %s; after a restart, a command may be skipped or repeated, "
+                         "a lease "
+                         "revoked early, or a file left behind",
+                         r->path, key, strerror((int)-err));
+        r->is_failing = err < 0;
+        if (err < 0)
+                return;
+        r->obsolete += (size_t)(*digest != 0) + !record;
+        r->current += (size_t)(record != NULL) - (*digest != 0);
+        *digest = next;
+        if (r->current == 0 || r->obsolete > r->current + SPARE_LINES) {
+                cleanup_json json_t *lines = read_lines(r->path);
+
+                (void)write_lines(r, lines); /* If this fails, the obsolete lines only take space. */
+        }
+}
+
+json_t *records_claim(struct records *r, const char *key, uint64_t *ret_digest)
+{
+        const char *line = json_str(r->unclaimed, key);
+        json_t *record = line ? json_read(line, strlen(line), NULL, 0) : NULL;
+
+        *ret_digest = !line ? 0 : r->is_failing ? UNSAVED : digest_of(line);
+        json_object_del(r->unclaimed, key);
+        return record;
+}
+
+void records_sweep(struct records *r, const char *prefix, void (*fn)(const char *name, const json_t *record))
+{
+        const char *each;
+        json_t *line;
+        void *next;
+
+        json_object_foreach_safe (r->unclaimed, next, each, line) {
+                cleanup_free char *key = strncmp(each, prefix, strlen(prefix)) == 0 ? mem_strdup(each) : NULL;
+                uint64_t digest = 0;
+                cleanup_json json_t *record = key ? records_claim(r, key, &digest) : NULL;
+
+                if (record && fn)
+                        fn(key + strlen(prefix), record);
+                if (record)
+                        records_put(r, key, NULL, &digest);
+        }
+}
+
+struct records *records_open(const char *dir)
+{
+        cleanup_json json_t *legacy = json_object(), *paths = json_array();
+        struct records *r = mem_new(sizeof(*r));
+        const char *key;
+        json_t *item;
+        size_t i;
+
+        if (!dir)
+                return r;
+        r->path = mem_printf("%s/outputs.jsonl", dir);
+        r->unclaimed = read_lines(r->path);
+        records_read_legacy(dir, legacy, paths);
+        json_object_foreach (legacy, key, item) {
+                cleanup_free char *line = line_of(key, item);
+
+                json_object_set_new(r->unclaimed, key, json_string(line));
+        }
+        r->is_failing = write_lines(r, r->unclaimed) < 0;
+        json_array_foreach (paths, i, item) /* They go even if writing failed: nothing would keep them up to date. */
+                (void)unlink(json_string_value(item));
+        if (r->is_failing) /* That may have freed some space. */
+                r->is_failing = write_lines(r, r->unclaimed) < 0;
+        return r;
+}
+
+struct records *records_free(struct records *r)
+{
+        json_decref(r->unclaimed);
+        mem_free(r->path);
+        return mem_free(r);
+}

@@ -1,0 +1,30 @@
+/*
+ * agent/state/records.h: what the outputs must know after a restart, in the journal outputs.jsonl. It contains no token and no
+ * secret value. Each line is an object with "format" and "key". A later line replaces an earlier one, and a line with no other
+ * member deletes the record.
+ */
+#ifndef AGENT_RECORDS_H
+#define AGENT_RECORDS_H
+
+#include "common/json/json.h"
+
+struct records;
+
+struct records *records_open(const char *dir); /* new; with dir NULL nothing is saved. Damage is logged and skipped */
+struct records *records_free(struct records *r);
+
+/* Return: new: the record from the previous run, or NULL. Each is returned once. *ret_digest is for records_put(). */
+json_t *records_claim(struct records *r, const char *key, uint64_t *ret_digest);
+/* Call fn, which may be NULL, for each unclaimed record whose key has the prefix, and then delete that record. */
+void records_sweep(struct records *r, const char *prefix, void (*fn)(const char *name, const json_t *record));
+/* Save a record unless *digest shows that it is unchanged. NULL deletes it, even on a full file system. Errors are logged. */
+void records_put(struct records *r, const char *key, json_t *record, uint64_t *digest);
+
+/* --- records_legacy.c --- */
+/* Convert the files of releases 0.1.0 to 0.3.0 into members of `records`, by key. Their paths are added to the array `paths`. */
+void records_read_legacy(const char *dir, json_t *records, json_t *paths);
+/* Return: new: the text of a journal; NULL if there is none. A journal that cannot be read is renamed to NAME.aside. */
+char *records_read_text(const char *path);
+void records_warn_damaged(const char *path);
+
+#endif

@@ -1,0 +1,17 @@
+/* agent/store/holds.h: which output holds which leased version. A held lease is renewed and is not revoked. */
+#ifndef AGENT_HOLDS_H
+#define AGENT_HOLDS_H
+
+#include "common/json/json.h"
+
+struct store;
+
+/*
+ * Replace the snapshot in *held, which belongs to `holder` ("file:PATH", "template:DEST", "secret:NAME" or "exec").
+ * The affected keepers run on the next loop iteration, so this is safe to call from a store callback.
+ */
+void holds_set(struct store *st, const char *holder, json_t **held, json_t *snapshot);
+/* Return: borrowed: an object whose keys are the holders; NULL if there is none. */
+json_t *holds_of(const struct store *st, const char *secret, uint64_t version);
+
+#endif
