@@ -1,0 +1,42 @@
+"""Template commands and the exec program inherit the agent's environment and umask."""
+
+import pytest
+from plain_agent import PlainAgent
+from vault import FakeVault
+
+USER = '{{ (secret `database/creds/db`).Data.username }}'
+REPORT = '["/bin/sh", "-c", "env > @/environment; umask > @/tmp; mv @/tmp @/umask; exec sleep $STAY"]'
+PROGRAMS = {
+    "command": (f'template {{\n destination = "@/out"\n contents = "{USER}"\n command = {REPORT}\n}}\n', "0"),
+    "exec": (f'env_template "DB_USER" {{ contents = "{USER}" }}\nexec {{ command = {REPORT} }}\n', "60"),
+}
+INHERITED = {"APP_PORT": "1", "LISTEN_PORT": "2", "LISTEN_ADDR": "3", "WATCHDOG_URL": "4", "LISTEN_FDS_EXTRA": "5"}
+# These describe the agent's own process. The PIDs name another process, so the agent itself ignores them.
+WITHHELD = {"LISTEN_PID": "1", "LISTEN_FDS": "1", "LISTEN_FDNAMES": "x", "WATCHDOG_PID": "1", "WATCHDOG_USEC": "60000000", "MAINPID": "1"}
+
+
+@pytest.fixture(params=PROGRAMS)
+def run_program(request, scratch):
+    config, stay = PROGRAMS[request.param]
+    with FakeVault(tls=False) as vault:
+        agent = PlainAgent(scratch, vault.address).configure(config)
+
+        def run(umask="022", env=None):
+            agent.prefix += ["/bin/sh", "-c", f'umask {umask}; exec "$@"', "sh"]
+            agent.launch(env={"STAY": stay, **(env or {})}).wait_file("umask")
+            return agent
+
+        yield run
+        agent.stop()
+
+
+def test_only_the_service_managers_variables_are_withheld(run_program):
+    lines = run_program(env=INHERITED | WITHHELD).read("environment").splitlines()
+    environment = dict(line.split("=", 1) for line in lines if "=" in line)
+    assert {name: environment.get(name) for name in INHERITED} == INHERITED
+    assert not WITHHELD.keys() & environment.keys()
+
+
+@pytest.mark.parametrize("umask", ["0077", "0002"])
+def test_umask_is_inherited(run_program, umask):
+    assert run_program(umask=umask).read("umask").strip() == umask

@@ -1,0 +1,394 @@
+/* tests/sim/test_outputs_hold_leases.c: files, commands and hooks hold leases by one rule, and run in the documented order. */
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "common/mem.h"
+#include "tests/sim/world.h"
+#include "tests/sim/world_runner.h"
+
+#define DB        "database/creds/db"
+#define REFRESH_S 330 /* the default refresh interval, plus its jitter */
+
+/* In a configuration, "@" stands for the agent's directory. */
+#define USER "{{ (secret `" DB "`).Data.username }}"
+#define KV   "{{ (secret `kv/a`).Data.content }}"
+#define TEMPLATE(name, text, keys)                                                                                     \
+        "template {\n destination = \"@/" name "\"\n perms = \"0600\"\n contents = \"" text "\"\n" keys "}\n"
+#define SECRET(keys)     "secret \"db\" {\n path = \"" DB "\"\n grace = \"1s\"\n mint_burst = 20\n" keys "}\n"
+#define FILE_BLOCK(name) "file \"@/" name "\" { format = \"raw\"  field = \"username\" }\n"
+#define COMMAND(name)    "command = [\"" name "\"]\n"
+#define ON_CHANGE(name)  "on_change { exec = [\"" name "\"] }\n"
+#define ON_FAILURE(name) "on_failure { exec = [\"" name "\"] }\n"
+
+static char file_at_run[32]; /* The content of "out" when a program last started; see record_file(). */
+
+static int setup(void **state)
+{
+        memset(programs, 0, sizeof(programs));
+        *file_at_run = '\0';
+        return world_setup(state);
+}
+
+/* Starts the agent with this configuration, or reloads it. */
+static void configure(const char *text)
+{
+        char whole[4096] = "on_hup = \"reload\"\n";
+
+        for (size_t len = strlen(whole); *text; text++)
+                len += (size_t)(*text == '@' ? snprintf(whole + len, sizeof(whole) - len, "%s", world.dir)
+                                             : snprintf(whole + len, sizeof(whole) - len, "%c", *text));
+        world_config(whole);
+        if (world.running)
+                world_signal(SIGHUP);
+        else
+                world_start();
+        world_run_for(1);
+        assert_true(world.running);
+}
+
+static void restart(void)
+{
+        world_kill();
+        world_start();
+        world_run_for(10);
+}
+
+static void rotate(const char *name)
+{
+        unsigned leases = world.leases;
+
+        assert_int_equal(world_rotate(name), 202);
+        world_run_for(5);
+        assert_int_equal(world.leases, leases + 1);
+}
+
+static bool first_lease_lives(void)
+{
+        return world_lease_lives(&world.lease[0]);
+}
+
+/* The lease must be renewed, not merely left unrevoked. */
+static void assert_first_lease_is_held(void)
+{
+        world_run_for(2 * world.lease_s);
+        assert_true(first_lease_lives());
+}
+
+static void assert_only_the_last_lease_remains(void)
+{
+        world_run_for(120);
+        assert_true(world.lease[0].revoked_s >= 0);
+        assert_true(world_lease_lives(&world.lease[world.leases - 1]));
+        assert_int_equal(world_live(), 1);
+}
+
+static void assert_file(const char *name, const char *expected)
+{
+        cleanup_free char *text = world_read(name);
+
+        assert_string_equal(text ? text : "(missing)", expected);
+}
+
+static void *record_file(const struct program *p)
+{
+        cleanup_free char *text = world_read("out");
+
+        (void)p;
+        snprintf(file_at_run, sizeof(file_at_run), "%s", text ? text : "(missing)");
+        return NULL;
+}
+
+static void delete_file(const char *name)
+{
+        cleanup_free char *path = mem_printf("%s/%s", world.dir, name);
+
+        assert_int_equal(unlink(path), 0);
+}
+
+/* --- holds --- */
+
+static void failing_failure_hook_holds_no_lease(void **state)
+{
+        programs['p'].exit_code = 1;
+        configure(TEMPLATE("out", USER, ON_CHANGE("a") ON_FAILURE("p")));
+        world_at(DB)->status = 500;
+        assert_int_equal(world_rotate(DB), 202);
+        world_run_for(30);
+        assert_true(programs['p'].runs > 0);
+        world_at(DB)->status = 0;
+        assert_only_the_last_lease_remains();
+        assert_int_equal(programs['a'].runs, 2);
+        restart();
+        assert_int_equal(programs['a'].runs, 2);
+        (void)state;
+}
+
+/* Permissions would not stop a test that runs as root, so a regular file takes the place of the directory. */
+static void set_directory_usable(bool usable)
+{
+        cleanup_free char *path = mem_printf("%s/dir", world.dir), *moved = mem_printf("%s/moved", world.dir);
+
+        if (usable) {
+                delete_file("dir");
+                assert_int_equal(rename(moved, path), 0);
+        } else {
+                assert_int_equal(rename(path, moved), 0);
+                world_file("dir", "not a directory");
+        }
+}
+
+static void file_block_that_cannot_be_rewritten_holds_its_lease(void **state)
+{
+        cleanup_free char *directory = mem_printf("%s/dir", world.dir);
+
+        assert_int_equal(mkdir(directory, 0700), 0);
+        configure(SECRET(FILE_BLOCK("dir/out")));
+        set_directory_usable(false);
+        rotate("db");
+        assert_first_lease_is_held();
+        restart();
+        assert_first_lease_is_held();
+        assert_file("moved/out", "u1");
+        set_directory_usable(true);
+        assert_only_the_last_lease_remains();
+        assert_file("dir/out", "u2");
+        (void)state;
+}
+
+static void secret_hook_that_never_succeeded_holds_the_first_lease(void **state)
+{
+        programs['a'].exit_code = 1;
+        configure(SECRET(FILE_BLOCK("out") ON_CHANGE("a")));
+        rotate("db");
+        assert_first_lease_is_held();
+        restart();
+        assert_first_lease_is_held();
+        programs['a'].exit_code = 0;
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
+static void running_secret_hook_holds_the_lease_that_it_started_with(void **state)
+{
+        configure(SECRET(FILE_BLOCK("out") ON_CHANGE("a")));
+        programs['a'].takes_s = 25;
+        rotate("db");
+        rotate("db");
+        world_run_for(10);
+        assert_true(world_lease_lives(&world.lease[1]));
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
+static void held_lease_is_not_evicted_by_leases_that_cannot_be_revoked(void **state)
+{
+        world_at("sys/leases/revoke")->status = 403;
+        configure(SECRET(FILE_BLOCK("out") ON_CHANGE("a")));
+        world_acknowledge("db");
+        programs['a'].exit_code = 1;
+        for (int i = 0; i < 8; i++) {
+                rotate("db");
+                world_acknowledge("db");
+        }
+        assert_first_lease_is_held();
+        (void)state;
+}
+
+static void replace_failing_action(const char *before, const char *after, bool while_stopped)
+{
+        configure(before);
+        programs['a'].exit_code = programs['b'].exit_code = 1;
+        rotate(DB);
+        if (while_stopped)
+                world_kill();
+        configure(after);
+        assert_first_lease_is_held();
+        assert_true(programs['b'].runs > 0);
+        programs['b'].exit_code = 0;
+        assert_only_the_last_lease_remains();
+}
+
+static void hook_takes_over_from_a_failing_command(void **state)
+{
+        replace_failing_action(TEMPLATE("out", USER, COMMAND("a")), TEMPLATE("out", USER, ON_CHANGE("b")), false);
+        (void)state;
+}
+
+static void command_takes_over_from_a_failing_hook(void **state)
+{
+        replace_failing_action(TEMPLATE("out", USER, ON_CHANGE("a")), TEMPLATE("out", USER, COMMAND("b")), false);
+        (void)state;
+}
+
+static void hook_takes_over_from_a_failing_command_across_a_restart(void **state)
+{
+        replace_failing_action(TEMPLATE("out", USER, COMMAND("a")), TEMPLATE("out", USER, ON_CHANGE("b")), true);
+        (void)state;
+}
+
+/* --- when hooks run --- */
+
+static void secret_hook_waits_for_the_first_file_of_a_template(void **state)
+{
+        programs['a'].on_begin = record_file;
+        world_at("kv/a")->back_s = 8;
+        configure(SECRET(ON_CHANGE("a")) TEMPLATE("out", USER ":" KV, ""));
+        world_run_for(60);
+        assert_int_equal(programs['a'].runs, 1);
+        assert_string_equal(file_at_run, "u1:0");
+        (void)state;
+}
+
+static void template_hook_runs_after_the_command_has_succeeded(void **state)
+{
+        programs['a'].takes_s = 10;
+        configure(TEMPLATE("out", USER, COMMAND("a") ON_CHANGE("b")));
+        world_run_for(5);
+        assert_int_equal(programs['a'].runs, 1);
+        assert_int_equal(programs['b'].runs, 0);
+        world_run_for(10);
+        assert_int_equal(programs['b'].runs, 1);
+
+        programs['a'].exit_code = 1;
+        rotate(DB);
+        world_run_for(300);
+        restart();
+        assert_int_equal(programs['b'].runs, 1);
+        programs['a'].exit_code = 0;
+        assert_only_the_last_lease_remains();
+        assert_int_equal(programs['b'].runs, 2);
+        (void)state;
+}
+
+static void failure_hook_runs_when_a_template_starts_to_read_a_failing_secret(void **state)
+{
+        world_at("kv/a")->status = 500;
+        world_file("switch", "off");
+        configure(TEMPLATE("one", KV, ON_FAILURE("p"))
+                          TEMPLATE("two", "{{ if eq (file `@/switch`) `on` }}" KV "{{ end }}.", ON_FAILURE("q")));
+        world_run_for(30);
+        assert_int_equal(programs['q'].runs, 0);
+        world_file("switch", "on");
+        world_run_for(120);
+        assert_int_equal(programs['p'].runs, 1);
+        assert_int_equal(programs['q'].runs, 1);
+        (void)state;
+}
+
+static void failure_hook_runs_when_a_reload_adds_a_template_for_a_failing_secret(void **state)
+{
+        world_at("kv/a")->status = 500;
+        configure(TEMPLATE("one", KV, ON_FAILURE("p")));
+        world_run_for(30);
+        configure(TEMPLATE("one", KV, ON_FAILURE("p")) TEMPLATE("two", KV, ON_FAILURE("q")));
+        world_run_for(120);
+        assert_int_equal(programs['p'].runs, 1);
+        assert_int_equal(programs['q'].runs, 1);
+        (void)state;
+}
+
+/* --- damaged files --- */
+
+static void damage_and_expect_restore(const char *config, const char *content)
+{
+        unsigned leases;
+
+        configure(config);
+        assert_file("out", content);
+        leases = world.leases;
+
+        delete_file("out");
+        world_run_for(REFRESH_S);
+        assert_file("out", content);
+
+        delete_file("out");
+        world_file("out", "something else");
+        world_run_for(REFRESH_S);
+        assert_file("out", content);
+
+        /* The same inode and the same length. */
+        cleanup_free char *path = mem_printf("%s/out", world.dir), *other = mem_strdup(content);
+        struct stat st;
+
+        *other = '#';
+        assert_int_equal(stat(path, &st), 0);
+        assert_int_equal(chmod(path, 0600), 0);
+        world_file("out", other);
+        assert_int_equal(chmod(path, st.st_mode & 0777), 0);
+        world_run_for(REFRESH_S);
+        assert_file("out", content);
+        assert_int_equal(world.leases, leases);
+}
+
+static void file_of_a_leased_secret_is_restored(void **state)
+{
+        damage_and_expect_restore(SECRET(FILE_BLOCK("out")), "u1");
+        (void)state;
+}
+
+static void file_of_a_static_secret_is_restored(void **state)
+{
+        damage_and_expect_restore(
+                "secret \"kv\" {\n path = \"kv/a\"\n file \"@/out\" { format = \"raw\"  field = \"content\" }\n}\n",
+                "0");
+        (void)state;
+}
+
+static void template_of_a_leased_secret_is_restored(void **state)
+{
+        damage_and_expect_restore(TEMPLATE("out", USER, COMMAND("a")), "u1");
+        (void)state;
+}
+
+static void template_of_a_static_secret_is_restored(void **state)
+{
+        damage_and_expect_restore(TEMPLATE("out", KV, ""), "0");
+        (void)state;
+}
+
+static void file_is_restored_while_vault_is_unreachable(void **state)
+{
+        configure(SECRET(FILE_BLOCK("out")) TEMPLATE("rendered", USER, ""));
+        world.away = true;
+        delete_file("out");
+        delete_file("rendered");
+        world_run_for(REFRESH_S);
+        assert_file("out", "u1");
+        assert_file("rendered", "u1");
+        (void)state;
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+
+int main(void)
+{
+        const struct CMUnitTest tests[] = {
+                TEST(failing_failure_hook_holds_no_lease),
+                TEST(file_block_that_cannot_be_rewritten_holds_its_lease),
+                TEST(secret_hook_that_never_succeeded_holds_the_first_lease),
+                TEST(running_secret_hook_holds_the_lease_that_it_started_with),
+                TEST(held_lease_is_not_evicted_by_leases_that_cannot_be_revoked),
+                TEST(hook_takes_over_from_a_failing_command),
+                TEST(command_takes_over_from_a_failing_hook),
+                TEST(hook_takes_over_from_a_failing_command_across_a_restart),
+                TEST(secret_hook_waits_for_the_first_file_of_a_template),
+                TEST(template_hook_runs_after_the_command_has_succeeded),
+                TEST(failure_hook_runs_when_a_template_starts_to_read_a_failing_secret),
+                TEST(failure_hook_runs_when_a_reload_adds_a_template_for_a_failing_secret),
+                TEST(file_of_a_leased_secret_is_restored),
+                TEST(file_of_a_static_secret_is_restored),
+                TEST(template_of_a_leased_secret_is_restored),
+                TEST(template_of_a_static_secret_is_restored),
+                TEST(file_is_restored_while_vault_is_unreachable),
+        };
+
+        return cmocka_run_group_tests(tests, NULL, NULL);
+}
