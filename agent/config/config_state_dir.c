@@ -116,8 +116,8 @@ void config_choose_state_dir(struct config_reader *r)
         char hex[DIGEST_HEX_LEN + 1];
 
         if (r->depth == CONFIG_FULL && config_is_in_pod() && !(runtime && runtime[0] == '/')) {
-                c->old_state_dir = shared;
                 c->state_dir = r->compat ? state_dir_in_pod(r) : NULL;
+                c->old_state_dir = c->state_dir ? mem_free(shared) : shared; /* It cannot be renamed into a volume. */
                 r->is_state_in_volume = c->state_dir != NULL;
                 if (!c->state_dir)
                         config_warn_at(
