@@ -69,10 +69,12 @@ static bool strike_template_secrets(const struct render_config *c, json_t *paths
                 computes = computes || !path;
                 if (path) {
                         size_t start = strspn(path, "/"), end = strlen(path);
+                        cleanup_free char *trimmed = NULL;
 
                         while (end > start && path[end - 1] == '/')
                                 end--;
-                        json_object_deln(paths, path + start, end - start);
+                        trimmed = mem_strndup(path + start, end - start);
+                        json_object_del(paths, trimmed);
                 }
         }
         template_findings_done(&findings);

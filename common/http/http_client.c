@@ -7,9 +7,11 @@
 #include <string.h>
 #include <strings.h>
 #include <sys/queue.h>
+#include <sys/socket.h>
 
 #include "common/clock.h"
 #include "common/http/http_client_model.h"
+#include "common/http/http_client_options.h"
 #include "common/http/http_client_trust.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
@@ -31,6 +33,9 @@ struct http_sock {
         LIST_ENTRY(http_sock) entry;
 };
 
+/* The response header fields that are passed on to the caller. */
+enum field { FIELD_LOCATION, FIELD_DATE, FIELD_RETRY_AFTER, FIELD_KEPT, FIELD_COUNT };
+
 struct http_call {
         struct http_client *client;
         LIST_ENTRY(http_call) entry;
@@ -45,6 +50,10 @@ struct http_call {
         bool is_paused; /* It waits for its turn to receive a large body. */
         bool is_sent,
                 is_lost; /* of what is to be sent once: handed to a connection; that one died, and curl would take another */
+        bool is_resolving; /* Its DNS lookup is running, and libcurl cannot drop it; see abandon_lookup(). */
+        bool has_socket, is_abandoned;
+        bool has_head; /* The header is complete, so further fields are trailers. */
+        char *fields[FIELD_COUNT];
         char *keep_header;
         const char *refused; /* static; why the call could not begin */
         http_reply_fn on_reply;
@@ -56,6 +65,7 @@ struct http_client {
         struct loop *loop;
         struct loop_timer *timer;
         CURLM *multi;
+        uint64_t multi_usec; /* when multi, and with it the connection cache, was created */
         struct http_client_model model;
         uint64_t timeout_usec;
         unsigned conns_max;
@@ -98,11 +108,38 @@ static int error_of(CURLcode code)
         }
 }
 
-static const char *header_of(CURL *easy, const char *name)
+static const char *field_of(const struct http_call *call, enum field field)
 {
-        struct curl_header *h;
+        return call->fields[field] ? call->fields[field] : "";
+}
 
-        return curl_easy_header(easy, name, 0, CURLH_HEADER, -1, &h) == CURLHE_OK ? h->value : "";
+static void forget_fields(struct http_call *call)
+{
+        for (size_t i = 0; i < FIELD_COUNT; i++)
+                call->fields[i] = mem_free(call->fields[i]);
+}
+
+/* Keeps the first value of each field in the final response. curl_easy_header() would need libcurl 7.83. */
+static void read_field(struct http_call *call, const char *line, size_t len)
+{
+        const char *const names[FIELD_COUNT] = {"Location", "Date", "Retry-After", call->keep_header};
+        const char *colon = memchr(line, ':', len), *value, *end = line + len;
+
+        if (len >= 5 && memcmp(line, "HTTP/", 5) == 0) {
+                forget_fields(call);
+                call->has_head = false;
+                return;
+        }
+        if (!colon || call->has_head)
+                return;
+        for (value = colon + 1; value < end && (*value == ' ' || *value == '\t');)
+                value++;
+        while (end > value && strchr(" \t\r\n", end[-1]))
+                end--;
+        for (size_t i = 0; i < FIELD_COUNT; i++)
+                if (names[i] && !call->fields[i] && strlen(names[i]) == (size_t)(colon - line) &&
+                    strncasecmp(line, names[i], (size_t)(colon - line)) == 0)
+                        call->fields[i] = mem_strndup(value, (size_t)(end - value));
 }
 
 static uint64_t date_of(const char *text)
@@ -149,6 +186,7 @@ static struct http_call *call_free(struct http_call *call)
         loop_timer_free(call->timer);
         secret_free(call->request_body);
         secret_free(call->body);
+        forget_fields(call);
         mem_free(call->keep_header);
         return mem_free(call);
 }
@@ -167,13 +205,74 @@ static void resume_next_large(struct http_client *c)
         curl_easy_pause(c->large->easy, CURLPAUSE_CONT);
 }
 
+/* The connect timeout is suspended during the lookup, because libcurl would wait for the lookup when it expires. */
+static int on_curl_lookup(void *resolver, void *reserved, void *arg)
+{
+        struct http_call *call = arg;
+
+        (void)resolver;
+        (void)reserved;
+        if (call->has_socket) /* A lookup for a SOCKS proxy is not followed by on_curl_open(). */
+                return 0;
+        call->is_resolving = true;
+        curl_easy_setopt(call->easy, CURLOPT_CONNECTTIMEOUT_MS, 0L);
+        return 0;
+}
+
+static curl_socket_t on_curl_open(void *arg, curlsocktype purpose, struct curl_sockaddr *address)
+{
+        struct http_call *call = arg;
+
+        (void)purpose;
+        call->is_resolving = false;
+        call->has_socket = true;
+        curl_easy_setopt(call->easy, CURLOPT_CONNECTTIMEOUT_MS, HTTP_CONNECT_TIMEOUT_MSEC);
+        if (call->is_abandoned)
+                return CURL_SOCKET_BAD;
+        return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+}
+
+static bool watch_lookup(struct http_call *call)
+{
+        return curl_easy_setopt(call->easy, CURLOPT_RESOLVER_START_FUNCTION, on_curl_lookup) == CURLE_OK &&
+               curl_easy_setopt(call->easy, CURLOPT_RESOLVER_START_DATA, call) == CURLE_OK &&
+               curl_easy_setopt(call->easy, CURLOPT_OPENSOCKETFUNCTION, on_curl_open) == CURLE_OK &&
+               curl_easy_setopt(call->easy, CURLOPT_OPENSOCKETDATA, call) == CURLE_OK;
+}
+
+/*
+ * Before 7.87, removing a handle waits for its DNS lookup, so a dead name server would block the loop. The handle moves to a
+ * call without a caller instead, which ends with the lookup and never connects.
+ */
+static void abandon_lookup(struct http_call *call)
+{
+        struct http_client *c = call->client;
+        struct http_call *rest = mem_new(sizeof(*rest));
+
+        *rest = (struct http_call){.client = c,
+                                   .easy = call->easy,
+                                   .headers = call->headers,
+                                   .request_body = call->request_body,
+                                   .is_abandoned = true};
+        call->easy = NULL;
+        call->headers = NULL;
+        call->request_body = NULL;
+        curl_easy_setopt(rest->easy, CURLOPT_PRIVATE, rest);
+        curl_easy_setopt(rest->easy, CURLOPT_ERRORBUFFER, rest->detail);
+        (void)watch_lookup(rest);
+        LIST_INSERT_HEAD(&c->calls, rest, entry);
+}
+
 /* After this nothing of curl or of the loop leads to the call any more. */
 static void call_detach(struct http_call *call)
 {
         LIST_REMOVE(call, entry);
+        if (call->is_resolving && !call->is_abandoned && !call->client->is_dead)
+                abandon_lookup(call);
         if (call->easy)
                 curl_multi_remove_handle(call->client->multi, call->easy);
-        loop_timer_cancel(call->timer);
+        if (call->timer)
+                loop_timer_cancel(call->timer);
         if (call->client->large == call)
                 resume_next_large(call->client);
 }
@@ -192,12 +291,12 @@ static void finish(struct http_call *call, int error, const char *detail)
         struct http_client_reply reply = {
                 .error = error, .error_text = "", .content_type = "", .location = "", .kept_header = ""};
         cleanup_free char *text = NULL;
+        long sent = 0;
 
+        if (error)
+                reply.unsent = curl_easy_getinfo(call->easy, CURLINFO_REQUEST_SIZE, &sent) != CURLE_OK || sent == 0;
         call_detach(call);
         if (error) {
-                long sent = 0;
-
-                reply.unsent = curl_easy_getinfo(call->easy, CURLINFO_REQUEST_SIZE, &sent) != CURLE_OK || sent == 0;
                 text = mem_printf("%s: %s", c->model.address, detail);
                 for (char *p = text; *p; p++) {
                         if ((unsigned char)*p < 0x20 || *p == 0x7f)
@@ -210,11 +309,10 @@ static void finish(struct http_call *call, int error, const char *detail)
                 curl_easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE, &reply.status);
                 curl_easy_getinfo(call->easy, CURLINFO_CONTENT_TYPE, &type);
                 reply.content_type = type ? type : "";
-                reply.location = header_of(call->easy, "Location");
-                if (call->keep_header)
-                        reply.kept_header = header_of(call->easy, call->keep_header);
-                reply.date_usec = answer_date(c, header_of(call->easy, "Date"));
-                reply.retry_after_usec = retry_after_of(header_of(call->easy, "Retry-After"), reply.date_usec);
+                reply.location = field_of(call, FIELD_LOCATION);
+                reply.kept_header = field_of(call, FIELD_KEPT);
+                reply.date_usec = answer_date(c, field_of(call, FIELD_DATE));
+                reply.retry_after_usec = retry_after_of(field_of(call, FIELD_RETRY_AFTER), reply.date_usec);
         }
         reply.body = call->body;
         reply.took_usec = clock_monotonic_usec() - call->start_usec;
@@ -230,6 +328,11 @@ static void finish_curl(struct http_call *call, CURLcode code)
         int error = call->too_long ? -EMSGSIZE : call->is_lost ? -ECONNRESET : error_of(code);
         const char *detail = *call->detail ? call->detail : curl_easy_strerror(code);
 
+        call->is_resolving = false;
+        if (call->is_abandoned) {
+                http_call_cancel(call);
+                return;
+        }
         if (call->is_lost)
                 detail = "the connection was closed before a response arrived";
         if (error == -EMSGSIZE)
@@ -364,11 +467,13 @@ static size_t on_curl_head(char *bytes, size_t size, size_t count, void *arg)
                 call->too_long = true;
                 return 0;
         }
+        read_field(call, bytes, len);
         /*
          * Only an answer that has begun may be called stalled: a server that thinks for long (a mint on a slow database) must
          * not be cut off, for what it makes would be an orphan.
          */
         if (len <= 2 && (bytes[0] == '\r' || bytes[0] == '\n')) {
+                call->has_head = true;
                 curl_easy_setopt(call->easy, CURLOPT_LOW_SPEED_LIMIT, STALL_BYTES_PER_SEC);
                 curl_easy_setopt(call->easy, CURLOPT_LOW_SPEED_TIME, STALL_SEC);
         }
@@ -379,6 +484,7 @@ static void set_multi(struct http_client *c)
 {
         long max = (long)c->conns_max;
 
+        c->multi_usec = clock_boottime_usec();
         curl_multi_setopt(c->multi, CURLMOPT_SOCKETFUNCTION, on_curl_socket);
         curl_multi_setopt(c->multi, CURLMOPT_SOCKETDATA, c);
         curl_multi_setopt(c->multi, CURLMOPT_TIMERFUNCTION, on_curl_timer);
@@ -386,6 +492,36 @@ static void set_multi(struct http_client *c)
         curl_multi_setopt(c->multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, max);
         curl_multi_setopt(c->multi, CURLMOPT_MAXCONNECTS, max);
         curl_multi_setopt(c->multi, CURLMOPT_PIPELINING, CURLPIPE_NOTHING);
+}
+
+static void close_multi(struct http_client *c)
+{
+        if (c->multi)
+                curl_multi_cleanup(c->multi);
+        c->multi = NULL;
+        while (!LIST_EMPTY(&c->socks)) {
+                struct http_sock *s = LIST_FIRST(&c->socks);
+
+                LIST_REMOVE(s, entry);
+                loop_watch_free(s->watch);
+                mem_free(s);
+        }
+}
+
+/* If libcurl cannot limit the lifetime of a connection, the whole connection cache is replaced while it is idle. */
+static void expire_connections(struct http_client *c)
+{
+        CURLM *multi;
+
+        if (c->model.limits_conn_life || !LIST_EMPTY(&c->calls) ||
+            clock_boottime_usec() - c->multi_usec < HTTP_CONN_LIFE_SEC * USEC_PER_SEC)
+                return;
+        multi = curl_multi_init();
+        if (!multi)
+                return;
+        close_multi(c);
+        c->multi = multi;
+        set_multi(c);
 }
 
 struct http_client *http_client_new(struct loop *loop, const struct http_client_config *config, char **ret_error)
@@ -420,18 +556,9 @@ struct http_client *http_client_free(struct http_client *c)
         c->is_dead = true;
         while (!LIST_EMPTY(&c->calls))
                 http_call_cancel(LIST_FIRST(&c->calls));
-        if (c->multi)
-                curl_multi_cleanup(c->multi);
-        while (!LIST_EMPTY(&c->socks)) {
-                struct http_sock *s = LIST_FIRST(&c->socks);
-
-                LIST_REMOVE(s, entry);
-                loop_watch_free(s->watch);
-                mem_free(s);
-        }
+        close_multi(c);
         loop_timer_free(c->timer);
         http_client_model_done(&c->model);
-        c->multi = NULL;
         leave(c);
         return NULL;
 }
@@ -540,8 +667,10 @@ static int on_curl_send(void *arg, char *to, char *from, int to_port, int from_p
 /* A connection that was idle for longer may be dead, and what is lost on it cannot be asked for again. */
 static bool set_once(struct http_call *call)
 {
-        return curl_easy_setopt(call->easy, CURLOPT_PREREQFUNCTION, on_curl_send) == CURLE_OK &&
-               curl_easy_setopt(call->easy, CURLOPT_PREREQDATA, call) == CURLE_OK &&
+        /* Before 7.80 a repetition cannot be stopped, but libcurl repeats a request only if it reused a connection. */
+        if (curl_easy_setopt(call->easy, CURLOPT_PREREQFUNCTION, on_curl_send) != CURLE_OK)
+                return curl_easy_setopt(call->easy, CURLOPT_FRESH_CONNECT, 1L) == CURLE_OK;
+        return curl_easy_setopt(call->easy, CURLOPT_PREREQDATA, call) == CURLE_OK &&
                curl_easy_setopt(call->easy, CURLOPT_MAXAGE_CONN, ONCE_IDLE_SEC) == CURLE_OK;
 }
 
@@ -564,7 +693,8 @@ static const char *begin(struct http_call *call, const struct http_client_reques
             curl_easy_setopt(call->easy, CURLOPT_WRITEDATA, call) != CURLE_OK ||
             curl_easy_setopt(call->easy, CURLOPT_HEADERFUNCTION, on_curl_head) != CURLE_OK ||
             curl_easy_setopt(call->easy, CURLOPT_HEADERDATA, call) != CURLE_OK ||
-            curl_easy_setopt(call->easy, CURLOPT_ERRORBUFFER, call->detail) != CURLE_OK)
+            curl_easy_setopt(call->easy, CURLOPT_ERRORBUFFER, call->detail) != CURLE_OK ||
+            (!c->model.drops_lookups && !watch_lookup(call)))
                 return "libcurl refuses the request";
         if (request->identity && !set_identity(call, request->identity))
                 return "libcurl refuses the client certificate";
@@ -584,6 +714,7 @@ struct http_call *http_client_send(struct http_client *c, const struct http_clie
 {
         struct http_call *call = mem_new(sizeof(*call));
 
+        expire_connections(c);
         call->client = c;
         call->on_reply = on_reply;
         call->arg = arg;

@@ -14,22 +14,21 @@
 
 #include "common/sys/harden.h"
 #include "common/http/http_client.h"
+#include "common/http/http_client_options.h"
 #include "common/http/http_client_trust.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"
 #include "common/text_encoding.h"
 
-#define CONNECT_TIMEOUT_MSEC 10000L
-#define CONN_LIFE_SEC        300L /* so that a moved name or a changed CA is seen without a restart */
-#define CONN_IDLE_SEC        90L
-#define SYSTEM_CA_SEC        300L   /* loading the system's bundle costs 19 ms: kept that long */
-#define READ_BUFFER          4096L  /* an answer has some hundred bytes; each call's buffers are wiped */
-#define WRITE_BUFFER         16384L /* curl's least */
-#define UNACKED_MSEC         20000
-#define UNIX_SCHEME          "unix://"
-#define NO_CA_DIRECTORY      "/dev/null" /* With NULL, some builds of libcurl fall back to the system store. */
-#define PEM_MAX              ((size_t)4 << 20)
+#define CONN_IDLE_SEC   90L
+#define SYSTEM_CA_SEC   300L   /* loading the system's bundle costs 19 ms: kept that long */
+#define READ_BUFFER     4096L  /* an answer has some hundred bytes; each call's buffers are wiped */
+#define WRITE_BUFFER    16384L /* curl's least */
+#define UNACKED_MSEC    20000
+#define UNIX_SCHEME     "unix://"
+#define NO_CA_DIRECTORY "/dev/null" /* With NULL, some builds of libcurl fall back to the system store. */
+#define PEM_MAX         ((size_t)4 << 20)
 
 static void *crypto_malloc(size_t size, const char *file, int line)
 {
@@ -244,10 +243,11 @@ static CURLcode set_trust(struct http_client_model *m, const struct http_client_
         const struct long_option longs[] = {
                 {CURLOPT_SSL_VERIFYPEER, config->skip_verify ? 0L : 1L},
                 {CURLOPT_SSL_VERIFYHOST, config->skip_verify ? 0L : 2L},
-                {CURLOPT_CA_CACHE_TIMEOUT, adds ? 0L : SYSTEM_CA_SEC},
         };
         CURLcode code = set_options(m->easy, longs, array_len(longs), NULL, 0);
 
+        /* A libcurl without this option has no cache. */
+        (void)curl_easy_setopt(m->easy, CURLOPT_CA_CACHE_TIMEOUT, adds ? 0L : SYSTEM_CA_SEC);
         if (code == CURLE_OK && (has_own || config->system_ca_file))
                 code = curl_easy_setopt(m->easy, CURLOPT_CAINFO, NULL);
         if (code == CURLE_OK && (has_own || config->system_ca_dirs))
@@ -284,18 +284,16 @@ static CURLcode set_model(struct http_client_model *m, const struct http_client_
 {
         const struct long_option longs[] = {
                 {CURLOPT_NOSIGNAL, 1},
-                {CURLOPT_QUICK_EXIT, 1}, /* a call that is given up must not wait for its resolver's thread */
                 {CURLOPT_FOLLOWLOCATION, 0},
                 {CURLOPT_PATH_AS_IS, 1},
                 {CURLOPT_BUFFERSIZE, READ_BUFFER},
                 {CURLOPT_UPLOAD_BUFFERSIZE, WRITE_BUFFER},
                 {CURLOPT_HTTP_VERSION, CURL_HTTP_VERSION_1_1},
                 {CURLOPT_SUPPRESS_CONNECT_HEADERS, 1},
-                {CURLOPT_CONNECTTIMEOUT_MS, CONNECT_TIMEOUT_MSEC},
+                {CURLOPT_CONNECTTIMEOUT_MS, HTTP_CONNECT_TIMEOUT_MSEC},
                 {CURLOPT_TCP_KEEPALIVE, 1},
                 {CURLOPT_TCP_KEEPIDLE, 30},
                 {CURLOPT_TCP_KEEPINTVL, 10},
-                {CURLOPT_MAXLIFETIME_CONN, CONN_LIFE_SEC},
                 {CURLOPT_MAXAGE_CONN, CONN_IDLE_SEC},
                 {CURLOPT_SSL_SESSIONID_CACHE,
                  0}, /* a resumed session is not verified again: a replaced CA must count */
@@ -303,7 +301,6 @@ static CURLcode set_model(struct http_client_model *m, const struct http_client_
                 {CURLOPT_PROXY_SSLVERSION, CURL_SSLVERSION_TLSv1_2},
         };
         const struct text_option texts[] = {
-                {CURLOPT_PROTOCOLS_STR, "http,https"},
                 {CURLOPT_UNIX_SOCKET_PATH, m->socket_path},
                 {CURLOPT_USERAGENT, "leasekeeper/" LEASEKEEPER_VERSION},
                 {CURLOPT_PROXY, config->proxy ? config->proxy : ""},
@@ -314,6 +311,10 @@ static CURLcode set_model(struct http_client_model *m, const struct http_client_
         };
         CURLcode code = set_options(m->easy, longs, array_len(longs), texts, array_len(texts));
 
+        m->limits_conn_life = curl_easy_setopt(m->easy, CURLOPT_MAXLIFETIME_CONN, HTTP_CONN_LIFE_SEC) == CURLE_OK;
+        m->drops_lookups = curl_easy_setopt(m->easy, CURLOPT_QUICK_EXIT, 1L) == CURLE_OK;
+        /* This is a second safeguard: set_address() checks the scheme, and redirects are not followed. */
+        (void)curl_easy_setopt(m->easy, CURLOPT_PROTOCOLS_STR, "http,https");
         if (code == CURLE_OK)
                 code = set_trust(m, config);
         if (code == CURLE_OK && m->connect_to)

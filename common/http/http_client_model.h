@@ -3,6 +3,10 @@
 #define COMMON_HTTP_CLIENT_MODEL_H
 
 #include <curl/curl.h>
+#include <stdbool.h>
+
+#define HTTP_CONNECT_TIMEOUT_MSEC 10000L
+#define HTTP_CONN_LIFE_SEC        300L /* so that a moved name or a changed CA is seen without a restart */
 
 struct http_client_config;
 struct http_trust;
@@ -16,6 +20,8 @@ struct http_client_model {
         char *socket_path; /* of a UNIX socket; NULL */
         char *base;    /* what a request's path is appended to */
         char *host;    /* "Host: ..." where the URL carries the TLS server name instead; else NULL */
+        bool limits_conn_life; /* libcurl 7.80 and later close a connection after HTTP_CONN_LIFE_SEC. */
+        bool drops_lookups;    /* libcurl 7.87 and later can end a call without waiting for its DNS lookup. */
 };
 
 /* NULL, or a new text that says what is wrong; http_client_model_done() it either way. */
