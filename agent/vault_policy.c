@@ -183,8 +183,10 @@ static void allow_list(struct needs *n, const char *path)
 
 static void allow_template_call(struct needs *n, const char *name, const struct template_call *call)
 {
-        bool reads = strcmp(call->function, "secret") == 0, lists = strcmp(call->function, "secrets") == 0;
-        bool writes = reads && (call->literals[1] || !call->all_literal);
+        bool is_optional = strcmp(call->function, "optionalSecret") == 0;
+        bool reads = is_optional || strcmp(call->function, "secret") == 0,
+             lists = strcmp(call->function, "secrets") == 0;
+        bool writes = reads && !is_optional && (call->literals[1] || !call->all_literal);
         cleanup_free char *path = call->literals[0] ? path_of(call->literals[0], !lists && !writes) : NULL;
 
         if (call->is_denied || (!reads && !lists && strcmp(call->function, "pkiCert") != 0))
