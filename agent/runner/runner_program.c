@@ -54,7 +54,8 @@ static int set_descriptors(int output_fd)
                 return -errno;
         if (output_fd >= 0 && (dup2(output_fd, STDOUT_FILENO) < 0 || dup2(output_fd, STDERR_FILENO) < 0))
                 return -errno;
-        return close_range(STDERR_FILENO + 1, ~0U, 0) < 0 ? -errno : 0;
+        closefrom(STDERR_FILENO + 1); /* Unlike close_range(), this also works before Linux 5.9. */
+        return 0;
 }
 
 static int execute(const struct runner_command *c)

@@ -6,12 +6,12 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/pidfd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/mem.h"
 #include "common/parse.h"
+#include "common/sys/pidfd.h"
 
 struct named { /* by the file */
         pid_t pid;
@@ -59,7 +59,7 @@ int program_signal(const char *pid_file, int signo)
 
         if (read_pid(pid_file, &n) < 0)
                 return 1;
-        fd = pidfd_open(n.pid, 0);
+        fd = pidfd_new(n.pid);
         if (fd < 0) {
                 dprintf(STDERR_FILENO, "process %d of %s: %s\n", (int)n.pid, pid_file, strerror(errno));
                 return 1;
@@ -74,7 +74,7 @@ int program_signal(const char *pid_file, int signo)
                 dprintf(STDERR_FILENO, "%s: the file's owner is not the user of process %d\n", pid_file, (int)n.pid);
                 return 1;
         }
-        if (pidfd_send_signal(fd, signo, NULL, 0) < 0) {
+        if (pidfd_signal(fd, signo) < 0) {
                 dprintf(STDERR_FILENO, "signal %d to process %d of %s: %s\n", signo, (int)n.pid, pid_file,
                         strerror(errno));
                 return 1;
