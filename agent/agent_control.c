@@ -18,27 +18,6 @@
 #include "common/parse.h"
 #include "common/sys/unixsock.h"
 
-static void on_given(struct store_secret *s, void *arg)
-{
-        struct agent *a = arg;
-
-        keepers_given(a->keepers, s);
-}
-
-static void on_acked(struct store_secret *s, void *arg)
-{
-        struct agent *a = arg;
-
-        keepers_acked(a->keepers, s);
-}
-
-static void on_rejected(struct store_secret *s, bool denied, void *arg)
-{
-        struct agent *a = arg;
-
-        keepers_rejected(a->keepers, s, denied);
-}
-
 static void on_wake(const char *name, void *arg)
 {
         struct agent *a = arg;
@@ -179,12 +158,6 @@ static void on_refresh_implicit(uint64_t refresh_usec, void *arg)
         keepers_refresh_implicit(a->keepers, refresh_usec);
 }
 
-static const char *on_trouble(const struct store_secret *s, unsigned *ret_tries, void *arg)
-{
-        (void)arg;
-        return keepers_trouble(s, ret_tries);
-}
-
 static void on_give_up(const char *why, void *arg)
 {
         log_error("giving up: %s", why);
@@ -194,9 +167,9 @@ static void on_give_up(const char *why, void *arg)
 void agent_control_set(struct agent *a)
 {
         static const struct store_control control = {
-                .given = on_given,
-                .acked = on_acked,
-                .rejected = on_rejected,
+                .given = keepers_given,
+                .acked = keepers_acked,
+                .rejected = keepers_rejected,
                 .wake = on_wake,
                 .rotate = on_rotate,
                 .reload = on_reload,
@@ -205,7 +178,7 @@ void agent_control_set(struct agent *a)
                 .health = on_health,
                 .resolve = on_resolve,
                 .refresh_implicit = on_refresh_implicit,
-                .trouble = on_trouble,
+                .trouble = keepers_trouble,
                 .give_up = on_give_up,
         };
 

@@ -73,7 +73,7 @@ struct keepers {
         struct stray_tokens strays;
         struct keymaker *keymaker;
         const struct config *config;   /* the one in use */
-        struct spec_index *configured; /* keepers_wanted.c; NULL: nobody has asked yet */
+        json_t *blocks;                /* spec identity -> name of the block; NULL until a template asks */
         uint64_t wanted_refresh_usec;
         bool begun;   /* all that the state holds is known */
         bool can_ask; /* the gate is open and there is a token */

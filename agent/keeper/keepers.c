@@ -9,7 +9,6 @@
 #include "agent/keeper/keeper_state.h"
 #include "agent/keeper/keeper_step.h"
 #include "agent/keeper/keepers_metrics.h"
-#include "agent/keeper/keepers_wanted.h"
 #include "agent/pki/keymaker.h"
 #include "agent/login/auth.h"
 #include "agent/rules/token.h"
@@ -50,7 +49,7 @@ struct keepers *keepers_free(struct keepers *all)
         loop_timer_free(all->reaper);
         keymaker_free(all->keymaker);
         mem_free(all->farewell);
-        keepers_forget_specs(all);
+        json_decref(all->blocks);
         mounts_done(&all->mounts);
         stray_tokens_done(&all->strays);
         return mem_free(all);
@@ -131,7 +130,8 @@ void keepers_reconfigure(struct keepers *all, const struct config *config)
         struct keeper *k, *next;
 
         all->config = config;
-        keepers_forget_specs(all);
+        json_decref(all->blocks);
+        all->blocks = NULL;
         mounts_forget_hidden(&all->mounts);
         for (k = all->first; k; k = next) {
                 const struct config_secret *cfg = name_map_get(wanted, k->name);
@@ -285,22 +285,22 @@ bool keepers_is_outdated(const struct keepers *all)
         return false;
 }
 
-void keepers_given(struct keepers *all, struct store_secret *s)
+void keepers_given(struct store_secret *s, void *unused)
 {
         struct keeper *k = store_tag(s);
 
-        (void)all;
+        (void)unused;
         if (k->life.has_current)
                 k->life.current.unnamed = store_read_unnamed(s, k->life.current.number);
         keeper_save(k); /* before the reader has it */
 }
 
-void keepers_acked(struct keepers *all, struct store_secret *s)
+void keepers_acked(struct store_secret *s, void *unused)
 {
         struct keeper *k = store_tag(s);
         struct instant now = keeper_now();
 
-        (void)all;
+        (void)unused;
         if (k->life.has_current && store_anyone_acked(s, k->life.current.number))
                 life_on_acked(&k->life, k->life.current.number);
         for (size_t i = 0; i < k->life.replaced_len; i++) {
@@ -315,11 +315,11 @@ void keepers_acked(struct keepers *all, struct store_secret *s)
         keeper_step(k);
 }
 
-void keepers_rejected(struct keepers *all, struct store_secret *s, bool denied)
+void keepers_rejected(struct store_secret *s, bool denied, void *unused)
 {
         struct keeper *k = store_tag(s);
 
-        (void)all;
+        (void)unused;
         life_on_reject(&k->life, keeper_now(), denied);
         keeper_step(k);
 }

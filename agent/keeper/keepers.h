@@ -76,9 +76,9 @@ unsigned keepers_forget_revoked(struct keepers *all);
 
 /* --- what happens below, of the store's current version --- */
 
-void keepers_given(struct keepers *all, struct store_secret *s);
-void keepers_acked(struct keepers *all, struct store_secret *s);
-void keepers_rejected(struct keepers *all, struct store_secret *s, bool denied);
+void keepers_given(struct store_secret *s, void *unused);
+void keepers_acked(struct store_secret *s, void *unused);
+void keepers_rejected(struct store_secret *s, bool denied, void *unused);
 void keepers_wake(struct keepers *all, const char *name); /* as store_control.wake */
 
 /* --- implicit secrets, which only templates name (docs/LEASES.md) --- */

@@ -1,52 +1,28 @@
 /* agent/keeper/keepers_wanted.c: what outputs want: the configured secret that is made for it, or one of its own. */
-#include "agent/keeper/keepers_wanted.h"
-
 #include <string.h>
 
 #include "agent/keeper/keeper_adopt.h"
 #include "common/digest.h"
 #include "common/mem.h"
-#include "common/name_map.h"
 
 #define NAME_HASH_LEN 8 /* hex digits: of the parameters, where several secrets have one path */
 #define GRACE_USEC    (30 * USEC_PER_SEC)
 #define BURST_LEAST   3
 
-struct spec_index { /* of the configured secrets, by what they are made for */
-        struct name_map *names;
-        char **identities;
-        size_t len;
-};
-
-void keepers_forget_specs(struct keepers *all)
-{
-        struct spec_index *x = all->configured;
-
-        while (x && x->len > 0)
-                mem_free(x->identities[--x->len]);
-        if (x) {
-                mem_free(x->identities);
-                name_map_free(x->names);
-        }
-        all->configured = mem_free(x);
-}
-
-/* Made for the first that asks: without templates nobody does, and ten thousand identities are two megabytes. */
-static const struct spec_index *index_of(struct keepers *all)
+/* Return: the block for an identity; NULL. The index is built on first use, because 10,000 identities take two megabytes. */
+static struct store_secret *find_block(struct keepers *all, const char *identity)
 {
         const struct config *config = all->config;
-        struct spec_index *x = all->configured;
+        const char *name;
 
-        if (x)
-                return x;
-        all->configured = x = mem_new(sizeof(*x));
-        x->names = name_map_new(config->secrets_len);
-        x->identities = mem_array(config->secrets_len + 1, sizeof(char *));
-        for (size_t i = config->secrets_len; i-- > 0;) { /* of equal ones the first counts */
-                x->identities[x->len] = spec_identity(&config->secrets[i].spec);
-                name_map_put(x->names, x->identities[x->len++], config->secrets[i].name);
+        for (size_t i = all->blocks ? 0 : config->secrets_len; i-- > 0;) { /* Of equal blocks, the first counts. */
+                cleanup_free char *each = spec_identity(&config->secrets[i].spec);
+
+                all->blocks = all->blocks ? all->blocks : json_object();
+                json_object_set_new_nocheck(all->blocks, each, json_string(config->secrets[i].name));
         }
-        return x;
+        name = json_str(all->blocks, identity);
+        return name ? store_find(all->ctx.store, name) : NULL;
 }
 
 /* Return: is a secret of that name there? *ret_same: the one that is made for spec, too; NULL */
@@ -106,8 +82,7 @@ static struct config_secret *config_of(const struct keepers *all, const struct s
 struct store_secret *keepers_resolve(struct keepers *all, const struct spec *spec, struct store_secret **ret_successor)
 {
         cleanup_free char *identity = spec_identity(spec), *name = NULL;
-        const char *configured = name_map_get(index_of(all)->names, identity);
-        struct store_secret *block = configured ? store_find(all->ctx.store, configured) : NULL, *implicit = NULL;
+        struct store_secret *block = find_block(all, identity), *implicit = NULL;
         struct config_secret *cfg;
         struct keeper *k;
 

@@ -42,7 +42,7 @@ const char *dependency_error(const struct dependency *d, unsigned *ret_tries)
         void *arg;
         const struct store_control *control = store_control(d->target->group->all->ctx.store, &arg);
 
-        return d->secret && control->trouble ? control->trouble(d->secret, ret_tries, arg) : NULL;
+        return d->secret && control->trouble ? control->trouble(d->secret, ret_tries) : NULL;
 }
 
 struct dependency *dependency_add(struct target *t, struct store_secret *s)

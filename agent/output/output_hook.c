@@ -83,11 +83,8 @@ static void reconfigure(void *self, const struct config *config)
 
 static int start(const struct output_context *ctx, void **ret_self)
 {
-        struct target_group *g = mem_new(sizeof(*g));
-
-        target_group_init(g, ctx->targets, &kind);
-        reconfigure(g, ctx->config);
-        *ret_self = g;
+        *ret_self = target_group_new(ctx->targets, &kind);
+        reconfigure(*ret_self, ctx->config);
         return 0;
 }
 
@@ -123,11 +120,8 @@ static void troubles(void *self, struct health *h)
         }
 }
 
-static void stop(void *self)
-{
-        target_group_done(self);
-        mem_free(self);
-}
-
-const struct output_kind output_hook = {
-        .start = start, .reconfigure = reconfigure, .is_current = is_current, .troubles = troubles, .stop = stop};
+const struct output_kind output_hook = {.start = start,
+                                        .reconfigure = reconfigure,
+                                        .is_current = is_current,
+                                        .troubles = troubles,
+                                        .stop = target_group_free};

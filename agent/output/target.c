@@ -237,17 +237,21 @@ void target_group_end(struct target_group *g)
         loop_timer_in(g->timer, 0);
 }
 
-void target_group_init(struct target_group *g, struct targets *all, const struct target_kind *kind)
+struct target_group *target_group_new(struct targets *all, const struct target_kind *kind)
 {
+        struct target_group *g = mem_new(sizeof(*g));
+
         *g = (struct target_group){.all = all, .kind = kind, .next = all->groups};
         TAILQ_INIT(&g->queue);
         g->timer = loop_timer_new(all->ctx.loop, on_group_timer, g);
-        all->groups = g;
+        return all->groups = g;
 }
 
 /* Groups end in the reverse order of their creation. */
-void target_group_done(struct target_group *g)
+void target_group_free(void *group)
 {
+        cleanup_free struct target_group *g = group;
+
         g->all->is_ending = true;
         for (size_t i = 0; i < g->len; i++)
                 target_free(g->items[i], false);

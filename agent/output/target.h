@@ -67,6 +67,7 @@ struct target {
 struct target_group { /* All targets of one kind. */
         struct targets *all;
         const struct target_kind *kind;
+        void *owner;
         struct target_group *next;
         struct target **items; /* in the order of the configuration */
         size_t len;
@@ -103,9 +104,9 @@ static inline const char *target_name(const struct target *t) /* the path, desti
 
 /* --- target.c --- */
 struct targets *targets_new(const struct output_context *ctx);
-struct targets *targets_free(struct targets *all); /* after target_group_done() of every group */
-void target_group_init(struct target_group *g, struct targets *all, const struct target_kind *kind);
-void target_group_done(struct target_group *g); /* at shutdown: records and holds stay */
+struct targets *targets_free(struct targets *all); /* after target_group_free() of every group */
+struct target_group *target_group_new(struct targets *all, const struct target_kind *kind);
+void target_group_free(void *group); /* at shutdown: records and holds stay */
 
 /* A start or reload: begin, claim each of at most `most` targets in the order of the configuration, end. */
 void target_group_begin(struct target_group *g, const struct config *config, size_t most);

@@ -57,9 +57,9 @@ int child_set_variable(struct render *r, const struct secret *value, char **ret_
 /* New: "NAME=value" strings, each with its NUL; NULL: not all are there. */
 static struct secret *all_variables(const struct renders *all)
 {
-        struct secret *block = secret_new(all->group.len * VARIABLE_MAX); /* too many are the runner's to refuse */
+        struct secret *block = secret_new(all->group->len * VARIABLE_MAX); /* too many are the runner's to refuse */
 
-        for (size_t i = 0; i < all->group.len; i++) {
+        for (size_t i = 0; i < all->group->len; i++) {
                 const struct render *r = render_at(all, i);
 
                 if (r->target.delivery.state != DELIVERY_WRITTEN || !r->variable ||
@@ -73,7 +73,7 @@ static bool is_given(const struct renders *all, const char *entry)
 {
         size_t len = strcspn(entry, "=");
 
-        for (size_t i = 0; i < all->group.len; i++) {
+        for (size_t i = 0; i < all->group->len; i++) {
                 const char *name = render_at(all, i)->cfg->destination;
 
                 if (strlen(name) == len && strncmp(name, entry, len) == 0)
@@ -92,7 +92,7 @@ static const char **environment_of(const struct renders *all, const struct secre
         for (size_t i = 0; list[i]; i++)
                 if (!is_given(all, list[i]))
                         list[len++] = list[i];
-        list = mem_resize(list, len + all->group.len + 1, sizeof(*list));
+        list = mem_resize(list, len + all->group->len + 1, sizeof(*list));
         for (; entry < end; entry += strlen(entry) + 1)
                 list[len++] = entry;
         list[len] = NULL;
@@ -104,7 +104,7 @@ static const char **environment_of(const struct renders *all, const struct secre
 /* The environment is the program's "file": its leases are kept until the next program starts, or none does. */
 static void use_current(struct child *c)
 {
-        const struct target_group *g = &c->all->group;
+        const struct target_group *g = c->all->group;
         cleanup_json json_t *snapshot = NULL;
 
         for (size_t i = 0; i < g->len; i++)
@@ -125,7 +125,7 @@ static int code_of(const struct runner_end *end)
 static void on_end(const struct runner_end *end, void *arg)
 {
         struct child *c = arg;
-        const struct output_context *ctx = &c->all->group.all->ctx;
+        const struct output_context *ctx = &c->all->group->all->ctx;
         cleanup_free char *trouble = runner_end_trouble(end);
         bool was_told = c->is_stopping && !end->error;
         int code = c->is_leaving ? 0 : code_of(end);
@@ -158,7 +158,7 @@ static void start(struct child *c, struct secret *variables)
         c->kill_usec = cfg->kill_usec;
         c->is_outdated = false;
         log_info("exec: starting %s", c->program);
-        c->run = runner_run(c->all->group.all->ctx.runner, &command, on_end, c);
+        c->run = runner_run(c->all->group->all->ctx.runner, &command, on_end, c);
 }
 
 static void stop(struct child *c)
@@ -186,7 +186,7 @@ static void look(struct child *c, bool is_due)
 {
         cleanup_secret struct secret *variables = NULL;
 
-        if (c->is_stopping || c->is_leaving || !TAILQ_EMPTY(&c->all->group.queue))
+        if (c->is_stopping || c->is_leaving || !TAILQ_EMPTY(&c->all->group->queue))
                 return;
         if (!c->all->config->child.command) {
                 if (c->run)
@@ -233,7 +233,7 @@ struct child *child_new(struct renders *all)
         struct child *c = mem_new(sizeof(*c));
 
         c->all = all;
-        c->timer = loop_timer_new(all->group.all->ctx.loop, on_timer, c);
+        c->timer = loop_timer_new(all->group->all->ctx.loop, on_timer, c);
         return c;
 }
 

@@ -28,16 +28,16 @@ static void on_patience(void *arg)
         bool is_patient = clock_boottime_usec() < all->patience_usec;
 
         all->awaits_files = false;
-        for (size_t i = 0; is_patient && !all->awaits_files && i < all->group.len; i++)
+        for (size_t i = 0; is_patient && !all->awaits_files && i < all->group->len; i++)
                 all->awaits_files = is_expected(render_at(all, i));
         loop_timer_at(all->patience, all->awaits_files ? all->patience_usec : USEC_NEVER);
-        if (!all->awaits_files && all->group.len > 0)
-                actions_wake(all->group.items[0]);
+        if (!all->awaits_files && all->group->len > 0)
+                actions_wake(all->group->items[0]);
 }
 
 static void on_idle(struct target_group *g)
 {
-        struct renders *all = (struct renders *)g;
+        struct renders *all = g->owner;
 
         on_patience(all);
         child_look(all->child);
@@ -62,10 +62,10 @@ static const struct target_kind kind = {.prefix = "template:",
 static void claim(struct renders *all, const struct render_config *cfg)
 {
         cleanup_json json_t *record = NULL;
-        struct target *t = target_claim(&all->group, cfg->destination, &record);
+        struct target *t = target_claim(all->group, cfg->destination, &record);
 
         ((struct render *)t)->cfg = cfg;
-        t->is_required = cfg->required && (cfg->error_is_fatal || !all->group.all->ctx.ends_once_current);
+        t->is_required = cfg->required && (cfg->error_is_fatal || !all->group->all->ctx.ends_once_current);
         t->is_private = cfg->is_variable;
         t->check_usec = cfg->is_variable || cfg->is_overruled ? 0 : all->config->refresh_usec;
         if (record)
@@ -81,18 +81,18 @@ static void configure(struct renders *all, const struct config *config)
         const struct renders_config *c = config_part(config, &render_part);
         cleanup_name_map struct name_map *last = name_map_new(c->len);
         void *arg;
-        const struct store_control *control = store_control(all->group.all->ctx.store, &arg);
+        const struct store_control *control = store_control(all->group->all->ctx.store, &arg);
 
         all->config = c;
         all->patience_usec = clock_boottime_usec() + PATIENCE_USEC;
         all->awaits_files = true;
         for (size_t i = 0; i < c->len; i++)
                 name_map_put(last, c->items[i].destination, &c->items[i]);
-        target_group_begin(&all->group, config, c->len);
+        target_group_begin(all->group, config, c->len);
         for (size_t i = 0; i < c->len; i++)
                 if (name_map_get(last, c->items[i].destination) == &c->items[i])
                         claim(all, &c->items[i]);
-        target_group_end(&all->group);
+        target_group_end(all->group);
         control->refresh_implicit(c->refresh_usec, arg);
 }
 
@@ -109,7 +109,8 @@ static int start(const struct output_context *ctx, void **ret_self)
 {
         struct renders *all = mem_new(sizeof(*all));
 
-        target_group_init(&all->group, ctx->targets, &kind);
+        all->group = target_group_new(ctx->targets, &kind);
+        all->group->owner = all;
         all->swept = json_object();
         all->judge = loop_timer_new(ctx->loop, render_on_judge, all);
         all->patience = loop_timer_new(ctx->loop, on_patience, all);
@@ -117,9 +118,9 @@ static int start(const struct output_context *ctx, void **ret_self)
         configure(all, ctx->config);
         metrics_add_rows(ctx->metrics, METRIC_GAUGE, "leasekeeper_template_up",
                          "1 if the template was rendered with the current versions of its secrets.", "template",
-                         write_up, &all->group);
-        for (size_t i = 0; i < all->group.len; i++)
-                render_now(all->group.items[i]);
+                         write_up, all->group);
+        for (size_t i = 0; i < all->group->len; i++)
+                render_now(all->group->items[i]);
         *ret_self = all;
         return 0;
 }
@@ -131,8 +132,8 @@ static void reconfigure(void *self, const struct config *config)
 
         configure(all, config);
         child_configured(all->child, before);
-        for (size_t i = 0; i < all->group.len; i++)
-                target_changed(all->group.items[i], 0, 0);
+        for (size_t i = 0; i < all->group->len; i++)
+                target_changed(all->group->items[i], 0, 0);
 }
 
 /* With -exit-after-auth, an optional template and its actions get one attempt too. */
@@ -151,10 +152,10 @@ static bool is_current(void *self)
 {
         const struct renders *all = self;
 
-        for (size_t i = 0; i < all->group.len; i++)
+        for (size_t i = 0; i < all->group->len; i++)
                 if (is_waited_for(render_at(all, i)))
                         return false;
-        return TAILQ_EMPTY(&all->group.queue) && child_is_current(all->child);
+        return TAILQ_EMPTY(&all->group->queue) && child_is_current(all->child);
 }
 
 static void add_warning(const char *where, const char *text, void *warnings)
@@ -174,8 +175,8 @@ static void troubles(void *self, struct health *h)
         const struct renders *all = self;
         size_t n = 0;
 
-        for (size_t i = 0; i < all->group.len; i++) {
-                const struct target *t = all->group.items[i];
+        for (size_t i = 0; i < all->group->len; i++) {
+                const struct target *t = all->group->items[i];
 
                 if (t->error && ++n <= NAMED_MAX)
                         health_of_agent(h, "template", "a template cannot be rendered", t->error);
@@ -199,7 +200,7 @@ static void stop(void *self)
         struct renders *all = self;
 
         child_free(all->child);
-        target_group_done(&all->group);
+        target_group_free(all->group);
         json_decref(all->swept);
         loop_timer_free(all->judge);
         loop_timer_free(all->patience);

@@ -17,7 +17,7 @@ struct render {
 };
 
 struct renders {
-        struct target_group group;
+        struct target_group *group;
         const struct renders_config *config;
         struct loop_timer *judge, *patience;
         struct child *child;
@@ -29,12 +29,12 @@ struct renders {
 
 static inline struct renders *renders_of(const struct target *t)
 {
-        return (struct renders *)t->group;
+        return t->group->owner;
 }
 
 static inline struct render *render_at(const struct renders *all, size_t i)
 {
-        return (struct render *)all->group.items[i];
+        return (struct render *)all->group->items[i];
 }
 
 /* --- render.c --- */

@@ -13,7 +13,7 @@
 
 bool render_may_give_up(const struct renders *all)
 {
-        return all->group.all->ctx.ends_once_current || all->config->exit_on_failure;
+        return all->group->all->ctx.ends_once_current || all->config->exit_on_failure;
 }
 
 enum outlook { GOOD, WAITING, HOPELESS };
@@ -49,9 +49,9 @@ void render_on_judge(void *renders)
         struct renders *all = renders;
         uint64_t now = clock_boottime_usec();
         cleanup_free char *reason = NULL;
-        bool waiting = !TAILQ_EMPTY(&all->group.queue);
+        bool waiting = !TAILQ_EMPTY(&all->group->queue);
 
-        for (size_t i = 0; i < all->group.len; i++) {
+        for (size_t i = 0; i < all->group->len; i++) {
                 char *why = NULL;
 
                 waiting = outlook_of(render_at(all, i), &why) == WAITING || waiting;
@@ -68,6 +68,6 @@ void render_on_judge(void *renders)
                 loop_timer_in(all->judge, JUDGE_USEC);
                 return;
         }
-        if (reason && !all->group.all->is_ending)
-                store_give_up(all->group.all->ctx.store, reason);
+        if (reason && !all->group->all->is_ending)
+                store_give_up(all->group->all->ctx.store, reason);
 }

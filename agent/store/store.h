@@ -134,7 +134,7 @@ struct store_control {
         struct store_secret *(*resolve)(const struct spec *spec, struct store_secret **ret_successor, void *arg);
         void (*refresh_implicit)(uint64_t refresh_usec, void *arg); /* how often implicit secrets without a lease are read again */
         /* Why there is nothing new of it, and how often that was tried. Borrowed, for this moment; NULL: nothing fails */
-        const char *(*trouble)(const struct store_secret *s, unsigned *ret_tries, void *arg);
+        const char *(*trouble)(const struct store_secret *s, unsigned *ret_tries);
         void (*give_up)(const char *why, void *arg); /* the process ends with 1: the configuration wants it so */
 };
 void store_set_control(struct store *st, const struct store_control *control, void *arg);
