@@ -36,7 +36,7 @@ struct format {
         int (*build)(struct json_text data, const struct format_settings *settings, struct formatted *ret, char **ret_error);
 };
 
-extern const struct format format_json, format_env, format_docker_env, format_my_cnf, format_raw, format_pem, format_pkcs12;
+extern const struct format format_json, format_env, format_docker_env, format_my_cnf, format_pg_service, format_raw, format_pem, format_pkcs12;
 extern const struct format format_pem_directory; /* of a directory block, which has no other */
 extern const struct format *const formats[];     /* of file blocks */
 extern const size_t formats_len;
