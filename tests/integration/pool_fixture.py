@@ -52,6 +52,7 @@ class PoolFixture:
         self.vault.write(approle, {"token_policies": [self.mount], "token_ttl": "24h"})
         self.agent = PlainAgent(scratch, bao.address, bao.ca_file, self.vault.read(f"{approle}/role-id")["data"]["role_id"],
                                 self.vault.write(f"{approle}/secret-id")["data"]["secret_id"])
+        self.agent_env: dict[str, str] = {}  # added to the agent's environment at a restart
         self.socket = str(self.agent.dir / "agent.sock")
 
     def _set_up_postgresql(self, password: str) -> tuple[dict[str, Any], dict[str, Any]]:
@@ -169,7 +170,7 @@ class PoolFixture:
 
     def restart_agent(self) -> None:
         assert self.agent.stop() == 0
-        self.agent.start()
+        self.agent.start(self.agent_env)
 
     def rotate_under_load(self, rotations: int = 20) -> list[float]:
         """Rotate, with one agent restart halfway, while the caller's load runs. Return the result of each rotate()."""
@@ -179,7 +180,7 @@ class PoolFixture:
             if number == rotations // 2:
                 assert self.agent.stop() == 0
                 assert self.wait_for_commit() == user
-                self.agent.start()
+                self.agent.start(self.agent_env)
             delays.append(self.rotate())
             user = self.wait_for_commit(other_than={user})
         # The median, because a busy machine can stall any single rotation.

@@ -1,39 +1,43 @@
 """Dynamic PostgreSQL roles: ownership, revocation and the pg_service format."""
 
 import ctypes
-import json
 import subprocess
 
 import pytest
 from postgresql import program
+from postgresql_doc import blocks
+from programs import bao_program
 from servers import wait_until
 
 pytestmark = pytest.mark.vault
 
 
-def psql(pool, credentials):
-    return subprocess.Popen([program("psql"), "-XAtqw", "-h", pool.host, "-p", str(pool.port), pool.database], text=True,
+def psql(pool, database, credentials):
+    return subprocess.Popen([program("psql"), "-XAtqw", "-h", pool.host, "-p", str(pool.port), database], text=True,
                             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                             env={"PGUSER": credentials["username"], "PGPASSWORD": credentials["password"]})
 
 
-def test_replaced_role_is_dropped_although_it_created_a_table(pg_pool):
-    pg_pool.start_agent('file "@/db.json" { }')
-    old = json.loads(pg_pool.agent.read("db.json"))
-    session = psql(pg_pool, old)
-    session.stdin.write(f"CREATE TABLE created (x int); DISCARD ALL; CREATE TABLE after_reset (x int); {pg_pool.insert};\n")
-    session.stdin.flush()
-    wait_until("the row", pg_pool.rows)
+def test_documented_role_is_dropped_although_it_created_tables(pg_pool, pair):
+    name = f"{pg_pool.database}_doc"
+    sql, commands = blocks(pg_pool, "Roles that can be dropped", notes=name)
+    pg_pool.server.sql(sql)
+    settings = {"ADDR": pair.bao.address, "CACERT": pair.bao.ca_file, "TOKEN": pg_pool.vault.token}
+    env = {f"{product}_{key}": value for product in ("VAULT", "BAO") for key, value in settings.items()}
+    subprocess.run(["sh", "-ec", f'vault() {{ "$0" "$@"; }}\n{commands}', bao_program()], check=True,
+                   env={**env, "HOME": str(pg_pool.agent.dir)})
+    old, new = (pg_pool.vault.read(f"{pg_pool.mount}/creds/{name}") for _ in range(2))
+    pg_pool.vault.write("sys/leases/renew", {"lease_id": old["lease_id"]})
 
-    pg_pool.vault.write(f"sys/leases/revoke-prefix/{pg_pool.path}", {"sync": True})
-    assert pg_pool.users() == set()
-    assert "terminating connection" in session.communicate("SELECT 1;\n")[0]
-    assert "password authentication failed" in psql(pg_pool, old).communicate("")[0]
-
-    pg_pool.request_rotation()
-    wait_until("new credentials", lambda: json.loads(pg_pool.agent.read("db.json")) != old)
-    new = json.loads(pg_pool.agent.read("db.json"))
-    assert psql(pg_pool, new).communicate("DROP TABLE created, after_reset; SELECT login FROM ledger;")[0] == old["username"] + "\n"
+    session = psql(pg_pool, name, old["data"])
+    print("CREATE TABLE created (x int); DISCARD ALL; CREATE TABLE after_reset (x int); SELECT 1;", file=session.stdin, flush=True)
+    assert session.stdout.readline() == "1\n"
+    pg_pool.vault.write("sys/leases/revoke", {"lease_id": old["lease_id"], "sync": True})
+    wait_until("the session to end", lambda: not pg_pool.sql("SELECT 1 FROM pg_stat_activity WHERE usesysid > 0 AND usename IS NULL "
+                                                             f"AND datname = '{name}'"))
+    assert "connection to server was lost" in session.communicate("SELECT 1;\n")[0]
+    assert "password authentication failed" in psql(pg_pool, name, old["data"]).communicate("")[0]
+    assert psql(pg_pool, name, new["data"]).communicate("DROP TABLE created, after_reset; SELECT 2;")[0] == "2\n"
 
 
 PRINTABLE = "".join(map(chr, range(0x20, 0x7f))) + "ä€🔑"
@@ -96,12 +100,12 @@ def test_value_that_libpq_would_misread_gives_an_error_and_no_file(pg_pool):
 
 
 def test_psql_follows_a_rotation_through_the_service_file(pg_pool):
-    pg_pool.start_agent('file "@/pg_service.conf" { format = "pg_service" }')
+    hcl, console = blocks(pg_pool, "A service file for libpq")
+    pg_pool.start_agent(hcl)
 
     def user():
-        env = {"PGSERVICEFILE": str(pg_pool.agent.dir / "pg_service.conf"), "PGSERVICE": "leasekeeper"}
-        return subprocess.check_output([program("psql"), "-XAtw", "-h", pg_pool.host, "-p", str(pg_pool.port), pg_pool.database,
-                                        "-c", "SELECT session_user"], env=env, text=True).strip()
+        command = console.splitlines()[0].removeprefix("$ ")
+        return subprocess.check_output(["/bin/sh", "-c", command], env={"PATH": str(program("psql").parent)}, text=True).strip()
 
     old = user()
     pg_pool.request_rotation()
