@@ -9,6 +9,7 @@
 #include "common/json/json.h"
 
 struct buf;
+struct option;
 struct secret;
 
 #define CTL_DONE   0
@@ -43,6 +44,13 @@ int ctl_misuse(const char *what, const char *detail);                     /* the
 int ctl_write(const void *bytes, size_t len); /* to stdout, past stdio, which does not wipe. 0, -errno */
 int ctl_write_json(const char *json, size_t len);  /* the same; DEL and C1 controls become \u escapes, so the value is unchanged */
 int ctl_write_lines(const char *text, size_t len); /* the same; control characters other than newline and tab are escaped */
+
+/* --- ctl_options.c --- */
+/*
+ * If the NULL-terminated *args begins with one of the options, advances *args and returns the option's val. Otherwise returns 0, or
+ * -EINVAL if the option's value is missing. ret_value may be NULL.
+ */
+int ctl_take_option(char *const **args, const struct option *options, const char **ret_value);
 
 /* --- ctl_when.c --- */
 void ctl_add_duration(struct buf *b, uint64_t usec);       /* two units say enough: "1 h 5 min" */

@@ -2,17 +2,26 @@
 #include "agent/ctl/ctl_exec.h"
 
 #include <errno.h>
+#include <getopt.h>
 #include <string.h>
 
+#include "agent/ctl/ctl.h"
 #include "common/env_text.h"
 #include "common/mem.h"
 #include "common/parse.h"
 
 #define KILL_AFTER_USEC (30 * USEC_PER_SEC)
 
-enum { ON_CHANGE, KILL_AFTER, ENV, ENV_ALL, WITH_VALUE };
+enum { ON_CHANGE = 1, KILL_AFTER, ENV, ENV_ALL, PRISTINE };
 
-static const char *const with_value[] = {"on-change", "kill-after", "env", "env-all"};
+static const struct option options[] = {
+        {"on-change", required_argument, NULL, ON_CHANGE},
+        {"kill-after", required_argument, NULL, KILL_AFTER},
+        {"env", required_argument, NULL, ENV},
+        {"env-all", required_argument, NULL, ENV_ALL},
+        {"pristine", no_argument, NULL, PRISTINE},
+        {0},
+};
 
 static int refuse(char **ret_error, char *error)
 {
@@ -66,6 +75,7 @@ static int read_value(struct exec_options *o, int which, const char *value, char
                 if (parse_duration(value, &o->kill_after_usec) < 0)
                         return refuse(ret_error, mem_printf("-kill-after takes a duration such as 30s, not %s", value));
                 return 0;
+        case PRISTINE: o->is_pristine = true; return 0;
         case ENV: return read_env(o, value, ret_error);
         default:
                 if (!parse_is_name(value, strlen(value)))
@@ -75,49 +85,19 @@ static int read_value(struct exec_options *o, int which, const char *value, char
         }
 }
 
-/* "-name", "--name", and "=" with the value in the same word. Return: behind the name; NULL: another one. */
-static const char *behind_name(const char *arg, const char *name)
-{
-        size_t len = strlen(name);
-
-        arg += arg[1] == '-' ? 2 : 1;
-        return strncmp(arg, name, len) == 0 && (arg[len] == '\0' || arg[len] == '=') ? arg + len : NULL;
-}
-
-/* Return: how many words it took; -EINVAL. */
-static int read_option(struct exec_options *o, char *const *args, char **ret_error)
-{
-        const char *rest = args[0][0] == '-' ? behind_name(args[0], "pristine") : NULL;
-
-        if (rest && !*rest) {
-                o->is_pristine = true;
-                return 1;
-        }
-        for (int i = 0; i < WITH_VALUE && args[0][0] == '-'; i++) {
-                const char *value;
-                int err;
-
-                rest = behind_name(args[0], with_value[i]);
-                if (!rest)
-                        continue;
-                value = *rest ? rest + 1 : args[1];
-                if (!value)
-                        return refuse(ret_error, mem_printf("-%s requires a value", with_value[i]));
-                err = read_value(o, i, value, ret_error);
-                return err < 0 ? err : *rest ? 1 : 2;
-        }
-        return refuse(ret_error, mem_printf("exec has no option %s; put -- before the program", args[0]));
-}
-
 int exec_options_read(char *const *args, struct exec_options *ret, char **ret_error)
 {
         *ret = (struct exec_options){.on_change = EXEC_RESTART, .kill_after_usec = KILL_AFTER_USEC};
         while (*args && strcmp(*args, "--") != 0) {
-                int taken = read_option(ret, args, ret_error);
+                const char *value = NULL;
+                int option = ctl_take_option(&args, options, &value);
 
-                if (taken < 0)
-                        return taken;
-                args += taken;
+                if (option < 0)
+                        return refuse(ret_error, mem_printf("%s requires a value", *args));
+                if (option == 0)
+                        return refuse(ret_error, mem_printf("exec has no option %s; put -- before the program", *args));
+                if (read_value(ret, option, value, ret_error) < 0)
+                        return -EINVAL;
         }
         if (!args[0] || !args[1])
                 return refuse(ret_error, mem_strdup("exec requires -- followed by a program"));

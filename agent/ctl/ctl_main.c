@@ -1,4 +1,5 @@
 /* agent/ctl/ctl_main.c: the command line of leasekeeper. */
+#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,131 +38,107 @@ static const char usage[] =
         "exit codes: 0 success, 1 failure, 2 usage error; exec: the program's own, 128 + signal, 126 cannot be run, "
         "127 not found\n";
 
-struct line { /* what is left of the command line */
-        char **args;
-        int len;
-};
-
-static bool is_option(const char *arg, const char *name)
+static size_t count(char *const *args)
 {
-        if (arg[0] != '-')
-                return false;
-        arg += arg[1] == '-' ? 2 : 1;
-        return strcmp(arg, name) == 0;
+        size_t len = 0;
+
+        while (args[len])
+                len++;
+        return len;
 }
 
-static bool take_option(struct line *l, const char *name)
+static bool is_optional_name(char *const *args)
 {
-        if (l->len == 0 || !is_option(l->args[0], name))
-                return false;
-        l->args++;
-        l->len--;
-        return true;
+        return !args[0] || (!args[1] && args[0][0] != '-');
 }
 
-static int run_status(const char *socket, struct line *l)
+static int run_status(const char *socket, char *const *args)
 {
-        bool as_json = take_option(l, "json");
+        static const struct option options[] = {{"json", no_argument, NULL, 'j'}, {0}};
+        bool as_json = ctl_take_option(&args, options, NULL) == 'j';
 
-        return l->len == 0 ? ctl_status(socket, as_json) : ctl_misuse("status takes only -json, not ", l->args[0]);
+        return *args ? ctl_misuse("status takes only -json, not ", *args) : ctl_status(socket, as_json);
 }
 
-/* Return: false: the option stands there without a value. */
-static bool take_value(struct line *l, const char *name, const char **ret_value)
+static int run_explain(const char *socket, char *const *args)
 {
-        if (!take_option(l, name))
-                return true;
-        if (l->len == 0)
-                return false;
-        *ret_value = l->args[0];
-        l->args++;
-        l->len--;
-        return true;
-}
+        static const struct option options[] = {
+                {"user", required_argument, NULL, 'u'}, {"pid", required_argument, NULL, 'p'}, {0}};
+        const char *value = NULL;
+        int option = ctl_take_option(&args, options, &value);
 
-static int run_explain(const char *socket, struct line *l)
-{
-        const char *user = NULL, *pid = NULL;
-
-        if (!take_value(l, "user", &user) || !take_value(l, "pid", &pid) || (user && pid) || l->len > 1 ||
-            (l->len == 1 && l->args[0][0] == '-'))
+        if (!is_optional_name(args))
                 return ctl_misuse("explain takes -user USER or -pid PID, and an optional NAME", "");
-        return ctl_explain(socket, user, pid, l->len == 1 ? l->args[0] : NULL);
+        return ctl_explain(socket, option == 'u' ? value : NULL, option == 'p' ? value : NULL, *args);
 }
 
-static int run_get(const char *socket, struct line *l)
+static int run_get(const char *socket, char *const *args)
 {
-        if (l->len < 1 || l->len > 2)
+        if (!*args || count(args) > 2)
                 return ctl_misuse("get takes a NAME and an optional FIELD", "");
-        return ctl_get(socket, l->args[0], l->len == 2 ? l->args[1] : NULL);
+        return ctl_get(socket, args[0], args[1]);
 }
 
-static int run_watch(const char *socket, struct line *l)
+static int run_watch(const char *socket, char *const *args)
 {
-        return l->len > 0 ? ctl_watch(socket, l->args, (size_t)l->len)
-                          : ctl_misuse("watch takes at least one NAME", "");
+        return *args ? ctl_watch(socket, args, count(args)) : ctl_misuse("watch takes at least one NAME", "");
 }
 
-static int run_rotate(const char *socket, struct line *l)
+static int run_rotate(const char *socket, char *const *args)
 {
-        bool wait = !take_option(l, "no-wait");
+        static const struct option options[] = {{"no-wait", no_argument, NULL, 'n'}, {0}};
+        bool wait = ctl_take_option(&args, options, NULL) != 'n';
 
-        if (l->len > 1 || (l->len == 1 && l->args[0][0] == '-'))
+        if (!is_optional_name(args))
                 return ctl_misuse("rotate takes -no-wait and an optional NAME", "");
-        return ctl_rotate(socket, l->len == 1 ? l->args[0] : NULL, wait);
+        return ctl_rotate(socket, *args, wait);
 }
 
-static int run_reload(const char *socket, struct line *l)
+static int run_reload(const char *socket, char *const *args)
 {
-        return l->len == 0 ? ctl_reload(socket) : ctl_misuse("reload takes no arguments, but got ", l->args[0]);
+        return *args ? ctl_misuse("reload takes no arguments, but got ", *args) : ctl_reload(socket);
 }
 
-static int run_health(const char *socket, struct line *l)
+static int run_health(const char *socket, char *const *args)
 {
-        return l->len == 0 ? ctl_health(socket) : ctl_misuse("health takes no arguments, but got ", l->args[0]);
-}
-
-static int run_exec(const char *socket, struct line *l)
-{
-        return ctl_exec(socket, l->args);
+        return *args ? ctl_misuse("health takes no arguments, but got ", *args) : ctl_health(socket);
 }
 
 static const struct {
         const char *name;
-        int (*run)(const char *socket, struct line *l);
+        int (*run)(const char *socket, char *const *args);
 } commands[] = {
         {"status", run_status}, {"explain", run_explain}, {"get", run_get},       {"watch", run_watch},
-        {"rotate", run_rotate}, {"reload", run_reload},   {"health", run_health}, {"exec", run_exec},
+        {"rotate", run_rotate}, {"reload", run_reload},   {"health", run_health}, {"exec", ctl_exec},
 };
 
-static int run(const char *socket, struct line *l)
+static int run(const char *socket, char *const *args)
 {
-        const char *name = l->len > 0 ? l->args[0] : NULL;
-
-        if (!name)
+        if (!*args)
                 return ctl_misuse("no command given", "");
-        l->args++;
-        l->len--;
         for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
-                if (strcmp(commands[i].name, name) != 0)
+                if (strcmp(commands[i].name, *args) != 0)
                         continue;
-                if (commands[i].run != run_exec) /* the program would inherit it */
+                if (commands[i].run != ctl_exec) /* the program would inherit it */
                         harden_process();
-                return commands[i].run(socket, l);
+                return commands[i].run(socket, args + 1);
         }
-        return ctl_misuse("unknown command ", name);
+        return ctl_misuse("unknown command ", *args);
 }
 
-/* Asked for anywhere, they are all that is done; behind -- they are the program's. */
-static bool told_about_itself(int argc, char **argv)
+/* --help and --version win wherever they are, except after --, where they belong to the program of exec. */
+static bool print_help_or_version(char *const *args)
 {
-        for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++) {
-                if (is_option(argv[i], "help") || is_option(argv[i], "h")) {
-                        fputs(usage, stdout);
-                        return true;
-                }
-                if (is_option(argv[i], "version")) {
-                        puts("leasekeeper " LEASEKEEPER_VERSION);
+        static const struct option options[] = {{"help", no_argument, NULL, 'h'},
+                                                {"h", no_argument, NULL, 'h'},
+                                                {"version", no_argument, NULL, 'v'},
+                                                {0}};
+
+        for (; *args && strcmp(*args, "--") != 0; args++) {
+                int option = ctl_take_option(&args, options, NULL);
+
+                if (option > 0) {
+                        fputs(option == 'h' ? usage : "leasekeeper " LEASEKEEPER_VERSION "\n", stdout);
                         return true;
                 }
         }
@@ -178,7 +155,8 @@ static int done(int code)
 
 int main(int argc, char **argv)
 {
-        struct line l = {argv + 1, argc - 1};
+        static const struct option options[] = {{"socket", required_argument, NULL, 's'}, {0}};
+        char *const *args = argv + (argc > 0);
         const char *socket = getenv("LEASEKEEPER_SOCKET");
 
         log_setup("leasekeeper", LOG_LEVEL_ERROR, false);
@@ -186,24 +164,16 @@ int main(int argc, char **argv)
         json_setup();
         if (!socket || !*socket)
                 socket = DEFAULT_SOCKET;
-        if (told_about_itself(argc, argv))
+        if (print_help_or_version(args))
                 return done(CTL_DONE);
-        while (l.len > 0 && l.args[0][0] == '-') {
-                if (strncmp(l.args[0], "-socket=", 8) == 0 || strncmp(l.args[0], "--socket=", 9) == 0) {
-                        socket = strchr(l.args[0], '=') + 1;
-                        l.args++;
-                        l.len--;
-                        continue;
-                }
-                if (!take_option(&l, "socket"))
-                        return ctl_misuse("unknown option ", l.args[0]);
-                if (l.len == 0)
-                        return ctl_misuse("-socket requires a PATH", "");
-                socket = l.args[0];
-                l.args++;
-                l.len--;
+        while (*args && **args == '-') {
+                int option = ctl_take_option(&args, options, &socket);
+
+                if (option <= 0)
+                        return option < 0 ? ctl_misuse("-socket requires a PATH", "")
+                                          : ctl_misuse("unknown option ", *args);
         }
         if (strlen(socket) > SOCKET_PATH_MAX)
                 return ctl_misuse("the socket path is longer than 107 bytes: ", socket);
-        return done(run(socket, &l));
+        return done(run(socket, args));
 }

@@ -98,6 +98,8 @@ static void wrong_options_are_named(void **state)
                        "ls");
         assert_refused("-kill-after takes a duration such as 30s, not soon", "-kill-after", "soon", "--", "ls");
         assert_refused("-env requires a value", "-env");
+        assert_refused("exec has no option -pris; put -- before the program", "-pris", "-env-all", "db", "--", "ls");
+        assert_refused("exec has no option -pristine=no; put -- before the program", "-pristine=no", "--", "ls");
 }
 
 /* --- variables --- */
