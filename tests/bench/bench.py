@@ -1,13 +1,14 @@
 """make bench: notesd beside what others would write, and leasekeeperd beside `bao agent`, on this machine, in one run.
 
-bench.py [app] [agent] [templates]     all if none is named
+bench.py [app] [agent] [templates] [delivery]     all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
 BENCH_ROUNDS=5 BENCH_SECONDS=3 BENCH_ONLY=go,axum    what they say
 VAULT=vault|PATH           runs Vault, with `vault agent` as the reference
 DB=mysql|PATH              runs MySQL; without the app part, whose peers use MariaDB's INSERT ... RETURNING
 
 Prints the tables and writes them to build/bench: app.md, app.json, app.svg, agent.md, agent.json,
-templates.md, templates.json. At the end it names each goal that got worse by more than a tenth since the last release
+and PART.md and PART.json for the other parts.
+At the end it names each goal that got worse by more than a tenth since the last release
 (tests/bench/release.json; release.json of this run takes its place at a release). Timings are ratios within one run on a
 machine that others may use as well; nothing here fails because of one.
 """
@@ -26,6 +27,7 @@ from servers import TOP, Failed  # noqa: E402  (its folder is known only now)
 from programs import is_mysql, is_vault  # noqa: E402
 import agent_bench  # noqa: E402
 import app_bench  # noqa: E402
+import delivery_bench  # noqa: E402
 import peers  # noqa: E402
 import report  # noqa: E402
 import template_bench  # noqa: E402
@@ -100,7 +102,11 @@ def templates(a_plan):
     return agent(a_plan, "templates", template_bench)
 
 
-PARTS = {"app": app, "agent": agent, "templates": templates}
+def delivery(a_plan):
+    return agent(a_plan, "delivery", delivery_bench)
+
+
+PARTS = {"app": app, "agent": agent, "templates": templates, "delivery": delivery}
 
 
 def main():
