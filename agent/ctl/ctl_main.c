@@ -129,10 +129,8 @@ static int run(const char *socket, char *const *args)
 /* --help and --version win wherever they are, except after --, where they belong to the program of exec. */
 static bool print_help_or_version(char *const *args)
 {
-        static const struct option options[] = {{"help", no_argument, NULL, 'h'},
-                                                {"h", no_argument, NULL, 'h'},
-                                                {"version", no_argument, NULL, 'v'},
-                                                {0}};
+        static const struct option options[] = {
+                {"help", no_argument, NULL, 'h'}, {.name = "h", .val = 'h'}, {"version", no_argument, NULL, 'v'}, {0}};
 
         for (; *args && strcmp(*args, "--") != 0; args++) {
                 int option = ctl_take_option(&args, options, NULL);
