@@ -56,13 +56,23 @@ _leasekeeperd() {
                 prev=${COMP_WORDS[COMP_CWORD - 2]}
         fi
         case $prev in
-        -config | --config) _leasekeeper_files "$cur" && return ;;
+        -config | --config | *-log-file | *-ca-cert | *-ca-path | *-client-cert | *-client-key)
+                _leasekeeper_files "$cur" && return
+                ;;
+        *-address | *-namespace | *-tls-server-name | *-log-rotate-*) return ;;
         -log-level | --log-level) words='error warn info debug' ;;
         -log-format | --log-format) words='standard json' ;;
         *)
-                words='-config -check -check=syntax -log-level -log-format -exit-after-auth --help --version'
-                [ "${COMP_WORDS[1]}" != policy ] || words='-config'
-                [ "$COMP_CWORD" -ne 1 ] || words="policy $words"
+                words='-config -check -check=syntax -exit-after-auth -log-level -log-format -log-file -log-rotate-bytes
+                       -log-rotate-duration -log-rotate-max-files -address -namespace -ca-cert -ca-path -client-cert -client-key
+                       -tls-server-name -tls-skip-verify --help --version'
+                case ${COMP_WORDS[*]:1:COMP_CWORD-1} in
+                '') words="agent policy token $words" ;;
+                agent) words="policy $words" ;;
+                policy* | 'agent policy'*) words='-config' ;;
+                token) words='revoke' ;;
+                token*) words='-self' ;;
+                esac
                 ;;
         esac
         mapfile -t COMPREPLY < <(compgen -W "$words" -- "$cur")

@@ -44,8 +44,10 @@ def test_each_command_and_its_options():
 
 
 def test_the_options_of_the_daemon():
-    options = set(re.findall(r"^  (-[a-z-]+(?:=[a-z]+)?) ", help_of("leasekeeperd"), re.M))
-    assert complete("leasekeeperd", "") == options | {"policy", "--help", "--version"}
+    options = set(re.findall(r"(?:^  |, )(-[a-z-]+(?:=[a-z]+)?)\b", help_of("leasekeeperd"), re.M))
+    assert complete("leasekeeperd", "") == options | {"agent", "policy", "token", "--help", "--version"}
+    assert complete("leasekeeperd", "agent", "") == options | {"policy", "--help", "--version"}
+    assert complete("leasekeeperd", "token", "revoke", "") == {"-self"}
     assert complete("leasekeeperd", "policy", "") == {"-config"}
     assert complete("leasekeeperd", "-log-level", "d") == {"debug"}
     assert complete("leasekeeperd", "-log-format", "=", "j") == {"json"}

@@ -12,7 +12,8 @@ PROGRAMS = {
 }
 INHERITED = {"APP_PORT": "1", "LISTEN_PORT": "2", "LISTEN_ADDR": "3", "WATCHDOG_URL": "4", "LISTEN_FDS_EXTRA": "5"}
 # These describe the agent's own process. The PIDs name another process, so the agent itself ignores them.
-WITHHELD = {"LISTEN_PID": "1", "LISTEN_FDS": "1", "LISTEN_FDNAMES": "x", "WATCHDOG_PID": "1", "WATCHDOG_USEC": "60000000", "MAINPID": "1"}
+WITHHELD = {"LISTEN_PID": "1", "LISTEN_FDS": "1", "LISTEN_FDNAMES": "x", "WATCHDOG_PID": "1",
+            "WATCHDOG_USEC": "60000000", "MAINPID": "1"}
 
 
 @pytest.fixture(params=PROGRAMS)
