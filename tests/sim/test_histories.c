@@ -22,7 +22,6 @@
 
 #include <cmocka.h>
 
-#include "agent/rules/life.h"
 #include "common/backoff.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -113,7 +112,6 @@ static struct {
         struct {
                 unsigned blocks; /* One bit for each secret block that may have issued it. */
                 bool is_removed; /* Its block was removed, so it is revoked even if it is in use (rule 14). */
-                bool is_surplus; /* More leases were in use than the agent tracks (rule 3). */
         } lease[array_len(world.lease)];
         unsigned leases;
         char steps[1 << 15], fault[256];
@@ -303,32 +301,13 @@ static unsigned live_at(unsigned path)
         return n;
 }
 
-/* The agent drops a held lease only if all of the replaced leases that it tracks are held. */
-static void mark_surplus(unsigned path)
-{
-        struct users users;
-        unsigned used = 0;
-
-        if (live_at(path) <= LIFE_REPLACED_MAX + 1)
-                return;
-        users_read(&users);
-        for (unsigned i = 0; i < world.leases; i++)
-                used += lives_at(i, path) && user_of(&users, i);
-        for (unsigned i = 0; i < world.leases && used >= LIFE_REPLACED_MAX; i++)
-                h.lease[i].is_surplus |= lives_at(i, path);
-}
-
 static void record_leases(void)
 {
-        if (h.leases == world.leases)
-                return;
         for (; h.leases < world.leases; h.leases++)
                 for (unsigned o = TEMPLATES; o < OUTPUTS; o++)
                         if (h.loaded.output[o].exists &&
                             strcmp(paths[h.loaded.output[o].path], world.lease[h.leases].path) == 0)
                                 h.lease[h.leases].blocks |= 1U << o;
-        for (unsigned p = 0; p < array_len(paths); p++)
-                mark_surplus(p);
 }
 
 static void require_unused(unsigned lease, const char *event)
@@ -336,7 +315,7 @@ static void require_unused(unsigned lease, const char *event)
         struct users users;
 
         users_read(&users);
-        if (!h.lease[lease].is_removed && !h.lease[lease].is_surplus && user_of(&users, lease))
+        if (!h.lease[lease].is_removed && user_of(&users, lease))
                 fault("u%u %s while %s uses it", lease + 1, event, users.name);
 }
 
