@@ -1,0 +1,138 @@
+"""The Python library's examples, under gunicorn and uvicorn."""
+
+import concurrent.futures
+import contextlib
+import http.client
+import os
+import signal
+import ssl
+import subprocess
+import threading
+
+import pytest
+
+from python_support import LIBRARY, PINNED, certificate_block, environment, status
+import daemons
+import servers
+from servers import wait_until
+
+FORM = {"Content-Type": "application/x-www-form-urlencoded"}
+
+
+@contextlib.contextmanager
+def serving(pool, arguments, env, request):
+    command = ["setpriv", "--pdeathsig", "TERM", PINNED, *arguments]
+    process = servers.Process("the example", command, str(pool.agent.dir / "example.log"), {**env, "HOME": str(pool.agent.dir)})
+
+    def responds():
+        with contextlib.suppress(ConnectionError):
+            return request("GET")
+
+    try:
+        process.wait_for("the example to respond", responds, 60)
+        yield process
+    finally:
+        process.stop()
+    assert "Traceback" not in process.log_text(), process.log_text()
+
+
+@contextlib.contextmanager
+def repeating(action):
+    """Call action in three threads while the block runs, and raise what it raised."""
+    def repeat():
+        while not done.wait(0.01):
+            action()
+
+    done = threading.Event()
+    with concurrent.futures.ThreadPoolExecutor() as executor:
+        futures = [executor.submit(repeat) for _ in range(3)]
+        try:
+            yield
+        finally:
+            done.set()
+    for future in futures:
+        future.result()
+
+
+def test_examples_have_at_most_60_lines():
+    assert [len(path.read_text().splitlines()) <= 60 for path in (LIBRARY / "examples").glob("*.py")] == [True, True]
+
+
+@pytest.mark.parametrize("flags", [[], ["--preload"]], ids=["plain", "preload"])
+def test_flask_workers_are_consumers_of_their_own_and_reuse_their_ids(mysql_pool, flags):
+    def request(method, body=None):
+        return daemons.ask(http.client.HTTPConnection("127.0.0.1", port, timeout=30), method, "/", body, FORM)
+
+    def post():
+        assert request("POST", "text=%3Cb%3E").status == 303
+
+    def rotate_with_stopped_workers():
+        """Return the consumers that keep the old user, which are those of the stopped workers."""
+        def held_by_two():
+            names = status(pool)["held_by"]
+            return len(names) == 2 and set(names)
+
+        wait_until("each worker to open a connection", lambda: len(pool.sql(sessions)) == 2)
+        (old,) = pool.users()
+        stopped = workers()
+        try:
+            for worker in stopped:
+                os.kill(worker, signal.SIGSTOP)
+            pool.request_rotation()
+            names = wait_until("two consumers to keep the old user", held_by_two)
+        finally:
+            for worker in stopped:
+                os.kill(worker, signal.SIGCONT)
+        wait_until("the old user to be dropped", lambda: old not in pool.users())
+        return names
+
+    def workers():
+        return set(map(int, subprocess.run(["pgrep", "-P", str(server.pid)], capture_output=True, check=False).stdout.split()))
+
+    pool, port = mysql_pool.start_agent(), servers.free_port()
+    pool.sql(daemons.schema())
+    sessions = f"SELECT ID FROM information_schema.PROCESSLIST WHERE USER LIKE 'v\\_{pool.database}\\_%'"
+    arguments = ["-m", "gunicorn", f"--bind=127.0.0.1:{port}", "--workers=2", "--no-control-socket", *flags, "flask_notes:app"]
+    with serving(pool, arguments, environment(pool, "pymysql"), request) as server, repeating(post):
+        consumers = rotate_with_stopped_workers()
+        old = workers()
+        for worker in old:
+            os.kill(worker, signal.SIGTERM)  # The worker finishes its request, and the master starts another.
+        wait_until("new workers", lambda: len(workers() - old) == 2)
+        assert rotate_with_stopped_workers() == consumers
+        (user,) = pool.users()
+        page = request("GET").text
+        assert "<li>&lt;b&gt;</li>" in page and user in page
+        assert request("POST", "text=").status == 400
+
+
+def test_fastapi_rotates_its_database_user_and_certificate(pg_pool):
+    def connect():
+        return http.client.HTTPSConnection("127.0.0.1", port, timeout=30, context=context)
+
+    def request(method, body=None):
+        return daemons.ask(connect(), method, "/notes", body)
+
+    def post():
+        assert request("POST", {"text": "a note"}).status == 201
+
+    def certificate():
+        with contextlib.closing(connect()) as connection:
+            connection.connect()
+            return connection.sock.getpeercert()["serialNumber"]
+
+    pool, port = pg_pool, servers.free_port()
+    block, ca = certificate_block(pool)
+    context = ssl.create_default_context(cadata=ca)
+    pool.start_agent(more=block)
+    pool.sql(f"SET ROLE {pool.database}_owner; CREATE TABLE notes (id bigserial PRIMARY KEY, text text NOT NULL)")
+    with serving(pool, [str(LIBRARY / "examples/fastapi_notes.py")], {**environment(pool, "asyncpg"), "PORT": str(port)}, request):
+        with repeating(post):
+            for _ in range(2):
+                old = certificate()
+                pool.agent.ask("POST", "rotate/tls")
+                pool.rotate()
+                wait_until("a new certificate", lambda old=old: certificate() != old)
+        note = request("POST", {"text": "last"}).json()
+        assert request("GET").json()[0] == note
+        assert [request("POST", {"text": text}).status for text in ("", "a\0")] == [422, 422]
