@@ -26,6 +26,10 @@ IS_ASYNC = URL.get_dialect().is_async
 USER = "SELECT session_user" if URL.get_backend_name() == "postgresql" else "SELECT SUBSTRING_INDEX(USER(), '@', 1)"
 
 
+def unmanaged(url):
+    return create_async_engine(url).sync_engine if IS_ASYNC else sqlalchemy.create_engine(url)
+
+
 def managed(name="db", client=None, url=URL, **options):
     engine = (create_async_engine if IS_ASYNC else sqlalchemy.create_engine)(url, **options)
     leasekeeper.sqlalchemy.manage(engine, name, client=client)
