@@ -6,6 +6,7 @@
 #include "agent/config/config.h"
 #include "agent/store/rights.h"
 #include "agent/store/store_private.h"
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
@@ -43,10 +44,7 @@ static void index_insert(struct store_index *x, struct store_secret *s)
 {
         size_t at = index_place(x, s);
 
-        if (x->len == x->cap) {
-                x->cap = x->cap ? x->cap * 2 : 16;
-                x->items = mem_resize(x->items, x->cap, sizeof(struct store_secret *));
-        }
+        x->items = array_grow(x->items, x->len, &x->cap, sizeof(struct store_secret *));
         memmove(&x->items[at + 1], &x->items[at], (x->len - at) * sizeof(struct store_secret *));
         x->items[at] = s;
         x->len++;

@@ -7,6 +7,7 @@
 #include <sys/random.h>
 
 #include "app/http/csrf.h"
+#include "common/encoding.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -27,17 +28,6 @@ static void random_bytes(unsigned char *bytes, size_t len)
                 log_error("cannot get random bytes from the kernel; exiting");
                 exit(1);
         }
-}
-
-static void to_hex(const unsigned char *bytes, size_t len, char *ret_text)
-{
-        static const char digits[] = "0123456789abcdef";
-
-        for (size_t i = 0; i < len; i++) {
-                ret_text[2 * i] = digits[bytes[i] >> 4];
-                ret_text[2 * i + 1] = digits[bytes[i] & 15];
-        }
-        ret_text[2 * len] = '\0';
 }
 
 /* The key is of this process alone: forms of an earlier one have to be sent again, and say so. */
@@ -61,7 +51,7 @@ void csrf_random_id(char ret_id[CSRF_ID_LEN + 1])
         unsigned char bytes[CSRF_ID_LEN / 2];
 
         random_bytes(bytes, sizeof(bytes));
-        to_hex(bytes, sizeof(bytes), ret_id);
+        hex_write(bytes, sizeof(bytes), ret_id);
 }
 
 static bool is_id(const char *text, size_t len)
@@ -107,7 +97,7 @@ void csrf_token(const struct csrf *c, const char *id, char ret_token[CSRF_TOKEN_
                 log_error("OpenSSL has no HMAC-SHA256; exiting");
                 exit(1);
         }
-        to_hex(mac, mac_len, ret_token);
+        hex_write(mac, mac_len, ret_token);
 }
 
 bool csrf_check(const struct csrf *c, const char *id, const char *token, size_t len)

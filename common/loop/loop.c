@@ -16,6 +16,7 @@
 #include <event2/event.h>
 #include <event2/event_struct.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/sys/harden.h"
 #include "common/log.h"
@@ -145,10 +146,7 @@ static void heap_remove(struct loop *l, struct loop_timer *t)
 
 static void heap_insert(struct loop *l, struct loop_timer *t)
 {
-        if (l->heap_len == l->heap_cap) {
-                l->heap_cap = l->heap_cap ? l->heap_cap * 2 : 64;
-                l->heap = mem_resize(l->heap, l->heap_cap, sizeof(struct loop_timer *));
-        }
+        l->heap = array_grow(l->heap, l->heap_len, &l->heap_cap, sizeof(struct loop_timer *));
         heap_put(l, l->heap_len++, t);
         heap_up(l, t->pos);
 }

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "common/array.h"
 #include "common/mem.h"
 
 void calls_push(struct calls *q, loop_fn fn, void *arg)
@@ -12,10 +13,7 @@ void calls_push(struct calls *q, loop_fn fn, void *arg)
                 q->len -= q->head;
                 q->head = 0;
         }
-        if (q->len == q->cap) {
-                q->cap = q->cap ? q->cap * 2 : 16;
-                q->items = mem_resize(q->items, q->cap, sizeof(*q->items));
-        }
+        q->items = array_grow(q->items, q->len, &q->cap, sizeof(*q->items));
         q->items[q->len++] = (struct call){fn, arg};
 }
 
