@@ -18,7 +18,7 @@ pytest_plugins = ["faults"]
 LOG_DIR = os.path.join(TOP, "build", "test-logs")
 STANDS = ("stand", "own_stand", "short")  # fixtures
 LONGEST = ("test_http_tools", "test_rotation", "scenes", "test_fault_vault", "test_http_fuzz", "test_http_page",
-           "test_engine_outage", "test_policy")  # begin first
+           "test_engine_outage", "test_policy", "test_python_sqlalchemy")  # begin first
 
 # Files whose tests, except the slow ones, get the marker vault or mysql.
 MARKED_FILES = {

@@ -54,5 +54,5 @@ def pool(request, scratch, bao):
 def java(pool):
     java = Jvm(pool.agent.dir / "java.log", pool.socket)
     yield java
-    java.stop()
+    java.close()
     print(java.log()[-6000:])

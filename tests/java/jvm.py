@@ -49,6 +49,6 @@ class Jvm:
     def log(self):
         return self.log_path.read_text()
 
-    def stop(self):
+    def close(self):
         self.process.kill()
         self.process.communicate()

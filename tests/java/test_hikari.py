@@ -1,9 +1,12 @@
 """The Java library with HikariCP, on real databases."""
 
+import re
+import textwrap
 import time
 
 import pytest
 from jvm import JavaError, jdbc_url
+from plain_agent import TOP
 from servers import wait_until
 import provision
 
@@ -204,7 +207,10 @@ def test_mistakes_have_clear_errors(pool, java):
         java("manage-again")
 
 
-def test_spring_boot_bean_rotates(pool, java):
+def test_documented_spring_boot_bean_rotates(pool, java):
+    page = (TOP / "docs/CLIENTS.md").read_text()
+    bean = re.search(r"^@Bean\n.*?^}\n", page, re.M | re.S)[0]
+    assert textwrap.indent(bean, "    ") in (TOP / "tests/java/src/Application.java").read_text()
     java("spring", f"--spring.datasource.url={jdbc_url(pool)}", "--spring.datasource.hikari.maximum-pool-size=4")
     assert java("describe").endswith("size=4")
     java.start_load(pool.insert)
