@@ -291,6 +291,8 @@ static CURLcode set_model(struct http_client_model *m, const struct http_client_
                 {CURLOPT_HTTP_VERSION, CURL_HTTP_VERSION_1_1},
                 {CURLOPT_SUPPRESS_CONNECT_HEADERS, 1},
                 {CURLOPT_CONNECTTIMEOUT_MS, HTTP_CONNECT_TIMEOUT_MSEC},
+                /* With the probe's back-off, a server that has moved is then found within a minute. */
+                {CURLOPT_DNS_CACHE_TIMEOUT, 30},
                 {CURLOPT_TCP_KEEPALIVE, 1},
                 {CURLOPT_TCP_KEEPIDLE, 30},
                 {CURLOPT_TCP_KEEPINTVL, 10},
