@@ -151,6 +151,8 @@ static void start(struct child *c, struct secret *variables)
         command.has_owner = cfg->uid != (uid_t)-1;
         command.uid = cfg->uid;
         command.gid = cfg->gid;
+        command.stdout_path = cfg->stdout_path;
+        command.stderr_path = cfg->stderr_path;
         use_current(c);
         mem_free(c->program);
         c->program = mem_strdup(command.shell ? "sh" : cfg->command[0]);
@@ -256,12 +258,18 @@ static bool is_same_command(char *const *a, char *const *b)
         return (!a || !*a) && (!b || !*b);
 }
 
+static bool is_same_path(const char *a, const char *b)
+{
+        return a && b ? strcmp(a, b) == 0 : a == b;
+}
+
 void child_configured(struct child *c, const struct child_config *before)
 {
         const struct child_config *now = &c->all->config->child;
 
         c->is_outdated = c->is_outdated || !is_same_command(before->command, now->command) || before->uid != now->uid ||
-                         before->gid != now->gid;
+                         before->gid != now->gid || !is_same_path(before->stdout_path, now->stdout_path) ||
+                         !is_same_path(before->stderr_path, now->stderr_path);
 }
 
 bool child_is_current(const struct child *c)

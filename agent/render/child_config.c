@@ -63,6 +63,8 @@ static const struct config_key keys[] = {
         {"command", CONFIG_KEY_BUILT, child_config_read_command, AT(command), NULL},
         {"restart_on_secret_changes", CONFIG_KEY_BUILT, read_restarts, AT(restarts), NULL},
         {"restart_stop_signal", CONFIG_KEY_BUILT, read_signal, AT(stop_signo), NULL},
+        {"child_process_stdout", CONFIG_KEY_BUILT, config_read_string, AT(stdout_path), NULL},
+        {"child_process_stderr", CONFIG_KEY_BUILT, config_read_string, AT(stderr_path), NULL},
         {"kill_after", CONFIG_KEY_BUILT, config_read_duration, AT(kill_usec), NULL},
         {"user", CONFIG_KEY_BUILT, config_read_user, AT(uid), NULL},
         {"group", CONFIG_KEY_BUILT, config_read_group, AT(gid), NULL},

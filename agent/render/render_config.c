@@ -314,6 +314,8 @@ static void free_all(void *renders)
                 free_one(&all->items[i]);
         mem_free(all->items);
         child_config_free_list(all->child.command);
+        mem_free(all->child.stdout_path);
+        mem_free(all->child.stderr_path);
         mem_free(all->child.where);
 }
 

@@ -45,7 +45,7 @@ struct child_config { /* exec */
         uint64_t kill_usec;     /* kill_after: so long after that one */
         uid_t uid;              /* (uid_t)-1: the agent's own */
         gid_t gid;              /* (gid_t)-1: that user's */
-        char *stdout_path, *stderr_path; /* child_process_stdout and _stderr, absolute; NULL: the agent's own */
+        char *stdout_path, *stderr_path; /* child_process_stdout and _stderr; NULL: the agent's own */
         char *where;            /* "FILE:LINE" */
 };
 
@@ -55,7 +55,6 @@ struct renders_config {
         uint64_t refresh_usec;       /* static_secret_render_interval */
         uint64_t cpu_limit_usec;     /* of one execution; 0: default */
         float renew_at;              /* for templates that set none; 0: default */
-        float lease_threshold;       /* lease_renewal_threshold; 0: not set */
         bool exit_on_failure;        /* exit_on_retry_failure */
         struct child_config child;
 };

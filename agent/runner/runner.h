@@ -31,6 +31,7 @@ struct runner_command {
         const char *const *env;    /* "NAME=value", NULL at the end; wiped after use. NULL: RUNNER_PATH alone */
         uint64_t timeout_usec;     /* 0: none, for a program that stays */
         bool shares_output;        /* it writes where the agent does; else its output comes with its end */
+        const char *stdout_path, *stderr_path; /* opened for appending, as its own user; NULL: see shares_output */
         bool shares_folder;        /* it begins where the agent did; else in / */
         bool has_owner;            /* it runs as uid and gid, with that user's groups; else as the agent does */
         uid_t uid;

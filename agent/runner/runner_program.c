@@ -58,6 +58,13 @@ static int set_descriptors(int output_fd)
         return 0;
 }
 
+static int redirect(const char *path, int target_fd)
+{
+        int fd = path ? open(path, O_WRONLY | O_CREAT | O_APPEND | O_NOCTTY | O_CLOEXEC, 0644) : target_fd;
+
+        return fd < 0 ? fd : dup2(fd, target_fd);
+}
+
 static int execute(const struct runner_command *c)
 {
         static const char *const usual[] = {RUNNER_PATH, NULL};
@@ -89,6 +96,11 @@ static int become(const struct runner_command *c, pid_t helper, int output_fd)
         if (prctl(PR_SET_PDEATHSIG, SIGKILL) < 0 || getppid() != helper)
                 return 126;
         reset_signals();
+        /* After the change of user, so that a link in that user's directory cannot make root write elsewhere. */
+        if (redirect(c->stdout_path, STDOUT_FILENO) < 0)
+                return fail(c->stdout_path, 126);
+        if (redirect(c->stderr_path, STDERR_FILENO) < 0)
+                return fail(c->stderr_path, 126);
         if (c->pid_file)
                 return program_signal(c->pid_file, c->signo);
         if (c->unit)

@@ -129,7 +129,7 @@ int wire_put_command(struct secret *frame, const struct runner_command *c)
 {
         const uint64_t numbers[] = {
                 (uint64_t)c->signo, c->timeout_usec, c->shares_output, c->shares_folder, c->has_owner, c->uid, c->gid};
-        const char *const texts[] = {c->shell, c->pid_file, c->unit, c->action};
+        const char *const texts[] = {c->shell, c->pid_file, c->unit, c->action, c->stdout_path, c->stderr_path};
         int err = 0;
 
         for (size_t i = 0; i < array_len(numbers) && !err; i++)
@@ -155,6 +155,8 @@ void wire_command(struct wire_text *t, struct runner_command *ret_command)
         c->pid_file = read_text(t);
         c->unit = read_text(t);
         c->action = read_text(t);
+        c->stdout_path = read_text(t);
+        c->stderr_path = read_text(t);
         c->argv = read_list(t);
         c->env = read_list(t);
 }

@@ -82,6 +82,17 @@ def test_variable_overrides_the_login_namespace(agent, vault):
     assert namespaces(vault, "auth/*") == {"variable"} and "overrides the auth method's namespace" in agent.log()
 
 
+def test_exec_output_is_appended_to_its_files(agent):
+    (agent.dir / "stdout").write_text("old\n")
+    agent.configure('env_template "A" { contents = "value" }\n'
+                    'exec { command = ["sh", "-c", "echo out-$A; echo err-$A >&2"]\n'
+                    ' child_process_stdout = "@/stdout" child_process_stderr = "@/stderr" }')
+    assert agent.run() == 0 and "-value" not in agent.log()
+    assert (agent.read("stdout"), agent.read("stderr")) == ("old\nout-value\n", "err-value\n")
+    assert agent.edit("/stderr", "/none/stderr").run() == 126
+    assert "/none/stderr: No such file or directory" in agent.log() and agent.read("stdout").count("out-") == 1
+
+
 # --- the log ---
 
 
