@@ -1,6 +1,6 @@
 """make bench: notesd beside what others would write, and leasekeeperd beside `bao agent`, on this machine, in one run.
 
-bench.py [app] [agent] [templates] [delivery]     all if none is named
+bench.py [app] [agent] [templates] [delivery] [python]     all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
 BENCH_ROUNDS=5 BENCH_SECONDS=3 BENCH_ONLY=go,axum    what they say
 VAULT=vault|PATH           runs Vault, with `vault agent` as the reference
@@ -14,6 +14,7 @@ machine that others may use as well; nothing here fails because of one.
 """
 
 import dataclasses
+import functools
 import os
 import platform
 import re
@@ -29,6 +30,7 @@ import agent_bench  # noqa: E402
 import app_bench  # noqa: E402
 import delivery_bench  # noqa: E402
 import peers  # noqa: E402
+import python_bench  # noqa: E402
 import report  # noqa: E402
 import template_bench  # noqa: E402
 
@@ -90,7 +92,7 @@ def app(a_plan):
     return text, compare(a_plan, made.targets())
 
 
-def agent(a_plan, name="agent", module=agent_bench):
+def measure_part(name, module, a_plan):
     done = module.bench(a_plan, FOLDER)
     text = f"{machine()}. {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}.\n\n{done.text()}"
     report.write(FOLDER, f"{name}.md", text)
@@ -98,15 +100,8 @@ def agent(a_plan, name="agent", module=agent_bench):
     return text, compare(a_plan, done.targets())
 
 
-def templates(a_plan):
-    return agent(a_plan, "templates", template_bench)
-
-
-def delivery(a_plan):
-    return agent(a_plan, "delivery", delivery_bench)
-
-
-PARTS = {"app": app, "agent": agent, "templates": templates, "delivery": delivery}
+MODULES = {"agent": agent_bench, "templates": template_bench, "delivery": delivery_bench, "python": python_bench}
+PARTS = {"app": app, **{name: functools.partial(measure_part, name, module) for name, module in MODULES.items()}}
 
 
 def main():
