@@ -4,8 +4,10 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -29,6 +31,7 @@
 #define ON_FAILURE(name) "on_failure { exec = [\"" name "\"] }\n"
 
 static char file_at_run[32]; /* The content of "out" when a program last started; see record_file(). */
+static bool copies_state_at_write;
 
 static int setup(void **state)
 {
@@ -115,7 +118,7 @@ static void delete_file(const char *name)
 
 /* --- holds --- */
 
-static void failing_failure_hook_holds_no_lease(void **state)
+static void rule_3_failing_failure_hook_holds_no_lease(void **state)
 {
         programs['p'].exit_code = 1;
         configure(TEMPLATE("out", USER, ON_CHANGE("a") ON_FAILURE("p")));
@@ -145,7 +148,7 @@ static void set_directory_usable(bool usable)
         }
 }
 
-static void file_block_that_cannot_be_rewritten_holds_its_lease(void **state)
+static void rule_3_file_block_that_cannot_be_rewritten_holds_its_lease(void **state)
 {
         cleanup_free char *directory = mem_printf("%s/dir", world.dir);
 
@@ -163,7 +166,7 @@ static void file_block_that_cannot_be_rewritten_holds_its_lease(void **state)
         (void)state;
 }
 
-static void secret_hook_that_never_succeeded_holds_the_first_lease(void **state)
+static void rule_3_secret_hook_that_never_succeeded_holds_the_first_lease(void **state)
 {
         programs['a'].exit_code = 1;
         configure(SECRET(FILE_BLOCK("out") ON_CHANGE("a")));
@@ -176,7 +179,7 @@ static void secret_hook_that_never_succeeded_holds_the_first_lease(void **state)
         (void)state;
 }
 
-static void running_secret_hook_holds_the_lease_that_it_started_with(void **state)
+static void rule_3_running_secret_hook_holds_the_lease_that_it_started_with(void **state)
 {
         configure(SECRET(FILE_BLOCK("out") ON_CHANGE("a")));
         programs['a'].takes_s = 25;
@@ -188,7 +191,7 @@ static void running_secret_hook_holds_the_lease_that_it_started_with(void **stat
         (void)state;
 }
 
-static void held_lease_is_not_evicted_by_leases_that_cannot_be_revoked(void **state)
+static void rule_3_held_lease_is_not_evicted_by_leases_that_cannot_be_revoked(void **state)
 {
         world_at("sys/leases/revoke")->status = 403;
         configure(SECRET(FILE_BLOCK("out") ON_CHANGE("a")));
@@ -216,27 +219,87 @@ static void replace_failing_action(const char *before, const char *after, bool w
         assert_only_the_last_lease_remains();
 }
 
-static void hook_takes_over_from_a_failing_command(void **state)
+static void rule_3_hook_takes_over_from_a_failing_command(void **state)
 {
         replace_failing_action(TEMPLATE("out", USER, COMMAND("a")), TEMPLATE("out", USER, ON_CHANGE("b")), false);
         (void)state;
 }
 
-static void command_takes_over_from_a_failing_hook(void **state)
+static void rule_3_command_takes_over_from_a_failing_hook(void **state)
 {
         replace_failing_action(TEMPLATE("out", USER, ON_CHANGE("a")), TEMPLATE("out", USER, COMMAND("b")), false);
         (void)state;
 }
 
-static void hook_takes_over_from_a_failing_command_across_a_restart(void **state)
+static void rule_3_hook_takes_over_from_a_failing_command_across_a_restart(void **state)
 {
         replace_failing_action(TEMPLATE("out", USER, COMMAND("a")), TEMPLATE("out", USER, ON_CHANGE("b")), true);
         (void)state;
 }
 
+static void rule_3_lease_is_held_until_its_last_holder_releases_it(void **state)
+{
+        configure(TEMPLATE("one", USER, COMMAND("a")) TEMPLATE("two", USER, COMMAND("b")));
+        programs['b'].exit_code = 1;
+        rotate(DB);
+        assert_first_lease_is_held();
+        programs['b'].exit_code = 0;
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
+/* The interrupted run may have reached the program. */
+static void rule_3_lease_of_a_run_that_a_crash_interrupts_is_held(void **state)
+{
+        configure(SECRET(FILE_BLOCK("out") ON_CHANGE("a")));
+        programs['a'].takes_s = 25;
+        rotate("db");
+        rotate("db");
+        programs['a'] = (struct program){.exit_code = 1};
+        restart();
+        assert_first_lease_is_held();
+        assert_true(world_lease_lives(&world.lease[1]));
+        programs['a'].exit_code = 0;
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
+static void copy_directory(const char *from, const char *to)
+{
+        cleanup_free char *command = mem_printf("cd %s && rm -rf %s && cp -a %s %s", world.dir, to, from, to);
+
+        assert_int_equal(system(command), 0); /* NOLINT(cert-env33-c): all names are the test's own */
+}
+
+/* Keeps the state directory as a crash would leave it just after "out" is replaced. */
+int renameat(int old_fd, const char *old_name, int new_fd, const char *new_name)
+{
+        if (strcmp(new_name, "out") == 0 && copies_state_at_write)
+                copy_directory("state", "crashed");
+        return (int)syscall(SYS_renameat2, old_fd, old_name, new_fd, new_name, 0);
+}
+
+static void rule_3_command_is_pending_after_a_crash_just_after_the_write(void **state)
+{
+        configure(TEMPLATE("out", USER, COMMAND("a")));
+        programs['a'] = (struct program){.exit_code = 1};
+        copies_state_at_write = true;
+        rotate(DB);
+        copies_state_at_write = false;
+        world_kill();
+        copy_directory("crashed", "state");
+        programs['a'].runs = 0;
+        world_start();
+        assert_first_lease_is_held();
+        assert_true(programs['a'].runs > 0);
+        programs['a'].exit_code = 0;
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
 /* --- when hooks run --- */
 
-static void secret_hook_waits_for_the_first_file_of_a_template(void **state)
+static void rule_3_secret_hook_waits_for_the_first_file_of_a_template(void **state)
 {
         programs['a'].on_begin = record_file;
         world_at("kv/a")->back_s = 8;
@@ -247,7 +310,7 @@ static void secret_hook_waits_for_the_first_file_of_a_template(void **state)
         (void)state;
 }
 
-static void template_hook_runs_after_the_command_has_succeeded(void **state)
+static void rule_3_template_hook_runs_after_the_command_has_succeeded(void **state)
 {
         programs['a'].takes_s = 10;
         configure(TEMPLATE("out", USER, COMMAND("a") ON_CHANGE("b")));
@@ -366,28 +429,31 @@ static void file_is_restored_while_vault_is_unreachable(void **state)
         (void)state;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+#define world_test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
 {
         const struct CMUnitTest tests[] = {
-                TEST(failing_failure_hook_holds_no_lease),
-                TEST(file_block_that_cannot_be_rewritten_holds_its_lease),
-                TEST(secret_hook_that_never_succeeded_holds_the_first_lease),
-                TEST(running_secret_hook_holds_the_lease_that_it_started_with),
-                TEST(held_lease_is_not_evicted_by_leases_that_cannot_be_revoked),
-                TEST(hook_takes_over_from_a_failing_command),
-                TEST(command_takes_over_from_a_failing_hook),
-                TEST(hook_takes_over_from_a_failing_command_across_a_restart),
-                TEST(secret_hook_waits_for_the_first_file_of_a_template),
-                TEST(template_hook_runs_after_the_command_has_succeeded),
-                TEST(failure_hook_runs_when_a_template_starts_to_read_a_failing_secret),
-                TEST(failure_hook_runs_when_a_reload_adds_a_template_for_a_failing_secret),
-                TEST(file_of_a_leased_secret_is_restored),
-                TEST(file_of_a_static_secret_is_restored),
-                TEST(template_of_a_leased_secret_is_restored),
-                TEST(template_of_a_static_secret_is_restored),
-                TEST(file_is_restored_while_vault_is_unreachable),
+                world_test(rule_3_failing_failure_hook_holds_no_lease),
+                world_test(rule_3_file_block_that_cannot_be_rewritten_holds_its_lease),
+                world_test(rule_3_secret_hook_that_never_succeeded_holds_the_first_lease),
+                world_test(rule_3_running_secret_hook_holds_the_lease_that_it_started_with),
+                world_test(rule_3_held_lease_is_not_evicted_by_leases_that_cannot_be_revoked),
+                world_test(rule_3_hook_takes_over_from_a_failing_command),
+                world_test(rule_3_command_takes_over_from_a_failing_hook),
+                world_test(rule_3_hook_takes_over_from_a_failing_command_across_a_restart),
+                world_test(rule_3_lease_is_held_until_its_last_holder_releases_it),
+                world_test(rule_3_lease_of_a_run_that_a_crash_interrupts_is_held),
+                world_test(rule_3_command_is_pending_after_a_crash_just_after_the_write),
+                world_test(rule_3_secret_hook_waits_for_the_first_file_of_a_template),
+                world_test(rule_3_template_hook_runs_after_the_command_has_succeeded),
+                world_test(failure_hook_runs_when_a_template_starts_to_read_a_failing_secret),
+                world_test(failure_hook_runs_when_a_reload_adds_a_template_for_a_failing_secret),
+                world_test(file_of_a_leased_secret_is_restored),
+                world_test(file_of_a_static_secret_is_restored),
+                world_test(template_of_a_leased_secret_is_restored),
+                world_test(template_of_a_static_secret_is_restored),
+                world_test(file_is_restored_while_vault_is_unreachable),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
