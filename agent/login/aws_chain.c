@@ -191,10 +191,10 @@ static bool read_token(struct aws_chain *c, const char *path)
         return false;
 }
 
-/* Only STS is reached through a proxy. The metadata services are local, and their responses are not encrypted. */
 static bool open_client(struct aws_chain *c)
 {
         struct http_client_config config = {.address = c->endpoint.origin,
+                                            .proxy = c->endpoint.proxy,
                                             .timeout_usec = c->source == WEB_IDENTITY ? STS_TIMEOUT_USEC
                                                                                       : METADATA_TIMEOUT_USEC};
         cleanup_free char *error = NULL;

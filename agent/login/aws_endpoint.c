@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "agent/config/config_environment.h"
 #include "agent/login/aws_sign.h"
 #include "common/mem.h"
 #include "common/parse.h"
@@ -19,8 +20,9 @@
 
 void aws_endpoint_done(struct aws_endpoint *endpoint)
 {
-        endpoint->origin = mem_free(endpoint->origin);
-        endpoint->path = mem_free(endpoint->path);
+        mem_free(endpoint->origin);
+        mem_free(endpoint->path);
+        *endpoint = (struct aws_endpoint){0};
 }
 
 const char *aws_variable(const char *name)
@@ -64,12 +66,12 @@ static int split_url(const char *variable, const char *url, struct aws_endpoint 
                 *ret_error = mem_printf("%s is not a URL of the form http[s]://HOST[:PORT][/PATH]", variable);
                 return -EINVAL;
         }
-        ret->origin = mem_strndup(url, len);
-        ret->path = mem_printf("%s%s", url[len] == '/' ? "" : "/", url + len);
+        *ret = (struct aws_endpoint){.origin = mem_strndup(url, len),
+                                     .path = mem_printf("%s%s", url[len] == '/' ? "" : "/", url + len)};
         return 1;
 }
 
-int aws_endpoint_sts(const char *default_region, struct aws_endpoint *ret, char **ret_error)
+static int find_sts(const char *default_region, struct aws_endpoint *ret, char **ret_error)
 {
         const char *variable = aws_variable("AWS_ENDPOINT_URL_STS") ? "AWS_ENDPOINT_URL_STS" : "AWS_ENDPOINT_URL";
         const char *region = aws_environment_region(default_region);
@@ -84,6 +86,15 @@ int aws_endpoint_sts(const char *default_region, struct aws_endpoint *ret, char 
         host = aws_sts_host(region);
         *ret = (struct aws_endpoint){.origin = mem_printf("https://%s", host), .path = mem_strdup("/")};
         return 1;
+}
+
+int aws_endpoint_sts(const char *default_region, struct aws_endpoint *ret, char **ret_error)
+{
+        int r = find_sts(default_region, ret, ret_error);
+
+        if (r > 0)
+                ret->proxy = config_environment_proxy(ret->origin);
+        return r;
 }
 
 /* As in the AWS SDKs, the authorization token travels unencrypted only to this host or to the ECS or EKS agent. */

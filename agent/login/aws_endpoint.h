@@ -7,6 +7,7 @@
 struct aws_endpoint {
         char *origin; /* Scheme, host and port. */
         char *path;   /* It begins with a slash, and may have a query string. */
+        const char *proxy; /* Borrowed, or NULL. Only STS has one: the metadata services are local and unencrypted. */
 };
 
 void aws_endpoint_done(struct aws_endpoint *endpoint);

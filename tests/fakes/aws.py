@@ -12,6 +12,7 @@ import os
 import re
 import secrets
 import socket
+import ssl
 import struct
 import threading
 import time
@@ -88,7 +89,7 @@ def sts_error(status: int, code: str, message: str) -> Response:
 class FakeAws:
     """Serves all three on one port. `overrides` maps a path to a response, or to an event that holds the response back."""
 
-    def __init__(self) -> None:
+    def __init__(self, tls: ssl.SSLContext | None = None) -> None:
         require_isolation()
         self.keys: dict[str, Keys] = {}
         self.callers: list[Caller] = []
@@ -99,7 +100,9 @@ class FakeAws:
         self.container_token = "Bearer " + secrets.token_urlsafe(30)
         self.instance_token = secrets.token_urlsafe(30)
         self.server = ThreadingHTTPServer(("127.0.0.1", 0), self._handler())
-        self.url = f"http://127.0.0.1:{self.server.server_port}"
+        if tls:
+            self.server.socket = tls.wrap_socket(self.server.socket, server_side=True)
+        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server.server_port}"
         threading.Thread(target=self.server.serve_forever, args=(0.02,), daemon=True).start()
 
     def close(self) -> None:

@@ -7,6 +7,7 @@ import base64
 import contextlib
 import json
 import signal
+import ssl
 import threading
 
 import pytest
@@ -216,6 +217,18 @@ def test_container_token_file_takes_precedence(agent, aws):
     agent.provide("container").env.update(AWS_CONTAINER_AUTHORIZATION_TOKEN="outdated",
                                           AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=f"{agent.dir}/pod-token")
     assert agent.logs_in_as() == "container"
+
+
+def test_sts_certificate_is_verified(agent, aws, tmp_path):
+    authority = fake_vault.Authority(str(tmp_path))
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(*authority.make("sts"))
+    with contextlib.closing(fake_aws.FakeAws(tls)) as sts:
+        sts.keys, sts.web_token = aws.keys, aws.web_token
+        agent.provide("web").env.update(AWS_ENDPOINT_URL_STS=sts.url + "/sts", AWS_EC2_METADATA_DISABLED="true")
+        assert "certificate" in agent.failure().partition("web identity: ")[2] and sts.paths == []
+        agent.env["AWS_CA_BUNDLE"] = authority.ca_cert
+        assert agent.logs_in_as() == "web"
 
 
 def test_error_names_every_source(agent, aws):

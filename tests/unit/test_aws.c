@@ -180,6 +180,29 @@ static void environment_selects_the_endpoint(void **state)
         }
 }
 
+static void only_sts_uses_a_proxy(void **state)
+{
+        struct aws_endpoint endpoint;
+        char *error = NULL;
+
+        (void)state;
+        setenv("HTTP_PROXY", "http://127.0.0.1:1", 1);
+        setenv("HTTPS_PROXY", "http://127.0.0.1:2", 1);
+        setenv(RELATIVE, "/", 1);
+        unsetenv("NO_PROXY");
+        unsetenv("no_proxy");
+        assert_int_equal(sts(&endpoint, &error), 1);
+        assert_string_equal(endpoint.proxy, "http://127.0.0.1:2");
+        aws_endpoint_done(&endpoint);
+        assert_int_equal(aws_endpoint_container(&endpoint, &error), 1);
+        assert_null(endpoint.proxy);
+        aws_endpoint_done(&endpoint);
+        assert_int_equal(aws_endpoint_instance(&endpoint, &error), 1);
+        assert_null(endpoint.proxy);
+        aws_endpoint_done(&endpoint);
+        unsetenv(RELATIVE);
+}
+
 static int forget_aws_variables(void **state)
 {
         (void)state;
@@ -200,6 +223,7 @@ int main(void)
                 cmocka_unit_test(signatures_match_the_published_test_suite),
                 cmocka_unit_test(profile_is_read_or_its_problem_is_named),
                 cmocka_unit_test(environment_selects_the_endpoint),
+                cmocka_unit_test(only_sts_uses_a_proxy),
         };
 
         return cmocka_run_group_tests(tests, forget_aws_variables, NULL);
