@@ -171,6 +171,7 @@ static void complete(struct config_reader *r, struct config_vault *vault, const 
         struct auth_credentials found = {0};
         struct cert *own = a->settings;
         cleanup_free char *error = NULL;
+        int result = 0;
 
         if (!own->client_cert && !own->client_key) {
                 own->client_cert = mem_strdup(vault->client_cert);
@@ -193,7 +194,11 @@ static void complete(struct config_reader *r, struct config_vault *vault, const 
                 config_error_at(
                         r, r->auth_where,
                         "the cert method needs client_cert and client_key; add them to the method's config block");
-        else if (r->depth == CONFIG_FULL && read_pair(a, &found, &error) < 0)
+        else if (r->depth == CONFIG_FULL)
+                result = read_pair(a, &found, &error);
+        if (result == -ENOENT && r->compat)
+                config_warn_at(r, r->auth_where, "%s; the login waits for them", error);
+        else if (result < 0)
                 config_error_at(r, r->auth_where, "%s", error);
         auth_credentials_done(&found);
 }
