@@ -8,7 +8,7 @@
 #include "agent/client/vault_nodes.h"
 #include "agent/client/vault_queue.h"
 #include "agent/rules/instant.h"
-#include "agent/rules/life.h"
+#include "agent/rules/outage.h"
 #include "agent/rules/token.h"
 #include "common/backoff.h"
 #include "common/clock.h"
@@ -42,6 +42,11 @@ struct vault_link {
         enum vault_op probe_op;
         struct loop_timer *probe_timer;
         uint64_t probe_wait_usec;
+        uint64_t shut_usec, outage_usec;
+        uint64_t slowing_since_usec; /* The start of the outage, or the last recheck. */
+        uint64_t token_urgent_usec, secret_urgent_usec;
+        bool is_slow;    /* The wait for the next probe is longer than OUTAGE_PROBE_USEC. */
+        size_t rechecks; /* The number of nodes that a recheck has yet to probe. */
         void (*on_gate)(bool open, void *arg);
         void *on_gate_arg;
 
@@ -145,6 +150,8 @@ static void answer_queue(struct vault_link *link)
         struct vault_reply away = {.outcome = VAULT_UNREACHABLE, .error = link->error};
         unsigned left = 0;
 
+        if (link->rechecks > 0)
+                return;
         for (enum link_class k = 0; k < LINK_CLASSES; k++)
                 left += link->queue.waiting[k].len;
         for (enum link_class k = 0; k < LINK_CLASSES && !link->open; k++)
@@ -180,6 +187,8 @@ static void shut(struct vault_link *link, const char *error)
         mem_free(link->error);
         link->error = mem_strdup(error);
         link->probe_wait_usec = PROBE_FAST_USEC;
+        link->shut_usec = link->slowing_since_usec = clock_boottime_usec();
+        link->secret_urgent_usec = USEC_NEVER;
         log_warn("Vault at %s: %s; still serving valid secrets, and polling Vault's health until it recovers",
                  vault_nodes_address(link->nodes), error);
         probe_next(link, PROBE_FIRST_USEC);
@@ -197,8 +206,12 @@ static void open_gate(struct vault_link *link)
         link->error = mem_free(link->error);
         log_info("Vault at %s is available again", vault_nodes_address(link->nodes));
         loop_timer_cancel(link->probe_timer);
+        link->is_slow = false;
+        link->rechecks = 0;
+        link->outage_usec = clock_boottime_usec() - link->shut_usec;
         if (link->on_gate)
                 link->on_gate(true, link->on_gate_arg);
+        link->outage_usec = 0;
 }
 
 static void count(struct vault_link *link, enum vault_op op, long status, uint64_t took_usec)
@@ -216,14 +229,29 @@ static bool is_there(enum vault_outcome outcome)
                outcome == VAULT_NOT_FOUND || outcome == VAULT_REFUSED;
 }
 
+static uint64_t next_probe_wait(const struct vault_link *link)
+{
+        if (link->rechecks > 0)
+                return 0;
+        if (link->hurry || link->probe_wait_usec < OUTAGE_PROBE_USEC)
+                return PROBE_FAST_USEC;
+        return outage_probe_wait_usec((struct instant){.boot_usec = clock_boottime_usec(), .random = backoff_random()},
+                                      link->slowing_since_usec,
+                                      usec_min(link->token_urgent_usec, link->secret_urgent_usec));
+}
+
 static void still_away(struct vault_link *link, const char *error, uint64_t took_usec)
 {
-        uint64_t wait = link->hurry ? PROBE_FAST_USEC : link->probe_wait_usec;
+        uint64_t wait;
 
+        if (link->rechecks > 0 && --link->rechecks == 0)
+                loop_defer(link->loop, on_answer_queue, link);
+        wait = next_probe_wait(link);
+        link->is_slow = wait > OUTAGE_PROBE_USEC;
         mem_free(link->error);
         link->error = mem_strdup(error);
         probe_next(link, wait - usec_min(wait, took_usec)); /* one that hangs must not make the next one late */
-        link->probe_wait_usec = usec_min(2 * link->probe_wait_usec, LIFE_AWAY_USEC);
+        link->probe_wait_usec = OUTAGE_PROBE_USEC;
 }
 
 static void on_probe(const struct http_client_reply *http, void *arg)
@@ -602,6 +630,42 @@ void vault_link_hurry(struct vault_link *link, bool hurry)
                 loop_timer_at(link->probe_timer, usec_min(loop_timer_due(link->probe_timer),
                                                           usec_add(clock_boottime_usec(), PROBE_FAST_USEC)));
         link->hurry = hurry;
+}
+
+static void probe_by(struct vault_link *link, uint64_t boot_usec)
+{
+        if (link->is_slow && boot_usec < loop_timer_due(link->probe_timer) && !link->probe)
+                loop_timer_at(link->probe_timer, boot_usec);
+}
+
+void vault_link_token_urgent_at(struct vault_link *link, uint64_t boot_usec)
+{
+        if (boot_usec < link->token_urgent_usec)
+                probe_by(link, boot_usec);
+        link->token_urgent_usec = boot_usec;
+}
+
+void vault_link_secret_urgent_at(struct vault_link *link, uint64_t boot_usec)
+{
+        if (boot_usec >= link->secret_urgent_usec)
+                return;
+        probe_by(link, boot_usec);
+        link->secret_urgent_usec = boot_usec;
+}
+
+void vault_link_recheck(struct vault_link *link)
+{
+        if (!link->is_slow)
+                return;
+        probe_by(link, 0);
+        link->is_slow = false;
+        link->rechecks = vault_nodes_len(link->nodes);
+        link->slowing_since_usec = clock_boottime_usec();
+}
+
+uint64_t vault_link_outage_usec(const struct vault_link *link)
+{
+        return link->outage_usec;
 }
 
 const char *vault_link_error(const struct vault_link *link)

@@ -183,6 +183,8 @@ static void wait(struct keeper *k, const struct life_action *action, struct inst
         keeper_publish_end(k);
         save_wish(k);
         tell_wait(k, action, now);
+        if (k->life.away)
+                vault_link_secret_urgent_at(k->all->ctx.link, life_urgent_usec(&k->life, now));
         loop_timer_at(k->timer, keeper_is_unused(k) ? 0 : action->at_usec);
 }
 

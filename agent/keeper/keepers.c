@@ -133,6 +133,7 @@ void keepers_reconfigure(struct keepers *all, const struct config *config)
         json_decref(all->blocks);
         all->blocks = NULL;
         mounts_forget_hidden(&all->mounts);
+        vault_link_recheck(all->ctx.link);
         for (k = all->first; k; k = next) {
                 const struct config_secret *cfg = name_map_get(wanted, k->name);
 
@@ -169,7 +170,7 @@ static bool look_at_gate(struct keepers *all)
                 mounts_forget_hidden(&all->mounts);
         for (struct keeper *k = all->first; k; k = k->next) {
                 if (can_ask)
-                        life_on_vault_back(&k->life, now);
+                        life_on_vault_back(&k->life, now, k->unconfirmed ? 0 : vault_link_outage_usec(all->ctx.link));
                 else
                         life_on_vault_away(&k->life);
         }

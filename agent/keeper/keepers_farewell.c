@@ -52,6 +52,7 @@ int keepers_finish(struct keepers *all, void (*done)(void *arg), void *arg)
         int r;
 
         take_back_queued(all);
+        vault_link_recheck(all->ctx.link); /* The last revocations must not fail because the probe had slowed down. */
         stray_tokens_finish(&all->strays, on_stray_answer, all);
         r = awaits_answer(all);
         all->on_finished = r ? done : nobody;

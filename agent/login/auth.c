@@ -489,6 +489,7 @@ static void step(struct auth *a)
                 token_ended(a);
         if (r->token && !auth_record_is_superseded(r))
                 due = token_next(r->token, now, &at);
+        vault_link_token_urgent_at(a->link, token_urgent_usec(auth_token(a)));
         at = usec_min(at, settle_doubt(a, now.boot_usec));
         if (due == TOKEN_RENEW && !a->token_call && vault_link_is_open(a->link))
                 renew(a);
@@ -603,7 +604,7 @@ void auth_vault_back(struct auth *a)
                 backoff_reset(&a->backoff);
         }
         if (a->record.token)
-                token_vault_back(a->record.token, auth_now());
+                token_vault_back(a->record.token, auth_now(), vault_link_outage_usec(a->link));
         if (a->record.token && a->record.token->fingerprint[0] == '\0')
                 judge(a);
         step(a);

@@ -41,14 +41,4 @@ static inline uint64_t instant_wall_to_boot(struct instant now, uint64_t wall_us
         return usec_add(now.boot_usec, usec_sub(wall_usec, now.wall_usec));
 }
 
-#define OUTAGE_SPREAD_USEC USEC_PER_SEC /* a probe may be 4 s late: with it what waited goes on within 5 s */
-
-/* When what came due during an outage is asked for (rule 4): spread, or at once where less time is left until last_usec. */
-static inline uint64_t instant_after_outage(struct instant now, uint64_t last_usec)
-{
-        if (last_usec < usec_add(now.boot_usec, OUTAGE_SPREAD_USEC))
-                return now.boot_usec;
-        return now.boot_usec + (uint64_t)(now.random * OUTAGE_SPREAD_USEC);
-}
-
 #endif

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "agent/rules/outage.h"
 #include "agent/rules/token.h"
 #include "common/mem.h"
 
@@ -242,12 +243,19 @@ void lease_fix_end(struct lease *l, struct instant now)
         plan_replacement(l, now);
 }
 
-void lease_vault_back(struct lease *l, struct instant now)
+void lease_vault_back(struct lease *l, struct instant now, uint64_t outage_usec)
 {
+        uint64_t resume_usec = outage_resume_usec(now, lease_last_tenth_usec(l, now), outage_usec);
+
         if (l->movable && !l->doubtful && (l->failing || l->renew_usec <= now.boot_usec)) {
-                l->renew_usec = instant_after_outage(now, lease_last_tenth_usec(l, now));
+                l->renew_usec = resume_usec;
                 backoff_reset(&l->backoff);
         }
+        /* What cannot be renewed is replaced instead. lease_replace_usec() still leaves time for the grace period. */
+        if (outage_usec > 0 && !l->movable && l->renew_usec <= now.boot_usec)
+                l->renew_usec = resume_usec;
+        if (outage_usec > 0 && l->replace_wall_usec <= now.wall_usec)
+                l->replace_wall_usec = usec_add(now.wall_usec, resume_usec - now.boot_usec);
         if (l->verify_usec > 0 && l->verify_usec <= now.boot_usec && !l->doubtful && !l->rejected)
                 l->verify_usec = usec_add(now.boot_usec, fraction(l->verify_every_usec, now.random));
 }

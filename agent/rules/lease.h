@@ -68,7 +68,7 @@ void lease_renew_failed(struct lease *l, struct instant now, enum vault_outcome 
 void lease_looked_up(struct lease *l, struct instant now, uint64_t asked_usec, uint64_t ttl_usec); /* ttl_usec 0: gone */
 void lease_look_up_failed(struct lease *l, struct instant now, uint64_t retry_after_usec);         /* asked again with back-off */
 void lease_fix_end(struct lease *l, struct instant now);                                           /* it lives, and its end cannot be moved any more */
-void lease_vault_back(struct lease *l, struct instant now); /* what came due while Vault was away goes on, spread (rule 4) */
+void lease_vault_back(struct lease *l, struct instant now, uint64_t outage_usec); /* Reschedules what is overdue (outage.h). */
 void lease_replaced(struct lease *l, struct instant now, uint64_t grace_usec);                     /* another version is current: g begins (rule 3) */
 void lease_revoke_failed(struct lease *l, struct instant now, enum vault_outcome outcome, uint64_t retry_after_usec); /* rule 16 */
 

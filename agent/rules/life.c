@@ -1,6 +1,7 @@
 /* agent/rules/life.c: which request of one secret is due now (docs/LEASES.md). What answers change is in life_events.c. */
 #include "agent/rules/life.h"
 
+#include "agent/rules/outage.h"
 #include "agent/rules/token.h"
 #include "common/mem.h"
 
@@ -247,12 +248,26 @@ enum life_step life_next_step(const struct life *l, struct instant now)
         return life_next(l, then).step;
 }
 
+uint64_t life_urgent_usec(const struct life *l, struct instant now)
+{
+        uint64_t at = USEC_NEVER;
+
+        if (l->has_current ? l->wish != LIFE_WHY_NONE || l->current.rejected || l->current.doubtful : !l->leaving)
+                return 0;
+        if (l->has_current) /* A static role's password stops working at change_usec. */
+                at = usec_min(l->change_usec, outage_urgent_usec(lease_last_tenth_usec(&l->current, now)));
+        for (size_t i = 0; i < l->replaced_len; i++)
+                if (is_kept(l, &l->replaced[i]))
+                        at = usec_min(at, outage_urgent_usec(lease_last_tenth_usec(&l->replaced[i], now)));
+        return at;
+}
+
 uint64_t life_wish_wait_usec(const struct life *l, struct instant now)
 {
-        uint64_t at = usec_max(usec_add(now.boot_usec, l->away ? LIFE_AWAY_USEC : 0), l->mint_retry_usec);
+        uint64_t at = usec_max(usec_add(now.boot_usec, l->away ? OUTAGE_PROBE_USEC : 0), l->mint_retry_usec);
 
         if (!life_mints(l))
-                return l->away ? LIFE_AWAY_USEC : 0;
+                return l->away ? OUTAGE_PROBE_USEC : 0;
         at = usec_max(at, bucket_ready(l->bucket, now.boot_usec, l->has_current ? BUCKET_WISH : BUCKET_NEED));
         for (size_t i = 0; l->has_current && i < l->replaced_len; i++)
                 if (is_awaited(l, &l->replaced[i]))

@@ -13,7 +13,6 @@
 #include "agent/rules/kind.h"
 #include "agent/rules/lease.h"
 
-#define LIFE_AWAY_USEC    (2 * USEC_PER_SEC) /* so often it is asked at least whether Vault is there again (rule 4): what waits goes on within 5 s */
 #define LIFE_REPLACED_MAX 4 /* replaced versions that may wait for their end at once, not counting held ones */
 
 enum life_step {
@@ -108,6 +107,7 @@ bool life_mints(const struct life *l);                                    /* doe
 struct life_action life_next(const struct life *l, struct instant now);   /* what to do now; WAIT: when to ask again */
 enum life_step life_next_step(const struct life *l, struct instant now);  /* for status: what a waiting life will do */
 uint64_t life_wish_wait_usec(const struct life *l, struct instant now);   /* how long a wish made now has to wait; 0: it is done at once */
+uint64_t life_urgent_usec(const struct life *l, struct instant now);      /* From when it needs Vault urgently (outage.h). */
 const struct lease *life_find(const struct life *l, uint64_t number);     /* borrowed; NULL */
 
 /* --- the keeper does what life_next() said, and tells what came of it: each life_on_...() ends what was in flight --- */
@@ -163,7 +163,8 @@ void life_hold(struct life *l, struct instant now, uint64_t number, bool held);
 void life_on_reject(struct life *l, struct instant now, bool denied);        /* of the current version; denied: the server refused the login */
 
 void life_on_vault_away(struct life *l); /* nothing can be asked until life_on_vault_back() */
-void life_on_vault_back(struct life *l, struct instant now); /* what failed for want of Vault is tried now */
+/* Reschedules what is overdue. outage_usec is 0 if only a token was missing, as at the start. */
+void life_on_vault_back(struct life *l, struct instant now, uint64_t outage_usec);
 void life_on_token_gone(struct life *l, struct instant now, const struct token *t); /* and its leases with it (rule 6) */
 
 /* From the state; each steals lease's members. */

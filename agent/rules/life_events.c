@@ -491,7 +491,7 @@ void life_stale(struct life *l)
         l->current.failing = true;
 }
 
-void life_on_vault_back(struct life *l, struct instant now)
+void life_on_vault_back(struct life *l, struct instant now, uint64_t outage_usec)
 {
         l->away = false;
         if (l->mint_failing && l->mint_backoff.base_usec == USEC_PER_SEC) {
@@ -501,7 +501,7 @@ void life_on_vault_back(struct life *l, struct instant now)
         if (l->has_current && l->kind == KIND_STATIC && l->current.failing)
                 l->refresh_usec = usec_min(l->refresh_usec, now.boot_usec);
         if (l->has_current)
-                lease_vault_back(&l->current, now);
+                lease_vault_back(&l->current, now, outage_usec);
 }
 
 void life_on_token_gone(struct life *l, struct instant now, const struct token *t)

@@ -1,6 +1,7 @@
 /* agent/rules/token.c: one Vault token and its life (rule 6). */
 #include "agent/rules/token.h"
 
+#include "agent/rules/outage.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
@@ -147,13 +148,21 @@ enum token_step token_next(const struct token *t, struct instant now, uint64_t *
         return TOKEN_WAIT;
 }
 
-void token_vault_back(struct token *t, struct instant now)
+static uint64_t last_tenth_usec(const struct token *t)
 {
-        uint64_t tenth = usec_sub(t->end_usec, t->first_usec / 10);
+        return t->end_usec == USEC_NEVER ? USEC_NEVER : usec_sub(t->end_usec, t->first_usec / 10);
+}
 
+uint64_t token_urgent_usec(const struct token *t)
+{
+        return t ? outage_urgent_usec(last_tenth_usec(t)) : 0;
+}
+
+void token_vault_back(struct token *t, struct instant now, uint64_t outage_usec)
+{
         if (t->end_usec == USEC_NEVER || (!t->failing && t->renew_usec > now.boot_usec))
                 return;
-        t->renew_usec = instant_after_outage(now, tenth);
+        t->renew_usec = outage_resume_usec(now, last_tenth_usec(t), outage_usec);
         backoff_reset(&t->backoff);
 }
 

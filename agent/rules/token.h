@@ -50,7 +50,8 @@ void token_granted(struct token *t, struct instant now, uint64_t asked_usec, uin
 void token_renewed(struct token *t, struct instant now, uint64_t asked_usec, uint64_t ttl_usec, bool renewable);
 /* Return: when the next try is. A refusal (400) ends the renewing: the token is used to its end (rule 6). */
 uint64_t token_renew_failed(struct token *t, struct instant now, enum vault_outcome outcome, uint64_t retry_after_usec);
-void token_vault_back(struct token *t, struct instant now); /* what came due while Vault was away goes on, spread (rule 4) */
+void token_vault_back(struct token *t, struct instant now, uint64_t outage_usec); /* Reschedules what is overdue (outage.h). */
+uint64_t token_urgent_usec(const struct token *t); /* From when it needs Vault urgently. Takes NULL: 0. */
 enum token_step token_next(const struct token *t, struct instant now, uint64_t *ret_at_usec); /* ret_at_usec: when to ask again */
 bool token_alive(const struct token *t, struct instant now);                                  /* may it still be shown to Vault? */
 

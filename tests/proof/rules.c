@@ -160,7 +160,7 @@ static void use_token(void)
         case 0: token_granted(t, now, asked, ttl, any_flag(), any_flag()); break;
         case 1: token_renewed(t, now, asked, ttl, any_flag()); break;
         case 2: token_renew_failed(t, now, any_int(VAULT_UNREACHABLE, VAULT_MALFORMED), any_usec()); break;
-        case 3: token_vault_back(t, now); break;
+        case 3: token_vault_back(t, now, any_usec()); break;
         case 4: token_next(t, now, &at); break;
         default: token_alive(t, now); break;
         }
@@ -322,7 +322,7 @@ static void disturb(struct life *l, struct token *t, struct instant now)
         case 12: life_hold(l, now, number, any_flag()); break;
         case 13: life_on_reject(l, now, any_flag()); break;
         case 14: life_on_vault_away(l); break;
-        case 15: life_on_vault_back(l, now); break;
+        case 15: life_on_vault_back(l, now, any_usec()); break;
         case 16: life_on_token_gone(l, now, t); break;
         case 17: life_adopt_replaced(l, now, &saved); break;
         default: life_adopt_current(l, now, &saved); break;

@@ -20,6 +20,7 @@ PAGE, PLOT = (os.path.join(TOP, "docs", name) for name in ("SCALE.md", "scale.sv
 SCENES = [
     ("steady", "Steady state", 0),
     ("outage", "After a 10-minute outage", 600),
+    ("long-outage", "After a 20-minute outage", 1200),
     ("deploy", "After a 1-minute deployment", 120),
     ("slow-deploy", "20-minute deployment", 0),
     ("revoked", "All leases revoked", 0),
@@ -32,9 +33,10 @@ LOW, HIGH = 10, 10000  # requests a second, on a logarithmic scale
 
 
 def series(scene, agents, chance):
-    """Return: [(seconds, requests a second, the highest over 10 s, probes a second)], one a minute."""
+    """Return: [(seconds, requests a second, the highest over 10 s, probes a second)], one a minute; and the leases lost."""
     run = subprocess.run([sys.argv[1], scene, str(agents), chance], capture_output=True, text=True, check=True)
-    return [tuple(float(word) for word in line.split()) for line in run.stdout.splitlines()]
+    *minutes, last = run.stdout.splitlines()
+    return [tuple(float(word) for word in line.split()) for line in minutes], int(last.split()[1])
 
 
 def number(value):
@@ -88,11 +90,13 @@ def svg(results, steady):
 
 # --- tables ---
 
-def simulated(results, steady):
-    rows = ["| scenario | peak requests/s | times the steady rate | peak without jitter |", "|---|---|---|---|"]
+def simulated(results, lost, steady):
+    rows = ["| scenario | peak requests/s | times the steady rate | peak without jitter | peak probes/s | leases lost |",
+            "|---|---|---|---|---|---|"]
     for scene, title, since in SCENES:
         spread, plain = (max(rate for at, _, rate, _ in points if at >= since) for points in results[scene])
-        rows.append(f"| {title} | {number(spread)} | {spread / steady:.1f} | {number(plain)} |")
+        probes = max(point[3] for point in results[scene][0])
+        rows.append(f"| {title} | {number(spread)} | {spread / steady:.1f} | {number(plain)} | {number(probes)} | {lost[scene]} |")
     return "\n".join(rows)
 
 
@@ -136,10 +140,13 @@ def put(page, name, text):
 
 def main():
     agents = int(os.environ.get("SCALE_AGENTS", "10000"))
-    results = {scene: (series(scene, agents, "jitter"), series(scene, agents, "none")) for scene, _, _ in SCENES}
+    results, lost = {}, {}
+    for scene, _, _ in SCENES:
+        points, lost[scene] = series(scene, agents, "jitter")
+        results[scene] = points, series(scene, agents, "none")[0]
     steady = sum(rate for _, rate, _, _ in results["steady"][0]) / len(results["steady"][0])
     with open(PAGE, encoding="utf-8") as f:
-        page = put(f.read(), "simulated", simulated(results, steady))
+        page = put(f.read(), "simulated", simulated(results, lost, steady))
     if os.environ.get("SCALE_MEASURE") != "0":
         page = put(page, "measured", measured())
     for path, text in ((PLOT, svg(results, steady)), (PAGE, page)):

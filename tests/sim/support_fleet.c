@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "agent/rules/outage.h"
 #include "common/mem.h"
 #include "tests/sim/support_fleet_vault.h"
 
@@ -41,7 +42,7 @@ static bool can_ask(struct fleet *f, const struct fleet_agent *a)
         return !a->shut && a->token && token_alive(a->token, fleet_instant(f));
 }
 
-static void tell_gate(struct fleet *f, struct fleet_agent *a)
+static void tell_gate(struct fleet *f, struct fleet_agent *a, uint64_t outage_usec)
 {
         bool away = !can_ask(f, a);
 
@@ -52,7 +53,7 @@ static void tell_gate(struct fleet *f, struct fleet_agent *a)
                 if (away)
                         life_on_vault_away(&a->ward[i].life);
                 else
-                        life_on_vault_back(&a->ward[i].life, fleet_instant(f));
+                        life_on_vault_back(&a->ward[i].life, fleet_instant(f), outage_usec);
         }
 }
 
@@ -62,9 +63,10 @@ static void no_answer(struct fleet *f, struct fleet_agent *a)
         if (a->shut || fleet_vault_probe(f))
                 return;
         a->shut = true;
+        a->shut_usec = f->now_usec;
         a->probe_wait_usec = USEC_PER_SEC;
         a->probe_usec = f->now_usec + PROBE_FIRST_USEC;
-        tell_gate(f, a);
+        tell_gate(f, a, 0);
 }
 
 static void vault_back(struct fleet *f, struct fleet_agent *a)
@@ -73,22 +75,28 @@ static void vault_back(struct fleet *f, struct fleet_agent *a)
         a->login_usec = 0;
         backoff_reset(&a->login_backoff);
         if (a->token)
-                token_vault_back(a->token, fleet_instant(f));
-        tell_gate(f, a);
+                token_vault_back(a->token, fleet_instant(f), f->now_usec - a->shut_usec);
+        tell_gate(f, a, f->now_usec - a->shut_usec);
 }
 
 static void probe(struct fleet *f, struct fleet_agent *a)
 {
+        uint64_t urgent_usec = token_urgent_usec(a->token && !a->token->dead ? a->token : NULL);
         bool hurry = false;
 
         if (fleet_vault_probe(f)) {
                 vault_back(f, a);
                 return;
         }
-        for (unsigned i = 0; i < f->o.secrets; i++)
+        for (unsigned i = 0; i < f->o.secrets; i++) {
                 hurry = hurry || !a->ward[i].life.has_current;
-        a->probe_usec = f->now_usec + (hurry ? USEC_PER_SEC : a->probe_wait_usec);
-        a->probe_wait_usec = usec_min(2 * a->probe_wait_usec, LIFE_AWAY_USEC);
+                urgent_usec = usec_min(urgent_usec, life_urgent_usec(&a->ward[i].life, fleet_instant(f)));
+        }
+        if (hurry || a->probe_wait_usec < OUTAGE_PROBE_USEC)
+                a->probe_usec = f->now_usec + USEC_PER_SEC;
+        else
+                a->probe_usec = f->now_usec + outage_probe_wait_usec(fleet_instant(f), a->shut_usec, urgent_usec);
+        a->probe_wait_usec = OUTAGE_PROBE_USEC;
 }
 
 /* --- the token --- */
@@ -112,7 +120,7 @@ static void new_token(struct fleet *f, struct fleet_agent *a, const struct fleet
                 if (a->ward[i].life.has_current)
                         life_wish(&a->ward[i].life, LIFE_WHY_TOKEN, f->now_usec + spread);
         }
-        tell_gate(f, a);
+        tell_gate(f, a, 0);
 }
 
 static void token_answered(struct fleet *f, struct fleet_agent *a)
@@ -138,7 +146,7 @@ static void forget_token(struct fleet *f, struct fleet_agent *a)
         a->token->dead = true;
         for (unsigned i = 0; i < f->o.secrets; i++)
                 life_on_token_gone(&a->ward[i].life, fleet_instant(f), a->token);
-        tell_gate(f, a);
+        tell_gate(f, a, 0);
 }
 
 /* Return: was something done? *at_usec: when something is due. */
@@ -235,6 +243,7 @@ static bool tend_secret(struct fleet *f, struct fleet_ward *w, uint64_t *at_usec
         case LIFE_LOSE:
                 life_lost(&w->life, action.why);
                 w->lost_usec = f->now_usec;
+                f->lost++;
                 return true;
         case LIFE_DROP: life_dropped(&w->life, action.number); return true;
         case LIFE_STALE: life_stale(&w->life); return true;
@@ -372,6 +381,11 @@ void fleet_restart(struct fleet *f, double over_s)
                 start_agent(f, &f->agent[i], start_of(f, i, over_s));
                 place(f, i, &f->agent[i]);
         }
+}
+
+unsigned fleet_lost(const struct fleet *f)
+{
+        return f->lost;
 }
 
 double fleet_nothing_s(const struct fleet *f)

@@ -47,6 +47,7 @@ unsigned fleet_asked(const struct fleet *f, enum fleet_op op, double from_s, dou
 double fleet_rate(const struct fleet *f, double from_s, double to_s); /* requests a second, without probes */
 double fleet_peak(const struct fleet *f, double from_s, double to_s,
                   double window_s);            /* the highest rate over so long */
+unsigned fleet_lost(const struct fleet *f);    /* Leases that stopped being served without a replacement. */
 double fleet_nothing_s(const struct fleet *f); /* secrets x seconds without a version, after the first one */
 
 #endif

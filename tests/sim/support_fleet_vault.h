@@ -31,7 +31,7 @@ struct fleet_agent {
         struct backoff login_backoff;
         uint64_t login_usec; /* not before */
         bool shut, told_away;
-        uint64_t probe_usec, probe_wait_usec;
+        uint64_t shut_usec, probe_usec, probe_wait_usec;
         struct fleet_ward *ward;
         uint64_t due_usec;
         unsigned place; /* in the heap */
@@ -44,6 +44,7 @@ struct fleet_lease { /* as Vault knows it */
 struct fleet {
         struct fleet_options o;
         uint64_t now_usec, random, busy_usec, nothing_usec;
+        unsigned lost;
         bool away;
         struct fleet_agent *agent, **heap;
         struct fleet_lease *lease;

@@ -261,7 +261,7 @@ static void tend_tokens(struct sim *s)
         }
 }
 
-static void set_away(struct sim *s)
+static void set_away(struct sim *s, double outage_s)
 {
         bool has_token = token_alive(s->token[s->current_token].token, sim_instant(s));
         bool away = s->gate_shut || !has_token;
@@ -269,7 +269,7 @@ static void set_away(struct sim *s)
         if (away && !s->life.away)
                 life_on_vault_away(&s->life);
         else if (!away && s->life.away)
-                life_on_vault_back(&s->life, sim_instant(s));
+                life_on_vault_back(&s->life, sim_instant(s), (uint64_t)(outage_s * 1e6));
 }
 
 /* The agent's auth in small. Return: was there something to do? */
@@ -285,7 +285,7 @@ static bool auth_step(struct sim *s, double *ret_at_s)
                 s->had_token = false;
                 t->dead = true;
                 life_on_token_gone(&s->life, now, t);
-                set_away(s);
+                set_away(s, 0);
                 return true;
         }
         s->had_token = token_alive(t, now);
@@ -323,7 +323,7 @@ static bool step(struct sim *s, double *ret_at_s)
         tend_tokens(s);
         if (auth_step(s, &at))
                 return true;
-        set_away(s);
+        set_away(s, 0);
         a = life_next(&s->life, sim_instant(s));
         switch (a.step) {
         case LIFE_WAIT:
@@ -420,8 +420,12 @@ void sim_all_well(struct sim *s)
 
 void sim_away(struct sim *s, bool away)
 {
+        double outage_s = s->gate_shut ? s->now_s - s->shut_s : 0;
+
+        if (!s->gate_shut)
+                s->shut_s = s->now_s;
         s->gate_shut = away;
-        set_away(s);
+        set_away(s, outage_s);
 }
 
 void sim_wish(struct sim *s, enum life_why why)

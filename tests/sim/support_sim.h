@@ -94,6 +94,7 @@ struct sim {
         struct sim_flight flight, auth_flight;
         double latency_s;
         bool gate_shut;
+        double shut_s;
         unsigned content, read_content; /* static: what the server has, what was read last */
         /* the agent's auth, in small */
         double login_at_s, doubted_s;

@@ -76,10 +76,11 @@ static void rule_4_one_probe_asks_while_vault_is_away(void **state)
         world_run_to(2600); /* both were due for a renewal, and something was the first to be told */
         asked = world_all_requests();
         world.probes = 0;
-        world_run_for(600);
+        world_run_for(540);
         assert_int_equal(world_all_requests() - world.probes, asked); /* nobody else asks */
-        assert_in_range(world.probes, 600 / 2 - 3, 600 / 2 + 2);
+        assert_in_range(world.probes, 540 / 30 - 1, 540 / 28 + 1);
         assert_int_equal(world_asked(DB), 1);
+        world_run_to(3200); /* The renewals are urgent now. */
         world.sealed = false;
         world_run_for(5);
         assert_int_equal(world_asked(DB), 1); /* renewed, both, and not replaced */

@@ -85,7 +85,7 @@ static void without_a_leader_one_probe_asks(void **state)
                 world_run_to(2600);
                 renewals = world_asked(RENEW);
                 assert_in_range(renewals, 0, 3);
-                world_run_for(60);
+                world_run_to(3200); /* The renewal is urgent now. */
                 assert_int_equal(world_asked(RENEW), renewals);
                 world.leaderless = false;
                 world_run_for(5);
@@ -94,7 +94,7 @@ static void without_a_leader_one_probe_asks(void **state)
         }
 }
 
-/* Rule 4: within 5 s, whatever the moment: a probe that hangs is not followed by a pause. */
+/* Rule 4: an urgent renewal goes within 5 s, whatever the moment: a probe that hangs is not followed by a pause. */
 static void what_waited_for_a_hung_vault_goes_on_within_seconds(void **state)
 {
         for (unsigned i = 0; i < 10; i++) {
@@ -104,7 +104,7 @@ static void what_waited_for_a_hung_vault_goes_on_within_seconds(void **state)
                 world_setup(state);
                 start_at(ONE);
                 world.node[1].hangs = true;
-                world_run_to(2700 + i * 0.5);
+                world_run_to(3200 + i * 0.5);
                 renewals = world_asked(RENEW);
                 world.node[1].hangs = false;
                 world_run_for(5);

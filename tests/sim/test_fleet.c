@@ -1,6 +1,7 @@
 /*
  * tests/sim/test_fleet.c: what thousands of agents ask of one Vault, and that chance spreads it (docs/SCALE.md). With arguments it prints one
  * scene: test_fleet SCENE AGENTS jitter|none. A line a minute: seconds since the event, requests a second, the highest rate over 10 s in it, probes a second.
+ * The last line is the number of leases that were lost.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -26,6 +27,13 @@ static void seal(struct fleet *f)
         fleet_away(f, false);
 }
 
+static void seal_for_long(struct fleet *f)
+{
+        fleet_away(f, true);
+        fleet_run_to(f, SETTLE + 2 * OUTAGE);
+        fleet_away(f, false);
+}
+
 static void deploy_in_a_minute(struct fleet *f)
 {
         fleet_restart(f, 60);
@@ -46,6 +54,7 @@ static const struct scene {
 } scenes[] = {
         {"steady", NULL, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false},
         {"outage", seal, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false},
+        {"long-outage", seal_for_long, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false},
         {"deploy", deploy_in_a_minute, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false},
         {"slow-deploy", deploy_in_twenty_minutes, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false},
         {"revoked", fleet_revoke_leases, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false},
@@ -86,6 +95,7 @@ static int print_scene(const char *name, unsigned agents, bool no_jitter)
         for (double at = s->at_s; at < s->until_s; at += 60)
                 printf("%.0f %.1f %.1f %.1f\n", at - s->at_s, fleet_rate(f, at, at + 60),
                        fleet_peak(f, at, at + 60, 10), fleet_asked(f, FLEET_PROBE, at, at + 60) / 60.0);
+        printf("lost %u\n", fleet_lost(f));
         fleet_free(f);
         return 0;
 }
@@ -125,10 +135,25 @@ static void fleet_asks_evenly(void **state)
         (void)state;
 }
 
-/* Rule 4 has what came due go on within seconds: that, and no more, is asked for in its first minute. */
-static void end_of_an_outage_brings_what_came_due(void **state)
+/* Pacing must not cost a lease: what is lost has expired before the first probe that an urgent agent sends. */
+static void end_of_an_outage_has_no_peak_and_costs_no_lease(void **state)
 {
-        assert_true(peak("outage", OUTAGE, false) < 6.5);
+        enum { AGENTS = 2000 };
+        const double end_s = SETTLE + OUTAGE;
+        const struct scene *s = find("outage");
+        struct fleet *f = fleet_new(.agents = AGENTS, .secrets = 3, .lease_s = HOUR, .max_s = 24 * HOUR,
+                                    .token_s = HOUR, .start_s = s->start_s, .seconds = s->until_s);
+        unsigned lost;
+
+        fleet_run_to(f, SETTLE);
+        s->happen(f);
+        assert_true(fleet_asked(f, FLEET_PROBE, end_s - 60, end_s) < AGENTS * 60 / 20);
+        fleet_run_to(f, end_s + 2.1);
+        lost = fleet_lost(f);
+        fleet_run_to(f, s->until_s);
+        assert_int_equal(fleet_lost(f), lost);
+        assert_true(fleet_peak(f, end_s, s->until_s, 30) < 3 * steady() * AGENTS / SMALL);
+        fleet_free(f);
         (void)state;
 }
 
@@ -166,7 +191,7 @@ int main(int argc, char **argv)
 {
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(fleet_asks_evenly),
-                cmocka_unit_test(end_of_an_outage_brings_what_came_due),
+                cmocka_unit_test(end_of_an_outage_has_no_peak_and_costs_no_lease),
                 cmocka_unit_test(slow_deploy_has_no_peak),
                 cmocka_unit_test(deploy_fades),
                 cmocka_unit_test(revoked_leases_are_replaced_without_a_rush),

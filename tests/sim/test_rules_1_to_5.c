@@ -445,25 +445,74 @@ static void rule_4_lease_not_found_asks_the_look_up(void **state)
         (void)state;
 }
 
-/* Thousands of agents hear of its end in the same seconds: they ask within one more, not in step. */
-static void rule_4_renewals_that_an_outage_held_up_go_on_at_once_but_spread(void **state)
+/* A whole fleet sees the end of an outage together. The lease is due by 2520 s, and its last tenth begins at 3240 s. */
+static void rule_4_urgency_sets_the_spread_of_overdue_work(void **state)
+{
+        static const struct {
+                double from_s, until_s, spread_s;
+        } outages[] = {
+                {2000, 2640, 300}, /* Half of the slack. */
+                {2000, 3200, 1},   /* Less than a minute of slack. */
+        };
+
+        for (size_t i = 0; i < sizeof(outages) / sizeof(outages[0]); i++) {
+                unsigned soon = 0;
+
+                for (unsigned seed = 0; seed < 100; seed++) {
+                        struct sim *s = sim_new(.lease_s = 3600, .seed = seed * 7919);
+
+                        sim_run_to(s, outages[i].from_s);
+                        sim_away(s, true);
+                        sim_run_to(s, outages[i].until_s);
+                        assert_true(s->life.current.failing);
+                        sim_away(s, false);
+                        sim_run_for(s, outages[i].spread_s / 2);
+                        soon += sim_count(s, LIFE_RENEW) == 1;
+                        sim_run_for(s, outages[i].spread_s / 2 + 0.1);
+                        assert_int_equal(sim_count(s, LIFE_RENEW), 1);
+                        assert_false(s->life.current.failing);
+                        assert_int_equal(sim_count(s, LIFE_MINT), 1);
+                        sim_free(s);
+                }
+                assert_in_range(soon, 35, 65);
+        }
+        (void)state;
+}
+
+static void rule_4_short_outage_delays_a_renewal_by_at_most_twice_its_length(void **state)
+{
+        for (unsigned seed = 0; seed < 20; seed++) {
+                struct sim *s = sim_new(.lease_s = 3600, .seed = seed * 7919);
+
+                sim_run_to(s, 10);
+                sim_run_for(s, (double)s->life.current.renew_usec / 1e6 - s->now_s - 1);
+                sim_away(s, true);
+                sim_run_for(s, 5);
+                assert_true(s->life.current.failing);
+                sim_away(s, false);
+                sim_run_for(s, 10.1);
+                assert_int_equal(sim_count(s, LIFE_RENEW), 1);
+                sim_free(s);
+        }
+        (void)state;
+}
+
+/* A certificate of an hour is due by 2580 s. */
+static void rule_4_overdue_certificates_are_replaced_apart(void **state)
 {
         unsigned soon = 0;
 
         for (unsigned seed = 0; seed < 100; seed++) {
-                struct sim *s = sim_new(.lease_s = 3600, .seed = seed * 7919);
+                struct sim *s = sim_new(.certificate_s = 3600, .seed = seed * 7919);
 
                 sim_run_to(s, 2000);
                 sim_away(s, true);
-                sim_run_to(s, 2640); /* due since 120 to 480 s */
-                assert_true(s->life.current.failing);
+                sim_run_to(s, 2640);
                 sim_away(s, false);
-                sim_run_for(s, 0.5);
-                soon += sim_count(s, LIFE_RENEW) == 1;
-                sim_run_for(s, 0.6);
-                assert_int_equal(sim_count(s, LIFE_RENEW), 1);
-                assert_false(s->life.current.failing);
-                assert_int_equal(sim_count(s, LIFE_MINT), 1);
+                sim_run_for(s, 150);
+                soon += sim_count(s, LIFE_MINT) == 2;
+                sim_run_for(s, 151);
+                assert_int_equal(sim_count(s, LIFE_MINT), 2);
                 sim_free(s);
         }
         assert_in_range(soon, 35, 65);
@@ -818,7 +867,9 @@ int main(void)
                 cmocka_unit_test(rule_4_renewal_failure_never_mints),
                 cmocka_unit_test(rule_4_unknown_400_backs_off_and_never_mints),
                 cmocka_unit_test(rule_4_lease_not_found_asks_the_look_up),
-                cmocka_unit_test(rule_4_renewals_that_an_outage_held_up_go_on_at_once_but_spread),
+                cmocka_unit_test(rule_4_urgency_sets_the_spread_of_overdue_work),
+                cmocka_unit_test(rule_4_short_outage_delays_a_renewal_by_at_most_twice_its_length),
+                cmocka_unit_test(rule_4_overdue_certificates_are_replaced_apart),
                 cmocka_unit_test(rule_4_gone_lease_is_replaced_at_once),
                 cmocka_unit_test(rule_4_failed_mint_backs_off),
                 cmocka_unit_test(rule_4_mint_that_was_turned_away_is_tried_again_soon),

@@ -152,20 +152,23 @@ static void rule_6_failing_renewals_are_apart(void **state)
         (void)state;
 }
 
-/* Rule 4 for the token: a renewal or a login that came due during an outage follows its end within a second, the next one is as planned. */
-static void rule_6_what_an_outage_held_up_goes_on_at_once(void **state)
+/* Rule 4 for the token: an overdue renewal or login is spread by its slack and by the length of the outage. */
+static void rule_6_overdue_token_work_is_spread(void **state)
 {
         for (int renewable = 0; renewable < 2; renewable++) {
                 struct token *t = granted(1000, renewable, false);
                 uint64_t when;
 
-                token_vault_back(t, at(600));
+                token_vault_back(t, at(600), 0);
                 assert_int_equal(next(t, 649), TOKEN_WAIT);
-                token_vault_back(t, at(800));
+                token_vault_back(t, at(800), 0);
                 assert_int_equal(token_next(t, at(800), &when), TOKEN_WAIT);
                 assert_int_equal(when, at(800).boot_usec + S / 2);
                 assert_int_equal(next(t, 801), renewable ? TOKEN_RENEW : TOKEN_LOGIN);
-                token_vault_back(t, at(900)); /* the last tenth */
+                token_vault_back(t, at(820), 600 * S); /* Up to half of the 80 s before its last tenth. */
+                assert_int_equal(token_next(t, at(820), &when), TOKEN_WAIT);
+                assert_int_equal(when, at(840).boot_usec);
+                token_vault_back(t, at(900), 600 * S); /* the last tenth */
                 assert_int_equal(next(t, 900), renewable ? TOKEN_RENEW : TOKEN_LOGIN);
                 token_unref(t);
         }
@@ -237,7 +240,7 @@ int main(void)
                 cmocka_unit_test(rule_6_token_renewed_by_somebody_else_has_a_new_life),
                 cmocka_unit_test(rule_6_failing_renewals_lead_to_a_login_in_the_last_tenth),
                 cmocka_unit_test(rule_6_failing_renewals_are_apart),
-                cmocka_unit_test(rule_6_what_an_outage_held_up_goes_on_at_once),
+                cmocka_unit_test(rule_6_overdue_token_work_is_spread),
                 cmocka_unit_test(rule_6_refused_renewal_is_the_last),
                 cmocka_unit_test(rule_6_no_seconds_left_is_not_for_ever),
                 cmocka_unit_test(rule_6_root_does_not_end),
