@@ -6,7 +6,7 @@
 
 #include "agent/config/config.h"
 #include "agent/config/config_environment.h"
-#include "common/buf.h"
+#include "common/base64.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
@@ -119,24 +119,9 @@ void vault_nodes_answered(struct vault_nodes *n)
         n->failed = 0;
 }
 
-static void add_base64(struct buf *b, const char *text)
-{
-        size_t len = strlen(text);
-
-        for (size_t i = 0; i < len; i += 3) {
-                unsigned left = len - i < 3 ? (unsigned)(len - i) : 3, bits = 0;
-
-                for (unsigned k = 0; k < 3; k++)
-                        bits = bits << 8 | (k < left ? (unsigned char)text[i + k] : 0);
-                for (unsigned k = 0; k < 4; k++)
-                        buf_char(b, k <= left ? BASE64[bits >> (18 - 6 * k) & 63] : '=');
-        }
-}
-
 void vault_nodes_set_cluster(struct vault_nodes *n, const char *id)
 {
-        cleanup_buf struct buf header = BUF_INIT;
-        cleanup_free char *state = NULL;
+        cleanup_free char *state = NULL, *encoded = NULL;
 
         n->last_index = mem_free(n->last_index);
         if (!id || *id == '\0' || strspn(id, CLUSTER_ID) != strlen(id))
@@ -146,9 +131,9 @@ void vault_nodes_set_cluster(struct vault_nodes *n, const char *id)
         mem_free(n->cluster_id);
         n->cluster_id = mem_strdup(id);
         state = mem_printf("{\"cluster\":\"%.100s\",\"value\":\"%" PRIu64 "\"}", id, UINT64_MAX);
-        buf_str(&header, "X-Vault-Index: ");
-        add_base64(&header, state);
-        n->last_index = buf_take(&header);
+        encoded = mem_new(BASE64_LEN(strlen(state)) + 1);
+        base64_write(state, strlen(state), encoded);
+        n->last_index = mem_printf("X-Vault-Index: %s", encoded);
 }
 
 bool vault_nodes_has_cluster(const struct vault_nodes *n)

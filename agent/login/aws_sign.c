@@ -9,8 +9,10 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/base64.h"
 #include "common/buf.h"
 #include "common/digest.h"
+#include "common/encoding.h"
 #include "common/json/json.h"
 #include "common/mem.h"
 #include "common/parse.h"
@@ -112,10 +114,8 @@ struct secret *aws_sign(const struct aws_keys *keys, const struct aws_request *r
         append(result, ", SignedHeaders=");
         append(result, buf_text(&names));
         append(result, ", Signature=");
-        for (size_t i = 0; i < MAC_LEN; i++) {
-                snprintf(hex, sizeof(hex), "%02x", (unsigned char)secret_bytes(key)[i]);
-                append(result, hex);
-        }
+        hex_write(secret_bytes(key), MAC_LEN, hex);
+        append(result, hex);
         return result;
 }
 
@@ -136,11 +136,11 @@ char *aws_sts_host(const char *region)
 
 static struct secret *base64(const char *text)
 {
-        size_t len = strlen(text), size = (len + 2) / 3 * 4;
-        cleanup_free unsigned char *encoded = mem_new(size + 1);
+        size_t len = strlen(text), size = BASE64_LEN(len);
+        cleanup_free char *encoded = mem_new(size + 1);
         struct secret *result;
 
-        EVP_EncodeBlock(encoded, (const unsigned char *)text, (int)len);
+        base64_write(text, len, encoded);
         result = secret_new_from(encoded, size);
         secret_wipe(encoded, size);
         return result;
