@@ -191,7 +191,13 @@ void keeper_confirm_answer(struct keeper *k, const struct vault_reply *reply)
         bool is_fetch = k->life.in_flight == LIFE_MINT && !k->asked_about;
         bool is_check = (k->life.in_flight == LIFE_RENEW || k->life.in_flight == LIFE_LOOK_UP) &&
                         k->life.in_flight_number == k->life.current.number;
+        struct vault_reply absent;
 
+        if (is_fetch && k->asked_for->optional && reply->outcome == VAULT_NOT_FOUND) {
+                absent = *reply;
+                absent.outcome = VAULT_OK;
+                reply = &absent;
+        }
         k->answered(k, reply);
         if (is_fetch && k->life.kind == KIND_STATIC && !k->tries_config) /* Otherwise the settings are read next. */
                 count_refusal(k, reply);

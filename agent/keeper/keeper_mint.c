@@ -228,6 +228,12 @@ static bool made_token(const struct keeper *k, const struct secret *token)
                !(spec_parameter(k->asked_for, "token", &sent) && json_text_is(sent, secret_bytes(token)));
 }
 
+/* keeper_confirm_answer() passes on a 404 for an optional secret as a success. */
+static bool says_absent(const struct vault_reply *reply)
+{
+        return reply->status == 404;
+}
+
 static int read_content(const struct keeper *k, const struct vault_reply *reply, struct source_content *ret,
                         char **ret_error)
 {
@@ -235,6 +241,11 @@ static int read_content(const struct keeper *k, const struct vault_reply *reply,
                 .name = k->name, .spec = k->asked_for, .reply = reply, .key = k->key, .mount = mount_for_source(k)};
 
         *ret = (struct source_content){.grant = {.id = reply->lease_id, .token = k->asked_with}};
+        if (says_absent(reply)) {
+                ret->kind = KIND_STATIC;
+                ret->data = secret_new_from(SPEC_ABSENT, strlen(SPEC_ABSENT));
+                return 0;
+        }
         if (reply->data && !tells_own_token(k, reply->data))
                 return k->source->read(&answer, ret, ret_error);
         *ret_error = mem_strdup(reply->data ? "the path returns a Vault token, and the agent never hands out tokens"
@@ -247,6 +258,11 @@ static bool contradicts_mount(const struct keeper *k, const struct vault_reply *
 {
         const struct mount *mount = keeper_mount(k);
 
+        /* An optional secret may only seem absent, because its path was adapted to a mount that has changed since. */
+        if (says_absent(reply))
+                return mount && !k->mount_is_fresh &&
+                       (mount->hidden ||
+                        mounts_may_recheck(&k->all->mounts, k->asked_for->path, clock_boottime_usec()));
         return mount && !mount->hidden && mount->kv_version != 2 && !k->mount_is_fresh && reply->looks_kv2 &&
                spec_is_read(k->asked_for) && *reply->lease_id == '\0' && !has_same_content(k, reply->data_text);
 }
@@ -281,6 +297,8 @@ static void on_content(struct keeper *k, const struct vault_reply *reply)
         }
         (void)keeper_note_identity(k);
         take_content(k, reply, &content);
+        if (says_absent(reply))
+                log_info("%s: the optional secret does not exist: %s", k->name, reply->error);
         keeper_call_warn(k, reply);
 }
 

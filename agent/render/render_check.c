@@ -53,7 +53,8 @@ static void tell_findings(struct config_reader *r, const struct render_config *c
 
 static bool asks_secrets(const struct template_call *call)
 {
-        return strcmp(call->function, "secret") == 0 || strcmp(call->function, "pkiCert") == 0;
+        return strcmp(call->function, "secret") == 0 || strcmp(call->function, "optionalSecret") == 0 ||
+               strcmp(call->function, "pkiCert") == 0;
 }
 
 static void check_calls(struct config_reader *r, struct render_config *c, struct template *t)

@@ -21,7 +21,9 @@ static struct secret *parameters_of(const struct template_ask *ask)
 struct spec render_spec_of(const struct template_ask *ask)
 {
         bool decode = ask->kind == TEMPLATE_READ || ask->kind == TEMPLATE_PKI;
-        struct spec spec = {.path = spec_clean_path(ask->path, decode), .list = ask->kind == TEMPLATE_LIST};
+        struct spec spec = {.path = spec_clean_path(ask->path, decode),
+                            .list = ask->kind == TEMPLATE_LIST,
+                            .optional = ask->is_optional};
 
         if (ask->kind == TEMPLATE_WRITE || ask->kind == TEMPLATE_PKI)
                 spec.parameters = parameters_of(ask);

@@ -46,6 +46,8 @@ static void fill(const struct template_ask *ask, const struct store_version *v, 
                                        .renewable = v->renewable};
         if (ask->kind == TEMPLATE_WRITE && !v->request_id)
                 return;
+        if (ask->is_optional && strcmp(secret_bytes(data), SPEC_ABSENT) == 0)
+                return;
         if (ask->kind == TEMPLATE_LIST) {
                 take_names(data, ret);
                 return;

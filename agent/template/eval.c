@@ -236,7 +236,7 @@ static struct value eval_logic(struct run *r, struct value dot, const struct fun
 
         for (uint32_t i = 0; i < c.len; i++) {
                 v = eval_operand(r, dot, c.args[i], no_call);
-                if (value_truth(v) == function_is_or(f))
+                if (value_truth(v) == function_is_or(f) || r->undecided)
                         return v;
         }
         return c.piped ? *c.piped : v;
@@ -341,14 +341,14 @@ static enum flow walk_if(struct run *r, struct value dot, const struct node *n)
         struct value v = eval_pipe(r, dot, n->pipe);
         enum flow flow = FLOW_ON;
 
-        while (!value_truth(v) && tree_else_if(n)) {
+        while (!value_truth(v) && !r->undecided && tree_else_if(n)) {
                 n = tree_else_if(n);
                 run_step(r, 1);
                 v = eval_pipe(r, dot, n->pipe);
         }
-        if (value_truth(v))
+        if (value_truth(v) && !(r->undecided && n->kind == NODE_IF))
                 flow = walk(r, n->kind == NODE_WITH ? v : dot, n->body);
-        else if (n->otherwise)
+        else if (n->otherwise && !r->undecided)
                 flow = walk(r, dot, n->otherwise);
         r->variables_len = variables;
         return flow;

@@ -31,6 +31,7 @@ static const struct function functions[] = {
         {"urlquery", "a*", function_urlquery},
         /* what is asked of the world */
         {"secret", "s*", function_secret},
+        {"optionalSecret", "s", function_optional_secret},
         {"secrets", "s", function_secrets},
         {"pkiCert", "s*", function_pki_cert},
         {"file", "s", function_file},

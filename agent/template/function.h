@@ -113,6 +113,7 @@ FUNCTION(function_minimum);
 FUNCTION(function_maximum);
 
 FUNCTION(function_secret);
+FUNCTION(function_optional_secret);
 FUNCTION(function_secrets);
 FUNCTION(function_pki_cert);
 FUNCTION(function_file);

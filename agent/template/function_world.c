@@ -16,6 +16,12 @@ struct value function_secret(struct run *r, struct value *a, size_t len)
         return run_answer(r, len > 1 ? TEMPLATE_WRITE : TEMPLATE_READ, a, len);
 }
 
+struct value function_optional_secret(struct run *r, struct value *a, size_t len)
+{
+        (void)len;
+        return run_optional(r, a[0]);
+}
+
 struct value function_secrets(struct run *r, struct value *a, size_t len)
 {
         if (a[0].text.len == 0)

@@ -63,6 +63,7 @@ struct run {
         uint32_t collections; /* how many there have been */
         unsigned nesting;
         bool incomplete;        /* something that was asked for is not there yet */
+        bool undecided;         /* that is an optional secret, so its fallback must not be evaluated yet */
         bool refused;           /* something never will be */
         struct value_map asked; /* what this pass asked for, and the answers */
         struct run_write *writes, **last_write;
@@ -106,6 +107,7 @@ struct text build_done(const struct build *b);
 
 /* run_ask.c: what the world is asked for. args: the path, then "key=value"... What is not there yet is nothing */
 struct value run_answer(struct run *r, enum template_ask_kind kind, struct value *args, size_t len);
+struct value run_optional(struct run *r, struct value path);
 struct value run_file(struct run *r, struct text path);
 void run_write(struct run *r, const struct template_write *w); /* when all is there */
 void run_write_all(struct run *r);

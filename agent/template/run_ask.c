@@ -57,7 +57,7 @@ static struct text ask_key(struct run *r, const struct template_ask *ask)
 {
         struct build b = {.run = r};
 
-        build_char(&b, (char)('0' + ask->kind));
+        build_char(&b, ask->is_optional ? 'o' : (char)('0' + ask->kind));
         build_str(&b, ask->path);
         for (size_t i = 0; i < ask->parameters_len; i++) {
                 build_char(&b, '\0');
@@ -110,8 +110,8 @@ static struct value secret_of(struct run *r, const struct template_ask *ask, con
 {
         struct value nothing = {.type = VALUE_NIL_POINTER}, data;
 
-        if (!reply->data)
-                return nothing;
+        if (!reply->data) /* The fields of VALUE_NONE are empty instead of an error, so they can be piped to a default. */
+                return ask->is_optional ? (struct value){.type = VALUE_NONE} : nothing;
         data = value_from_json(r, (struct text){reply->data, reply->data_len}, true, ask->path);
         if (data.type != VALUE_MAP)
                 data = value_map(r, VALUE_MAP);
@@ -232,11 +232,11 @@ static char *with_path(const char *path, char *error)
         return named;
 }
 
-struct value run_answer(struct run *r, enum template_ask_kind kind, struct value *args, size_t len)
+static struct value ask_once(struct run *r, struct template_ask ask, struct value *args, size_t len)
 {
-        struct template_ask ask = {.kind = kind, .path = clean_path(r, args[0])};
         struct template_reply reply = {.data = NULL};
-        struct value answer = kind == TEMPLATE_LIST ? nil_list(r, VALUE_STRINGS) : (struct value){.type = VALUE_NIL};
+        struct value answer =
+                ask.kind == TEMPLATE_LIST ? nil_list(r, VALUE_STRINGS) : (struct value){.type = VALUE_NIL};
         const struct value *known;
         char *error = NULL;
         struct text key;
@@ -256,8 +256,21 @@ struct value run_answer(struct run *r, enum template_ask_kind kind, struct value
                 answer = read_reply(r, &ask, &reply);
         else
                 r->incomplete = true;
+        r->undecided = r->undecided || (got == 0 && ask.is_optional);
         value_set(r, &r->asked, key, answer);
         return answer;
+}
+
+struct value run_answer(struct run *r, enum template_ask_kind kind, struct value *args, size_t len)
+{
+        return ask_once(r, (struct template_ask){.kind = kind, .path = clean_path(r, args[0])}, args, len);
+}
+
+struct value run_optional(struct run *r, struct value path)
+{
+        const struct template_ask ask = {.kind = TEMPLATE_READ, .path = clean_path(r, path), .is_optional = true};
+
+        return ask_once(r, ask, &path, 1);
 }
 
 /* The secret that holds the content is freed before anything may end the run. */

@@ -72,6 +72,7 @@ struct template_ask {
         const char *path; /* as written, without blanks and slashes around it; may end in ?version=N */
         const struct template_parameter *parameters; /* in the order of their keys, no key twice */
         size_t parameters_len;
+        bool is_optional; /* optionalSecret: a TEMPLATE_READ whose reply has no data if the secret does not exist */
 };
 
 /*

@@ -66,6 +66,7 @@ struct spec *spec_copy(const struct spec *s)
         if (s->parameters)
                 copy->parameters = secret_new_from(secret_bytes(s->parameters), secret_len(s->parameters));
         copy->list = s->list;
+        copy->optional = s->optional;
         return copy;
 }
 
@@ -142,6 +143,7 @@ char *spec_identity(const struct spec *s)
         }
         if (s->list)
                 buf_str(&b, ",\"list\":true");
+        add_flag(&b, "optional", s->optional);
         buf_char(&b, '}');
         return buf_take(&b);
 }
@@ -205,6 +207,7 @@ struct spec *spec_parse(const char *identity)
                 (void)json_text_compact(parameters, s->parameters);
         }
         s->list = json_flag(top, "list");
+        s->optional = json_flag(top, "optional");
         return s;
 }
 
@@ -213,7 +216,7 @@ bool spec_same(const struct spec *a, const struct spec *b)
         cleanup_free char *x = NULL, *y = NULL;
 
         if (spec_is_read(a) && spec_is_read(b) && strcmp(a->path, b->path) == 0)
-                return true;
+                return a->optional == b->optional;
         x = spec_identity(a);
         y = spec_identity(b);
         return strcmp(x, y) == 0;

@@ -28,7 +28,10 @@ struct spec {
         struct spec_certificate *certificate; /* NULL: it is none */
         struct secret *parameters;            /* a JSON object, compact, keys sorted: sent by POST; NULL: it is read */
         bool list;                            /* the names below path are wanted */
+        bool optional;                        /* a read for which "not found" is a result: its content is then SPEC_ABSENT */
 };
+
+#define SPEC_ABSENT "{\"leasekeeper:absent\":true}"
 
 struct spec *spec_copy(const struct spec *s); /* new */
 struct spec *spec_free(struct spec *s);       /* takes NULL */
