@@ -177,6 +177,7 @@ void agent_control_set(struct agent *a)
                 .describe = on_describe,
                 .health = on_health,
                 .resolve = on_resolve,
+                .adopt_certificate = keepers_adopt_certificate,
                 .refresh_implicit = on_refresh_implicit,
                 .trouble = keepers_trouble,
                 .give_up = on_give_up,

@@ -92,6 +92,7 @@ static struct life_config life_config_of(const struct config_secret *cfg)
         return (struct life_config){.grace_usec = cfg->grace_usec,
                                     .refresh_usec = cfg->refresh_usec,
                                     .verify_usec = cfg->verify_usec,
+                                    .renew_at = cfg->renew_at,
                                     .mints = source->creates && source->creates(&cfg->spec, NULL),
                                     .writes = cfg->spec.parameters != NULL};
 }
@@ -290,6 +291,17 @@ static void follow_holds(struct keeper *k, const struct lease *lease)
                 life_hold(&k->life, keeper_now(), lease->number, held);
 }
 
+/* A block's own setting takes precedence over that of the templates. */
+static void follow_renew_at(struct keeper *k)
+{
+        float renew_at = k->cfg->renew_at > 0 ? k->cfg->renew_at : store_dependents(k->secret)->renew_at;
+
+        if (renew_at == k->life.config.renew_at)
+                return;
+        k->life.config.renew_at = renew_at;
+        life_reconfigured(&k->life, keeper_now());
+}
+
 void keeper_follow_outputs(struct keeper *k)
 {
         const struct store_dependents *dependents = k->wanted && k->secret ? store_dependents(k->secret) : NULL;
@@ -298,6 +310,8 @@ void keeper_follow_outputs(struct keeper *k)
                 follow_holds(k, &k->life.current);
         for (size_t i = 0; i < k->life.replaced_len; i++)
                 follow_holds(k, &k->life.replaced[i]);
+        if (k->secret)
+                follow_renew_at(k);
         k->life.retiring = dependents && TAILQ_EMPTY(&dependents->list);
         if (!dependents || k->wanted->required == (dependents->required > 0))
                 return;

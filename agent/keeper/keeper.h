@@ -76,6 +76,8 @@ struct keepers {
         json_t *blocks;                /* spec identity -> name of the block; NULL until a template asks */
         uint64_t wanted_refresh_usec;
         bool begun;   /* all that the state holds is known */
+        /* No secret was saved at the start, and there was no reload. Otherwise a file may hold a certificate for an earlier request. */
+        bool is_cold;
         bool can_ask; /* the gate is open and there is a token */
         bool save_failing;
         bool drops_refused; /* see keepers_drop_refused() */

@@ -76,6 +76,11 @@ static void step_all(struct keepers *all)
 
 void keepers_load(struct keepers *all, const struct config *config)
 {
+        cleanup_free char **saved = state_list_secrets(all->ctx.state);
+
+        all->is_cold = !saved[0];
+        for (size_t i = 0; saved[i]; i++)
+                mem_free(saved[i]);
         all->config = config;
         for (size_t i = 0; i < config->secrets_len; i++)
                 keeper_adopt(all, config->secrets[i].name, &config->secrets[i]);
@@ -132,6 +137,7 @@ void keepers_reconfigure(struct keepers *all, const struct config *config)
         all->config = config;
         json_decref(all->blocks);
         all->blocks = NULL;
+        all->is_cold = false;
         mounts_forget_hidden(&all->mounts);
         vault_link_recheck(all->ctx.link);
         for (k = all->first; k; k = next) {

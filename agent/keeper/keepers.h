@@ -17,6 +17,7 @@ struct keepers;
 struct spec;
 struct state;
 struct store;
+struct store_found_certificate;
 struct store_secret;
 struct token;
 struct vault_link;
@@ -88,6 +89,8 @@ struct store_secret *keepers_resolve(struct keepers *all, const struct spec *spe
 void keepers_refresh_implicit(struct keepers *all, uint64_t refresh_usec); /* how often those without a lease are read again */
 /* Why there is nothing new of it, and how often that was tried; NULL: nothing fails. Borrowed until the loop's next turn. */
 const char *keepers_trouble(const struct store_secret *s, unsigned *ret_tries);
+
+void keepers_adopt_certificate(struct store_secret *s, const struct store_found_certificate *found); /* as in store_control */
 
 /* --- what operators ask --- */
 

@@ -43,7 +43,8 @@ static char *name_of(const struct keepers *all, const struct spec *spec, const c
         char hex[DIGEST_HEX_LEN + 1];
 
         *ret_same = NULL;
-        if (!spec->parameters && strchr(path, '/') && (!is_taken(all, path, spec, ret_same) || *ret_same))
+        if (!spec->parameters && !spec->optional && strchr(path, '/') &&
+            (!is_taken(all, path, spec, ret_same) || *ret_same))
                 return path;
         digest_hex(identity, hex);
         name = mem_printf("%s#%.*s", path, NAME_HASH_LEN, hex);

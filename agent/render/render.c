@@ -91,6 +91,7 @@ static void write_output(struct render *r, const struct secret *output, json_t *
                 log_info("template %s rendered after an earlier failure", c->destination);
         else if (err != RENDER_FILE_SAME)
                 log_info("template %s rendered", c->destination);
+        r->has_written = true;
         r->target.version += err != RENDER_FILE_SAME;
         target_written(&r->target, snapshot, err != RENDER_FILE_SAME);
 }

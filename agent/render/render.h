@@ -14,6 +14,7 @@ struct render {
         uint64_t waits_usec;     /* CLOCK_BOOTTIME: since when a secret has been missing; 0: none is */
         uint64_t paced_usec;     /* CLOCK_BOOTTIME: a template with many secrets is not run again before this time */
         unsigned missing;        /* dependencies with is_missing */
+        bool has_written;        /* its destination, since the start */
 };
 
 struct renders {

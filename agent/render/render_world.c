@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "agent/render/render.h"
+#include "agent/render/render_certificate.h"
 #include "agent/render/render_spec.h"
 #include "agent/output/place.h"
 #include "agent/render/render_file.h"
@@ -86,6 +86,9 @@ static int answer(void *context, const struct template_ask *ask, struct template
         if (!s)
                 return -EACCES;
         d = dependency_add(&p->render->target, s);
+        render_apply_renew_at(p->render, s);
+        if (!v && ask->kind == TEMPLATE_PKI)
+                render_offer_certificate(p->render, s);
         if (!v) {
                 p->missing += !d->is_missing;
                 d->is_missing = true;

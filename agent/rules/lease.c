@@ -113,6 +113,18 @@ void lease_set_verify(struct lease *l, struct instant now, uint64_t verify_usec)
                 l->verify_usec = every == 0 ? USEC_NEVER : usec_min(l->verify_usec, usec_add(now.boot_usec, every));
 }
 
+void lease_set_renew_at(struct lease *l, struct instant now, float renew_at)
+{
+        double least = renew_at > 0 ? renew_at * 0.95 : 2.0 / 3 - 0.05, most = renew_at > 0 ? renew_at : 2.0 / 3 + 0.05;
+        uint64_t planned = usec_sub(l->replace_wall_usec, l->issued_wall_usec);
+
+        if (l->end_wall_usec == USEC_NEVER ||
+            (planned >= fraction(l->first_usec, least) && planned <= fraction(l->first_usec, most)))
+                return;
+        l->replace_wall_usec =
+                usec_add(l->issued_wall_usec, fraction(l->first_usec, least + (most - least) * now.random));
+}
+
 void lease_end(struct lease *l)
 {
         if (l->token)

@@ -52,6 +52,8 @@ char *lease_id_new(const char *id); /* for a lease's id: new, never to be writte
 /* l: empty, or ended. verify_usec: the secret's `verify`: USEC_NEVER: a third of the first life; 0: never. */
 void lease_begin(struct lease *l, struct instant now, const struct lease_grant *grant, uint64_t verify_usec);
 void lease_set_verify(struct lease *l, struct instant now, uint64_t verify_usec); /* `verify` is another now */
+/* Of a certificate: it is replaced at that fraction of its lifetime, or up to 5 % earlier. 0: the default. A time that fits is kept. */
+void lease_set_renew_at(struct lease *l, struct instant now, float renew_at);
 void lease_end(struct lease *l);                                                  /* frees its members, gives the token back */
 
 /* Each: CLOCK_BOOTTIME; USEC_NEVER where it does not end. */

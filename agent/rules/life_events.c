@@ -131,6 +131,9 @@ static uint64_t time_to_next(const struct life *l, struct instant now)
 {
         uint64_t end = lease_end_usec(&l->current, now);
 
+        if (l->kind == KIND_CERTIFICATE &&
+            l->config.renew_at > 0) /* The rate limit must allow for the earlier replacement. */
+                end = lease_replace_usec(&l->current, now, l->config.grace_usec);
         return l->kind == KIND_STATIC ? l->config.refresh_usec : usec_sub(end, now.boot_usec);
 }
 
@@ -144,6 +147,7 @@ uint64_t life_on_content(struct life *l, struct instant now, const struct lease_
         else if (l->lost_unwanted)
                 release_kept(l, now);
         lease_begin(&l->current, now, grant, l->no_look_ups ? 0 : l->config.verify_usec);
+        lease_set_renew_at(&l->current, now, l->config.renew_at);
         l->current.number = ++l->last_number;
         l->has_current = true;
         l->denied_usec = 0;
@@ -479,6 +483,8 @@ void life_reconfigured(struct life *l, struct instant now)
                 l->refresh_usec = usec_min(l->refresh_usec, usec_add(now.boot_usec, l->config.refresh_usec));
         if (l->has_current && !l->no_look_ups)
                 lease_set_verify(&l->current, now, l->config.verify_usec);
+        if (l->has_current)
+                lease_set_renew_at(&l->current, now, l->config.renew_at);
 }
 
 void life_on_vault_away(struct life *l)

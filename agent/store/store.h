@@ -58,6 +58,13 @@ void store_version_judge(struct store_version *v, const struct config_secret *ol
 struct store_dependents { /* The outputs that use a secret; agent/output/dependency.c maintains them. */
         TAILQ_HEAD(dependency_list, dependency) list;
         unsigned required; /* how many of them the agent's readiness depends on */
+        float renew_at;    /* the lowest that a template among them sets; 0: none does */
+};
+
+struct store_found_certificate { /* A template's destination that holds a certificate. All is borrowed. */
+        const char *path;
+        const struct secret *text;
+        bool needs_issuer, needs_chain; /* the template uses .CA, or .CAChain */
 };
 
 enum store_change {
@@ -132,6 +139,7 @@ struct store_control {
          * dependents. While a new block has no version yet, the implicit secret is returned and the block is *ret_successor.
          */
         struct store_secret *(*resolve)(const struct spec *spec, struct store_secret **ret_successor, void *arg);
+        void (*adopt_certificate)(struct store_secret *s, const struct store_found_certificate *found); /* if it fits */
         void (*refresh_implicit)(uint64_t refresh_usec, void *arg); /* how often implicit secrets without a lease are read again */
         /* Why there is nothing new of it, and how often that was tried. Borrowed, for this moment; NULL: nothing fails */
         const char *(*trouble)(const struct store_secret *s, unsigned *ret_tries);

@@ -2,7 +2,9 @@
 
 import os
 import re
+import shutil
 import subprocess
+from datetime import datetime, timedelta
 
 import pytest
 from plain_agent import PlainAgent
@@ -23,8 +25,9 @@ def vault(server):
     client.write("sys/mounts/kv", {"type": "kv", "options": {"version": "2"}})
     client.write("sys/mounts/kv1", {"type": "kv"})
     client.write("sys/mounts/pki", {"type": "pki"})
-    client.write("pki/root/generate/internal", {"common_name": "root", "key_type": "ec", "ttl": "48h"})
-    client.write("pki/roles/web", {"allow_any_name": True, "key_type": "ec", "ttl": "1h"})
+    client.write("pki/root/generate/internal", {"common_name": "root", "key_type": "ec", "ttl": "48h", "not_before_duration": "9h"})
+    for role, more in {"web": {}, "unstored": {"no_store": True}, "backdated": {"not_before_duration": "5h"}}.items():
+        client.write(f"pki/roles/{role}", {"allow_any_name": True, "allowed_uri_sans": "*", "key_type": "ec", "ttl": "1h", **more})
     policy = "".join(f'path "{path}" {{ capabilities = ["read", "update"] }}\n' for path in ("kv/*", "kv1/*", "later/*", "pki/*"))
     client.write("sys/policies/acl/agent", {"policy": policy + 'path "kv1/denied" { capabilities = ["deny"] }'})
     client.write("sys/auth/approle", {"type": "approle"})
@@ -176,3 +179,152 @@ def test_check_and_policy_know_optional_secrets(agent):
     assert re.search(r'path "kv/data/extra" {\s+capabilities = \["read"\]', policy), policy
     assert configure(agent, "{{ optionalSecret `auth/token/lookup-self` }}").run("-check") == 1
     assert "never hands out tokens" in agent.log()
+
+
+# --- pkiCert ---
+
+BUNDLE = "{{ .Cert }}{{ .CA }}{{ .Key }}"
+NAMES = "`common_name=a.test` `alt_names=b.test, c@a.test` `ip_sans=127.0.0.1,0::1` `uri_sans=spiffe://a/b`"
+
+
+def certificate(arguments="`common_name=a.test`", body=BUNDLE, role="web"):
+    return f"{{{{ with pkiCert `pki/issue/{role}` {arguments} }}}}{body}{{{{ end }}}}"
+
+
+def render_once(agent, contents, keys=""):
+    assert configure(agent, contents, keys).run("-exit-after-auth") == 0, agent.log()
+    return agent.read("out")
+
+
+def reboot(agent):
+    agent.stop()
+    shutil.rmtree(agent.state)
+
+
+def status_of_secret(agent):
+    (secret,) = agent.ask("GET", "status").json()["secrets"]
+    return secret
+
+
+@pytest.mark.vault
+@pytest.mark.parametrize("contents", [
+    certificate(),
+    certificate(NAMES + " `ttl=30m` `private_key_format=pkcs8`", "{{ .Key }}{{ .Cert }}{{ range .CAChain }}{{ . }}{{ end }}"),
+    certificate("`common_name=a.test` `exclude_cn_from_sans=true`", "a: |{{ sprig_nindent 2 .Cert }}{{ indent 2 .Key }}"),
+], ids=["bundle", "names", "indented"])
+def test_pki_cert_adopts_its_destination_after_a_reboot(agent, contents):
+    first = render_once(agent, contents)
+    reboot(agent)
+    assert render_once(agent, contents) == first, agent.log()
+    assert render_once(agent, contents) == first, agent.log()
+
+
+@pytest.mark.vault
+def test_a_rotation_replaces_an_adopted_certificate(agent):
+    first = render_once(agent, certificate())
+    reboot(agent)
+    agent.start().process.wait_for("the template", lambda: health(agent).json()["status"] == "ok")
+    assert agent.read("out") == first
+    assert agent.ask("POST", "rotate").status == 202
+    agent.process.wait_for("a new certificate", lambda: agent.read("out") != first)
+
+
+@pytest.mark.parametrize(("before", "after", "reason"), [
+    (certificate(), certificate("`common_name=b.test`"), "its names differ"),
+    (certificate(), certificate("`common_name=a.test` `ip_sans=127.0.0.1`"), "its names differ"),
+    (certificate(NAMES), certificate(), "its names differ"),
+    (certificate(), certificate("`common_name=a.test` `ttl=10m`"), "its lifetime or key format"),
+    (certificate(), certificate("`common_name=a.test` `private_key_format=pkcs8`"), "its lifetime or key format"),
+    (certificate(), certificate("`common_name=a.test` `remove_roots_from_chain=true`"), "cannot be compared"),
+    (certificate(body="{{ .Cert }}"), certificate(), "does not hold its private key"),
+    (certificate(body="{{ .Cert }}{{ .Key }}"), certificate(), "does not hold the issuer"),
+    (certificate(body="{{ .Cert }}") + certificate("`common_name=b.test`", "{{ .Key }}"), certificate(), "does not belong to it"),
+    (certificate() + certificate("`common_name=b.test`"), certificate(), "exactly one certificate"),
+    (certificate(role="unstored"), certificate(role="unstored"), "Vault did not confirm"),
+    (certificate(role="backdated"), certificate(role="backdated"), "it is due for replacement"),
+], ids=range(12))
+def test_pki_cert_does_not_adopt_what_does_not_fit(agent, before, after, reason):
+    first = render_once(agent, before)
+    reboot(agent)
+    assert render_once(agent, after).split("-----END")[0] not in first
+    assert reason in agent.log()
+
+
+@pytest.mark.vault
+def test_pki_cert_does_not_adopt_a_revoked_certificate(agent, vault):
+    first = render_once(agent, certificate())
+    vault.write("pki/revoke", {"certificate": first[:first.index("-----BEGIN", 1)]})
+    reboot(agent)
+    assert render_once(agent, certificate()) != first
+    assert "the certificate was revoked" in agent.log()
+
+
+def test_pki_cert_does_not_adopt_a_file_that_others_can_write(agent):
+    first = render_once(agent, certificate())
+    reboot(agent)
+    (agent.dir / "out").chmod(0o666)
+    assert render_once(agent, certificate()) != first
+    assert "another user can write the file" in agent.log()
+
+
+def test_a_changed_role_gives_a_new_certificate_while_the_state_exists(agent):
+    first = render_once(agent, certificate())
+    assert render_once(agent, certificate(role="unstored")) != first
+
+
+# --- renew_at ---
+
+
+def wait_for_replacement_at(agent, least, most):
+    def planned():
+        secret = status_of_secret(agent)
+        if secret["state"] != "valid":
+            return False
+        issued, due, expires = (datetime.fromisoformat(secret[key]) for key in ("issued_at", "next_action_at", "expires_at"))
+        return least - 0.002 <= (due - issued) / (expires - issued) <= most + 0.002
+    agent.process.wait_for(f"a replacement at {least} to {most} of the lifetime", planned)
+
+
+BLOCK = """listener "unix" { address = "@/agent.sock" }
+           certificate "c" { path = "pki/sign/web" common_name = "a.test" %s allow { user = @UID } }"""
+
+
+@pytest.mark.parametrize("write", [
+    lambda agent, key: agent.configure(BLOCK % key),
+    lambda agent, key: configure(agent, certificate(), keys=key),
+    lambda agent, key: configure(agent, certificate(), top=f"template_config {{ {key} }}"),
+], ids=["certificate", "template", "template_config"])
+def test_renew_at_applies_at_start_reload_and_restart(agent, write):
+    write(agent, "renew_at = 0.3").start()
+    wait_for_replacement_at(agent, 0.285, 0.3)
+    version = status_of_secret(agent)["version"]
+    for key, least, most in [("", 0.616, 0.717), ("renew_at = 0.9", 0.855, 0.9)]:
+        write(agent, key)
+        assert agent.ask("POST", "reload").status == 200
+        wait_for_replacement_at(agent, least, most)
+    agent.stop()
+    agent.start()
+    wait_for_replacement_at(agent, 0.855, 0.9)
+    assert status_of_secret(agent)["version"] == version
+
+
+def test_the_lowest_renew_at_applies_to_a_shared_certificate(agent):
+    other = f'template {{ contents = "{certificate()}" destination = "@/other" perms = "0600" renew_at = 0.2 }}'
+    configure(agent, certificate(), "renew_at = 0.5", other).start()
+    wait_for_replacement_at(agent, 0.19, 0.2)
+    configure(agent, certificate(), "renew_at = 0.5")
+    assert agent.ask("POST", "reload").status == 200
+    wait_for_replacement_at(agent, 0.475, 0.5)
+
+
+def test_a_certificate_is_replaced_at_renew_at(agent):
+    configure(agent, certificate("`common_name=a.test` `ttl=20s`"), "renew_at = 0.1").start()
+    first = status_of_secret(agent)
+    second = wait_until("a new version", lambda: (s := status_of_secret(agent))["version"] > first["version"] and s)
+    assert datetime.fromisoformat(first["expires_at"]) - datetime.fromisoformat(second["issued_at"]) > timedelta(seconds=8)
+
+
+@pytest.mark.parametrize("value", ["0", "0.95", "50", '"half"', "true"])
+def test_renew_at_must_be_a_fraction(agent, value):
+    assert configure(agent, certificate(), f"renew_at = {value}").run("-check") == 1
+    assert "from 0.1 to 0.9" in agent.log()

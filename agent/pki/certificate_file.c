@@ -1,0 +1,231 @@
+/* agent/pki/certificate_file.c: recovers an issued certificate, its key and its chain from a rendered file. */
+#include "agent/pki/certificate_file.h"
+
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+#include <string.h>
+
+#include "agent/pki/pki_name.h"
+#include "common/buf.h"
+#include "common/mem.h"
+#include "common/parse.h"
+#include "common/secret.h"
+
+#define BACKDATE_USEC (35 * USEC_PER_SEC) /* Vault sets notBefore 30 seconds back by default. */
+#define BLOCKS_MAX    32
+
+/* --- the PEM blocks --- */
+
+/* Return: new: the next block without indentation; NULL if there is none. Advances *text. */
+static struct secret *next_block(const char **text)
+{
+        const char *begin = strstr(*text, "-----BEGIN "), *footer = begin ? strstr(begin, "-----END ") : NULL;
+        const char *end = footer ? strstr(footer + 5, "-----") : NULL;
+        struct secret *block;
+
+        if (!end)
+                return NULL;
+        *text = end += 5;
+        block = secret_new((size_t)(end - begin));
+        while (begin < end) {
+                size_t len = strcspn(begin, "\r\n");
+
+                len = len < (size_t)(end - begin) ? len : (size_t)(end - begin);
+                (void)secret_append(block, begin, len);
+                begin += len;
+                (void)secret_append_str(block, begin < end ? "\n" : "");
+                begin += strspn(begin, " \t\r\n");
+        }
+        return block;
+}
+
+static bool is_in_list(const json_t *list, const json_t *value)
+{
+        for (size_t i = 0; i < json_array_size(list); i++)
+                if (json_equal(json_array_get(list, i), value))
+                        return true;
+        return false;
+}
+
+/* Return: false if the block is a second certificate or key, or something unknown. */
+static bool add_block(json_t *data, const struct secret *block)
+{
+        cleanup_json json_t *pem = json_string(secret_bytes(block));
+        json_t *chain = json_object_get(data, "ca_chain");
+        struct certificate_facts facts = {0};
+        cleanup_free char *error = NULL;
+        bool is_key = strstr(secret_bytes(block), "PRIVATE KEY-----") != NULL;
+        const char *field = is_key ? "private_key" : "certificate";
+
+        if (!pem || (!is_key && certificate_read(secret_bytes(block), &facts, &error) < 0))
+                return false;
+        if (facts.is_ca) {
+                if (!is_in_list(chain, pem))
+                        json_array_append(chain, pem);
+                return true;
+        }
+        if (!json_object_get(data, field))
+                json_object_set(data, field, pem);
+        return json_equal(json_object_get(data, field), pem);
+}
+
+static bool add_blocks(json_t *data, const char *text)
+{
+        for (unsigned i = 0; i < BLOCKS_MAX; i++) {
+                cleanup_secret struct secret *block = next_block(&text);
+
+                if (!block)
+                        return json_str(data, "certificate") != NULL;
+                if (!add_block(data, block))
+                        return false;
+        }
+        return false;
+}
+
+/* --- the request --- */
+
+static void add_name(json_t *set, int type, const void *bytes, size_t len)
+{
+        cleanup_buf struct buf key = BUF_INIT;
+
+        buf_printf(&key, "%d:", type);
+        for (size_t i = 0; i < len; i++)
+                buf_printf(&key, "%02x", ((const unsigned char *)bytes)[i]);
+        json_object_set_new(set, buf_text(&key), json_true());
+}
+
+/* list: separated by commas; may be NULL. GEN_DNS also stands for email addresses, as in Vault's alt_names. */
+static void add_requested_names(json_t *set, int type, const char *list)
+{
+        cleanup_free char *copy = mem_strdup(list ? list : "");
+        char *rest = NULL;
+
+        for (char *name = strtok_r(copy, ", ", &rest); name; name = strtok_r(NULL, ", ", &rest)) {
+                unsigned char address[16];
+                int len;
+
+                if (type == GEN_IPADD && pki_name_is_ip(name, address, &len))
+                        add_name(set, type, address, (size_t)len);
+                else
+                        add_name(set, type == GEN_DNS && strchr(name, '@') ? GEN_EMAIL : type, name, strlen(name));
+        }
+}
+
+static json_t *requested_names(const json_t *parameters)
+{
+        const char *common_name = json_str(parameters, "common_name");
+        const char *exclude = json_str(parameters, "exclude_cn_from_sans");
+        bool excludes = exclude && *exclude && strchr("1tT", *exclude);
+        json_t *set = json_object();
+
+        if (common_name && !excludes && (pki_name_is_dns(common_name) || strchr(common_name, '@')))
+                add_requested_names(set, GEN_DNS, common_name);
+        add_requested_names(set, GEN_DNS, json_str(parameters, "alt_names"));
+        add_requested_names(set, GEN_IPADD, json_str(parameters, "ip_sans"));
+        add_requested_names(set, GEN_URI, json_str(parameters, "uri_sans"));
+        return set;
+}
+
+static json_t *certified_names(const X509 *cert)
+{
+        GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
+        json_t *set = json_object();
+
+        for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
+                int type;
+                const ASN1_STRING *value = GENERAL_NAME_get0_value(sk_GENERAL_NAME_value(names, i), &type);
+
+                if (type == GEN_DNS || type == GEN_EMAIL || type == GEN_IPADD || type == GEN_URI)
+                        add_name(set, type, ASN1_STRING_get0_data(value), (size_t)ASN1_STRING_length(value));
+                else
+                        add_name(set, type, "", 0);
+        }
+        GENERAL_NAMES_free(names);
+        return set;
+}
+
+static bool has_requested_names(const char *pem, const json_t *parameters)
+{
+        BIO *bio = BIO_new_mem_buf(pem, -1);
+        X509 *cert = bio ? PEM_read_bio_X509(bio, NULL, NULL, NULL) : NULL;
+        cleanup_json json_t *requested = requested_names(parameters), *certified = cert ? certified_names(cert) : NULL;
+        const char *requested_common = json_str(parameters, "common_name");
+        char common[512] = "";
+
+        if (cert)
+                (void)X509_NAME_get_text_by_NID(X509_get_subject_name(cert), NID_commonName, common, sizeof(common));
+        X509_free(cert);
+        BIO_free(bio);
+        ERR_clear_error();
+        return json_equal(requested, certified) && strcmp(common, requested_common ? requested_common : "") == 0;
+}
+
+/* The role or the CA may have shortened the lifetime, so only a longer one shows another request. */
+static bool fits_ttl(const char *ttl, const struct certificate_facts *facts)
+{
+        uint64_t usec = 0;
+
+        if (ttl && parse_duration(ttl, &usec) < 0)
+                return false;
+        return usec == 0 || facts->not_after_usec - facts->not_before_usec <= usec + BACKDATE_USEC;
+}
+
+static bool fits_key_format(const char *format, const char *key)
+{
+        bool is_pkcs8 = strstr(key, "-----BEGIN PRIVATE KEY-----") != NULL;
+
+        return is_pkcs8 || !format || strcmp(format, "pkcs8") != 0;
+}
+
+static bool has_only_comparable_parameters(const json_t *parameters)
+{
+        static const char *const names[] = {"common_name",          "alt_names", "ip_sans", "uri_sans",
+                                            "exclude_cn_from_sans", "ttl",       "format",  "private_key_format"};
+        const char *format = json_str(parameters, "format");
+        size_t known = 0;
+
+        for (size_t i = 0; i < array_len(names); i++)
+                known += json_str(parameters, names[i]) != NULL;
+        return known == json_object_size(parameters) && (!format || strncmp(format, "pem", 3) == 0);
+}
+
+const char *certificate_from_file(const char *text, const json_t *parameters, json_t **ret_data,
+                                  struct certificate_facts *ret_facts)
+{
+        cleanup_json json_t *data = json_pack("{s:[]}", "ca_chain");
+        cleanup_secret struct secret *key = NULL;
+        cleanup_free char *error = NULL;
+        const char *pem, *key_pem;
+        json_t *issuer;
+
+        if (!add_blocks(data, text))
+                return "the file does not hold exactly one certificate";
+        pem = json_str(data, "certificate");
+        key_pem = json_str(data, "private_key");
+        if (!key_pem)
+                return "the file does not hold its private key";
+        key = secret_new_from(key_pem, strlen(key_pem));
+        issuer = json_array_get(json_object_get(data, "ca_chain"), 0);
+        if (issuer) {
+                /* On its own, so that the check fails unless this very certificate is the issuer. */
+                cleanup_json json_t *alone = json_pack("{s:O}", "issuing_ca", issuer);
+
+                json_object_update(data, alone);
+                if (certificate_check(pem, key, alone, ret_facts, &error) < 0)
+                        return "the key or the first CA certificate in the file does not belong to it";
+        } else if (certificate_check(pem, key, data, ret_facts, &error) < 0) {
+                return "the key in the file does not belong to it";
+        }
+        if (!has_only_comparable_parameters(parameters))
+                return "the request has a parameter that cannot be compared with it";
+        if (!has_requested_names(pem, parameters))
+                return "its names differ from the request";
+        if (!fits_ttl(json_str(parameters, "ttl"), ret_facts) ||
+            !fits_key_format(json_str(parameters, "private_key_format"), key_pem))
+                return "its lifetime or key format differs from the request";
+        json_object_set_new(data, "serial_number", json_string(ret_facts->serial));
+        json_object_set_new(data, "expiration", json_integer((json_int_t)(ret_facts->not_after_usec / USEC_PER_SEC)));
+        *ret_data = json_incref(data);
+        return NULL;
+}

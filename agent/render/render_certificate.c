@@ -1,0 +1,78 @@
+/* agent/render/render_certificate.c: what a template contributes to the management of the certificates that it asks for. */
+#include "agent/render/render_certificate.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/log.h"
+#include "common/secret.h"
+
+#define FILE_MAX ((size_t)1024 * 1024)
+
+void render_apply_renew_at(const struct render *r, struct store_secret *s)
+{
+        struct store_dependents *dependents = store_dependents(s);
+        const struct dependency *d;
+        float lowest = r->cfg->renew_at;
+
+        TAILQ_FOREACH (d, &dependents->list, of_secret) {
+                bool is_template = d->target && d->target->group == r->target.group;
+                float own = is_template ? ((const struct render *)d->target)->cfg->renew_at : 0;
+
+                if (lowest == dependents->renew_at)
+                        return;
+                if (own > 0 && (lowest == 0 || own < lowest))
+                        lowest = own;
+        }
+        dependents->renew_at = lowest;
+        store_wake(r->target.group->all->ctx.store, store_name(s));
+}
+
+/* Whoever can write the file could otherwise choose the key and the CA that the template passes on to other files. */
+static bool is_trusted(const struct render_config *c, const struct stat *st)
+{
+        return (st->st_uid == 0 || st->st_uid == geteuid() || st->st_uid == c->uid) && !(st->st_mode & S_IWOTH) &&
+               (!(st->st_mode & S_IWGRP) || st->st_gid == getegid() || st->st_gid == c->gid);
+}
+
+/* Return: new; NULL if the destination is not a readable regular file with a certificate, or if others may have written it. */
+static struct secret *read_destination(const struct render_config *c)
+{
+        int fd = open(c->destination, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+        struct secret *text = NULL;
+        struct stat st;
+
+        if (fd < 0)
+                return NULL;
+        if (fstat(fd, &st) == 0 && secret_read_fd(fd, FILE_MAX, &text) == 0) {
+                if (!strstr(secret_bytes(text), "-----BEGIN CERTIFICATE-----")) {
+                        text = secret_free(text);
+                } else if (!is_trusted(c, &st)) {
+                        log_info("the certificate in %s is not adopted: another user can write the file",
+                                 c->destination);
+                        text = secret_free(text);
+                }
+        }
+        close(fd);
+        return text;
+}
+
+static bool mentions(const struct render_config *c, const char *field)
+{
+        return memmem(c->text, c->text_len, field, strlen(field)) != NULL;
+}
+
+void render_offer_certificate(const struct render *r, struct store_secret *s)
+{
+        const struct render_config *c = r->cfg;
+        cleanup_secret struct secret *text = c->is_variable || r->has_written ? NULL : read_destination(c);
+        const struct store_found_certificate found = {.path = c->destination,
+                                                      .text = text,
+                                                      .needs_issuer = mentions(c, ".CA"),
+                                                      .needs_chain = mentions(c, ".CAChain")};
+        void *arg;
+
+        if (text)
+                store_control(r->target.group->all->ctx.store, &arg)->adopt_certificate(s, &found);
+}
