@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
@@ -44,10 +45,7 @@ static struct block *block_new(struct arena *a, size_t room)
 
         if (room > a->cap - a->size)
                 return NULL;
-        if (a->len == a->room) {
-                a->room = a->room ? a->room * 2 : 8;
-                a->blocks = mem_resize(a->blocks, a->room, sizeof(struct block *));
-        }
+        a->blocks = array_grow(a->blocks, a->len, &a->room, sizeof(struct block *));
         b = mem_new(sizeof(*b) + room);
         b->room = room;
         b->index = a->len;

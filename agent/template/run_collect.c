@@ -6,6 +6,7 @@
  */
 #include "agent/template/arena.h"
 #include "agent/template/run.h"
+#include "common/array.h"
 #include "common/mem.h"
 
 #define GARBAGE_MIN ((size_t)1024 * 1024)
@@ -44,10 +45,7 @@ static void mark(struct marker *m, struct value v)
         case VALUE_RECORD: break;
         default: return;
         }
-        if (m->len == m->room) {
-                m->room = m->room ? m->room * 2 : 64;
-                m->queue = mem_resize(m->queue, m->room, sizeof(*m->queue));
-        }
+        m->queue = array_grow(m->queue, m->len, &m->room, sizeof(*m->queue));
         m->queue[m->len++] = v;
 }
 

@@ -10,6 +10,7 @@
 #include "agent/template/function.h"
 #include "agent/template/lexer.h"
 #include "agent/template/number.h"
+#include "common/array.h"
 #include "common/lookalike.h"
 #include "common/mem.h"
 
@@ -151,10 +152,7 @@ static struct node *node(struct parser *p, enum node_kind kind, size_t from, siz
 
 static void pile(struct parser *p, struct node *n)
 {
-        if (p->pile_len == p->pile_room) {
-                p->pile_room = p->pile_room ? p->pile_room * 2 : 16;
-                p->pile = mem_resize(p->pile, p->pile_room, sizeof(*p->pile));
-        }
+        p->pile = array_grow(p->pile, p->pile_len, &p->pile_room, sizeof(*p->pile));
         p->pile[p->pile_len++] = n;
 }
 
@@ -189,10 +187,7 @@ static void forget(struct parser *p, size_t len)
 
 static void declare(struct parser *p, struct text name)
 {
-        if (p->variables_len == p->variables_room) {
-                p->variables_room = p->variables_room ? p->variables_room * 2 : 8;
-                p->variables = mem_resize(p->variables, p->variables_room, sizeof(*p->variables));
-        }
+        p->variables = array_grow(p->variables, p->variables_len, &p->variables_room, sizeof(*p->variables));
         p->variables[p->variables_len++] = (struct declared){name, p->last_variable[bucket(name)]};
         p->last_variable[bucket(name)] = (uint32_t)p->variables_len;
 }
@@ -479,10 +474,7 @@ static void define(struct parser *p, struct text name, struct node *body, size_t
                              name.p);
                 return;
         }
-        if (t->defines_len == t->defines_room) {
-                t->defines_room = t->defines_room ? t->defines_room * 2 : 4;
-                t->defines = mem_resize(t->defines, t->defines_room, sizeof(*t->defines));
-        }
+        t->defines = array_grow(t->defines, t->defines_len, &t->defines_room, sizeof(*t->defines));
         t->defines[t->defines_len++] = (struct tree_define){name, body, p->last_define[bucket(name)]};
         p->last_define[bucket(name)] = (uint32_t)t->defines_len;
 }

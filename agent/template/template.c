@@ -8,6 +8,7 @@
 #include "agent/template/arena.h"
 #include "agent/template/function.h"
 #include "agent/template/syntax.h"
+#include "common/array.h"
 #include "common/lookalike.h"
 #include "common/mem.h"
 
@@ -69,10 +70,7 @@ static void note_call(struct template *t, const struct node *function, struct no
 
         for (; len < args_len && args[len]->kind == NODE_STRING; len++)
                 literals[len] = copy_text(t->arena, args[len]->text.p, args[len]->text.len).p;
-        if (t->calls_len == t->calls_room) {
-                t->calls_room = t->calls_room ? t->calls_room * 2 : 4;
-                t->calls = mem_resize(t->calls, t->calls_room, sizeof(*t->calls));
-        }
+        t->calls = array_grow(t->calls, t->calls_len, &t->calls_room, sizeof(*t->calls));
         c = &t->calls[t->calls_len++];
         *c = (struct template_call){
                 .function = function->function->name, .literals = literals, .all_literal = len == args_len && !piped};
