@@ -54,9 +54,9 @@ struct life_action {
 
 struct life_config {
         uint64_t grace_usec, refresh_usec, verify_usec;
-        float renew_at; /* certificates: the fraction of the lifetime at which one is replaced; 0: about two thirds */
         bool mints; /* also what has no lease is made anew by each request: it draws on the budget */
         bool writes; /* it is fetched by a POST, which a restart or a single reject must not repeat */
+        float renew_at; /* certificates: the fraction of the lifetime at which one is replaced; 0: about two thirds */
 };
 
 struct life { /* by size, not by sense: ten thousand of them are to be small */
