@@ -96,7 +96,7 @@ def simulated(results, lost, steady):
     for scene, title, since in SCENES:
         spread, plain = (max(rate for at, _, rate, _ in points if at >= since) for points in results[scene])
         probes = max(point[3] for point in results[scene][0])
-        rows.append(f"| {title} | {number(spread)} | {spread / steady:.1f} | {number(plain)} | {number(probes)} | {lost[scene]} |")
+        rows.append(f"| {title} | {number(spread)} | {spread / steady:.1f} | {number(plain)} | {number(probes)} | {lost[scene]:,} |")
     return "\n".join(rows)
 
 
