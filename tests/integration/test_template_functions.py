@@ -7,6 +7,7 @@ import subprocess
 from datetime import datetime, timedelta
 
 import pytest
+from daemons import base_env
 from plain_agent import PlainAgent
 from servers import OpenBao, wait_until
 
@@ -217,6 +218,14 @@ def test_pki_cert_adopts_its_destination_after_a_reboot(agent, contents):
     reboot(agent)
     assert render_once(agent, contents) == first, agent.log()
     assert render_once(agent, contents) == first, agent.log()
+
+
+def test_pki_cert_adopts_its_destination_in_compatibility_mode(agent):
+    first = render_once(agent, certificate())
+    reboot(agent)
+    command = [agent.program, "agent", f"-config={agent.config}", "-exit-after-auth"]
+    result = subprocess.run(command, env=base_env(), capture_output=True, text=True, check=True, timeout=60)
+    assert agent.read("out") == first, result.stderr
 
 
 @pytest.mark.vault
