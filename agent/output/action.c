@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "agent/config/config.h"
+#include "agent/output/place.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
@@ -76,6 +77,9 @@ static void on_end(const struct runner_end *end, void *arg)
                 if (!a->is_running)
                         continue;
                 log_output(t, a, end);
+                /* An action may edit or remove its file. Restoring that file would run the action again and again. */
+                if (!failure && a->role != ACTION_ALERT && a->found_file_intact && !a->is_outdated)
+                        t->stamp = place_stamp(target_name(t));
                 delivery_on_end(&t->delivery, a, now, report(t, a, failure, is_first));
                 is_first = false;
                 if (ctx->ends_once_current && t->is_required && !lane->is_commands &&
@@ -118,9 +122,14 @@ static void start(struct action_lane *lane, const struct target *owner, const st
         const struct config_hook *hook = first->config;
         struct target *t;
 
-        lane_foreach(lane, t, a) if ((t == owner || !hook || !hook->argv) &&
-                                     delivery_action_due(&t->delivery, a) != USEC_NEVER &&
-                                     strcmp(a->id, first->id) == 0 && may_run(t, a)) delivery_on_start(&t->delivery, a);
+        lane_foreach(lane, t, a)
+        {
+                if ((t != owner && hook && hook->argv) || delivery_action_due(&t->delivery, a) == USEC_NEVER ||
+                    strcmp(a->id, first->id) != 0 || !may_run(t, a))
+                        continue;
+                delivery_on_start(&t->delivery, a);
+                a->found_file_intact = t->check_usec > 0 && place_stamp(target_name(t)) == t->stamp;
+        }
         lane->all->round++;
         lane->run = hook ? run_hook(lane, owner, hook) : owner->group->kind->run_command(owner, on_end, lane);
 }

@@ -29,6 +29,31 @@ static void take_version(struct target *t)
         target_written(t, snapshot, is_changed);
 }
 
+/* A hook may be added while a file still has a replaced lease, which the hook's program is then using. */
+static void cover_stale_files(struct target *t, struct store_secret *s)
+{
+        cleanup_json json_t *older = json_object();
+        const struct dependency *d;
+        const char *key;
+        json_t *value;
+
+        TAILQ_FOREACH (d, &store_dependents(s)->list, of_secret) {
+                json_t *written = d->target && d->is_stale ? d->target->delivery.written : NULL;
+
+                json_object_foreach (written, key, value) {
+                        cleanup_free char *name = snapshot_secret(key);
+
+                        if (strcmp(name, store_name(s)) == 0 && !json_object_get(t->delivery.written, key))
+                                json_object_set_nocheck(older, key, value);
+                }
+        }
+        if (json_object_size(older) == 0 || !t->delivery.written)
+                return;
+        delivery_on_older_copy(&t->delivery, older);
+        target_save(t);
+        actions_wake(t);
+}
+
 static void on_secret(struct dependency *d, enum store_change change)
 {
         if (change == STORE_NEW)
@@ -77,6 +102,7 @@ static void reconfigure(void *self, const struct config *config)
                 target_set_actions(t, NULL, &cfg->hooks);
                 dependency_add(t, s)->is_stale = false;
                 take_version(t);
+                cover_stale_files(t, s);
         }
         target_group_end(g);
 }

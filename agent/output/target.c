@@ -40,13 +40,19 @@ static void schedule(struct target *t)
         loop_timer_at(t->timer, t->is_queued ? USEC_NEVER : due);
 }
 
+static bool has_running_action(const struct target *t)
+{
+        delivery_foreach(a, &t->delivery) if (a->is_running && a->role != ACTION_ALERT) return true;
+        return false;
+}
+
+/* If no write is due, the timer checks whether the file was deleted or overwritten. A running action may be the cause. */
 static void on_target_timer(void *arg)
 {
         struct target *t = arg;
 
-        if (t->delivery.due_usec == USEC_NEVER && (t->stamp == 0 || place_stamp(target_name(t)) != t->stamp))
-                delivery_on_change(&t->delivery, clock_boottime_usec(), 0,
-                                   0); /* The file was deleted or overwritten. */
+        if (t->delivery.due_usec == USEC_NEVER && !has_running_action(t) && place_stamp(target_name(t)) != t->stamp)
+                delivery_on_change(&t->delivery, clock_boottime_usec(), 0, 0);
         schedule(t);
 }
 

@@ -124,6 +124,17 @@ void delivery_on_first_copy(struct delivery *d)
         delivery_foreach(a, d) if (a->role != ACTION_ALERT) snapshot_merge(&a->applied, d->written);
 }
 
+void delivery_on_older_copy(struct delivery *d, json_t *older)
+{
+        delivery_foreach(a, d)
+        {
+                if (a->role == ACTION_ALERT || a->is_pending)
+                        continue;
+                trigger(a);
+                snapshot_merge(&a->applied, older);
+        }
+}
+
 void delivery_on_alert(struct delivery *d)
 {
         delivery_foreach(a, d) if (a->role == ACTION_ALERT) trigger(a);
@@ -173,11 +184,12 @@ static bool continue_action(const struct delivery *d, struct action *a)
         return false;
 }
 
+/* The state of releases before 0.4.0 has actions without an id. Each stands for the configured actions of its role. */
 static void inherit(struct action *actions, const bool *is_new, unsigned len, const struct action *removed)
 {
         bool has_same_role = false;
 
-        for (unsigned i = 0; i < len; i++)
+        for (unsigned i = 0; i < len && *removed->id == '\0'; i++)
                 has_same_role = has_same_role || (is_new[i] && actions[i].role == removed->role);
         for (unsigned i = 0; i < len; i++) {
                 if (!is_new[i] || actions[i].role == ACTION_ALERT ||

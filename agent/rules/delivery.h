@@ -30,6 +30,7 @@ struct action {
         enum action_role role;
         bool is_pending, is_running;
         bool is_outdated; /* the file has changed during the current run */
+        bool found_file_intact; /* for whoever runs it: nobody had tampered with the file when the current run started */
 };
 
 struct delivery {
@@ -57,6 +58,8 @@ void delivery_on_failed(struct delivery *d, struct instant now); /* the file sta
 void delivery_on_written(struct delivery *d, json_t *snapshot, bool is_changed);
 /* Another file that the actions cover has received `written` as its first content, which programs read unprompted. */
 void delivery_on_first_copy(struct delivery *d);
+/* Such a file still has the leases in `older`. An action that is not pending is new, and must run once the file is rewritten. */
+void delivery_on_older_copy(struct delivery *d, json_t *older);
 void delivery_on_alert(struct delivery *d); /* something has begun to fail */
 
 void delivery_on_start(const struct delivery *d, struct action *a);
@@ -64,7 +67,7 @@ void delivery_on_end(const struct delivery *d, struct action *a, struct instant 
 
 /*
  * Replace the actions. Steals `actions`, in which only id, role and config are set. An action that stays keeps its state.
- * The work of a removed one passes to the new actions of its role or, if there are none, to all new ones.
+ * The pending work of a removed one passes to all new actions, whatever their role.
  */
 void delivery_set_actions(struct delivery *d, struct action *actions, unsigned len, bool is_failing);
 

@@ -690,6 +690,9 @@ static void step_damage(void)
 
         if (!has_file(&h.loaded, o) || h.output[o].serial == 0)
                 return;
+        for (unsigned a = 0; a < ACTIONS && !is_block(o); a++)
+                if (h.output[o].action[a].run) /* The change would count as the program's own. */
+                        return;
         note("%s is %s", file_names[o], overwrites ? "overwritten" : "deleted");
         remove_file(file_names[o]);
         if (overwrites)

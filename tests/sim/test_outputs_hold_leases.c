@@ -237,6 +237,31 @@ static void rule_3_hook_takes_over_from_a_failing_command_across_a_restart(void 
         (void)state;
 }
 
+static void rule_3_new_command_takes_over_from_a_failing_hook_beside_a_new_hook(void **state)
+{
+        replace_failing_action(TEMPLATE("out", USER, ON_CHANGE("a")),
+                               TEMPLATE("out", USER, COMMAND("b") ON_CHANGE("c")), false);
+        (void)state;
+}
+
+static void rule_3_hook_that_is_added_while_a_file_is_stuck_runs_when_it_is_written(void **state)
+{
+        cleanup_free char *directory = mem_printf("%s/dir", world.dir);
+
+        assert_int_equal(mkdir(directory, 0700), 0);
+        configure(SECRET(FILE_BLOCK("dir/out")));
+        set_directory_usable(false);
+        rotate("db");
+        programs['a'].exit_code = 1;
+        configure(SECRET(FILE_BLOCK("dir/out") ON_CHANGE("a")));
+        set_directory_usable(true);
+        assert_first_lease_is_held();
+        assert_true(programs['a'].runs > 0);
+        programs['a'].exit_code = 0;
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
 static void rule_3_lease_is_held_until_its_last_holder_releases_it(void **state)
 {
         configure(TEMPLATE("one", USER, COMMAND("a")) TEMPLATE("two", USER, COMMAND("b")));
@@ -272,6 +297,7 @@ static void copy_directory(const char *from, const char *to)
 }
 
 /* Keeps the state directory as a crash would leave it just after "out" is replaced. */
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name): libc uses reserved names */
 int renameat(int old_fd, const char *old_name, int new_fd, const char *new_name)
 {
         if (strcmp(new_name, "out") == 0 && copies_state_at_write)
@@ -429,6 +455,25 @@ static void file_is_restored_while_vault_is_unreachable(void **state)
         (void)state;
 }
 
+static void *consume_file(const struct program *p)
+{
+        (void)p;
+        delete_file("out");
+        return NULL;
+}
+
+/* For example, a command that splits a certificate bundle, removes it and restarts a service. */
+static void command_that_consumes_its_file_runs_once_per_version(void **state)
+{
+        programs['a'].on_begin = consume_file;
+        configure(TEMPLATE("out", USER, COMMAND("a")));
+        world_run_for(3 * REFRESH_S);
+        assert_int_equal(programs['a'].runs, 1);
+        rotate(DB);
+        assert_int_equal(programs['a'].runs, 2);
+        (void)state;
+}
+
 #define world_test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -442,6 +487,8 @@ int main(void)
                 world_test(rule_3_hook_takes_over_from_a_failing_command),
                 world_test(rule_3_command_takes_over_from_a_failing_hook),
                 world_test(rule_3_hook_takes_over_from_a_failing_command_across_a_restart),
+                world_test(rule_3_new_command_takes_over_from_a_failing_hook_beside_a_new_hook),
+                world_test(rule_3_hook_that_is_added_while_a_file_is_stuck_runs_when_it_is_written),
                 world_test(rule_3_lease_is_held_until_its_last_holder_releases_it),
                 world_test(rule_3_lease_of_a_run_that_a_crash_interrupts_is_held),
                 world_test(rule_3_command_is_pending_after_a_crash_just_after_the_write),
@@ -453,6 +500,7 @@ int main(void)
                 world_test(file_of_a_static_secret_is_restored),
                 world_test(template_of_a_leased_secret_is_restored),
                 world_test(template_of_a_static_secret_is_restored),
+                world_test(command_that_consumes_its_file_runs_once_per_version),
                 world_test(file_is_restored_while_vault_is_unreachable),
         };
 
