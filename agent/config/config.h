@@ -125,6 +125,7 @@ struct config {
         struct config_auth auth;
         struct config_secret *secrets; /* certificates too, in the order of the files */
         size_t secrets_len;
+        float lease_threshold; /* template_config.lease_renewal_threshold, for implicit secrets; 0: not set */
         bool has_operators_gid;
         gid_t operators_gid;
         bool revoke_on_stop; /* on_stop = "revoke" or "auto" */

@@ -215,6 +215,7 @@ static bool do_next(struct keeper *k)
         if (k->life.in_flight == LIFE_WAIT)
                 keeper_guess_kind(k);
         keeper_follow_outputs(k);
+        k->life.config.lease_threshold = k->wanted ? k->all->config->lease_threshold : 0;
         action = life_next(&k->life, now);
         switch (action.step) {
         case LIFE_WAIT: wait(k, &action, now); return false;

@@ -144,6 +144,8 @@ void keepers_reconfigure(struct keepers *all, const struct config *config)
                 const struct config_secret *cfg = name_map_get(wanted, k->name);
 
                 next = k->next;
+                if (k->wanted && k->life.config.lease_threshold != config->lease_threshold)
+                        loop_timer_in(k->timer, 0);
                 if (!k->cfg || k->wanted) /* what is not wanted any more is told by who wanted it */
                         continue;
                 if (cfg) {

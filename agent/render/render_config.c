@@ -248,6 +248,18 @@ static void read_variable(struct config_reader *r, const struct hcl_node *value,
 
 /* --- template_config --- */
 
+/* Earlier releases ignored this key, so a bad value is only a warning. */
+static void read_threshold(struct config_reader *r, const struct hcl_node *value, void *unused)
+{
+        double fraction = 0;
+
+        (void)unused;
+        if (!value->text || !config_parse_rate(value->text, &fraction) || fraction < 0.1 || fraction > 1)
+                config_warn(r, value, "\"lease_renewal_threshold\" is ignored: it must be a fraction from 0.1 to 1");
+        else
+                r->config->lease_threshold = (float)(fraction < 0.9 ? fraction : 0.9);
+}
+
 #undef AT
 #define AT(field) offsetof(struct renders_config, field)
 static const struct config_key common_keys[] = {
@@ -257,8 +269,7 @@ static const struct config_key common_keys[] = {
         {"exit_on_retry_failure", CONFIG_KEY_BUILT, config_read_bool, AT(exit_on_failure), NULL},
         {"max_connections_per_host", CONFIG_KEY_IGNORED, NULL, 0,
          "the agent keeps only a few connections and reuses them; remove it"},
-        {"lease_renewal_threshold", CONFIG_KEY_IGNORED, NULL, 0,
-         "the agent schedules lease renewals itself (see docs/LEASES.md); remove it"},
+        {"lease_renewal_threshold", CONFIG_KEY_BUILT, read_threshold, 0, NULL},
         CONFIG_KEY_OTHERS,
 };
 static const struct config_schema common_schema = {common_keys, array_len(common_keys)};
@@ -279,6 +290,10 @@ static void read_common(struct config_reader *r, const struct hcl_node *value, v
 
 static void check_all(struct config_reader *r, void *renders)
 {
+        struct renders_config *all = renders;
+
+        if (all->renew_at == 0) /* As in Vault Agent, the threshold also applies to certificates. */
+                all->renew_at = r->config->lease_threshold;
         child_config_check(r, renders);
         render_config_check(r, renders);
 }

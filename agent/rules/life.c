@@ -142,6 +142,19 @@ static uint64_t last_moment_usec(const struct life *l, struct instant now)
         return usec_max(lease_last_tenth_usec(&l->current, now), usec_sub(end, LAST_MOMENT_USEC));
 }
 
+/* A lease that cannot be renewed is replaced after 70 to 90 % of its TTL. A threshold scales that range, so the jitter remains. */
+static uint64_t apply_lease_threshold(const struct life *l, uint64_t due_usec)
+{
+        const struct lease *c = &l->current;
+        double scale = l->config.lease_threshold / 0.9;
+        uint64_t elapsed_usec;
+
+        if (scale == 0 || c->movable || c->replace_wall_usec != USEC_NEVER || due_usec == USEC_NEVER)
+                return due_usec;
+        elapsed_usec = usec_sub(c->first_usec, usec_sub(c->end_usec, due_usec));
+        return scale < 1 ? usec_sub(due_usec, (uint64_t)((double)elapsed_usec * (1 - scale))) : due_usec;
+}
+
 /* The current version must go and a new one come, in the order of need. */
 static void offer_replacement(const struct life *l, struct plan *p)
 {
@@ -162,7 +175,7 @@ static void offer_replacement(const struct life *l, struct plan *p)
                         offer_mint(l, p, l->wish, usec_max(l->wish_usec, last_moment_usec(l, p->now)), BUCKET_NEED);
                 return;
         }
-        offer_mint(l, p, why, due, BUCKET_NEED);
+        offer_mint(l, p, why, apply_lease_threshold(l, due), BUCKET_NEED);
         if (l->wish == LIFE_WHY_TOKEN || l->wish == LIFE_WHY_CHANGED)
                 offer_mint(l, p, l->wish, l->wish_usec, BUCKET_NEED);
         else if (l->wish != LIFE_WHY_NONE && l->wish != LIFE_WHY_REJECTED)

@@ -57,6 +57,7 @@ struct life_config {
         bool mints; /* also what has no lease is made anew by each request: it draws on the budget */
         bool writes; /* it is fetched by a POST, which a restart or a single reject must not repeat */
         float renew_at; /* certificates: the fraction of the lifetime at which one is replaced; 0: about two thirds */
+        float lease_threshold; /* a lease that cannot be renewed is replaced by this fraction of its TTL; 0: 0.9 */
 };
 
 struct life { /* by size, not by sense: ten thousand of them are to be small */

@@ -60,6 +60,7 @@ struct world {
         bool hashicorp;             /* Behave like HashiCorp Vault: 400 for X-Vault-Inconsistent and for unclean paths. */
         unsigned refused_headers;   /* Requests that were refused because of X-Vault-Inconsistent. */
         const char *other_role_id;  /* A second role that accepts the same secret-id; may be NULL. */
+        bool leases_not_renewable;
         bool token_batch; /* logins give batch tokens */
         bool token_file; /* method "token_file", of a file "token"; else approle */
         struct world_path path[64];

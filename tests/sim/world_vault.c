@@ -206,7 +206,8 @@ static struct answer mint(const char *path, unsigned token)
         return (struct answer){.status = 200,
                                .body = json_pack("{s:s, s:s, s:I, s:b, s:{s:s, s:s}}", "request_id", "r", "lease_id",
                                                  id, "lease_duration", (json_int_t)(l->end_s - world.now_s + 1e-6),
-                                                 "renewable", 1, "data", "username", user, "password", "p")};
+                                                 "renewable", !world.leases_not_renewable, "data", "username", user,
+                                                 "password", "p")};
 }
 
 static struct answer lease_call(const char *path, const json_t *body)

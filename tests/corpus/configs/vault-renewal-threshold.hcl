@@ -1,5 +1,5 @@
 # bao agent: starts
-# leasekeeperd: works, without lease_renewal_threshold
+# leasekeeperd: works
 
 auto_auth {
   method "approle" {

@@ -8,7 +8,7 @@
 # expect error 20: max is less than min
 # expect error 21: unknown key "source_path" in template
 # expect error 21: is also file
-# expect warning 23: "lease_renewal_threshold" in template_config is ignored
+# expect warning 23: "lease_renewal_threshold" is ignored: it must be a fraction from 0.1 to 1
 
 template { destination = "/run/a" }
 template { contents = "x" }
@@ -20,4 +20,4 @@ template { contents = "{{ secret \"auth/token/create\" \"ttl=1m\" }}"  destinati
 template { contents = "x"  destination = "/run/h"  wait { min = "5s" max = "1s" } }
 template { contents = "x"  destination = "/run/i"  source_path = "x" }
 secret "x" { path = "kv/x"  file "/run/i" { } }
-template_config { lease_renewal_threshold = 0.5 }
+template_config { lease_renewal_threshold = 50 }
