@@ -62,6 +62,7 @@ def test_pool_recovers_from_a_revocation_behind_the_agent(pool, java, sessions):
         wait_until("its publication", lambda: "version" in pool.agent.log().rpartition("ready: ")[2])
     java.manage(pool)
     java.start_load(pool.insert)
+    wait_until("a full pool, which has no reason to log in", lambda: java.log().count("Added connection") == 3, 60)
     # The agent's own lookup would take more than 10 minutes. The slack above 5 s is for stalls.
     seconds = pool.revoke_behind_agent()
     print(f"recovery: {seconds:.2f} s")
