@@ -13,7 +13,9 @@ DEBIAN = "/usr/bin/python3"  # has Debian's SQLAlchemy (1.4 in Debian 12), PyMyS
 
 
 def url(pool, driver):
-    return f"{'postgresql' if pool.is_postgresql else 'mysql'}+{driver}://{pool.host}:{pool.port}/{pool.database}"
+    # Our MariaDB has no TLS, and PyMySQL would load the system's CA certificates for every connection.
+    query = "?ssl_disabled=true" if (pool.server.kind, driver) == ("mariadb", "pymysql") else ""
+    return f"{'postgresql' if pool.is_postgresql else 'mysql'}+{driver}://{pool.host}:{pool.port}/{pool.database}{query}"
 
 
 def environment(pool, driver):

@@ -75,9 +75,12 @@ def wait_for_users(pool, *users):
     wait_until(f"only {users} to exist", lambda: pool.users() == set(users))
 
 
+@pytest.mark.vault
+@pytest.mark.mysql
 @setups("pymysql", "asyncpg")
 def test_no_query_fails_in_20_rotations_and_an_agent_restart(pool, app):
     pool.start_agent()
+    # With more workers than connections, no connection is ever idle.
     app("load = Load(managed(pool_size=3, max_overflow=2, pool_pre_ping=True), workers=6)")
     delays = pool.rotate_under_load(20)
     commits, errors = app("load.stop()")
@@ -265,6 +268,17 @@ def test_url_credentials_are_replaced_and_later_listeners_still_run(pool, app):
         engine = managed(url=URL.set(username="nobody", password="wrong"))
         sqlalchemy.event.listen(engine, "do_connect", lambda d, r, args, params: params.update(init_command="SET @mark = 7"))
         engine.connect().scalar(text("SELECT @mark")), str(engine.url).count("nobody")""") == [7, 1]
+
+
+def test_connection_opened_before_manage_is_replaced(pool, app):
+    fixed = pool.fixed_user()
+    pool.start_agent()
+    before, after = app(f"""
+        engine = unmanaged(URL.set(**{fixed!r}))
+        before = user(engine)
+        leasekeeper.sqlalchemy.manage(engine, "db")
+        before, user(engine)""")
+    assert before == fixed["username"] and {before, after} == pool.users()
 
 
 def test_misuse_raises_an_error_that_names_the_cause(pool, app):

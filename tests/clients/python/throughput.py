@@ -37,12 +37,13 @@ def compare(engines, seconds):
 
     rounds = {name: [] for name in engines}
     with concurrent.futures.ThreadPoolExecutor(WORKERS) as threads:
-        for engine in engines.values():
-            measure(engine)  # This opens the connections.
         deadline = time.monotonic() + seconds
-        for order in itertools.cycle(itertools.permutations(engines)):
-            for name in order:
-                rounds[name].append(measure(engines[name]))
-            if time.monotonic() > deadline:
-                break
+        while time.monotonic() < deadline:
+            # Connections differ in speed, so no engine keeps the same ones for long.
+            for engine in engines.values():
+                engine.dispose()
+                measure(engine)
+            for order in itertools.permutations(engines):
+                for name in order:
+                    rounds[name].append(measure(engines[name]))
     return rounds

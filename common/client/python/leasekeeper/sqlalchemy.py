@@ -13,7 +13,7 @@ import time
 import weakref
 from typing import TYPE_CHECKING, Any
 
-from sqlalchemy import event, exc, pool, util
+from sqlalchemy import event, pool, util
 from sqlalchemy.engine import Engine
 
 from ._client import Client, Stream, Subscription
@@ -82,26 +82,28 @@ def _is_refusal(error: Exception) -> bool:
 class _Session:
     """An open or opening database connection. The pool's record owns it, so it also ends if the record is garbage collected."""
 
-    version: int | None = None
+    version: int | None = None  # None once the connection is closed.
     connection_id: int | None = None
-    used = False
+    record: weakref.ref[Any] | None = None  # None once the pool has been told to replace the connection.
 
 
 class _Manager:
-    """The event listeners of one engine, and the thread that verifies new versions and closes old connections."""
+    """The event listeners of one engine, and the thread that verifies new versions and closes old connections.
+
+    There is no checkout or checkin listener, because those would slow down every transaction.
+    """
 
     def __init__(self, engine: Engine, subscription: Subscription) -> None:
         self.engine, self.dialect, self.subscription = weakref.ref(engine), engine.dialect, subscription
         self.reset()
         event.listen(engine, "do_connect", self.connect)
         event.listen(engine, "connect", self.on_connect)
-        event.listen(engine, "checkout", self.on_checkout)
         event.listen(engine, "close", lambda connection, record: self.on_close(connection))
         event.listen(engine, "close_detached", self.on_close)
-        event.listen(engine, "handle_error", self.on_error)
-        # An asynchronous close can be cancelled, and the pool would then lose the slot. There, close_idle() does this job.
-        if not self.dialect.is_async:
-            event.listen(engine, "checkin", self.on_checkin)
+        # The dialect sees every database error. In SQLAlchemy 1.4, a handle_error listener would slow down every statement.
+        self.is_disconnect = self.dialect.is_disconnect
+        self.dialect.is_disconnect = self.on_error  # type: ignore[method-assign]
+        engine.pool._invalidate(None)  # type: ignore[arg-type]  # Replaces earlier connections at their next checkout.
         weakref.finalize(engine, subscription.wake).atexit = False
         self.start()
 
@@ -146,7 +148,7 @@ class _Manager:
         except BaseException:
             session.version = None
             raise
-        session.connection_id = id(connection)
+        session.connection_id, session.record = id(connection), weakref.ref(record)
         record.info[self] = session
         return connection
 
@@ -195,22 +197,11 @@ class _Manager:
             time.sleep(seconds)
 
     def is_old(self, session: _Session | None) -> bool:
-        return session is None or (self.working is not None and session.version != self.working.version)
+        return session is None or (self.working is not None and session.version not in (None, self.working.version))
 
     def on_connect(self, connection: Any, record: Any) -> None:
         if self not in record.info:
             raise Error("cannot set the credentials: the engine has a creator, or an earlier do_connect listener that connects")
-
-    def on_checkout(self, connection: Any, record: Any, proxy: Any) -> None:
-        session = record.info.get(self)
-        # The pool reconnects only once for each checkout, so a new connection is always accepted.
-        if session is None or (session.used and self.is_old(session)):
-            raise exc.DisconnectionError("the credentials were rotated")
-        session.used = True
-
-    def on_checkin(self, connection: Any, record: Any) -> None:
-        if connection is not None and self.is_old(record.info.get(self)):
-            record.close()
 
     def on_close(self, connection: Any) -> None:
         with self.lock:
@@ -218,9 +209,10 @@ class _Manager:
                 if session.connection_id == id(connection):
                     session.version = None
 
-    def on_error(self, context: Any) -> None:
-        if context.connection is not None and _has_code(context.original_exception, PRIVILEGE_MISSING):
+    def on_error(self, e: Any, connection: Any, cursor: Any) -> bool:
+        if connection is not None and _has_code(e, PRIVILEGE_MISSING):
             self.report_suspicion()
+        return self.is_disconnect(e, connection, cursor)
 
     def report_suspicion(self) -> None:
         if not self.suspect:
@@ -255,7 +247,10 @@ class _Manager:
 
         suspect, self.suspect = self.suspect, False
         try:
-            asyncio.run(util.greenlet_spawn(try_login)) if self.dialect.is_async else try_login()
+            if self.dialect.is_async:
+                asyncio.run(util.greenlet_spawn(try_login))
+            else:
+                try_login()
         except Exception as error:
             # Any other error says nothing about the credentials, and closing old connections may even cure it.
             if _is_refusal(error):
@@ -275,13 +270,17 @@ class _Manager:
                 self.sessions.clear()  # Connections cannot be used, or closed, without their event loop.
             in_use = {session.version for session in self.sessions} - {None}
             working = {self.working.version if self.working else None} if self.arguments else set()
-            loop, pools = self.loop, list(self.pools)
-        if in_use | working <= {secret.version}:
+            loop, pools, old = self.loop, list(self.pools), list(filter(self.is_old, self.sessions))
+        if (in_use | working) <= {secret.version}:
             self.subscription.acknowledge(secret.version)
             return True
-        if in_use - working and not loop:
+        for session in old:
+            if (record := session.record and session.record()) and record.dbapi_connection is not None:
+                session.record = None
+                record.invalidate(soft=True)  # A busy pool may hand the connection out again before close_idle() sees it.
+        if old and not loop:
             self.close_idle(pools)
-        elif in_use - working and loop and loop.is_running() and (not self.closing or self.closing.done()):
+        elif old and loop and loop.is_running() and (not self.closing or self.closing.done()):
             with contextlib.suppress(RuntimeError):  # The loop has just been closed.
                 self.closing = asyncio.run_coroutine_threadsafe(util.greenlet_spawn(self.close_idle, pools), loop)
         return False
@@ -299,6 +298,7 @@ class _Manager:
                 while idle:
                     if self.is_old(idle[-1].info.get(self)):
                         idle[-1].close()
+                        idle[-1].info.pop(self, None)  # There is no close event for a connection whose setup failed.
                     queue_pool._return_conn(idle.pop())
             finally:
                 for record in idle:
