@@ -13,9 +13,11 @@ DEBIAN = "/usr/bin/python3"  # has Debian's SQLAlchemy (1.4 in Debian 12), PyMyS
 
 
 def url(pool, driver):
-    # Our MariaDB has no TLS, and PyMySQL would load the system's CA certificates for every connection.
-    query = "?ssl_disabled=true" if (pool.server.kind, driver) == ("mariadb", "pymysql") else ""
-    return f"{'postgresql' if pool.is_postgresql else 'mysql'}+{driver}://{pool.host}:{pool.port}/{pool.database}{query}"
+    if pool.is_postgresql:
+        return f"postgresql+{driver}://{pool.host}:{pool.port}/{pool.database}"
+    # Over TCP, MySQL's login needs TLS or a cryptography package. PyMySQL would load the system's CAs for every connection.
+    query = "&ssl_disabled=true" if driver == "pymysql" else ""
+    return f"mysql+{driver}://localhost/{pool.database}?unix_socket={pool.server.socket}{query}"
 
 
 def environment(pool, driver):

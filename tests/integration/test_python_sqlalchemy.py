@@ -290,13 +290,13 @@ def test_misuse_raises_an_error_that_names_the_cause(pool, app):
         "managed('a/b')": "invalid secret name",
         "leasekeeper.sqlalchemy.manage(managed(), 'db')": "already managed",
         "leasekeeper.sqlalchemy.manage(URL, 'db')": "must be an Engine or an AsyncEngine, not URL",
-        "user(managed(url=URL.set(port=None, query={'unix_socket': '/nonexistent'})))": "OperationalError",
+        "user(managed(url=URL.set(query={'unix_socket': '/nonexistent'})))": "OperationalError",
         "client = leasekeeper.Client(); engine = managed(client=client); client.close(); user(engine)": "the client is closed",
         """
         import pymysql
         login = leasekeeper.Client().get("db").data
-        user(managed(creator=lambda: pymysql.connect(host=URL.host, port=URL.port, user=login["username"],
-                                                     password=login["password"])))""": "the engine has a creator",
+        user(managed(creator=lambda: pymysql.connect(**URL.query, user=login["username"], password=login["password"])))
+        """: "the engine has a creator",
     }.items():
         with pytest.raises(ProgramError, match=message):
             app(code)
