@@ -70,6 +70,7 @@ def test_flask_workers_are_consumers_of_their_own_and_reuse_their_ids(mysql_pool
         """Return the consumers that keep the old user, which are those of the stopped workers."""
         def held_by_two():
             names = status(pool)["held_by"]
+            print("held by", names)  # shown if the test fails
             return len(names) == 2 and set(names)
 
         wait_until("each worker to open a connection", lambda: len(pool.sql(sessions)) == 2)
@@ -78,21 +79,26 @@ def test_flask_workers_are_consumers_of_their_own_and_reuse_their_ids(mysql_pool
         try:
             for worker in stopped:
                 os.kill(worker, signal.SIGSTOP)
+            wait_until("the workers to stop", lambda: workers("--runstates=T") == stopped)
             pool.request_rotation()
-            names = wait_until("two consumers to keep the old user", held_by_two)
+            names = wait_until("two consumers to keep the old user", held_by_two, step=0.1)
         finally:
             for worker in stopped:
                 os.kill(worker, signal.SIGCONT)
         wait_until("the old user to be dropped", lambda: old not in pool.users())
         return names
 
-    def workers():
-        return set(map(int, subprocess.run(["pgrep", "-P", str(server.pid)], capture_output=True, check=False).stdout.split()))
+    def workers(*options):
+        run = subprocess.run(["pgrep", "-P", str(server.pid), *options], capture_output=True, check=False)
+        return set(map(int, run.stdout.split()))
 
     pool, port = mysql_pool.start_agent(), servers.free_port()
     pool.sql(daemons.schema())
     sessions = f"SELECT ID FROM information_schema.PROCESSLIST WHERE USER LIKE 'v\\_{pool.database}\\_%'"
-    arguments = ["-m", "gunicorn", f"--bind=127.0.0.1:{port}", "--workers=2", "--no-control-socket", *flags, "flask_notes:app"]
+    # Consumer IDs start with the program's name, and a concurrent test run must not take the IDs that our workers release.
+    gunicorn = pool.agent.dir / f"gunicorn{port}"
+    gunicorn.symlink_to(os.path.join(os.path.dirname(PINNED), "gunicorn"))
+    arguments = [str(gunicorn), f"--bind=127.0.0.1:{port}", "--workers=2", "--no-control-socket", *flags, "flask_notes:app"]
     with serving(pool, arguments, environment(pool, "pymysql"), request) as server, repeating(post):
         consumers = rotate_with_stopped_workers()
         old = workers()

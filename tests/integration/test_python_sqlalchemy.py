@@ -240,7 +240,7 @@ def test_forked_child_neither_uses_nor_closes_the_parents_connections(pool, app)
     pool.start_agent()
     session = app("""
         import gc, os
-        client = leasekeeper.Client(consumer=URL.database)
+        client = leasekeeper.Client(consumer=f"test{os.getpid()}")
         engine = managed(client=client)
         def session():
             with engine.connect() as connection:
@@ -256,8 +256,8 @@ def test_forked_child_neither_uses_nor_closes_the_parents_connections(pool, app)
         os.close(writer)
         os.waitpid(child, 0)
         json.loads(os.read(reader, 1000))""")
-    assert child_session != session and consumer == f"{pool.database}.1"
-    assert app("session(), client.consumer") == [session, pool.database]
+    assert child_session != session and consumer == f"test{app.process.pid}.1"
+    assert app("session(), client.consumer") == [session, f"test{app.process.pid}"]
     pool.agent.start()
     pool.rotate()
 

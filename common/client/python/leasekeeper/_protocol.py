@@ -103,7 +103,8 @@ def claim_consumer_id(prefix: str | None) -> tuple[str, socket.socket]:
     """
     if prefix is None:
         # An abstract socket address is unique only in its network namespace, and containers may share the agent.
-        program = re.sub(r"[^A-Za-z0-9_.-]", "_", os.path.basename(sys.argv[0]))[:40].strip("-_") or "python"
+        program = os.path.basename(sys.argv[0].removesuffix("/__main__.py"))
+        program = re.sub(r"[^A-Za-z0-9_.-]", "_", program)[:40].strip("-") or "python"
         prefix = f"{program}-{os.stat('/proc/self/ns/net').st_ino:x}"
     reservation = socket.socket(socket.AF_UNIX)
     for slot in itertools.count():
