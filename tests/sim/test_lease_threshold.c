@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "agent/render/render_config.h"
 #include "common/mem.h"
 #include "tests/sim/world.h"
 
@@ -70,6 +71,31 @@ static void renewable_lease_is_not_affected(void **state)
         assert_int_equal(world_live(), 1);
 }
 
+static float renew_at_with(const char *settings)
+{
+        cleanup_free char *path = mem_printf("%s/agent.hcl", world.dir);
+        struct config_findings findings;
+        const struct renders_config *templates;
+        struct config *config;
+        float renew_at;
+
+        configure(settings);
+        config = config_load((const char *const[]){path}, 1, CONFIG_SYNTAX, &findings);
+        assert_non_null(config);
+        templates = config_part(config, &render_part);
+        renew_at = templates->items[0].renew_at;
+        config_findings_done(&findings);
+        config_free(config);
+        return renew_at;
+}
+
+static void threshold_is_the_default_of_renew_at(void **state)
+{
+        (void)state;
+        assert_true(renew_at_with("lease_renewal_threshold = 0.5") == 0.5F);
+        assert_true(renew_at_with("lease_renewal_threshold = 0.5 renew_at = 0.25") == 0.25F);
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -78,6 +104,7 @@ int main(void)
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(reload_applies_the_threshold, world_setup, world_teardown),
                 cmocka_unit_test_setup_teardown(renewable_lease_is_not_affected, world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(threshold_is_the_default_of_renew_at, world_setup, world_teardown),
         };
 
         return cmocka_run_group_tests_name("lease_threshold", tests, NULL, NULL);
