@@ -228,10 +228,10 @@ static bool made_token(const struct keeper *k, const struct secret *token)
                !(spec_parameter(k->asked_for, "token", &sent) && json_text_is(sent, secret_bytes(token)));
 }
 
-/* keeper_confirm_answer() passes on a 404 for an optional secret as a success. */
-static bool says_absent(const struct vault_reply *reply)
+/* keeper_confirm_answer() passes on a 404 for an optional secret as a success. An empty list is such a 404 too. */
+static bool says_absent(const struct keeper *k, const struct vault_reply *reply)
 {
-        return reply->status == 404;
+        return k->asked_for->optional && reply->status == 404;
 }
 
 static int read_content(const struct keeper *k, const struct vault_reply *reply, struct source_content *ret,
@@ -241,7 +241,7 @@ static int read_content(const struct keeper *k, const struct vault_reply *reply,
                 .name = k->name, .spec = k->asked_for, .reply = reply, .key = k->key, .mount = mount_for_source(k)};
 
         *ret = (struct source_content){.grant = {.id = reply->lease_id, .token = k->asked_with}};
-        if (says_absent(reply)) {
+        if (says_absent(k, reply)) {
                 ret->kind = KIND_STATIC;
                 ret->data = secret_new_from(SPEC_ABSENT, strlen(SPEC_ABSENT));
                 return 0;
@@ -259,7 +259,7 @@ static bool contradicts_mount(const struct keeper *k, const struct vault_reply *
         const struct mount *mount = keeper_mount(k);
 
         /* An optional secret may only seem absent, because its path was adapted to a mount that has changed since. */
-        if (says_absent(reply))
+        if (says_absent(k, reply))
                 return mount && !k->mount_is_fresh &&
                        (mount->hidden ||
                         mounts_may_recheck(&k->all->mounts, k->asked_for->path, clock_boottime_usec()));
@@ -297,7 +297,7 @@ static void on_content(struct keeper *k, const struct vault_reply *reply)
         }
         (void)keeper_note_identity(k);
         take_content(k, reply, &content);
-        if (says_absent(reply))
+        if (says_absent(k, reply))
                 log_info("%s: the optional secret does not exist: %s", k->name, reply->error);
         keeper_call_warn(k, reply);
 }

@@ -29,7 +29,7 @@ def vault(server):
     client.write("pki/root/generate/internal", {"common_name": "root", "key_type": "ec", "ttl": "48h", "not_before_duration": "9h"})
     for role, more in {"web": {}, "unstored": {"no_store": True}, "backdated": {"not_before_duration": "5h"}}.items():
         client.write(f"pki/roles/{role}", {"allow_any_name": True, "allowed_uri_sans": "*", "key_type": "ec", "ttl": "1h", **more})
-    policy = "".join(f'path "{path}" {{ capabilities = ["read", "update"] }}\n' for path in ("kv/*", "kv1/*", "later/*", "pki/*"))
+    policy = "".join(f'path "{path}" {{ capabilities = ["read", "update", "list"] }}\n' for path in ("kv/*", "kv1/*", "later/*", "pki/*"))
     client.write("sys/policies/acl/agent", {"policy": policy + 'path "kv1/denied" { capabilities = ["deny"] }'})
     client.write("sys/auth/approle", {"type": "approle"})
     client.write("auth/approle/role/agent", {"token_policies": "agent"})
@@ -172,6 +172,13 @@ def test_the_fallback_of_an_existing_optional_secret_is_not_requested(agent, vau
     assert configure(agent, contents).run("-exit-after-auth") == 0
     assert agent.read("out") == "first"
     assert "fallback" not in agent.log()
+
+
+@pytest.mark.vault
+def test_an_empty_list_is_not_an_absent_optional_secret(agent):
+    assert configure(agent, "{{ secrets `kv1/empty` | toJSON }}").run("-exit-after-auth") == 0
+    assert agent.read("out") == "[]"
+    assert "optional" not in agent.log()
 
 
 def test_check_and_policy_know_optional_secrets(agent):
