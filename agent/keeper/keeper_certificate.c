@@ -13,19 +13,6 @@
 #include "common/mem.h"
 #include "common/secret.h"
 
-/* An empty or truncated .CA or .CAChain must never be rendered. Only a root shows that the chain is complete. */
-static const char *what_is_lacking(const json_t *data, const struct store_found_certificate *found)
-{
-        const json_t *chain = json_object_get(data, "ca_chain");
-        const char *last = json_string_value(json_array_get(chain, json_array_size(chain) - 1));
-
-        if (found->needs_issuer && !last)
-                return "the template uses .CA, and the file does not hold the issuer";
-        if (found->needs_chain && !(last && certificate_is_root(last)))
-                return "the template uses .CAChain, and the chain in the file does not end in a root";
-        return NULL;
-}
-
 static const char *why_unusable(const struct keeper *k, const struct certificate_facts *facts, struct instant issued)
 {
         const struct lease_grant grant = {.id = "", .not_after_usec = facts->not_after_usec};
@@ -54,7 +41,7 @@ static const char *adopt(struct keeper *k, const struct store_found_certificate 
         if (why)
                 return why;
         issued.wall_usec = facts.not_before_usec;
-        why = what_is_lacking(data, found);
+        why = certificate_file_lacks(data, found->needs_issuer, found->needs_chain);
         if (!why)
                 why = why_unusable(k, &facts, issued);
         if (why)

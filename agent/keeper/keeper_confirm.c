@@ -126,6 +126,9 @@ void keeper_confirm_step(struct keeper *k)
         assume_identity(k);
         if (!k->unconfirmed && k->life.in_flight != LIFE_MINT && keeper_is_foreign(k))
                 life_wish(&k->life, LIFE_WHY_TOKEN, 0);
+        if (k->secret && k->life.has_current && k->life.in_flight != LIFE_MINT &&
+            store_dependents(k->secret)->unfit == lease->number)
+                life_wish(&k->life, LIFE_WHY_ROTATE, 0);
         if (!k->unconfirmed || k->life.in_flight != LIFE_WAIT)
                 return;
         why = why_unconfirmable(k);

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "agent/pki/certificate_file.h"
 #include "common/log.h"
 #include "common/secret.h"
 
@@ -75,4 +76,26 @@ void render_offer_certificate(const struct render *r, struct store_secret *s)
 
         if (text)
                 store_control(r->target.group->all->ctx.store, &arg)->adopt_certificate(s, &found);
+}
+
+bool render_refuses_adopted(const struct render *r, struct store_secret *s, bool needs_response)
+{
+        const struct store_version *v = store_usable(s);
+        cleanup_json json_t *data = NULL;
+        const char *why;
+
+        if (!v || v->request_id || store_kind(s) != KIND_CERTIFICATE)
+                return false;
+        data = json_read(secret_bytes(v->data), secret_len(v->data), NULL, 0);
+        if (!json_object_get(data, CERTIFICATE_FROM_FILE))
+                return false;
+        why = needs_response ? "the template uses `secret`, which returns Vault's whole response"
+                             : certificate_file_lacks(data, mentions(r->cfg, ".CA"), mentions(r->cfg, ".CAChain"));
+        if (why && store_dependents(s)->unfit != v->number) {
+                log_info("%s: replacing the certificate that was adopted from a file, for template %s: %s",
+                         store_name(s), r->cfg->destination, why);
+                store_dependents(s)->unfit = v->number;
+                store_wake(r->target.group->all->ctx.store, store_name(s));
+        }
+        return why != NULL;
 }

@@ -89,7 +89,7 @@ static int answer(void *context, const struct template_ask *ask, struct template
         render_apply_renew_at(p->render, s);
         if (!v && ask->kind == TEMPLATE_PKI)
                 render_offer_certificate(p->render, s);
-        if (!v) {
+        if (!v || render_refuses_adopted(p->render, s, ask->kind != TEMPLATE_PKI)) {
                 p->missing += !d->is_missing;
                 d->is_missing = true;
                 return 0;

@@ -59,6 +59,7 @@ struct store_dependents { /* The outputs that use a secret; agent/output/depende
         TAILQ_HEAD(dependency_list, dependency) list;
         unsigned required; /* how many of them the agent's readiness depends on */
         float renew_at;    /* the lowest that a template among them sets; 0: none does */
+        uint64_t unfit;    /* the number of an adopted certificate that lacks what one of them needs; 0: none */
 };
 
 struct store_found_certificate { /* A template's destination that holds a certificate. All is borrowed. */

@@ -283,6 +283,27 @@ def test_pki_cert_does_not_adopt_a_file_that_others_can_write(agent):
     assert "another user can write the file" in agent.log()
 
 
+@pytest.mark.parametrize("contents", [
+    certificate(body="{{ .CA }}"),
+    certificate(body="{{ range .CAChain }}{{ . }}{{ end }}"),
+    "{{ with secret `pki/issue/web` `common_name=a.test` }}{{ .Data.issuing_ca }}{{ end }}",
+], ids=["issuer", "chain", "secret"])
+@pytest.mark.parametrize("is_added_later", [False, True])
+def test_an_adopted_certificate_is_replaced_if_another_template_needs_more(agent, contents, is_added_later):
+    pair = certificate(body="{{ .Cert }}{{ .Key }}")
+    first = render_once(agent, pair)
+    reboot(agent)
+    if is_added_later:
+        assert render_once(agent, pair) == first
+    other = f'template {{ contents = "issuer: {contents}" destination = "@/ca" perms = "0600" }}'
+    assert configure(agent, pair, top=other).run("-exit-after-auth") == 0, agent.log()
+    assert agent.read("ca").startswith("issuer: -----BEGIN CERTIFICATE-----"), agent.log()
+    second = agent.read("out")
+    assert second != first
+    assert agent.run("-exit-after-auth") == 0
+    assert agent.read("out") == second
+
+
 def test_a_changed_role_gives_a_new_certificate_while_the_state_exists(agent):
     first = render_once(agent, certificate())
     assert render_once(agent, certificate(role="unstored")) != first
