@@ -134,7 +134,7 @@ Main targets
   demo              run a secrets server, a database, the agent and the app locally (DEMO_SECONDS=60 ends it)
   test              run the linters, the unit tests and the integration tests
   install           install under PREFIX (/usr/local); uninstall removes the files again
-  deb               build the Debian package
+  deb               build the Debian packages
   deps              install the packages and tools that the build and the tests need
   clean             remove build/
 

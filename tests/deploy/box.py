@@ -38,30 +38,33 @@ def run(*words, **kwargs):
     return done.stdout
 
 
-def other_version(deb, version, folder):
-    """Return: the same package under another version number."""
+def earlier_version(deb, folder):
+    """Return a copy of the package whose version, and dependency on that version, sorts just before the real one."""
     tree = tempfile.mkdtemp(dir=folder)
     run("dpkg-deb", "-R", deb, tree)
     control = os.path.join(tree, "DEBIAN", "control")
+    version = run("dpkg-deb", "-f", deb, "Version").strip()
     with open(control, encoding="utf-8") as f:
-        lines = [f"Version: {version}" if line.startswith("Version:") else line for line in f.read().splitlines()]
+        text = f.read()
+    for field in (f"Version: {version}", f"(= {version}"):
+        text = text.replace(field, field + "~earlier")
     with open(control, "w", encoding="utf-8") as f:
-        f.write("\n".join(lines) + "\n")
-    path = os.path.join(folder, f"leasekeeper_{version}.deb")
+        f.write(text)
+    path = os.path.join(folder, os.path.basename(deb))
     run("dpkg-deb", "--root-owner-group", "-b", tree, path)
     shutil.rmtree(tree)
     return path
 
 
-def depends_of(deb):
-    """Return: the names of the packages that it depends on."""
-    depends = run("dpkg-deb", "-f", deb, "Depends").replace("\n", " ").split(",")
-    return {word.split("|")[0].split("(")[0].strip() for word in depends}
+def depends_of(debs):
+    """Return the names of the packages that these depend on, apart from each other."""
+    depends = ",".join(run("dpkg-deb", "-f", deb, "Depends") for deb in debs).replace("\n", " ").split(",")
+    return {word.split("|")[0].split("(")[0].strip() for word in depends} - {"leasekeeper-agent"}
 
 
-def make_image(deb):
+def make_image(debs):
     """Return: the name of an image of the suite with systemd and what the package depends on. Made once."""
-    packages = sorted(depends_of(deb) | set(SYSTEM))
+    packages = sorted(depends_of(debs) | set(SYSTEM))
     tag = hashlib.sha256(" ".join([SUITE, *packages, *LATER]).encode()).hexdigest()[:12]
     name = f"leasekeeper-deploy:{SUITE}-{tag}"
     if subprocess.run(["docker", "image", "inspect", name], capture_output=True, check=False).returncode == 0:
@@ -110,11 +113,12 @@ class Machine:
     def put(self, path, text, mode="0644", owner="root:root"):
         self.sh(f"mkdir -p $(dirname {path}) && umask 077 && cat >{path} && chown {owner} {path} && chmod {mode} {path}", text)
 
-    def install(self, deb):
+    def install(self, debs, command="dpkg -i"):
         """As an operator does, with nobody at the keyboard. Return: what dpkg said."""
-        self.copy_in(deb, "/var/tmp/package.deb")
-        said = self.sh("DEBIAN_FRONTEND=noninteractive dpkg -i /var/tmp/package.deb 2>&1 </dev/null")
-        self.sh("rm /var/tmp/package.deb")
+        for deb in debs:
+            self.copy_in(deb, f"/var/tmp/{os.path.basename(deb)}")
+        said = self.sh(f"DEBIAN_FRONTEND=noninteractive {command} /var/tmp/*.deb 2>&1 </dev/null")
+        self.sh("rm /var/tmp/*.deb")
         return said
 
     def show(self, unit, *properties):

@@ -7,7 +7,7 @@ import pytest
 
 from box import TOP, Box, Deployment, make_image
 from compose_stack import stack  # noqa: F401
-from release import build_deb
+from release import build_debs
 from servers import Scratch
 from stand import Pair
 
@@ -35,13 +35,13 @@ def pytest_runtest_makereport(item, call):
 
 
 @pytest.fixture(scope="session")
-def deb():
-    return build_deb()
+def debs():
+    return build_debs()
 
 
 @pytest.fixture(scope="session")
-def image(deb):
-    return make_image(deb)
+def image(debs):
+    return make_image(debs)
 
 
 @pytest.fixture(scope="session")
@@ -77,10 +77,10 @@ def boot(image, scratch, pair):
 
 
 @pytest.fixture(scope="session")
-def _shared(deb, image, scratch, pair):
+def _shared(debs, image, scratch, pair):
     deployment = boot(image, scratch, pair)
     try:
-        deployment.box.install(deb)
+        deployment.box.install(debs)
         deployment.provision()
         deployment.configure()
         deployment.start()

@@ -1,5 +1,6 @@
 """A release of Debian in a container, in it a fresh clone of this tree, and the package as it is built there."""
 
+import collections
 import glob
 import os
 import platform
@@ -18,6 +19,7 @@ STACK = os.path.join(TOP, "compose", "stack.py")
 FLAGS = ["--network", "host", "--tmpfs", "/run:exec", "--shm-size", "2g", "--cap-add", "SYS_ADMIN", "--cap-add", "SYS_PTRACE",
          "--cap-add", "SYS_TIME", "--security-opt", "seccomp=unconfined", "--security-opt", "apparmor=unconfined"]
 INSTALL = "DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends"
+Packages = collections.namedtuple("Packages", "app agent")
 
 
 def base_image(suite):
@@ -74,16 +76,20 @@ def run_in_clone(suite, command, log_dir, result, name):
         return code, f.read().rstrip()
 
 
-def build_deb():
-    """Return: the package of this tree, built here or, for another release, there; or that of the environment's DEB."""
+def packages_in(folder):
+    return Packages(*(glob.glob(os.path.join(folder, f"{name}_*.deb"))[0] for name in ("leasekeeper", "leasekeeper-agent")))
+
+
+def build_debs():
+    """Return: the packages of this tree, built here or, for another release, there; or those in the directory DEB."""
     if os.environ.get("DEB"):
-        return os.environ["DEB"]
+        return packages_in(os.environ["DEB"])
     if SUITE == platform.freedesktop_os_release().get("VERSION_CODENAME"):
-        shown = run("make", "--no-print-directory", "-C", TOP, "deb")
-        return os.path.join(TOP, [line for line in shown.split() if "/leasekeeper_" in line][-1])
+        run("make", "--no-print-directory", "-C", TOP, "deb")
+        return packages_in(os.path.join(TOP, "build", "deb"))
     folder = os.path.join(TOP, "build", "deploy", f"deb-{SUITE}")
     tools = f"{INSTALL} make git dpkg-dev lintian && apt-get build-dep -y -qq --no-install-recommends ./systemd"
     code, said = run_in_clone(SUITE, f"({tools}) >/dev/null 2>&1 && make deb", folder, "build/deb", f"leasekeeper-deb-{os.getpid()}")
     if code:
         raise Failed(f"make deb on Debian {SUITE}: {said[-3000:]}")
-    return glob.glob(os.path.join(folder, "leasekeeper_*.deb"))[0]
+    return packages_in(folder)

@@ -11,11 +11,11 @@ DOC = "/usr/share/doc/leasekeeper"
 
 
 @pytest.mark.parametrize("route", ["steps", "shortcut"])
-def test_getting_started_works_from_the_package(own_box, deb, scratch, pair, route):
+def test_getting_started_works_from_the_package(own_box, debs, scratch, pair, route):
     box = own_box.box
     box.sh("apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "
            "curl default-mysql-client python3")
-    box.install(deb)
+    box.install(debs)
 
     # The box shares this machine's network, so it uses free ports in place of the packaged ones.
     http, https, metrics = (free_port() for _ in range(3))

@@ -46,9 +46,9 @@ def test_notesd_listens_where_its_socket_unit_does():
     assert at("notesd.default", r"https?://([^ \"]+)") == sockets
 
 
-def test_the_package_lists_its_configuration(deb):
-    assert "/etc/default/notesd" in run("dpkg-deb", "-I", deb, "conffiles").split()
-    shown = run("dpkg-deb", "-c", deb)
+def test_the_package_lists_its_configuration(debs):
+    assert "/etc/default/notesd" in run("dpkg-deb", "-I", debs.app, "conffiles").split()
+    shown = "".join(run("dpkg-deb", "-c", deb) for deb in debs)
     assert "/etc/leasekeeper" not in shown
     for page in ("man1/leasekeeper.1.gz", "man5/leasekeeperd.hcl.5.gz", "man8/leasekeeperd.8.gz", "man8/notesd.8.gz",
                  "bash-completion/completions/leasekeeperd"):

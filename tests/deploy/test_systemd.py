@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from box import TOP, Unchanged, other_version, settle
+from box import TOP, Unchanged, earlier_version, settle
 from load import Handshakes, Load
 from servers import free_port, wait_until
 from test_recipes import block as recipe
@@ -313,13 +313,13 @@ def test_a_program_under_the_agent_ends_with_it(deployed):
 AWAY_SECONDS = float(os.environ.get("DEPLOY_AWAY_SECONDS", "45"))
 
 
-def test_vault_away_at_boot(own_box, deb):
+def test_vault_away_at_boot(own_box, debs):
     """
     Longer than TimeoutStartSec= and longer than one extension of it: no restart, the status says why, what is ordered
     after waits and does not fail. Then the reboot's login needs nobody at the keyboard.
     """
     d = own_box
-    d.box.install(deb)
+    d.box.install(debs)
     d.provision()
     d.configure()
     d.start()
@@ -376,9 +376,9 @@ def listing(deployment):
     return set(shown.splitlines()), accounts
 
 
-def test_installed_without_a_configuration_nothing_fails(own_box, deb):
+def test_installed_without_a_configuration_nothing_fails(own_box, debs):
     d = own_box
-    d.box.install(deb)
+    d.box.install(debs)
     d.box.wait_up()
     for unit in ("leasekeeperd.service", "leasekeeperd.socket", "notesd.service", "notesd.socket"):
         shown = d.box.show(unit, "ActiveState", "Result")
@@ -387,15 +387,27 @@ def test_installed_without_a_configuration_nothing_fails(own_box, deb):
     assert d.box.sh("stat -c '%a %U %G' /etc/leasekeeper").split() == ["750", "root", "leasekeeper"]
 
 
-def test_purge_leaves_nothing(own_box, deb):
+def test_agent_runs_without_notesd_and_the_database_library(own_box, debs):
+    d = own_box
+    d.box.sh("dpkg -P libmariadb3")
+    d.box.install([debs.agent])
+    d.provision()
+    d.configure()
+    d.box.sh("systemctl enable --now leasekeeperd")
+    assert "USERNAME" in d.box.sh("cat /run/leasekeeper/out/db.env").upper()
+    assert set(d.versions()) == {"db", "dbinfo", "tls"}
+    assert d.box.try_sh("command -v notesd").returncode != 0
+
+
+def test_purge_leaves_nothing(own_box, debs):
     d = own_box
     before = listing(d)
-    d.box.install(deb)
+    d.box.install(debs)
     d.provision()
     d.configure()
     d.start()
     d.app.add("once")
-    said = d.box.sh("dpkg -P leasekeeper 2>&1")
+    said = d.box.sh("dpkg -P leasekeeper leasekeeper-agent 2>&1")
     assert "warning" not in said, said
     assert d.box.try_sh("pgrep -a 'leasekeeperd|notesd'").stdout == ""
     d.box.sh("rm -r /etc/systemd/system/notesd.socket.d")  # the operator's own
@@ -408,10 +420,10 @@ def test_purge_leaves_nothing(own_box, deb):
     d.box.wait_up()
 
 
-def test_upgrade_under_load(own_box, deb, packages):
+def test_upgrade_under_load(own_box, debs, packages):
     """The configuration stays, the agent's life goes on, and nobody sees that notesd was replaced."""
     d = own_box
-    d.box.install(other_version(deb, "0.0.9", packages))
+    d.box.install([earlier_version(deb, packages) for deb in debs])
     d.provision()
     d.configure()
     d.start()
@@ -420,11 +432,11 @@ def test_upgrade_under_load(own_box, deb, packages):
     before = d.box.sh(sums)
     with Unchanged(d), Load(d.app, each=1, name="upgrade") as load:
         settle(d)
-        said = d.box.install(deb)
+        said = d.box.install(debs)
         d.wait_ready()
         settle(d, 2)
         load.wait_enough()
-    assert "0.0.9" in said and "conff" not in said.lower()
+    assert "~earlier" in said and "conff" not in said.lower()
     assert d.box.sh(sums) == before
     assert not set(pids) & {d.box.pid(unit) for unit in ("leasekeeperd", "notesd")}
     load.check(d.stand)

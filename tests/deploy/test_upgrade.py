@@ -1,10 +1,11 @@
-"""Builds the previous release from the repository's history and upgrades from it under load. Needs no Docker."""
+"""Builds the previous release from the repository's history and upgrades from it under load."""
 
 import os
+import shutil
 import subprocess
 
 import pytest
-from box import TOP
+from box import TOP, Unchanged, run
 from load import Load
 from servers import wait_until
 from stand import Stand
@@ -13,19 +14,30 @@ PREVIOUS_VERSION, PREVIOUS_COMMIT = "0.2.0", "7358c2c"
 
 
 @pytest.fixture(scope="module")
-def previous():
-    """The directory that holds the daemons of the previous release."""
+def previous_deb():
+    """The package of the previous release, which has both daemons."""
     archive = subprocess.run(["git", "archive", PREVIOUS_COMMIT], cwd=TOP, capture_output=True, check=False)
     if archive.returncode:
         pytest.skip(f"this checkout lacks commit {PREVIOUS_COMMIT}; run: git fetch --unshallow")
     tree = os.path.join(TOP, "build", "deploy", f"release-{PREVIOUS_VERSION}")
-    os.makedirs(tree, exist_ok=True)
+    shutil.rmtree(tree, ignore_errors=True)
+    os.makedirs(tree)
     subprocess.run(["tar", "-x", "-C", tree], input=archive.stdout, check=True)
-    env = {"PATH": os.environ["PATH"]}  # without the variables of an outer make
-    subprocess.run(["make", "-s", "OPT=-O0", "WERROR=", "build/release/leasekeeperd", "build/release/notesd"],
-                   cwd=tree, env=env, check=True)
-    subprocess.run(["make", "-s", "all"], cwd=TOP, env=env, check=True)
-    return os.path.join(tree, "build", "release")
+    shutil.copytree(os.path.join(tree, "systemd", "debian"), os.path.join(tree, "debian"))
+    # Without the variables of an outer make.
+    env = {"PATH": os.environ["PATH"], "OPT": "-O0", "DEB_BUILD_OPTIONS": f"noopt noautodbgsym parallel={os.cpu_count()}"}
+    run("dpkg-buildpackage", "-us", "-uc", "-b", cwd=tree, env=env)
+    architecture = run("dpkg", "--print-architecture").strip()
+    return os.path.join(os.path.dirname(tree), f"leasekeeper_{PREVIOUS_VERSION}_{architecture}.deb")
+
+
+@pytest.fixture(scope="module")
+def previous(previous_deb):
+    """The directory that holds the daemons of the previous release."""
+    tree = previous_deb.removesuffix(".deb")
+    run("dpkg-deb", "-x", previous_deb, tree)
+    run("make", "-s", "all", cwd=TOP, env={"PATH": os.environ["PATH"]})
+    return os.path.join(tree, "usr", "sbin")
 
 
 @pytest.fixture
@@ -78,3 +90,43 @@ def test_upgrade_from_the_previous_release_needs_no_login_and_no_lease(stand, pr
     app.start()
     assert app.ask("GET", "/api/v1/notes").status == 200
     load.check(stand)
+
+
+def test_upgrade_from_the_single_package_keeps_configuration_state_and_services(own_box, previous_deb, debs):
+    d = own_box
+    units = ("leasekeeperd", "notesd")
+    d.box.install([previous_deb])
+    d.provision()
+    d.configure()
+    d.start()
+    pids = {d.box.pid(unit) for unit in units}
+    sums = "sha256sum /etc/leasekeeper/* /etc/default/notesd /etc/credstore.encrypted/leasekeeper.secret-id"
+    before = d.box.sh(sums)
+    with Unchanged(d), Load(d.app, each=1, name="split") as load:
+        carry_load(load)
+        d.box.install(debs, "apt-get install -y --no-install-recommends")
+        d.wait_ready()
+        carry_load(load)
+    load.check(d.stand)
+    assert d.box.sh(sums) == before
+    assert d.status()["version"] != PREVIOUS_VERSION
+    assert not pids & {d.box.pid(unit) for unit in units}
+    assert d.box.sh("systemctl is-enabled leasekeeperd notesd").split() == ["enabled", "enabled"]
+
+    # Dropping the example application afterwards leaves the agent alone.
+    pid = d.box.pid("leasekeeperd")
+    with Unchanged(d):
+        d.box.sh("dpkg -P leasekeeper")
+    assert not d.box.is_active("notesd")
+    assert d.box.pid("leasekeeperd") == pid
+    d.box.sh("systemctl is-enabled leasekeeperd && test -e /etc/leasekeeper/agent.hcl")
+
+
+def test_upgrade_from_the_single_package_leaves_a_disabled_agent_off(own_box, previous_deb, debs):
+    d = own_box
+    d.box.install([previous_deb])
+    d.provision()
+    d.configure()
+    d.box.sh("systemctl disable --now leasekeeperd")
+    d.box.install(debs, "apt-get install -y --no-install-recommends")
+    assert d.box.show("leasekeeperd", "ActiveState", "UnitFileState") == {"ActiveState": "inactive", "UnitFileState": "disabled"}

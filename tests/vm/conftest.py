@@ -10,7 +10,7 @@ sys.path.insert(0, os.path.join(TOP, "tests", "deploy"))
 
 # box.py makes the modules of the other test folders and of compose/ importable: it stands first.
 from box import Deployment  # noqa: E402
-from release import build_deb  # noqa: E402
+from release import build_debs  # noqa: E402
 from servers import Scratch  # noqa: E402
 from stand import Pair  # noqa: E402
 from vm import Vm, make_disk  # noqa: E402
@@ -20,8 +20,8 @@ LOG_DIR = os.path.join(TOP, "build", "test-logs")
 
 @pytest.fixture(scope="session")
 def deployed():
-    deb = build_deb()
-    disk = make_disk(deb)
+    debs = build_debs()
+    disk = make_disk(debs)
     scratch = Scratch("leasekeeper-vm")
     pair = Pair(scratch)
     deployment = Deployment(None, scratch, pair, LOG_DIR)
@@ -29,7 +29,7 @@ def deployed():
     deployment.box = Vm(disk, ports, os.path.join(LOG_DIR, "vm-console.log"))
     try:
         deployment.box.wait_up(240)
-        deployment.box.install(deb)
+        deployment.box.install(debs)
         deployment.provision()
         deployment.configure()
         deployment.start()

@@ -42,9 +42,9 @@ def _write(root, path, text, mode=0o644):
     os.chmod(path, mode)
 
 
-def make_disk(deb):
+def make_disk(debs):
     """Return: a folder with disk.img, vmlinuz and initrd. Made once; some minutes."""
-    packages = sorted(depends_of(deb) | set(SYSTEM) | set(PACKAGES))
+    packages = sorted(depends_of(debs) | set(SYSTEM) | set(PACKAGES))
     tag = hashlib.sha256(" ".join([SUITE, SHELL, SHELL_UNIT, NETWORK, *packages]).encode()).hexdigest()[:12]
     folder = os.path.join(TOP, "build", "deploy", f"vm-{SUITE}-{tag}")
     if os.path.exists(folder):
