@@ -1,7 +1,7 @@
 # Builds and starts the test suites; tests/README.md describes them. Included by the Makefile.
 .PHONY: test lint unit integration sanitized-example faults fuzz fuzz-targets sanitize sanitize-all sanitize-threads mutants model proof \
         analyze coverage compat history soak screenshots bench scale test-vault test-mysql test-deploy test-debian13 test-cluster test-vm \
-        test-oldest
+        test-oldest test-programs
 
 SRC_UNIT   := $(wildcard tests/unit/test_*.c tests/sim/test_*.c)
 UNIT_BIN   := $(patsubst %.c,$(BUILD)/%,$(SRC_UNIT))
@@ -42,6 +42,7 @@ $(FUZZ_BIN): $(BUILD)/%: $(BUILD)/%.o $(if $(findstring fuzzer,$(SAN)),,$(BUILD)
 
 lint:
 	$(Q)PYTHON=$(PYTHON) tests/lint/run.sh -std=gnu17 $(CPPFLAGS) -Icommon/client $(call cflags_of,$(PKGS_ALL) cmocka)
+test-programs: $(UNIT_BIN) $(FUZZ_BIN)
 # ONLY='unit/test_loop sim/%' selects programs.
 unit: $(filter $(addprefix $(BUILD)/tests/,$(or $(ONLY),%)),$(UNIT_BIN) $(FUZZ_BIN))
 	$(foreach name,$(ONLY),$(if $(filter $(BUILD)/tests/$(name),$^),,$(error there is no test program $(name))))
