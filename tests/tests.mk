@@ -96,7 +96,7 @@ test-debian13: deps
 	$(Q)DEBIAN13_ALL=1 tests/deploy/run.sh -k debian_13
 test-cluster: deps all
 	$(Q)tests/cluster/run.sh $(PYTEST_ARGS)
-test-oldest: deps
+test-oldest: deps sanitized-example
 	$(Q)tests/oldest/run.sh $(PYTEST_ARGS)
 test-vm: deps
 	$(Q)tests/vm/run.sh $(PYTEST_ARGS)

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+#include <curl/curl.h>
 
 #include "common/clock.h"
 #include "common/fs/fs.h"
@@ -89,8 +90,11 @@ static void silent_server_does_not_hold_the_loop(void **state)
         (void)state;
         assert_int_equal(a.error, -ETIMEDOUT);
         secret_free(a.body);
-        http_client_free(c);
         assert_in_range(clock_monotonic_usec() - start_usec, 200 * USEC_PER_MSEC, 2 * USEC_PER_SEC);
+        http_client_free(c);
+        /* Before libcurl 7.87, freeing the client waits for the lookup. */
+        if (curl_version_info(CURLVERSION_NOW)->version_num >= CURL_VERSION_BITS(7, 87, 0))
+                assert_in_range(clock_monotonic_usec() - start_usec, 200 * USEC_PER_MSEC, 2 * USEC_PER_SEC);
         assert_true(takes_no_signal); /* libcurl's threads inherit: a handler there would run beside the loop */
         assert_false(blocks_signals());
 }
