@@ -11,6 +11,8 @@ from servers import wait_until
 from stand import Stand
 
 PREVIOUS_VERSION, PREVIOUS_COMMIT = "0.2.0", "7358c2c"
+# The packaged /etc/default/notesd has changed since, so dpkg would ask whether to keep the edited one.
+APT_INSTALL = "apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-confold"
 
 
 @pytest.fixture(scope="module")
@@ -20,6 +22,10 @@ def previous_deb():
     if archive.returncode:
         pytest.skip(f"this checkout lacks commit {PREVIOUS_COMMIT}; run: git fetch --unshallow")
     tree = os.path.join(TOP, "build", "deploy", f"release-{PREVIOUS_VERSION}")
+    architecture = run("dpkg", "--print-architecture").strip()
+    deb = os.path.join(os.path.dirname(tree), f"leasekeeper_{PREVIOUS_VERSION}_{architecture}.deb")
+    if os.path.exists(deb):
+        return deb
     shutil.rmtree(tree, ignore_errors=True)
     os.makedirs(tree)
     subprocess.run(["tar", "-x", "-C", tree], input=archive.stdout, check=True)
@@ -27,8 +33,7 @@ def previous_deb():
     # Without the variables of an outer make.
     env = {"PATH": os.environ["PATH"], "OPT": "-O0", "DEB_BUILD_OPTIONS": f"noopt noautodbgsym parallel={os.cpu_count()}"}
     run("dpkg-buildpackage", "-us", "-uc", "-b", cwd=tree, env=env)
-    architecture = run("dpkg", "--print-architecture").strip()
-    return os.path.join(os.path.dirname(tree), f"leasekeeper_{PREVIOUS_VERSION}_{architecture}.deb")
+    return deb
 
 
 @pytest.fixture(scope="module")
@@ -104,7 +109,7 @@ def test_upgrade_from_the_single_package_keeps_configuration_state_and_services(
     before = d.box.sh(sums)
     with Unchanged(d), Load(d.app, each=1, name="split") as load:
         carry_load(load)
-        d.box.install(debs, "apt-get install -y --no-install-recommends")
+        d.box.install(debs, APT_INSTALL)
         d.wait_ready()
         carry_load(load)
     load.check(d.stand)
@@ -128,5 +133,5 @@ def test_upgrade_from_the_single_package_leaves_a_disabled_agent_off(own_box, pr
     d.provision()
     d.configure()
     d.box.sh("systemctl disable --now leasekeeperd")
-    d.box.install(debs, "apt-get install -y --no-install-recommends")
+    d.box.install(debs, APT_INSTALL)
     assert d.box.show("leasekeeperd", "ActiveState", "UnitFileState") == {"ActiveState": "inactive", "UnitFileState": "disabled"}
