@@ -1,10 +1,11 @@
-# leasekeeperd and leasekeeper. Build context: the top of the tree.
+# leasekeeperd and leasekeeper, also as a replacement for HashiCorp's image where that runs `vault agent`.
+# Build context: the top of the tree. The image has no package manager; to add packages, build with --target debian.
 ARG BASE_IMAGE=debian:bookworm-slim
 
 FROM ${BASE_IMAGE} AS build
 RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
         gcc make pkg-config libc6-dev libevent-dev libcurl4-openssl-dev libjansson-dev libssl-dev libsystemd-dev \
-        libpcre2-dev default-libmysqlclient-dev >/dev/null
+        libpcre2-dev >/dev/null
 WORKDIR /src
 COPY Makefile ./
 COPY common common
@@ -12,23 +13,44 @@ COPY agent agent
 # Warnings are for those who work on it; another compiler must be able to build it.
 RUN make -j2 WERROR= BUILD=/out /out/leasekeeperd /out/leasekeeper && strip /out/leasekeeperd /out/leasekeeper
 
-FROM ${BASE_IMAGE}
+FROM ${BASE_IMAGE} AS debian
+# The user vault and the directories below /vault are those of HashiCorp's image. Our default user can write there too.
+RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
+        libevent-2.1-7 libevent-pthreads-2.1-7 libcurl4 libjansson4 libssl3 libsystemd0 libpcre2-8-0 \
+        busybox ca-certificates procps tzdata >/dev/null && \
+    rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/log/apt /var/log/dpkg.log && \
+    groupadd -g 64013 leasekeeper && useradd -u 64013 -g 64013 -d / -s /usr/sbin/nologin leasekeeper && \
+    groupadd -g 64014 notes && useradd -u 64014 -g 64014 -d / -s /usr/sbin/nologin notes && \
+    groupadd -o -g 1000 vault && useradd -o -r -u 100 -g 1000 -d /home/vault -s /usr/sbin/nologin vault && \
+    install -d -m 0775 -o 100 -g 64013 /home/vault /vault /vault/config /vault/file /vault/logs && \
+    ln -s /usr/sbin/leasekeeperd /usr/bin/vault && ln -s /usr/sbin/leasekeeperd /usr/bin/bao
+ARG VERSION=dev
+COPY compose/sbom.sh LICENSE /usr/share/doc/leasekeeper/
+COPY compose/agent/docker-entrypoint.sh /usr/local/bin/
+RUN chmod 0755 /usr/local/bin/docker-entrypoint.sh && cd /usr/share/doc/leasekeeper && \
+    ./sbom.sh leasekeeper-agent ${VERSION} leasekeeper=${VERSION}@Apache-2.0 >sbom.spdx.json && rm sbom.sh
+COPY --from=build /out/leasekeeperd /usr/sbin/
+COPY --from=build /out/leasekeeper /usr/bin/
+USER 64013:64013
+ENTRYPOINT ["/usr/local/bin/docker-entrypoint.sh"]
+CMD ["-config", "/etc/leasekeeper/agent.hcl"]
+
+FROM debian AS minimal
+USER root
+ARG VERSION=dev
+COPY compose/sbom.sh compose/agent/minimal-root.sh /tmp/
+RUN sh /tmp/minimal-root.sh /minimal && DPKG_ADMINDIR=/minimal/var/lib/dpkg \
+    sh /tmp/sbom.sh leasekeeper-agent ${VERSION} leasekeeper=${VERSION}@Apache-2.0 >/minimal/usr/share/doc/leasekeeper/sbom.spdx.json
+
+FROM scratch
 ARG VERSION=dev
 LABEL org.opencontainers.image.title="leasekeeper-agent" \
       org.opencontainers.image.description="Keeps short-lived credentials from Vault for other programs" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.leasekeeper.sbom="/usr/share/doc/leasekeeper/sbom.spdx.json"
-RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
-        libevent-2.1-7 libevent-pthreads-2.1-7 libcurl4 libjansson4 libssl3 libsystemd0 libpcre2-8-0 >/dev/null && \
-    rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/log/apt /var/log/dpkg.log && \
-    groupadd -g 64013 leasekeeper && useradd -u 64013 -g 64013 -d / -s /usr/sbin/nologin leasekeeper && \
-    groupadd -g 64014 notes && useradd -u 64014 -g 64014 -d / -s /usr/sbin/nologin notes
-COPY compose/sbom.sh LICENSE /usr/share/doc/leasekeeper/
-RUN cd /usr/share/doc/leasekeeper && ./sbom.sh leasekeeper-agent ${VERSION} leasekeeper=${VERSION}@Apache-2.0 >sbom.spdx.json && \
-    rm sbom.sh
-COPY --from=build /out/leasekeeperd /usr/sbin/
-COPY --from=build /out/leasekeeper /usr/bin/
+COPY --from=minimal /minimal /
+ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 USER 64013:64013
-ENTRYPOINT ["/usr/sbin/leasekeeperd"]
+ENTRYPOINT ["/usr/local/bin/docker-entrypoint.sh"]
 CMD ["-config", "/etc/leasekeeper/agent.hcl"]

@@ -5,7 +5,7 @@ ARG BASE_IMAGE=debian:bookworm-slim
 FROM ${BASE_IMAGE} AS build
 RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
         gcc make pkg-config libc6-dev libevent-dev libcurl4-openssl-dev libjansson-dev libssl-dev libsystemd-dev \
-        libpcre2-dev default-libmysqlclient-dev >/dev/null
+        libpcre2-dev >/dev/null
 WORKDIR /src
 COPY Makefile ./
 COPY common common

@@ -143,8 +143,8 @@ def test_an_image_says_what_it_is_and_holds(stack, service):
     assert sbom["spdxVersion"] == "SPDX-2.3"
     packages = {p["name"]: p["versionInfo"] for p in sbom["packages"]}
     assert packages[labels["org.opencontainers.image.title"]] == labels["org.opencontainers.image.version"]
-    installed = run(*inside, "dpkg-query", image["Id"], "-W", "-f", "${Package}\n")
-    assert set(installed.split()) <= set(packages)
+    installed = run(*inside, "sed", image["Id"], "-n", "s/^Package: //p", "/var/lib/dpkg/status")
+    assert "libc6" in installed.split() and set(installed.split()) <= set(packages)
     assert len({p["SPDXID"] for p in sbom["packages"]}) == len(sbom["packages"])
     needed = {"agent": "leasekeeper", "app": "leasekeeper", "vault": "openbao"}.get(service)
     assert not needed or needed in packages
