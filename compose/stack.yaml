@@ -41,6 +41,8 @@ services:
     image: ${LEASEKEEPER_IMAGES:-leasekeeper}/app-mariadb:${LEASEKEEPER_TAG:-0.4.0}
     user: "64014:64014"
     command: [--listen, "http://0.0.0.0:5000", --listen, "https://0.0.0.0:5443", --consumer, app]
+    # Set NOTES_ALLOWED_HOSTS to the names that clients use, separated by spaces, to stop DNS rebinding. If empty, any name is served.
+    environment: {NOTESD_ALLOWED_HOST: "${NOTES_ALLOWED_HOSTS:-}"}
     networks: [data, front]
     # Each node's own port, for the load balancer in front: so the app sees its clients' addresses.
     ports:

@@ -2,12 +2,13 @@
 #
 #   kubectl apply -f kubernetes.yaml
 #
-# To be set before: the images' registry, Vault's address and authority (ConfigMap notes-agent), and where Vault and the database
-# are (NetworkPolicy). Vault needs what compose/vault/provision.py sets up, the certificate's name, and a role for the service account:
+# First set the images' registry, Vault's address and CA (ConfigMap notes-agent), the host names that clients use
+# (NOTESD_ALLOWED_HOST), and where Vault and the database are (NetworkPolicy). Vault needs its kubernetes auth method, what
+# compose/vault/provision.py sets up, the certificate's name, and a role for the service account:
 #
 #   vault patch pki_int/roles/notes allowed_domains=notes.notes.svc
 #   vault write auth/kubernetes/role/notes bound_service_account_names=notes bound_service_account_namespaces=notes \
-#         audience=vault token_policies=notes
+#         audience=vault token_policies=notes token_no_default_policy=true token_ttl=1h token_max_ttl=24h
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -25,7 +26,7 @@ kind: ConfigMap
 metadata: {name: notes-agent, namespace: notes}
 data:
   vault-ca.pem: |
-    the authority of Vault's certificate, as PEM
+    the CA of Vault's certificate, as PEM
   agent.hcl: |
     vault {
       address = "https://vault.vault.svc:8200"
@@ -71,9 +72,9 @@ data:
       allow { user = "notes" }
     }
 
-    # The state goes with the pod, so token and leases go before it.
-    state_dir = "/run/leasekeeper/state"
-    on_stop   = "revoke"
+    # A restarted sidecar adopts the token and leases. When the pod is deleted, the app has exited first, and they are revoked.
+    state_dir = "/run/agent-state/state"
+    on_stop   = "auto"
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -95,7 +96,7 @@ spec:
         fsGroup: 64014
         seccompProfile: {type: RuntimeDefault}
       initContainers:
-        # An emptyDir may be written by anybody in the pod, and the agent makes no socket in such a folder. This one is its own.
+        # An emptyDir is world-writable, and the agent refuses to create its socket in such a directory.
         - name: folder
           image: leasekeeper/agent:0.4.0
           command: [install, -d, -m, "0710", -g, notes, /volume/run]
@@ -129,11 +130,22 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/leasekeeper, readOnly: true}
             - {name: memory, mountPath: /run/leasekeeper, subPath: run}
+            - {name: state, mountPath: /run/agent-state}
             - {name: vault-login, mountPath: /run/vault-login, readOnly: true}
       containers:
         - name: app
           image: leasekeeper/app-mariadb:0.4.0
           args: [--listen, "http://0.0.0.0:5000", --listen, "https://0.0.0.0:5443", --consumer, app]
+          env:
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            # Other Host names get 421, which stops DNS rebinding. Add those of your Ingress. The probes use the pod's address.
+            - name: NOTESD_ALLOWED_HOST
+              value: "notes notes.notes notes.notes.svc notes.notes.svc.cluster.local [$(POD_IP)]"
+          # New connections keep arriving until every node has removed the pod from the Service.
+          lifecycle:
+            preStop:
+              exec: {command: [sleep, "5"]}
           securityContext:
             runAsUser: 64014
             runAsGroup: 64014
@@ -162,7 +174,9 @@ spec:
           configMap: {name: notes-agent}
         - name: memory
           emptyDir: {medium: Memory, sizeLimit: 8Mi}
-        # For the agent alone: the app has no way to log in to Vault.
+        # Only the agent mounts these two, so the app can neither read the Vault token nor log in, whichever user it runs as.
+        - name: state
+          emptyDir: {medium: Memory, sizeLimit: 8Mi}
         - name: vault-login
           projected:
             sources:

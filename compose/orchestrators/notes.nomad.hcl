@@ -2,17 +2,21 @@
 #
 #   nomad var put nomad/jobs/notes vault_ca=@vault-ca.pem && nomad job run notes.nomad.hcl
 #
-# To be set before: the images' registry, and Vault's address. Vault needs what compose/vault/provision.py sets up, the certificate's
-# name, and a role for Nomad's workload identities:
+# First set the images' registry, Vault's address, and the host names that clients use (NOTESD_ALLOWED_HOST). Vault needs what
+# compose/vault/provision.py sets up, the certificate's name, and a role for this task in this Nomad namespace:
 #
 #   vault patch pki_int/roles/notes allowed_domains=notes.service.consul
 #   vault auth enable -path=jwt-nomad jwt
 #   vault write auth/jwt-nomad/config jwks_url=https://nomad.example:4646/.well-known/jwks.json
-#   echo '{"bound_claims": {"nomad_job_id": "notes", "nomad_task": "agent"}}' | \
-#         vault write auth/jwt-nomad/role/notes - role_type=jwt user_claim=nomad_job_id bound_audiences=vault token_policies=notes
+#   echo '{"bound_claims": {"nomad_namespace": "default", "nomad_job_id": "notes", "nomad_task": "agent"}}' | \
+#         vault write auth/jwt-nomad/role/notes - role_type=jwt user_claim=nomad_job_id bound_audiences=vault \
+#         token_policies=notes token_no_default_policy=true token_ttl=1h token_max_ttl=24h
 job "notes" {
   group "notes" {
     count = 2
+
+    # New connections keep arriving until the load balancers have noticed that the service is deregistered.
+    shutdown_delay = "5s"
 
     network {
       port "http" {
@@ -44,7 +48,20 @@ job "notes" {
         sidecar = true
       }
 
-      # A file in this task's own folder: the app has no way to log in to Vault.
+      # Enough time to wait for the app and to revoke. Nomad's default is 5s.
+      kill_timeout = "15s"
+
+      # The app outlasts a restart of the agent, so do not let a few restarts fail the whole allocation.
+      restart {
+        delay = "2s"
+        mode  = "delay"
+      }
+
+      env {
+        LEASEKEEPER_SOCKET = "/alloc/leasekeeper/agent.sock"
+      }
+
+      # A file in this task's own directory: the app has no way to log in to Vault.
       identity {
         name = "vault"
         aud  = ["vault"]
@@ -52,8 +69,11 @@ job "notes" {
         ttl  = "1h"
       }
 
+      # Every task can write to /alloc, so the socket gets a directory that belongs to the agent.
       config {
         image           = "leasekeeper/agent:0.4.0"
+        command         = "sh"
+        args            = ["-c", "install -d -m 0710 -g notes /alloc/leasekeeper && exec leasekeeperd -config /etc/leasekeeper/agent.hcl"]
         group_add       = ["64014"]
         readonly_rootfs = true
         cap_drop        = ["all"]
@@ -64,22 +84,6 @@ job "notes" {
           source   = "local"
           target   = "/etc/leasekeeper"
           readonly = true
-        }
-        # Memory that agent and app share, one for each allocation.
-        mount {
-          type   = "volume"
-          source = "notes-run-${NOMAD_ALLOC_ID}"
-          target = "/run/leasekeeper"
-          volume_options {
-            driver_config {
-              name = "local"
-              options {
-                type   = "tmpfs"
-                device = "tmpfs"
-                o      = "size=8m,mode=0710,uid=64013,gid=64014,nosuid,nodev,noexec"
-              }
-            }
-          }
         }
       }
 
@@ -103,14 +107,14 @@ auto_auth {
     config {
       role = "notes"
       path = "/secrets/nomad_vault.jwt"
-      # Nomad writes it anew before it ends.
+      # Nomad replaces the file before the token expires.
       remove_jwt_after_reading = false
     }
   }
 }
 
 listener "unix" {
-  address      = "/run/leasekeeper/agent.sock"
+  address      = "/alloc/leasekeeper/agent.sock"
   socket_mode  = "0660"
   socket_group = "notes"
 }
@@ -134,9 +138,10 @@ certificate "tls" {
   allow { user = "notes" }
 }
 
-# The state goes with the allocation, so token and leases go before it.
-state_dir = "/run/leasekeeper/state"
-on_stop   = "revoke"
+# /secrets is a tmpfs that only this task mounts. A restarted agent adopts the token and leases from it. When the allocation
+# stops, the app has exited first, and they are revoked.
+state_dir = "/secrets/state"
+on_stop   = "auto"
 END
       }
 
@@ -150,6 +155,15 @@ END
       driver = "docker"
       user   = "64014:64014"
 
+      # notesd takes up to 10s to finish its requests.
+      kill_timeout = "15s"
+
+      env {
+        NOTESD_AGENT = "/alloc/leasekeeper/agent.sock"
+        # Other Host names get 421, which stops DNS rebinding. Add those of your load balancer. The check uses the node's address.
+        NOTESD_ALLOWED_HOST = "notes.service.consul [${NOMAD_IP_http}]"
+      }
+
       config {
         image           = "leasekeeper/app-mariadb:0.4.0"
         args            = ["--listen", "http://0.0.0.0:5000", "--listen", "https://0.0.0.0:5443", "--consumer", "app"]
@@ -158,22 +172,6 @@ END
         cap_drop        = ["all"]
         security_opt    = ["no-new-privileges"]
         pids_limit      = 200
-        mount {
-          type     = "volume"
-          source   = "notes-run-${NOMAD_ALLOC_ID}"
-          target   = "/run/leasekeeper"
-          readonly = true
-          volume_options {
-            driver_config {
-              name = "local"
-              options {
-                type   = "tmpfs"
-                device = "tmpfs"
-                o      = "size=8m,mode=0710,uid=64013,gid=64014,nosuid,nodev,noexec"
-              }
-            }
-          }
-        }
       }
 
       resources {

@@ -29,10 +29,10 @@ HTTP, HTTPS, METRICS = 5000, 5443, 8201
 class WorkloadIdentity(Jwt):
     """What Nomad gives to a task."""
 
-    kind, engine, task = "jwt-nomad", "jwt", "agent"
+    kind, engine, namespace, task = "jwt-nomad", "jwt", "default", "agent"
 
     def claims(self):
-        return {**super().claims(), "nomad_job_id": "notes", "nomad_task": self.task}
+        return {**super().claims(), "nomad_namespace": self.namespace, "nomad_job_id": "notes", "nomad_task": self.task}
 
 
 @pytest.fixture(scope="module")
@@ -55,12 +55,12 @@ def make_roles(stand, method, file):
 
 
 class Node:
-    """What an orchestrator does on one machine: folders, volumes, containers."""
+    """What an orchestrator does on one machine: folders and containers."""
 
     def __init__(self, stand, root):
         self.stand, self.root = stand, pathlib.Path(root)
         self.ports = {port: free_port() for port in (HTTP, HTTPS, METRICS)}
-        self.containers, self.volumes = {}, set()
+        self.containers = {}
 
     def localized(self, text):
         text = re.sub(r"https://vault\.[\w.]+:8200", self.stand.bao.address, text)
@@ -114,8 +114,6 @@ class Node:
         for container in self.containers.values():
             subprocess.run(["docker", "logs", "--tail", "20", container], check=False)  # shown where the test has failed
             run("docker", "rm", "-f", container)
-        for volume in self.volumes:
-            run("docker", "volume", "rm", volume)
 
 
 @pytest.fixture
@@ -131,6 +129,7 @@ def start_in_pod(node, c, group):
     options = ["--user", "{runAsUser}:{runAsGroup}".format(**c["securityContext"]), "--group-add", str(group)]
     for m in c["volumeMounts"]:
         options += ["-v", f"{node.root / m['name'] / m.get('subPath', '')}:{m['mountPath']}:{'ro' if m.get('readOnly') else 'rw'}"]
+    options += [f"--env={e['name']}={e['value'].replace('$(POD_IP)', '127.0.0.1')}" for e in c.get("env", []) if "value" in e]
     if "resources" in c:
         options += ["--memory", c["resources"]["limits"]["memory"].replace("Mi", "m")]
     if "command" in c:
@@ -151,9 +150,10 @@ def test_the_containers_of_the_pod_serve_notes(node, stand):
     make_roles(stand, method, KUBERNETES)
     node.folder("config", of_kind("ConfigMap")["data"], gid=group)
     node.folder("vault-login", {"token": method.good()}, 0o640, gid=group)
-    memory = node.folder("memory", {})  # as the kubelet makes an emptyDir: root's, of the pod's group, writable by all
-    os.chown(memory, 0, group)
-    memory.chmod(0o2777)
+    memory = node.folder("memory", {})
+    for volume in (memory, node.folder("state", {})):  # as the kubelet makes an emptyDir: root's, of the pod's group, writable by all
+        os.chown(volume, 0, group)
+        volume.chmod(0o2777)
 
     first, *others = pod["initContainers"] + pod["containers"]
     start_in_pod(node, first, group)
@@ -171,23 +171,21 @@ def start_task(node, task, identity):
     name, config, user = task[""][0], task["config"][0], task["user"][0]
     local = node.folder(f"{name}-local", {os.path.basename(t["destination"][0]): t["data"][0] for t in task.get("template", [])})
     tokens = {f"nomad_{i['name'][0]}.jwt": identity.good() for i in task.get("identity", [])}
+    secrets = node.folder(f"{name}-secrets", tokens, 0o600, int(user.split(":")[0]))
+    secrets.chmod(0o777)
     options = ["--user", user, "--memory", f"{task['resources'][0]['memory'][0]}m", "--pids-limit", str(config["pids_limit"][0]),
-               "-v", f"{node.folder(f'{name}-secrets', tokens, 0o600, int(user.split(':')[0]))}:/secrets",
-               *(f"--group-add={group}" for group in config.get("group_add", [[]])[0])]
-    for m in config["mount"]:
-        source = local
-        if m["type"] == ["volume"]:
-            source = m["source"][0].replace("${NOMAD_ALLOC_ID}", str(os.getpid()))
-            driver = m["volume_options"][0]["driver_config"][0]["options"][0]
-            run("docker", "volume", "create", *(f"--opt={key}={driver[key][0]}" for key in ("type", "device", "o")), source)
-            node.volumes.add(source)
-        options += ["-v", f"{source}:{m['target'][0]}:{'ro' if m.get('readonly') == [True] else 'rw'}"]
-    node.start(name, options, config["image"][0], config.get("args", [[]])[0])
+               "-v", f"{secrets}:/secrets", "-v", f"{node.root / 'alloc'}:/alloc",
+               *(f"--group-add={group}" for group in config.get("group_add", [[]])[0]),
+               *(f"--env={key}={value[0].replace('${NOMAD_IP_http}', '127.0.0.1')}" for key, value in task["env"][0].items())]
+    for m in config.get("mount", []):
+        options += ["-v", f"{local}:{m['target'][0]}:{'ro' if m.get('readonly') == [True] else 'rw'}"]
+    node.start(name, options, config["image"][0], config.get("command", []) + config["args"][0])
 
 
 def test_the_tasks_of_the_nomad_job_serve_notes(node, stand):
     group, identity = nomad_job.read(NOMAD)["job"][0]["group"][0], WorkloadIdentity(stand)
     make_roles(stand, identity, NOMAD)
+    node.folder("alloc", {}).chmod(0o777)
     for task in group["task"]:
         start_task(node, task, identity)
     wait_until("the service's check", lambda: node.answers(HTTP, group["service"][0]["check"][0]["path"][0]), 60, 0.3)
@@ -196,3 +194,6 @@ def test_the_tasks_of_the_nomad_job_serve_notes(node, stand):
     identity.task = "app"
     status, text = stand.vault.raw("POST", "auth/jwt-nomad/login", {"role": "notes", "jwt": identity.good()})
     assert status == 400 and "nomad_task" in str(text)
+    identity.namespace, identity.task = "other", "agent"
+    status, text = stand.vault.raw("POST", "auth/jwt-nomad/login", {"role": "notes", "jwt": identity.good()})
+    assert status == 400 and "nomad_namespace" in str(text)
