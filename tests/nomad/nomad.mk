@@ -1,0 +1,3 @@
+.PHONY: test-nomad
+test-nomad: all
+	$(Q)tests/nomad/run.sh $(PYTEST_ARGS)
