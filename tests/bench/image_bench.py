@@ -1,0 +1,99 @@
+"""leasekeeperd as a replacement for HashiCorp's image: its size, and `vault agent -config=...` with either program.
+
+The image's size is that of leasekeeper/agent in the Docker Engine (make images). The programs run outside containers, because
+starting a container costs both the same.
+"""
+
+import os
+import subprocess
+import time
+
+import agent_bench
+import measure
+import report
+from daemons import bin_dir
+from programs import bao_program
+from servers import TOP, Process
+
+OURS, THEIRS = agent_bench.OURS, agent_bench.THEIRS
+JOB = agent_bench.Job("a database lease and a KV secret", 1, 1)
+SETTLE_SECONDS = 1
+
+
+def image_bytes():
+    """Return the unpacked size of the agent's image, or None if no Docker Engine has it."""
+    with open(os.path.join(TOP, "compose", ".env"), encoding="utf-8") as f:
+        tag = next(line.split("=")[1].strip() for line in f if line.startswith("LEASEKEEPER_TAG="))
+    try:
+        return int(subprocess.run(["docker", "image", "inspect", "--format={{.Size}}", f"leasekeeper/agent:{tag}"], check=True,
+                                  capture_output=True, text=True).stdout)
+    except (OSError, subprocess.CalledProcessError):
+        return None
+
+
+class Theirs(agent_bench.Theirs):
+    """The reference agent with two templates and no listener, as the injector configures a sidecar."""
+
+    def head(self):
+        return self.login()
+
+    def run(self):
+        began = time.monotonic()
+        self.process = Process("agent", [*self.ids.prefix(self.ids.agent), *self.command()], self.log,
+                               {"PATH": "/usr/bin:/bin", "HOME": self.folder, "RUNTIME_DIRECTORY": self.folder})
+        while not self.files() and self.process.running() and time.monotonic() < began + 30:
+            time.sleep(0.001)
+        first_file_s = time.monotonic() - began
+        self.process.wait_for("both files", lambda: len(self.files()) == JOB.count)
+        time.sleep(SETTLE_SECONDS)
+        memory = measure.memory_kib(measure.family(self.process.pid))
+        return {"first_file_s": first_file_s, "rss_mib": memory["Rss"] / 1024, "private_mib": memory["Private_Dirty"] / 1024}
+
+    def files(self):
+        return [name for name, _ in JOB.secrets() if os.path.exists(os.path.join(self.out, name))]
+
+
+class Ours(Theirs):
+    """leasekeeperd with the same file and arguments."""
+
+    def command(self):
+        return [self.ground.scratch.program(os.path.join(bin_dir(), "leasekeeperd"), self.ids.agent), *super().command()[1:]]
+
+
+class Bench(agent_bench.Bench):
+    def __init__(self, plan, folder):
+        super().__init__(plan, folder)
+        self.sizes = {OURS: image_bytes(), THEIRS: os.path.getsize(bao_program())}
+
+    def run(self):
+        self.ground = agent_bench.Ground(JOB.kv, JOB.leases)
+        try:
+            self.versions[self.ground.bao.title] = self.ground.bao.vault().read("sys/health")["version"]
+            self.noise = measure.noise()
+            for _ in range(self.plan.rounds):
+                self.one(JOB, OURS, Ours)
+                self.one(JOB, THEIRS, Theirs)
+        finally:
+            self.ground.stop()
+
+    def text(self):
+        columns = (("first_file_s", 3), ("rss_mib", 1), ("private_mib", 1))
+        rows = [[who, report.number(self.sizes[who] and self.sizes[who] / 1e6, 1),
+                 *(self._cell(JOB.label, who, what, digits) for what, digits in columns)]
+                for who in (OURS, THEIRS)]
+        table = report.table([JOB.label, "our image, their binary, MB", "first file s", "RSS MiB", "private MiB"], rows)
+        missing = [] if self.sizes[OURS] else ["The image was not measured: start Docker and run `make images`."]
+        return "\n\n".join([report.goals_table(self.targets()), table, *missing, self.remarks()]) + "\n"
+
+    def targets(self):
+        size = self.sizes[OURS] and self.sizes[OURS] / self.sizes[THEIRS]
+        return [report.Goal(f"image size, of {THEIRS}'s binary", "<= 0.1", size, 3),
+                report.Goal(f"start to first file, of {THEIRS}'s", "<= 0.25", self.ratio(JOB.label, "first_file_s"), 3),
+                report.Goal(f"resident memory, of {THEIRS}'s", "<= 0.04", self.ratio(JOB.label, "rss_mib"), 3)]
+
+
+def bench(plan, folder):
+    """Return the Bench after its run."""
+    one = Bench(plan, folder)
+    one.run()
+    return one
