@@ -262,6 +262,36 @@ static void rule_3_hook_that_is_added_while_a_file_is_stuck_runs_when_it_is_writ
         (void)state;
 }
 
+static void rule_3_command_that_never_succeeded_holds_the_first_lease(void **state)
+{
+        programs['a'].exit_code = 1;
+        configure(TEMPLATE("out", USER, COMMAND("a")));
+        rotate(DB);
+        assert_first_lease_is_held();
+        programs['a'].exit_code = 0;
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
+static void *fail_from_the_third_run(const struct program *p)
+{
+        programs['a'].exit_code = p->runs >= 3;
+        return NULL;
+}
+
+static void rule_3_run_that_succeeds_after_a_rotation_holds_the_lease_that_it_started_with(void **state)
+{
+        programs['a'].on_begin = fail_from_the_third_run;
+        configure(SECRET(FILE_BLOCK("out") ON_CHANGE("a")));
+        programs['a'].takes_s = 25;
+        rotate("db");
+        rotate("db");
+        world_run_for(2 * world.lease_s);
+        assert_false(first_lease_lives());
+        assert_true(world_lease_lives(&world.lease[1]));
+        (void)state;
+}
+
 static void rule_3_lease_is_held_until_its_last_holder_releases_it(void **state)
 {
         configure(TEMPLATE("one", USER, COMMAND("a")) TEMPLATE("two", USER, COMMAND("b")));
@@ -489,6 +519,8 @@ int main(void)
                 world_test(rule_3_hook_takes_over_from_a_failing_command_across_a_restart),
                 world_test(rule_3_new_command_takes_over_from_a_failing_hook_beside_a_new_hook),
                 world_test(rule_3_hook_that_is_added_while_a_file_is_stuck_runs_when_it_is_written),
+                world_test(rule_3_command_that_never_succeeded_holds_the_first_lease),
+                world_test(rule_3_run_that_succeeds_after_a_rotation_holds_the_lease_that_it_started_with),
                 world_test(rule_3_lease_is_held_until_its_last_holder_releases_it),
                 world_test(rule_3_lease_of_a_run_that_a_crash_interrupts_is_held),
                 world_test(rule_3_command_is_pending_after_a_crash_just_after_the_write),
