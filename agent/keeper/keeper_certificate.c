@@ -13,6 +13,28 @@
 #include "common/mem.h"
 #include "common/secret.h"
 
+/* An empty or truncated .CA or .CAChain must never be rendered. Only a root shows that the chain is complete. */
+static const char *what_is_lacking(const json_t *data, const struct store_found_certificate *found)
+{
+        const json_t *chain = json_object_get(data, "ca_chain");
+        const char *last = json_string_value(json_array_get(chain, json_array_size(chain) - 1));
+
+        if (found->needs_issuer && !last)
+                return "the template uses .CA, and the file does not hold the issuer";
+        if (found->needs_chain && !(last && certificate_is_root(last)))
+                return "the template uses .CAChain, and the chain in the file does not end in a root";
+        return NULL;
+}
+
+/* Tells templates that come later what the data is good for. */
+static void mark_as_adopted(json_t *data)
+{
+        bool has_issuer = !what_is_lacking(data, &(struct store_found_certificate){.needs_issuer = true});
+        bool has_chain = !what_is_lacking(data, &(struct store_found_certificate){.needs_chain = true});
+
+        json_object_set_new(data, STORE_ADOPTED, json_pack("{s:b, s:b}", "issuer", has_issuer, "chain", has_chain));
+}
+
 static const char *why_unusable(const struct keeper *k, const struct certificate_facts *facts, struct instant issued)
 {
         const struct lease_grant grant = {.id = "", .not_after_usec = facts->not_after_usec};
@@ -41,11 +63,12 @@ static const char *adopt(struct keeper *k, const struct store_found_certificate 
         if (why)
                 return why;
         issued.wall_usec = facts.not_before_usec;
-        why = certificate_file_lacks(data, found->needs_issuer, found->needs_chain);
+        why = what_is_lacking(data, found);
         if (!why)
                 why = why_unusable(k, &facts, issued);
         if (why)
                 return why;
+        mark_as_adopted(data);
         version.data = secret_new(4 * secret_len(found->text) + 1024); /* room for escapes, and for the issuer twice */
         (void)json_write_secret(data, version.data);
         grant.not_after_usec = facts.not_after_usec;

@@ -193,7 +193,7 @@ static bool has_only_comparable_parameters(const json_t *parameters)
 const char *certificate_from_file(const char *text, const json_t *parameters, json_t **ret_data,
                                   struct certificate_facts *ret_facts)
 {
-        cleanup_json json_t *data = json_pack("{s:[], s:b}", "ca_chain", CERTIFICATE_FROM_FILE, true);
+        cleanup_json json_t *data = json_pack("{s:[]}", "ca_chain");
         cleanup_secret struct secret *key = NULL;
         cleanup_free char *error = NULL;
         const char *pem, *key_pem;
@@ -227,18 +227,5 @@ const char *certificate_from_file(const char *text, const json_t *parameters, js
         json_object_set_new(data, "serial_number", json_string(ret_facts->serial));
         json_object_set_new(data, "expiration", json_integer((json_int_t)(ret_facts->not_after_usec / USEC_PER_SEC)));
         *ret_data = json_incref(data);
-        return NULL;
-}
-
-/* Only a root shows that the chain is complete. */
-const char *certificate_file_lacks(const json_t *data, bool needs_issuer, bool needs_chain)
-{
-        const json_t *chain = json_object_get(data, "ca_chain");
-        const char *last = json_string_value(json_array_get(chain, json_array_size(chain) - 1));
-
-        if (needs_issuer && !last)
-                return "the template uses .CA, and the file does not hold the issuer";
-        if (needs_chain && !(last && certificate_is_root(last)))
-                return "the template uses .CAChain, and the chain in the file does not end in a root";
         return NULL;
 }

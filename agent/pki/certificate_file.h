@@ -4,15 +4,11 @@
 
 #include "agent/pki/certificate.h"
 
-#define CERTIFICATE_FROM_FILE "leasekeeper:adopted" /* This field marks recovered data. */
-
 /*
  * text: anything that contains PEM blocks, which may be indented. parameters: those of the request to MOUNT/issue/ROLE.
  * Return: NULL if the text has exactly one certificate that such a request could have produced, and its key. ret_data (new) then
  * has the fields of Vault's response, as far as the text has them. Otherwise the reason, a static string.
  */
 const char *certificate_from_file(const char *text, const json_t *parameters, json_t **ret_data, struct certificate_facts *ret_facts);
-/* An empty or truncated .CA or .CAChain must never be rendered. Return: what recovered data lacks, a static string; or NULL. */
-const char *certificate_file_lacks(const json_t *data, bool needs_issuer, bool needs_chain);
 
 #endif

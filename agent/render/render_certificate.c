@@ -5,7 +5,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "agent/pki/certificate_file.h"
 #include "common/log.h"
 #include "common/secret.h"
 
@@ -82,15 +81,21 @@ bool render_refuses_adopted(const struct render *r, struct store_secret *s, bool
 {
         const struct store_version *v = store_usable(s);
         cleanup_json json_t *data = NULL;
-        const char *why;
+        const char *why = NULL;
+        const json_t *has;
 
         if (!v || v->request_id || store_kind(s) != KIND_CERTIFICATE)
                 return false;
         data = json_read(secret_bytes(v->data), secret_len(v->data), NULL, 0);
-        if (!json_object_get(data, CERTIFICATE_FROM_FILE))
+        has = json_object_get(data, STORE_ADOPTED);
+        if (!has)
                 return false;
-        why = needs_response ? "the template uses `secret`, which returns Vault's whole response"
-                             : certificate_file_lacks(data, mentions(r->cfg, ".CA"), mentions(r->cfg, ".CAChain"));
+        if (needs_response)
+                why = "the template uses `secret`, which returns Vault's whole response";
+        else if (mentions(r->cfg, ".CAChain") && !json_is_true(json_object_get(has, "chain")))
+                why = "the file did not hold the whole chain";
+        else if (mentions(r->cfg, ".CA") && !json_is_true(json_object_get(has, "issuer")))
+                why = "the file did not hold the issuer";
         if (why && store_dependents(s)->unfit != v->number) {
                 log_info("%s: replacing the certificate that was adopted from a file, for template %s: %s",
                          store_name(s), r->cfg->destination, why);

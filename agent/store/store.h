@@ -62,6 +62,8 @@ struct store_dependents { /* The outputs that use a secret; agent/output/depende
         uint64_t unfit;    /* the number of an adopted certificate that lacks what one of them needs; 0: none */
 };
 
+#define STORE_ADOPTED "leasekeeper:adopted" /* A field of an adopted certificate's data: {"issuer": BOOL, "chain": BOOL}. */
+
 struct store_found_certificate { /* A template's destination that holds a certificate. All is borrowed. */
         const char *path;
         const struct secret *text;

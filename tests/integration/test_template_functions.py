@@ -29,7 +29,8 @@ def vault(server):
     client.write("pki/root/generate/internal", {"common_name": "root", "key_type": "ec", "ttl": "48h", "not_before_duration": "9h"})
     for role, more in {"web": {}, "unstored": {"no_store": True}, "backdated": {"not_before_duration": "5h"}}.items():
         client.write(f"pki/roles/{role}", {"allow_any_name": True, "allowed_uri_sans": "*", "key_type": "ec", "ttl": "1h", **more})
-    policy = "".join(f'path "{path}" {{ capabilities = ["read", "update", "list"] }}\n' for path in ("kv/*", "kv1/*", "later/*", "pki/*"))
+    policy = "".join(f'path "{path}" {{ capabilities = ["read", "update", "list"] }}\n'
+                     for path in ("kv/*", "kv1/*", "later/*", "pki/*"))
     client.write("sys/policies/acl/agent", {"policy": policy + 'path "kv1/denied" { capabilities = ["deny"] }'})
     client.write("sys/auth/approle", {"type": "approle"})
     client.write("auth/approle/role/agent", {"token_policies": "agent"})
