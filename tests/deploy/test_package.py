@@ -53,3 +53,9 @@ def test_the_package_lists_its_configuration(debs):
     for page in ("man1/leasekeeper.1.gz", "man5/leasekeeperd.hcl.5.gz", "man8/leasekeeperd.8.gz", "man8/notesd.8.gz",
                  "bash-completion/completions/leasekeeperd"):
         assert page in shown
+
+
+def test_the_manual_and_its_examples_are_not_compressed(debs):
+    shown = run("dpkg-deb", "-c", debs.agent)
+    assert "/usr/share/doc/leasekeeper/examples/provision.py\n" in shown
+    assert not re.findall(r"/usr/share/doc/leasekeeper/\S+\.gz", shown)
