@@ -21,6 +21,7 @@ from servers import Failed, OpenBao, Process, Scratch, wait_until
 POLICY = 'path "kvs/*" { capabilities = ["read"] } path "flat/*" { capabilities = ["read", "list"] }'
 LISTED_VALUE = "A" * 4000
 TIMEOUT_SECONDS = 300
+SETTLE_SECONDS = 3  # The agent releases the memory of its startup shortly after it is ready.
 
 
 def cpu_seconds(pid: int) -> float:
@@ -158,8 +159,10 @@ class Bench:
 
     def measure(self, who: str, kind: Any, job: Job) -> None:
         with self.started(kind, job) as agent:
-            values = {"cpu_s": cpu_seconds(agent.process.pid),
-                      "rss_mb": measure.memory_kib(measure.family(agent.process.pid))["Rss"] * 1024 / 1e6}
+            values = {"cpu_s": cpu_seconds(agent.process.pid)}
+            if job in (self.many, self.files):
+                time.sleep(SETTLE_SECONDS)
+                values["rss_mb"] = measure.memory_kib(measure.family(agent.process.pid))["Rss"] * 1024 / 1e6
             if kind is Templates:
                 values["move_cpu_s"] = agent.move_all()
         self.results.add(job.label, who, **values)
