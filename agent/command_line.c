@@ -148,6 +148,8 @@ static int set_option(struct parser *p, const struct option *option, const char 
                 value = "true";
         if (option->has_arg == optional_argument && !config_parse_bool(value, &is_true))
                 return usage_error("-%s takes =true or =false, not =%s", option->name, value);
+        if (flags->compat && !*value && (option->val == OPTION_LOG_LEVEL || option->val == OPTION_LOG_FORMAT))
+                return 0; /* Vault Agent accepts -log-level=$UNSET_VARIABLE. */
         switch (option->val) {
         case OPTION_CONFIG: p->cl->paths[p->cl->paths_len++] = value; return 0;
         case OPTION_LOG_LEVEL:

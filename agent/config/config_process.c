@@ -3,6 +3,8 @@
 
 #include <limits.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/fs/fs.h"
 #include "common/log.h"
@@ -121,14 +123,29 @@ static void name_log_in_folder(char **path, const char *name)
         mem_free(folder);
 }
 
+/* Containers often name their output pipe as the log file: /proc/1/fd/1, or a link to /dev/stdout. */
+static bool is_device_or_output_link(const char *path)
+{
+        struct stat target, output;
+
+        if (fs_is_device(path))
+                return true;
+        if (lstat(path, &target) < 0 || !S_ISLNK(target.st_mode) || stat(path, &target) < 0)
+                return false;
+        for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++)
+                if (fstat(fd, &output) == 0 && output.st_dev == target.st_dev && output.st_ino == target.st_ino)
+                        return true;
+        return false;
+}
+
 void config_check_process(struct config_reader *r)
 {
         struct config_process *p = &r->config->process;
 
         if (p->pid_file && fs_is_device(p->pid_file)) /* it would be replaced, and removed at the end */
                 p->pid_file = mem_free(p->pid_file);
-        if (p->log_file && (r->compat ? fs_is_device : fs_is_null)(p->log_file)) /* the log is on stderr anyway */
-                p->log_file = mem_free(p->log_file);
+        if (p->log_file && (r->compat ? is_device_or_output_link : fs_is_null)(p->log_file))
+                p->log_file = mem_free(p->log_file); /* the log is on stderr anyway */
         name_log_in_folder(&p->log_file, r->compat ? "agent.log" : "leasekeeperd.log");
         check_file(r, &p->pid_file, "pid_file");
         check_file(r, &p->log_file, "log_file");

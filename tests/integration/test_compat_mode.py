@@ -127,6 +127,19 @@ def test_sighup_reloads_without_rotating(agent, vault):
     assert agent.read("out") == "user=" + before and counts(vault) == (1, 1)
 
 
+def test_empty_log_flags_count_as_not_given(agent):
+    assert agent.run("-log-level=", "-log-format", "", "-exit-after-auth") == 0, agent.log()
+    agent.words = []
+    assert agent.check("-log-level=").returncode == 2
+
+
+@pytest.mark.parametrize("path", ["/dev/stdout", "/proc/self/fd/1", "/dev/fd/2", "link.log"])
+def test_log_file_may_be_a_link_to_the_output_pipe(agent, path):
+    (agent.dir / "link.log").symlink_to("/dev/stdout")
+    result = agent.command("agent", f"-config={agent.config}", f"-log-file={path}", "-exit-after-auth")
+    assert result.returncode == 0 and result.stdout.count(" starts\n") == 1, result.stdout
+
+
 def test_proxy_variable_counts(agent, vault):
     with socket.create_server(("127.0.0.1", 0)) as proxy:
         proxy.settimeout(30)
@@ -275,3 +288,14 @@ def test_state_is_never_saved_where_the_application_may_look(agent, volume):
                             (volume, INJECTED, {"template": shared})]:
         assert agent.configure_as_injector(home, **more).run("-exit-after-auth", env=env) == 0
         assert saved_tokens(agent) == [], json.dumps(more)
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(("cache", "destination"), [("cache", "{volume}/out"), ("cache", "{volume}/new/out"), ("", "{link}/out")])
+def test_state_is_not_saved_in_another_directory_of_a_shared_volume(agent, volume, cache, destination):
+    (agent.dir / "volume" / cache).mkdir(exist_ok=True)
+    (agent.dir / "link").symlink_to(volume)
+    template = [{"destination": destination.format(volume=volume, link=agent.dir / "link"), "contents": "text"}]
+    agent.configure_as_injector(agent.dir, cache=persist(volume / cache), template=template)
+    assert agent.run("-exit-after-auth", env=POD) == 0, agent.log()
+    assert saved_tokens(agent) == [] and "also holds files for the application" in agent.log()
