@@ -290,6 +290,9 @@ static void read_files(struct config_reader *r, const struct files *files)
         mem_free(root.items);
         mem_free(r->memory_folder);
         mem_free(r->persist_dir);
+        for (size_t i = 0; i < r->shared_sinks_len; i++)
+                mem_free(r->shared_sinks[i]);
+        mem_free((void *)r->shared_sinks);
         mem_free(r->auth_where);
         mem_free(r->method_namespace);
         mem_free(r->state_dir_where);

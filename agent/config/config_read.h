@@ -49,6 +49,8 @@ struct config_reader {
         bool has_sink, has_listener;  /* likewise; a listener counts even if it stays closed */
         bool is_state_in_volume;      /* state_dir was chosen among the volumes of a pod */
         char *persist_dir;            /* the path of cache.persist; NULL: none */
+        char **shared_sinks; /* The paths of the sinks that the application is meant to read. */
+        size_t shared_sinks_len;
         struct config_ids users, groups;
         struct config_claim *claims;
         size_t claims_len;

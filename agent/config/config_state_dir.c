@@ -218,7 +218,7 @@ static char *mount_point_of(const char *path)
         return at;
 }
 
-/* A volume that receives a template's file is shared with the application, whatever it is called. */
+/* A volume that receives a template's file or a sink is shared with the application, whatever it is called. */
 static bool has_output_in(const struct config_reader *r, const char *dir)
 {
         const struct config_process *p = &r->config->process;
@@ -230,6 +230,12 @@ static bool has_output_in(const struct config_reader *r, const char *dir)
 
                 if (claim->kind != CLAIM_INPUT && claim->path != p->pid_file && claim->path != p->log_file &&
                     (config_lies_in(claim->path, dir) || strcmp(output_volume, volume) == 0))
+                        return true;
+        }
+        for (size_t i = 0; i < r->shared_sinks_len; i++) {
+                cleanup_free char *sink_volume = mount_point_of(r->shared_sinks[i]);
+
+                if (strcmp(sink_volume, volume) == 0)
                         return true;
         }
         return false;

@@ -4,6 +4,7 @@
  */
 #include "agent/config/config_read.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -35,14 +36,20 @@ static void on_sink_path(struct config_reader *r, const struct hcl_node *value, 
 {
         cleanup_free char *path = path_of(value);
         struct config_process *p = &r->config->process;
+        bool is_helper_file;
 
         (void)unused;
         r->has_sink = true;
-        if (!r->compat || !path || p->revoke_socket)
+        if (!r->compat || !path)
                 return;
         config_make_absolute(&path);
-        if (strcmp(strrchr(path, '/'), HELPER_FILE) == 0)
+        is_helper_file = !p->revoke_socket && strcmp(strrchr(path, '/'), HELPER_FILE) == 0;
+        if (is_helper_file)
                 p->revoke_socket = mem_printf("%.*s" CONFIG_REVOKE_SOCKET, (int)(strrchr(path, '/') - path), path);
+        if (is_helper_file && getenv("VAULT_CONFIG")) /* The injector adds this sink for the agent's own container. */
+                return;
+        r->shared_sinks = (char **)mem_resize((void *)r->shared_sinks, r->shared_sinks_len + 1, sizeof(char *));
+        r->shared_sinks[r->shared_sinks_len++] = mem_strdup(path);
 }
 
 static void on_sink(struct config_reader *r, const struct hcl_node *value, void *unused)

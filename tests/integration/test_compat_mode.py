@@ -299,3 +299,11 @@ def test_state_is_not_saved_in_another_directory_of_a_shared_volume(agent, volum
     agent.configure_as_injector(agent.dir, cache=persist(volume / cache), template=template)
     assert agent.run("-exit-after-auth", env=POD) == 0, agent.log()
     assert saved_tokens(agent) == [] and "also holds files for the application" in agent.log()
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(("name", "env"), [("token", INJECTED), (".vault-token", POD)])
+def test_state_is_not_saved_in_the_volume_of_a_sink_for_the_application(agent, volume, name, env):
+    agent.configure_as_injector(volume, cache=persist(volume)).edit(".vault-token", name)
+    assert agent.run("-exit-after-auth", env=env) == 0, agent.log()
+    assert saved_tokens(agent) == [] and "also holds files for the application" in agent.log()
