@@ -44,6 +44,7 @@ struct delivery {
 };
 
 #define DELIVERY_INIT ((struct delivery){.due_usec = USEC_NEVER})
+/* NOLINTNEXTLINE(bugprone-macro-parentheses): `a` is the name of a variable. */
 #define delivery_foreach(a, d) for (struct action *a = (d)->actions; (a) && (a) < (d)->actions + (d)->actions_len; (a)++)
 
 void delivery_done(struct delivery *d); /* frees everything and leaves DELIVERY_INIT */
