@@ -17,7 +17,7 @@ from servers import TOP, Process
 
 OURS, THEIRS = agent_bench.OURS, agent_bench.THEIRS
 JOB = agent_bench.Job("a database lease and a KV secret", 1, 1)
-SETTLE_SECONDS = 1
+SETTLE_SECONDS = 4  # leasekeeperd returns the memory that it needed only for starting after 2 s.
 
 
 def image_bytes():
