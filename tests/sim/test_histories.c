@@ -951,15 +951,18 @@ static unsigned number_from_environment(const char *name, unsigned fallback)
 
 static void rule_3_what_is_in_use_lives_and_nothing_else(void **state)
 {
-        unsigned first = number_from_environment("SIM_SEED", 1), failed = 0;
+        unsigned first = number_from_environment("SIM_SEED", 1), failed = 0, writes = 0;
         unsigned last = number_from_environment("SIM_SEEDS", getenv("SIM_SEED") ? first : SEEDS);
 
         inotify_fd = (int)syscall(SYS_inotify_init1, IN_NONBLOCK | IN_CLOEXEC);
         assert_true(inotify_fd >= 0);
-        for (unsigned seed = first; seed <= last; seed++)
+        for (unsigned seed = first; seed <= last; seed++) {
                 failed += !history_passes(seed);
+                writes += h.writes;
+        }
         assert_int_equal(failed, 0);
-        assert_true(h.writes > 0); /* Otherwise renameat() above no longer sees the agent's writes. */
+        /* Check that renameat() above still sees the agent's writes. A single history may have no files. */
+        assert_true(writes > 0 || last - first < 10);
         (void)state;
 }
 
