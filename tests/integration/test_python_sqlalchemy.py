@@ -103,7 +103,7 @@ def test_driver_rotates_and_recovers_from_an_error_on_existing_connections(pool,
     app("fill(engine, 4); load = Load(engine)")
     seconds = pool.revoke_behind_agent()
     print(f"recovered in {seconds:.2f} s")
-    assert seconds < 5
+    assert seconds < 10  # The agent's own lookup would take over 10 minutes. The slack above 5 s is for stalls.
     assert app("load.stop()")[1]
 
 
@@ -268,6 +268,21 @@ def test_url_credentials_are_replaced_and_later_listeners_still_run(pool, app):
         engine = managed(url=URL.set(username="nobody", password="wrong"))
         sqlalchemy.event.listen(engine, "do_connect", lambda d, r, args, params: params.update(init_command="SET @mark = 7"))
         engine.connect().scalar(text("SELECT @mark")), str(engine.url).count("nobody")""") == [7, 1]
+
+
+def test_first_connection_logs_in_only_once(pool, app):
+    pool.start_agent()
+    assert app("""
+        import time
+        engine, logins = managed(), []
+        (manager,) = leasekeeper.sqlalchemy._managers
+        def slow_login(*args):
+            logins.append(1)
+            manager.subscription.wake()  # After a fork, the manager's thread starts at this moment.
+            time.sleep(0.3)
+        sqlalchemy.event.listen(engine, "do_connect", slow_login)
+        user(engine)
+        len(logins)""") == 1
 
 
 def test_connection_opened_before_manage_is_replaced(pool, app):

@@ -138,6 +138,7 @@ class _Manager:
             self.sleep(POLL_INTERVAL)
         session = _Session()
         with self.lock:
+            session.version = stream.current.version
             self.arguments = list(args), dict(params)
             self.loop = asyncio.get_running_loop() if dialect.is_async else None
             self.sessions.add(session)
@@ -237,7 +238,13 @@ class _Manager:
             self.subscription.close()
 
     def needs_verifying(self, secret: Secret) -> bool:
-        return self.arguments is not None and (self.suspect or not self.working or self.working.version != secret.version)
+        with self.lock:
+            if self.arguments is None:
+                return False
+            if self.working:
+                return self.suspect or self.working.version != secret.version
+            # The engine's first login may still be under way, and it tests the version by itself.
+            return self.suspect or all(session.version != secret.version for session in self.sessions)
 
     def verify(self, stream: Stream, secret: Secret) -> bool:
         """Log in once, and reject the version if it is refused. Old connections stay open until a new version has passed."""
