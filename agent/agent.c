@@ -25,7 +25,6 @@
 #include "common/loop/loop_stall.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
 #include "common/sys/sdnotify.h"
 #include "common/sys/watchdog.h"
 

@@ -15,7 +15,6 @@
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/sys/unixsock.h"
 
 static void on_wake(const char *name, void *arg)

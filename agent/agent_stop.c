@@ -9,9 +9,9 @@
 #include "agent/output/output.h"
 #include "agent/state/state.h"
 #include "agent/store/store.h"
+#include "common/clock.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
-#include "common/parse.h"
 #include "common/sys/sdnotify.h"
 
 #define MINT_WAIT_USEC      (3 * USEC_PER_SEC)

@@ -8,7 +8,6 @@
 
 #include "agent/config/config_read.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 static const char usage[] =
         "usage: leasekeeperd [agent] -config PATH [-config PATH...] [OPTION...]\n"

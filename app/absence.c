@@ -7,7 +7,6 @@
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
 
 #define LAST_WARNING_USEC (20 * USEC_PER_SEC) /* less than this to go: another warning would come too late to act on */
 

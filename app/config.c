@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "app/config.h"
+#include "common/clock.h"
 #include "common/http/host_name.h"
 #include "common/mem.h"
 #include "common/parse.h"

@@ -6,11 +6,11 @@
 #include <string.h>
 
 #include "common/client/leasekeeper.h"
+#include "common/clock.h"
 #include "common/json/json_text.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define AGAIN_USEC    USEC_PER_SEC
 #define EVENTS_A_TURN 64 /* the descriptor stays readable while there are more */

@@ -12,7 +12,6 @@
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
 
 struct notes_call {
         struct db_job job; /* first: a job is its call */

@@ -15,7 +15,6 @@
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
 
 #define REJECT_AGAIN_USEC (2 * USEC_PER_SEC)
 #define REREAD_MAX_USEC   (10 * USEC_PER_SEC)

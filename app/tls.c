@@ -16,7 +16,6 @@
 #include "common/http/http_server.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 /* How long a connection goes on under a certificate that was replaced. */
 #define LINGER_SEC        30U

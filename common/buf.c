@@ -2,7 +2,7 @@
 #include "common/buf.h"
 
 #include "common/mem.h"
-#include "common/parse.h"
+#include "common/utf8.h"
 
 #include <stdarg.h>
 #include <stdint.h>
@@ -75,7 +75,7 @@ size_t buf_json_escape(const char *text, size_t len, char out[8], size_t *ret_ou
 {
         static const char plain[] = "\"\\\b\f\n\r\t", letter[] = "\"\\bfnrt";
         unsigned char c = (unsigned char)text[0];
-        size_t used = parse_utf8_one(text, len);
+        size_t used = utf8_one(text, len);
         const char *found = c ? strchr(plain, c) : NULL;
         unsigned code = c;
 

@@ -1,8 +1,6 @@
 /* common/clock.c: the three clocks, and times as people write them. */
 #include "common/clock.h"
 
-#include "common/parse.h"
-
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>

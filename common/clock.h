@@ -5,6 +5,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#define USEC_PER_SEC  UINT64_C(1000000)
+#define USEC_PER_MSEC UINT64_C(1000)
+#define USEC_NEVER    UINT64_MAX
+
 #define CLOCK_TEXT_LEN 32
 
 uint64_t clock_boottime_usec(void);  /* counts through a suspend; leases live by it */

@@ -5,7 +5,7 @@
 #include "common/clock.h"
 #include "common/log_rotate.h"
 #include "common/mem.h"
-#include "common/parse.h"
+#include "common/utf8.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -117,7 +117,7 @@ static void line_add(struct line *l, const char *text)
 static size_t escape_plain(const char *text, size_t len, char out[8], size_t *ret_out_len)
 {
         unsigned char c = (unsigned char)text[0];
-        size_t used = parse_utf8_one(text, len);
+        size_t used = utf8_one(text, len);
 
         if (c == '\n' || c == '\r' || c == '\t') {
                 out[0] = '\\';

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/mem.h"
-#include "common/parse.h"
+#include "common/utf8.h"
 
 static const char use_quote[] = "replace it with a straight quote (\")";
 static const char use_space[] = "replace it with an ordinary space";
@@ -46,7 +46,7 @@ static const struct lookalike lookalikes[] = {
 static const struct lookalike *classify(const char *at, const char *end, uint32_t *ret_code)
 {
         const unsigned char *u = (const unsigned char *)at;
-        size_t len = at < end && u[0] >= 0xC2 ? parse_utf8_one(at, (size_t)(end - at)) : 0;
+        size_t len = at < end && u[0] >= 0xC2 ? utf8_one(at, (size_t)(end - at)) : 0;
 
         if (len == 2)
                 *ret_code = (u[0] & 0x1FU) << 6 | (u[1] & 0x3FU);
@@ -104,17 +104,4 @@ bool lookalike_describe(const char *text, const char *at, const char *end, char 
                 (void)snprintf(ret_text, LOOKALIKE_TEXT_LEN, "%s (U+%04X) in column %u; %s", found->name,
                                (unsigned)code, lookalike_column(text, at), found->remedy);
         return found != NULL;
-}
-
-const char *lookalike_wide_encoding(const char *text, size_t len)
-{
-        if (len < 4)
-                return NULL;
-        if ((text[0] && !text[2] && !text[3]) || (!text[0] && !text[1] && text[3]))
-                return "UTF-32";
-        if (memcmp(text, "\xFF\xFE", 2) == 0 || memcmp(text, "\xFE\xFF", 2) == 0)
-                return "UTF-16";
-        if ((text[0] && !text[1] && text[2] && !text[3]) || (!text[0] && text[1] && !text[2] && text[3]))
-                return "UTF-16";
-        return NULL;
 }

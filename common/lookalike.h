@@ -18,7 +18,4 @@ const char *lookalike_find_quote(const char *from, const char *end); /* the same
 bool lookalike_describe(const char *text, const char *at, const char *end, char ret_text[LOOKALIKE_TEXT_LEN]);
 unsigned lookalike_column(const char *text, const char *at);
 
-/* Return "UTF-16" or "UTF-32" if the text starts like a file in that encoding, with or without a byte order mark; else NULL. */
-const char *lookalike_wide_encoding(const char *text, size_t len);
-
 #endif

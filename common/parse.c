@@ -1,6 +1,7 @@
-/* common/parse.c: numbers, durations, names and encodings, read strictly. */
+/* common/parse.c: numbers, durations and names, read strictly. */
 #include "common/parse.h"
 
+#include "common/clock.h"
 #include "common/mem.h"
 
 #include <ctype.h>
@@ -134,37 +135,6 @@ bool parse_is_name(const char *text, size_t len)
         return true;
 }
 
-/* RFC 3629, 4. */
-size_t parse_utf8_one(const char *text, size_t len)
-{
-        const unsigned char *c = (const unsigned char *)text;
-        unsigned char low = 0x80, high = 0xbf; /* bounds of the second byte */
-        size_t need;
-
-        if (len == 0)
-                return 0;
-        if (c[0] < 0x80)
-                return 1;
-        if (c[0] < 0xc2 || c[0] > 0xf4)
-                return 0;
-        need = c[0] < 0xe0 ? 2 : c[0] < 0xf0 ? 3 : 4;
-        if (len < need)
-                return 0;
-        switch (c[0]) {
-        case 0xe0: low = 0xa0; break;
-        case 0xed: high = 0x9f; break;
-        case 0xf0: low = 0x90; break;
-        case 0xf4: high = 0x8f; break;
-        default: break;
-        }
-        if (c[1] < low || c[1] > high)
-                return 0;
-        for (size_t i = 2; i < need; i++)
-                if ((c[i] & 0xc0) != 0x80)
-                        return 0;
-        return need;
-}
-
 bool parse_is_printable(const char *text)
 {
         for (; *text; text++)
@@ -184,119 +154,6 @@ int parse_signal(const char *name)
                         return signo;
         }
         return 0;
-}
-
-/* Editors and shells of other systems leave such marks in front, or write two bytes a letter. */
-bool parse_is_marked(const char *text, size_t len)
-{
-        return (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) ||
-               (len >= 2 && (memcmp(text, "\xff\xfe", 2) == 0 || memcmp(text, "\xfe\xff", 2) == 0));
-}
-
-size_t parse_utf8_write(uint32_t c, char out[4])
-{
-        static const unsigned char leads[] = {0, 0, 0xc0, 0xe0, 0xf0};
-        size_t len = c < 0x80 ? 1 : c < 0x800 ? 2 : c < 0x10000 ? 3 : 4;
-
-        for (size_t i = len; i-- > 1; c >>= 6)
-                out[i] = (char)(0x80 | (c & 0x3f));
-        out[0] = (char)(leads[len] | c);
-        return len;
-}
-
-bool parse_is_utf8(const char *text, size_t len)
-{
-        for (size_t i = 0, used; i < len; i += used) {
-                used = parse_utf8_one(text + i, len - i);
-                if (used == 0)
-                        return false;
-        }
-        return true;
-}
-
-size_t parse_utf8_chars(const char *text, size_t len)
-{
-        size_t chars = 0;
-
-        for (size_t i = 0; i < len; i++)
-                if (((unsigned char)text[i] & 0xc0) != 0x80)
-                        chars++;
-        return chars;
-}
-
-int parse_hex_digit(char c)
-{
-        if (c >= '0' && c <= '9')
-                return c - '0';
-        if (c >= 'a' && c <= 'f')
-                return c - 'a' + 10;
-        if (c >= 'A' && c <= 'F')
-                return c - 'A' + 10;
-        return -1;
-}
-
-int parse_percent(const char *text, size_t len, bool plus_is_space, char **ret_text, size_t *ret_len)
-{
-        cleanup_free char *out = mem_resize(NULL, len + 1, 1);
-        size_t out_len = 0;
-
-        for (size_t i = 0; i < len; i++) {
-                char c = text[i];
-
-                if (c == '%') {
-                        int high = i + 2 < len ? parse_hex_digit(text[i + 1]) : -1;
-                        int low = i + 2 < len ? parse_hex_digit(text[i + 2]) : -1;
-
-                        if (high < 0 || low < 0)
-                                return -EINVAL;
-                        c = (char)(high * 16 + low);
-                        i += 2;
-                } else if (c == '+' && plus_is_space) {
-                        c = ' ';
-                }
-                out[out_len++] = c;
-        }
-        out[out_len] = '\0';
-        *ret_text = out;
-        *ret_len = out_len;
-        out = NULL;
-        return 0;
-}
-
-/* WHATWG URL, 5.1. */
-int parse_form_next(const char **pos, const char *end, char **ret_key, char **ret_value, size_t *ret_value_len)
-{
-        cleanup_free char *key = NULL;
-        const char *start = *pos, *stop, *equals;
-        size_t key_len;
-        int r;
-
-        while (start < end && *start == '&')
-                start++;
-        if (start >= end) {
-                *pos = end;
-                return 0;
-        }
-        stop = memchr(start, '&', (size_t)(end - start));
-        if (!stop)
-                stop = end;
-        equals = memchr(start, '=', (size_t)(stop - start));
-        if (!equals)
-                equals = stop;
-
-        r = parse_percent(start, (size_t)(equals - start), true, &key, &key_len);
-        if (r < 0)
-                return r;
-        if (strlen(key) != key_len)
-                return -EINVAL;
-        start = equals < stop ? equals + 1 : stop;
-        r = parse_percent(start, (size_t)(stop - start), true, ret_value, ret_value_len);
-        if (r < 0)
-                return r;
-        *ret_key = key;
-        key = NULL;
-        *pos = stop;
-        return 1;
 }
 
 #define NEAREST_LEN_MAX 64

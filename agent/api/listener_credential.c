@@ -7,7 +7,6 @@
 #include "agent/api/unit_credentials.h"
 #include "agent/api/socket.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define ID_MAX 255 /* systemd.exec(5): it is a file's name */
 

@@ -11,11 +11,11 @@
 #include "agent/store/health.h"
 #include "agent/store/policy.h"
 #include "common/buf.h"
+#include "common/clock.h"
 #include "common/http/http_server.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
 #include "common/sys/unixsock.h"
 
 static const struct store_control *control_of(const struct socket_call *call, void **ret_arg)

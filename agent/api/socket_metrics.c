@@ -6,9 +6,9 @@
 
 #include "agent/output/output.h"
 #include "agent/store/store.h"
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
 
 #define STATUSES_MAX 16
 

@@ -5,6 +5,7 @@
 #include "agent/api/socket.h"
 #include "agent/store/policy.h"
 #include "common/buf.h"
+#include "common/clock.h"
 #include "common/parse.h"
 #include "common/sys/unixsock.h"
 

@@ -5,10 +5,12 @@
 
 #include "agent/api/listener.h"
 #include "agent/store/policy.h"
+#include "common/clock.h"
+#include "common/encoding.h"
 #include "common/http/host_name.h"
 #include "common/http/http_server.h"
 #include "common/mem.h"
-#include "common/parse.h"
+#include "common/utf8.h"
 
 /* request_usec stands above the longest long poll. */
 static const struct http_limits unix_limits = {
@@ -95,9 +97,9 @@ static char *decode(const char *text, size_t len)
         char *decoded;
         size_t decoded_len;
 
-        if (parse_percent(text, len, false, &decoded, &decoded_len) < 0)
+        if (percent_decode(text, len, false, &decoded, &decoded_len) < 0)
                 return mem_strndup(text, len);
-        if (strlen(decoded) == decoded_len && parse_is_utf8(decoded, decoded_len))
+        if (strlen(decoded) == decoded_len && utf8_is_valid(decoded, decoded_len))
                 return decoded;
         mem_free(decoded);
         return mem_strndup(text, len);

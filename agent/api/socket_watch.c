@@ -14,7 +14,6 @@
 #include "common/http/http_server.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "common/sys/unixsock.h"
 

@@ -3,7 +3,6 @@
 
 #include "agent/rules/instant.h"
 #include "common/clock.h"
-#include "common/parse.h"
 
 #define LATE_USEC          (2 * USEC_PER_SEC)
 #define IN_FLIGHT_SLOW_MAX 6 /* mints and look-ups: they hang where a database behind Vault does */

@@ -9,10 +9,10 @@
 
 #include "agent/config/config_part.h"
 #include "common/buf.h"
+#include "common/clock.h"
 #include "common/fs/fs.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define COMPAT_LOG_USEC (USEC_PER_SEC * 24 * 3600) /* Vault Agent's default log_rotate_duration */
 

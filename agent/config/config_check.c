@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "agent/config/config_environment.h"
+#include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 /* What stands in no block of a list. */
 static void claim_paths(struct config_reader *r)

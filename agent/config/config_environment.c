@@ -10,7 +10,6 @@
 #include "common/http/http_client.h"
 #include "common/json/json.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 #define HEADERS_MAX       ((size_t)32 << 10)

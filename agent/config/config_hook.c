@@ -5,6 +5,7 @@
 #include "agent/config/config_read.h"
 #include "agent/runner/runner_unit.h"
 #include "common/buf.h"
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

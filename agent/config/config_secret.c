@@ -7,6 +7,7 @@
 
 #include "agent/config/config_secret.h"
 #include "agent/pki/pki_name.h"
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

@@ -8,11 +8,13 @@
 
 #include "agent/config/config_environment.h"
 #include "common/buf.h"
+#include "common/clock.h"
 #include "common/http/host_name.h"
 #include "common/http/http_client.h"
 #include "common/http/http_client_trust.h"
 #include "common/mem.h"
 #include "common/parse.h"
+#include "common/utf8.h"
 
 static void read_rate_limit(struct config_reader *r, const struct hcl_node *value, void *field)
 {
@@ -115,7 +117,7 @@ static void apply_text(struct config_reader *r, const char *name, const char *ke
 
         if (!value)
                 return;
-        if (!parse_is_utf8(value, strlen(value))) {
+        if (!utf8_is_valid(value, strlen(value))) {
                 config_error_at(r, where_of(full), "%s is not UTF-8 text; correct it", full);
                 return;
         }

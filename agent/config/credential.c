@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "common/text_encoding.h"
+#include "common/utf8.h"
 
 #define CREDENTIAL_MAX ((size_t)16 << 10)
 #define NOT_UTF8       UINT32_MAX
@@ -17,7 +17,7 @@
 /* Returns the code point at p, or NOT_UTF8, and the number of bytes that it takes. */
 static uint32_t decode(const char *p, const char *end, size_t *ret_len)
 {
-        size_t len = (unsigned char)*p < 0x80 ? 1 : parse_utf8_one(p, (size_t)(end - p));
+        size_t len = (unsigned char)*p < 0x80 ? 1 : utf8_one(p, (size_t)(end - p));
         uint32_t c = (unsigned char)*p;
 
         *ret_len = len > 0 ? len : 1;

@@ -9,7 +9,8 @@
 
 #include "agent/config/hcl_lex.h"
 #include "common/mem.h"
-#include "common/parse.h"
+#include "common/text_encoding.h"
+#include "common/utf8.h"
 
 #define LABELS_MAX 4
 #define HINTS_MAX  200                 /* finding a column reads the whole line, which may be the whole file */
@@ -323,7 +324,7 @@ static int parse_root(struct parser *p, struct hcl_node *root)
 
 static int check_text(struct parser *p, const char *text, size_t len)
 {
-        const char *encoding = lookalike_wide_encoding(text, len);
+        const char *encoding = text_encoding_wide(text, len);
         unsigned line = 1;
 
         if (len > HCL_SIZE_MAX)
@@ -331,7 +332,7 @@ static int check_text(struct parser *p, const char *text, size_t len)
         if (encoding)
                 return fail(p, 1, "the file is encoded as %s, starting in column 1; save it as UTF-8", encoding);
         for (size_t i = 0, size; i < len; i += size) {
-                size = text[i] ? parse_utf8_one(text + i, len - i) : 0;
+                size = text[i] ? utf8_one(text + i, len - i) : 0;
                 if (size == 0)
                         return fail(p, line, "byte 0x%02X in column %u is not UTF-8 text; save the file as UTF-8",
                                     (unsigned char)text[i], lookalike_column(text, text + i));

@@ -5,7 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/parse.h"
+#include "common/encoding.h"
+#include "common/utf8.h"
 
 static bool is_digit(char c)
 {
@@ -145,7 +146,7 @@ static bool read_digits(struct hcl_lexer *lx, int count, int base, uint32_t *ret
         if (lx->end - lx->pos < count)
                 return false;
         for (int i = 0; i < count; i++) {
-                int digit = parse_hex_digit(lx->pos[i]);
+                int digit = hex_digit(lx->pos[i]);
 
                 if (digit < 0 || digit >= base)
                         return false;
@@ -162,7 +163,7 @@ static bool add_utf8(struct buf *b, uint32_t code)
 
         if (code == 0 || code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff))
                 return false;
-        buf_add(b, bytes, parse_utf8_write(code, bytes));
+        buf_add(b, bytes, utf8_write(code, bytes));
         return true;
 }
 
@@ -416,7 +417,7 @@ static void read_number(struct hcl_lexer *lx)
         if (good && *p == '0' && p + 1 < lx->end && (p[1] == 'x' || p[1] == 'X') && !lx->is_json) {
                 const char *hex = p += 2;
 
-                while (p < lx->end && parse_hex_digit(*p) >= 0)
+                while (p < lx->end && hex_digit(*p) >= 0)
                         p++;
                 good = p > hex;
         } else if (good) {

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "agent/ctl/ctl.h"
+#include "common/clock.h"
 #include "common/env_text.h"
 #include "common/mem.h"
 #include "common/parse.h"

@@ -10,7 +10,6 @@
 #include "common/client/lk_stream.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 #define CALL_TIMEOUT_S   20

@@ -9,7 +9,6 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 #define WAIT_USEC  (30 * USEC_PER_SEC)

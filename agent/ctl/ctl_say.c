@@ -10,8 +10,8 @@
 
 #include "common/buf.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
+#include "common/utf8.h"
 
 #define ESCAPE_LEN 8
 
@@ -22,7 +22,7 @@ static size_t harmless_len(const char *text, size_t len, const char *allowed)
 
         while (at < len) {
                 unsigned char c = (unsigned char)text[at];
-                size_t size = parse_utf8_one(text + at, len - at);
+                size_t size = utf8_one(text + at, len - at);
 
                 if (size == 0 || c == 0x7f || (c == 0xc2 && (unsigned char)text[at + 1] < 0xa0) ||
                     (c < ' ' && (c == 0 || !strchr(allowed, c))))

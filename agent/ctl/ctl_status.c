@@ -8,7 +8,6 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 enum { COLUMN_NAME, COLUMN_KIND, COLUMN_VERSION, COLUMN_STATE, COLUMN_EXPIRES, COLUMN_NEXT, COLUMN_HELD, COLUMNS };

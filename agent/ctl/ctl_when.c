@@ -4,7 +4,6 @@
 #include "agent/ctl/ctl.h"
 #include "common/buf.h"
 #include "common/clock.h"
-#include "common/parse.h"
 
 void ctl_add_duration(struct buf *b, uint64_t usec)
 {

@@ -3,8 +3,8 @@
 
 #include <string.h>
 
+#include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define RECHECK_USEC (10 * USEC_PER_SEC)
 

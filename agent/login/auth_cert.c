@@ -7,7 +7,6 @@
 #include "agent/login/auth_method.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "common/text_encoding.h"
 

@@ -3,9 +3,9 @@
 
 #include "agent/config/config.h"
 #include "agent/rules/instant.h"
+#include "common/clock.h"
 #include "common/fs/file_watch.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define PERIOD_LEAST (100 * USEC_PER_MSEC)
 

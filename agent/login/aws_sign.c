@@ -11,11 +11,11 @@
 
 #include "common/base64.h"
 #include "common/buf.h"
+#include "common/clock.h"
 #include "common/digest.h"
 #include "common/encoding.h"
 #include "common/json/json.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 #define ALGORITHM "AWS4-HMAC-SHA256"

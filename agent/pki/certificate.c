@@ -3,8 +3,8 @@
 
 #include "agent/pki/keypair_internal.h"
 #include "agent/pki/pki_name.h"
+#include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 #include <errno.h>

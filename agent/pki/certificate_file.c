@@ -8,6 +8,7 @@
 
 #include "agent/pki/pki_name.h"
 #include "common/buf.h"
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

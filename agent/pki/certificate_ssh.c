@@ -3,10 +3,11 @@
 
 #include <errno.h>
 #include <openssl/evp.h>
+#include <stdbool.h>
 #include <string.h>
 
+#include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define LINE_MAX_LEN ((size_t)64 << 10)
 

@@ -5,9 +5,9 @@
 #include <sys/queue.h>
 
 #include "agent/pki/keypair.h"
+#include "common/clock.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/sys/thread.h"
 
 #define END_USEC (3 * USEC_PER_SEC) /* for the key under way when the agent ends */

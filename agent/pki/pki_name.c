@@ -5,7 +5,9 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "common/encoding.h"
 #include "common/parse.h"
+#include "common/utf8.h"
 
 #define DNS_NAME_MAX 253
 #define NAME_MAX_LEN 1024
@@ -148,7 +150,7 @@ static const char *uri_fault(const char *uri)
         if (!parse_is_printable(uri) || strpbrk(uri, ",\"\\<>^`{|}"))
                 return "is not a valid URI: it contains a character that must be percent-encoded";
         for (const char *p = strchr(uri, '%'); p; p = strchr(p + 1, '%'))
-                if (parse_hex_digit(p[1]) < 0 || parse_hex_digit(p[2]) < 0)
+                if (hex_digit(p[1]) < 0 || hex_digit(p[2]) < 0)
                         return "is not a valid URI: two hexadecimal digits must follow each %";
         return host_fault(uri);
 }
@@ -159,7 +161,7 @@ static const char *common_fault(const char *name)
                 return "is empty; remove it, or set a name";
         if (has_byte(name, 0, 0x1f) || has_byte(name, 0x7f, 0x7f))
                 return "contains a control character";
-        return parse_is_utf8(name, strlen(name)) ? NULL : "is not valid UTF-8";
+        return utf8_is_valid(name, strlen(name)) ? NULL : "is not valid UTF-8";
 }
 
 /* As Vault takes it: OID;UTF8:VALUE, several of them with a comma between. */

@@ -8,10 +8,10 @@
 
 #include "agent/render/render.h"
 #include "agent/store/holds.h"
+#include "common/clock.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 #define DEBOUNCE_USEC (2 * USEC_PER_SEC)  /* what changes together leads to one restart */

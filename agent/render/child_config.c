@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <string.h>
 
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/name_map.h"
 #include "common/parse.h"

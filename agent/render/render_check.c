@@ -8,10 +8,10 @@
 
 #include "agent/template/template.h"
 #include "agent/vault/spec.h"
+#include "common/clock.h"
 #include "common/fs/fs.h"
 #include "common/mem.h"
 #include "common/name_map.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 #define DEFAULT_MODE       0644

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "agent/template/template.h"
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

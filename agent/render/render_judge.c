@@ -5,7 +5,6 @@
 #include "common/clock.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define JUDGE_USEC     USEC_PER_SEC
 #define TRIES_USEC     (300 * USEC_PER_SEC) /* so long as Vault Agent takes for twelve */

@@ -17,7 +17,6 @@
 #include "common/clock.h"
 #include "common/json/json_text.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 /* --- secrets --- */

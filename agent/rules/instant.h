@@ -4,6 +4,7 @@
 
 #include <stdint.h>
 
+#include "common/clock.h"
 #include "common/parse.h"
 
 struct instant {

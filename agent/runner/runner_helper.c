@@ -11,11 +11,11 @@
 
 #include "agent/runner/runner.h"
 #include "agent/runner/runner_wire.h"
+#include "common/clock.h"
 #include "common/sys/harden.h"
 #include "common/loop/loop.h"
 #include "common/loop/loop_signal.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 #define KILL_AFTER_USEC (5 * USEC_PER_SEC)

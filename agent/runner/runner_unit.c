@@ -9,7 +9,6 @@
 
 #include "agent/runner/runner_helper.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define MANAGER_NAME "org.freedesktop.systemd1"
 #define MANAGER_PATH "/org/freedesktop/systemd1"

@@ -9,7 +9,6 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 static int compare_names(const struct store_secret *a, const struct store_secret *b)

@@ -13,8 +13,8 @@
 #include "agent/template/number.h"
 #include "agent/template/regex_syntax.h"
 #include "agent/template/unicode.h"
-#include "common/parse.h"
 #include "common/secret.h"
+#include "common/utf8.h"
 
 #define MATCH_LIMIT 10000000 /* backtracking points for one starting position */
 
@@ -116,7 +116,7 @@ static struct search search_begin(struct run *r, struct text pattern, struct tex
 
         compile(&s, pattern);
         s.subject = s.original;
-        if (!parse_is_utf8(s.subject.p, s.subject.len))
+        if (!utf8_is_valid(s.subject.p, s.subject.len))
                 repair_subject(&s);
         return s;
 }

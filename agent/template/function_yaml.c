@@ -6,7 +6,7 @@
 #include "agent/template/number.h"
 #include "agent/template/unicode.h"
 #include "agent/template/yaml_word.h"
-#include "common/parse.h"
+#include "common/utf8.h"
 
 #define WIDTH       80 /* a longer line is broken at its next blank */
 #define KEY_MAX     128
@@ -304,7 +304,7 @@ static void write_binary(struct yaml *y, struct text t, bool is_key)
 
 static void write_text(struct yaml *y, struct text t, bool is_key)
 {
-        if (!parse_is_utf8(t.p, t.len))
+        if (!utf8_is_valid(t.p, t.len))
                 write_binary(y, t, is_key);
         else if (t.len && memchr(t.p, '\n', t.len))
                 write_scalar(y, t, STYLE_LITERAL, is_key);

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "agent/template/unicode.h"
+#include "common/encoding.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 static bool is_blank(char c)
 {
@@ -296,7 +296,7 @@ static const char *read_digits(const char *p, const char *end, unsigned count, u
 {
         *ret_c = 0;
         for (unsigned i = 0; i < count; i++, p++) {
-                int digit = p < end ? parse_hex_digit(*p) : -1;
+                int digit = p < end ? hex_digit(*p) : -1;
 
                 if (digit < 0 || (unsigned)digit >= base)
                         return NULL;

@@ -8,7 +8,7 @@
 
 #include "agent/template/lexer.h"
 #include "agent/template/run.h"
-#include "common/parse.h"
+#include "common/encoding.h"
 
 #define DIGITS_MAX 17
 
@@ -27,7 +27,7 @@ static bool underscores_fit(struct text t)
                 i += 2;
         }
         for (; i < t.len; i++) {
-                bool digit = (t.p[i] >= '0' && t.p[i] <= '9') || (hex && parse_hex_digit(t.p[i]) >= 0);
+                bool digit = (t.p[i] >= '0' && t.p[i] <= '9') || (hex && hex_digit(t.p[i]) >= 0);
 
                 if (t.p[i] == '_' && before != '0')
                         return false;
@@ -67,7 +67,7 @@ int number_read_uint(struct text t, unsigned base, uint64_t *ret)
         if (t.len == 0)
                 return -EINVAL;
         for (size_t i = 0; i < t.len; i++) {
-                int digit = parse_hex_digit(t.p[i]);
+                int digit = hex_digit(t.p[i]);
 
                 if (any_base && t.p[i] == '_') {
                         underscores = true;
@@ -114,7 +114,7 @@ static bool is_float(struct text t)
         for (i += hex ? 2 : 0; i < t.len; i++) {
                 if (t.p[i] == '.' && !point)
                         point = true;
-                else if (hex ? parse_hex_digit(t.p[i]) >= 0 : t.p[i] >= '0' && t.p[i] <= '9')
+                else if (hex ? hex_digit(t.p[i]) >= 0 : t.p[i] >= '0' && t.p[i] <= '9')
                         digits++;
                 else if (t.p[i] != '_')
                         break;

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "agent/template/unicode.h"
-#include "common/parse.h"
+#include "common/utf8.h"
 
 #define REPEAT_MAX        1000 /* as in Go */
 #define REGEX_PATTERN_MAX ((size_t)64 * 1024)
@@ -314,7 +314,7 @@ struct text regex_translate(struct run *r, struct text pattern, struct value *re
 
         if (pattern.len > REGEX_PATTERN_MAX)
                 run_fail_bound(r, "the regular expression is longer than %zu KiB", REGEX_PATTERN_MAX >> 10);
-        if (!parse_is_utf8(pattern.p, pattern.len))
+        if (!utf8_is_valid(pattern.p, pattern.len))
                 run_fail(r, "the regular expression is not valid UTF-8");
         *ret_names = t.names = value_list(r, VALUE_STRINGS, 0);
         for (; t.at < pattern.len; t.start = t.at) {

@@ -7,8 +7,8 @@
 #include "agent/template/function.h"
 #include "agent/template/run.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
+#include "common/utf8.h"
 
 /* "key=value"..., in the order of the keys; of a key that stands twice the last one. */
 static void read_parameters(struct run *r, struct template_ask *ask, struct value *args, size_t len)
@@ -25,7 +25,7 @@ static void read_parameters(struct run *r, struct template_ask *ask, struct valu
                         continue;
                 if (!equals)
                         run_fail(r, "argument %zu is not \"key=value\"", i + 2);
-                if (!parse_is_utf8(t.p, t.len))
+                if (!utf8_is_valid(t.p, t.len))
                         run_fail(r, "argument %zu is not valid UTF-8, so it cannot be sent as JSON; use base64Encode",
                                  i + 2);
                 key = value_text((struct text){t.p, (size_t)(equals - t.p)});

@@ -9,8 +9,8 @@
 #include "agent/template/function.h"
 #include "agent/template/syntax.h"
 #include "common/array.h"
-#include "common/lookalike.h"
 #include "common/mem.h"
+#include "common/text_encoding.h"
 
 #define TREE_MAX ((size_t)256 * 1024 * 1024)
 
@@ -147,7 +147,7 @@ struct template *template_free(struct template *t)
 
 const char *template_wrong_encoding(const struct template *t)
 {
-        const char *encoding = lookalike_wide_encoding(t->source.p, t->source.len);
+        const char *encoding = text_encoding_wide(t->source.p, t->source.len);
         cleanup_free char *narrow = NULL;
         size_t len = 0;
 

@@ -5,7 +5,7 @@
 #include <wctype.h>
 
 #include "common/mem.h"
-#include "common/parse.h"
+#include "common/utf8.h"
 
 /* Once, and kept: the agent executes templates on its one thread. Without the locale, ASCII alone has letters. */
 static locale_t tables(void)
@@ -21,7 +21,7 @@ static locale_t tables(void)
 
 size_t unicode_next(const char *p, size_t len, uint32_t *ret_c)
 {
-        size_t n = len ? parse_utf8_one(p, len) : 0;
+        size_t n = len ? utf8_one(p, len) : 0;
         const unsigned char *u = (const unsigned char *)p;
 
         if (len == 0)
@@ -41,7 +41,7 @@ size_t unicode_next(const char *p, size_t len, uint32_t *ret_c)
 
 size_t unicode_write(uint32_t c, char out[4])
 {
-        return parse_utf8_write(c > 0x10FFFF || (c >= 0xD800 && c <= 0xDFFF) ? UNICODE_BAD : c, out);
+        return utf8_write(c > 0x10FFFF || (c >= 0xD800 && c <= 0xDFFF) ? UNICODE_BAD : c, out);
 }
 
 bool unicode_is_letter(uint32_t c)

@@ -5,10 +5,11 @@
 #include <string.h>
 
 #include "common/buf.h"
+#include "common/encoding.h"
 #include "common/json/json_text.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
+#include "common/utf8.h"
 
 #define BLANKS " \t\r\n\v\f"
 
@@ -261,7 +262,7 @@ static char *decoded(const char *text, size_t len)
 {
         char *plain = NULL;
         size_t plain_len;
-        bool valid = parse_percent(text, len, false, &plain, &plain_len) == 0 && parse_is_utf8(plain, plain_len);
+        bool valid = percent_decode(text, len, false, &plain, &plain_len) == 0 && utf8_is_valid(plain, plain_len);
 
         for (size_t i = 0; valid && i < plain_len; i++)
                 valid = (unsigned char)plain[i] >= 0x20 && plain[i] != 0x7f;

@@ -1,6 +1,7 @@
 /* agent/vault/vault_fields.c: the fields of a good answer, checked one by one before anybody acts on them. */
 #include "agent/vault/vault_fields.h"
 
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

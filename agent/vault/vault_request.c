@@ -3,8 +3,8 @@
 
 #include "agent/vault/spec.h"
 #include "common/buf.h"
+#include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 #include <string.h>

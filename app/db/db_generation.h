@@ -8,6 +8,7 @@
 
 #include "app/db/db_conn.h"
 #include "common/backoff.h"
+#include "common/clock.h"
 #include "common/parse.h"
 
 #define DB_DENIED_RETRY_USEC (2 * USEC_PER_SEC)

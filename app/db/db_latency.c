@@ -6,6 +6,7 @@
 
 #include "app/db/db_latency.h"
 #include "common/backoff.h"
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
 #include "common/parse.h"

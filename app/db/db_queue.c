@@ -4,9 +4,9 @@
 #include <pthread.h>
 #include <time.h>
 
+#include "common/clock.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 struct db_queue {
         pthread_mutex_t lock;

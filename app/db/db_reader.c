@@ -5,7 +5,6 @@
 #include "app/db/db_conn.h"
 #include "app/db/db_worker.h"
 #include "common/clock.h"
-#include "common/parse.h"
 
 #define PROBE_INTERVAL_USEC USEC_PER_SEC
 

@@ -3,7 +3,7 @@
 
 #include <stddef.h>
 
-#include "common/parse.h"
+#include "common/clock.h"
 
 #define WINDOW_USEC (60 * USEC_PER_SEC)
 

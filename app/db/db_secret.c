@@ -11,6 +11,7 @@
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"
+#include "common/text_encoding.h"
 
 #define PORT_DEFAULT 3306
 #define PORT_MAX     65535
@@ -119,7 +120,7 @@ static int read_ca_cert(const json_t *data, const char **ret_pem, char **ret_err
 
         if (!is_given(data, "ca_cert"))
                 return 0;
-        if (pem && parse_is_marked(pem, len))
+        if (pem && text_encoding_is_marked(pem, len))
                 return refuse(ret_error, "\"ca_cert\" begins with a byte order mark: save it as ASCII or UTF-8 "
                                          "without one");
         /* Without this check a typo would mean an unprotected connection. */

@@ -12,7 +12,6 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/sys/thread.h"
 
 #define PAUSE_BASE_USEC (20 * USEC_PER_MSEC)

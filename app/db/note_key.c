@@ -9,8 +9,8 @@
 #include <sys/random.h>
 
 #include "common/clock.h"
+#include "common/encoding.h"
 #include "common/log.h"
-#include "common/parse.h"
 
 /*
  * A generated key is stored as 0x01, the time and 8 random bytes; no client's key is, because those are printable. As text it is
@@ -71,8 +71,7 @@ void note_key_from_text(const char *text, struct note_key *ret_key)
         ret_key->bytes[0] = GENERATED_MARK;
         ret_key->len = 1 + GENERATED_BYTES;
         for (size_t i = 0; i < GENERATED_BYTES; i++)
-                ret_key->bytes[1 + i] =
-                        (unsigned char)(parse_hex_digit(hex[2 * i]) << 4 | parse_hex_digit(hex[2 * i + 1]));
+                ret_key->bytes[1 + i] = (unsigned char)(hex_digit(hex[2 * i]) << 4 | hex_digit(hex[2 * i + 1]));
 }
 
 void note_key_to_text(const struct note_key *key, char ret_text[NOTE_KEY_MAX + 1])

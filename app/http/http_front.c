@@ -7,11 +7,11 @@
 #include "app/http/http_health.h"
 #include "app/http/http_notes.h"
 #include "app/http/http_page.h"
+#include "common/clock.h"
 #include "common/http/http_server.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
 
 #define NOTE_PREFIX "/api/v1/notes/"
 

@@ -12,7 +12,7 @@
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
+#include "common/utf8.h"
 
 #define JSON_TYPE "application/json"
 /* Probes give up after a second or two (Kubernetes: 1 s): the answer must come before that to be of use. */
@@ -78,7 +78,7 @@ static json_t *any_text(const char *text)
 {
         cleanup_free char *copy = mem_strdup(text);
 
-        if (!parse_is_utf8(copy, strlen(copy)))
+        if (!utf8_is_valid(copy, strlen(copy)))
                 for (char *p = copy; *p; p++)
                         if ((unsigned char)*p >= 0x80)
                                 *p = '?';

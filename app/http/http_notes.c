@@ -13,18 +13,20 @@
 #include "common/json/json.h"
 #include "common/mem.h"
 #include "common/parse.h"
+#include "common/text_encoding.h"
+#include "common/utf8.h"
 
 #define JSON_TYPE "application/json"
 
 const char *http_notes_text_fault(const char *text, size_t len)
 {
-        if (!parse_is_utf8(text, len))
+        if (!utf8_is_valid(text, len))
                 return "The text is not valid UTF-8.";
         if (memchr(text, '\0', len))
                 return "The text must not contain the character U+0000.";
         if (len == 0)
                 return "The text is empty; write 1 to 4096 characters.";
-        if (parse_utf8_chars(text, len) > NOTE_TEXT_CHARS_MAX)
+        if (utf8_chars(text, len) > NOTE_TEXT_CHARS_MAX)
                 return "The text is too long; write 1 to 4096 characters.";
         return NULL;
 }
@@ -204,7 +206,7 @@ static int read_add(struct exchange *x, json_t **ret_body, char **ret_fault)
         if (len >= 3 && memcmp(bytes, "\xef\xbb\xbf", 3) == 0) {
                 bytes += 3;
                 len -= 3;
-        } else if (parse_is_marked(bytes, len) || (len >= 2 && (bytes[0] == '\0') != (bytes[1] == '\0'))) {
+        } else if (text_encoding_is_marked(bytes, len) || (len >= 2 && (bytes[0] == '\0') != (bytes[1] == '\0'))) {
                 *ret_fault = mem_strdup("The body is encoded as UTF-16 or UTF-32; send it as UTF-8.");
                 return 400;
         }

@@ -14,9 +14,9 @@
 #include "app/rotation.h"
 #include "common/buf.h"
 #include "common/clock.h"
+#include "common/encoding.h"
 #include "common/http/http_server.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define NOTES_SHOWN 20
 
@@ -199,7 +199,7 @@ static int read_form(const char *body, size_t len, struct form *ret_form)
                 cleanup_free char *name = NULL, *value = NULL;
                 size_t value_len;
 
-                r = parse_form_next(&pos, end, &name, &value, &value_len);
+                r = form_next(&pos, end, &name, &value, &value_len);
                 if (r <= 0)
                         break;
                 r = take_field(&f, name, &value, value_len);

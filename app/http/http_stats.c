@@ -2,9 +2,9 @@
 #include <string.h>
 
 #include "app/http/http_stats.h"
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
 
 static const char *const route_texts[ROUTE_COUNT] = {
         [ROUTE_PAGE] = "/",

@@ -6,11 +6,11 @@
 
 #include "app/config.h"
 #include "app/tls.h"
+#include "common/clock.h"
 #include "common/http/http_server.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define BACKLOG         1024
 #define FIRST_WAIT_USEC (2 * USEC_PER_SEC)

@@ -7,7 +7,6 @@
 #include "app/rotation.h"
 #include "common/buf.h"
 #include "common/clock.h"
-#include "common/parse.h"
 
 static void html(struct buf *out, const char *text)
 {

@@ -4,6 +4,7 @@
 
 #include "app/notes.h"
 #include "app/http/query.h"
+#include "common/encoding.h"
 #include "common/mem.h"
 #include "common/parse.h"
 
@@ -41,7 +42,7 @@ const char *query_page_read(const char *query, struct query_page *ret_page)
                 cleanup_free char *key = NULL, *value = NULL;
                 size_t len;
 
-                r = parse_form_next(&query, end, &key, &value, &len);
+                r = form_next(&query, end, &key, &value, &len);
                 if (r <= 0)
                         break;
                 fault = read_one(key, value, len, &page, &seen);

@@ -17,7 +17,6 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define SETTLE_USEC (100 * USEC_PER_MSEC) /* lets a burst of changes finish */
 #define OPEN_USEC   USEC_PER_SEC          /* a writer that has not closed the file may not be done */

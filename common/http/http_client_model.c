@@ -17,7 +17,6 @@
 #include "common/http/http_client_options.h"
 #include "common/http/http_client_trust.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "common/text_encoding.h"
 

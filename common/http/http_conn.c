@@ -14,7 +14,6 @@
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/sys/unixsock.h"
 
 #define LINGER_MAX   ((size_t)1 << 20) /* of a body that is refused: who is cut off while sending may never read why */

@@ -6,7 +6,6 @@
 #include "common/http/http_state.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define SLOW_USEC USEC_PER_SEC /* who receives for longer may be evicted */
 

@@ -6,7 +6,6 @@
 #include "common/clock.h"
 #include "common/http/http_state.h"
 #include "common/loop/loop.h"
-#include "common/parse.h"
 
 #define SHAKING_MAX 256          /* each keeps some 64 KiB: half of what notesd holds for slow clients */
 #define SLOW_USEC   USEC_PER_SEC /* since its turn; then it is evicted for one that waits */

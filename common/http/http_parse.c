@@ -4,7 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "common/parse.h"
+#include "common/encoding.h"
 
 #define METHOD_MAX     24
 #define LENGTH_DIGITS  18  /* of Content-Length */
@@ -137,8 +137,7 @@ static bool check_target(const char *from, const char *to, struct http_fault *fa
                         return refuse(fault, 400, "the request target contains an invalid character");
                 if (*p != '%')
                         continue;
-                if (to - p < 3 || parse_hex_digit(p[1]) < 0 || parse_hex_digit(p[2]) < 0 ||
-                    (p[1] == '0' && p[2] == '0'))
+                if (to - p < 3 || hex_digit(p[1]) < 0 || hex_digit(p[2]) < 0 || (p[1] == '0' && p[2] == '0'))
                         return refuse(fault, 400, "the request target contains an invalid percent-encoding");
                 p += 2;
         }
@@ -260,7 +259,7 @@ static bool take_host(const char *p, size_t len, struct http_fault *fault)
                         return refuse(fault, 400, "Host is not a proper host name");
         }
         for (const char *c = name; c < p; c++)
-                if (parse_hex_digit(*c) < 0 && !strchr("[]:.", *c))
+                if (hex_digit(*c) < 0 && !strchr("[]:.", *c))
                         return refuse(fault, 400, "Host is not a proper host name");
         while (p < end && is(*p, IS_HOST) && *p != '[' && *p != ']' && *p != ':')
                 p++;
@@ -429,7 +428,7 @@ enum {
 
 static bool size_byte(struct http_chunked *c, char b)
 {
-        int digit = parse_hex_digit(b);
+        int digit = hex_digit(b);
 
         if (++c->line_len > CHUNK_LINE_MAX)
                 return false;

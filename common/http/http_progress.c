@@ -7,7 +7,6 @@
 #include "common/clock.h"
 #include "common/http/http_private.h"
 #include "common/loop/loop.h"
-#include "common/parse.h"
 
 #define STALLED_USEC USEC_PER_SEC          /* without progress for so long: it may be evicted */
 #define LOOK_USEC    (250 * USEC_PER_MSEC) /* between two looks, once places become scarce */

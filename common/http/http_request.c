@@ -1,4 +1,5 @@
 /* common/http/http_request.c: what a handler can ask of a request and its connection. */
+#include "common/encoding.h"
 #include "common/http/http_server.h"
 
 #include <string.h>
@@ -6,7 +7,6 @@
 
 #include "common/http/http_state.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 /* The first byte of the head; stays where it is while the request is open. */
 static const char *head_bytes(const struct http_request *r)
@@ -127,7 +127,7 @@ static bool is_named(const char *key, size_t key_len, const char *name)
 
         if (!memchr(key, '%', key_len) && !memchr(key, '+', key_len))
                 return key_len == strlen(name) && memcmp(key, name, key_len) == 0;
-        if (parse_percent(key, key_len, true, &decoded, &len) < 0)
+        if (percent_decode(key, key_len, true, &decoded, &len) < 0)
                 return false;
         same = len == strlen(name) && memcmp(decoded, name, len) == 0;
         mem_free(decoded);
@@ -149,7 +149,7 @@ char *http_request_param_next(const struct http_request *r, const char *name, si
                 p = amp ? amp + 1 : end;
                 *pos = (size_t)(p - query);
                 if (is_it)
-                        return parse_percent(from, (size_t)(stop - from), true, &value, &len) < 0 ? NULL : value;
+                        return percent_decode(from, (size_t)(stop - from), true, &value, &len) < 0 ? NULL : value;
         }
         return NULL;
 }

@@ -18,7 +18,6 @@
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/sys/sockdiag.h"
 #include "common/sys/unixsock.h"
 

@@ -6,7 +6,6 @@
 #include "common/http/http_state.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/sys/unixsock.h"
 
 #define SLOW_USEC USEC_PER_SEC         /* who sends a request for longer may be evicted */

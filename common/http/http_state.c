@@ -4,7 +4,6 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
-#include "common/parse.h"
 
 #define LINGER_USEC    USEC_PER_SEC
 #define LINGERING_MAX  256 /* connections on their way out; the oldest goes before its time */

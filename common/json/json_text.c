@@ -9,9 +9,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/encoding.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
+#include "common/utf8.h"
 
 #define BLANKS      " \t\r\n"
 #define REPLACEMENT "\xef\xbf\xbd"
@@ -41,7 +42,7 @@ static char next_char(struct walk *w)
 static bool skip_hex4(struct walk *w)
 {
         for (int i = 0; i < 4; i++, w->p++) {
-                if (w->p == w->end || parse_hex_digit(*w->p) < 0)
+                if (w->p == w->end || hex_digit(*w->p) < 0)
                         return fail(w, "\\u must be followed by four hexadecimal digits");
         }
         return true;
@@ -88,7 +89,7 @@ static bool skip_string(struct walk *w)
                 }
                 if ((unsigned char)*w->p < 0x20)
                         return fail(w, "a control character in a string");
-                len = (unsigned char)*w->p < 0x80 ? 1 : parse_utf8_one(w->p, (size_t)(w->end - w->p));
+                len = (unsigned char)*w->p < 0x80 ? 1 : utf8_one(w->p, (size_t)(w->end - w->p));
                 if (len == 0)
                         return fail(w, "invalid UTF-8");
                 w->p += len;
@@ -298,7 +299,7 @@ static uint32_t read_hex4(const char *p)
         uint32_t unit = 0;
 
         for (int i = 0; i < 4; i++)
-                unit = unit << 4 | (uint32_t)parse_hex_digit(p[i]);
+                unit = unit << 4 | (uint32_t)hex_digit(p[i]);
         return unit;
 }
 
@@ -319,7 +320,7 @@ static size_t decode_unicode(const char **p, const char *end, char out[4])
                 memcpy(out, REPLACEMENT, 3);
                 return 3;
         }
-        return parse_utf8_write(c, out);
+        return utf8_write(c, out);
 }
 
 /* At the character behind a backslash. */

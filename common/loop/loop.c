@@ -22,7 +22,6 @@
 #include "common/log.h"
 #include "common/loop/loop_calls.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define NOT_IN_HEAP   SIZE_MAX
 #define CALLBACKS_MAX 256 /* before descriptors and timers are looked at again */

@@ -3,7 +3,6 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #include <dirent.h>
 #include <stdbool.h>

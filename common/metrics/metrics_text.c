@@ -2,7 +2,7 @@
 #include "common/metrics/metrics_text.h"
 
 #include "common/buf.h"
-#include "common/parse.h"
+#include "common/utf8.h"
 
 #include <math.h>
 #include <stdbool.h>
@@ -19,7 +19,7 @@ static void add_escaped(struct buf *out, const char *text, bool quotes)
                 plain++;
         buf_add(out, text, plain);
         for (size_t i = plain, used; i < len; i += used ? used : 1) {
-                used = parse_utf8_one(text + i, len - i);
+                used = utf8_one(text + i, len - i);
                 if (used == 0)
                         buf_str(out, "\xef\xbf\xbd");
                 else if (text[i] == '\\')

@@ -9,7 +9,6 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define STEP_LEAST_USEC (10 * USEC_PER_SEC)
 #define NEVER_SEC       ((time_t)9000000000) /* the year 2255, which the kernel's 64 bits of nsec still hold */

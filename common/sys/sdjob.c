@@ -4,8 +4,8 @@
 #include <string.h>
 #include <systemd/sd-bus.h>
 
+#include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define MANAGER     "org.freedesktop.systemd1"
 #define TIMEOUT     (USEC_PER_SEC / 3) /* for each of three calls */

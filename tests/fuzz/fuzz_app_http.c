@@ -8,6 +8,7 @@
 #include "app/http/http_front.h"
 #include "app/notes.h"
 #include "app/rotation.h"
+#include "common/clock.h"
 #include "common/http/http_server.h"
 #include "common/json/json.h"
 #include "common/log.h"
@@ -16,6 +17,7 @@
 #include "common/metrics/metrics.h"
 #include "common/parse.h"
 #include "common/sys/unixsock.h"
+#include "common/utf8.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/support_talk.h"
 
@@ -78,7 +80,7 @@ struct notes_call *notes_get(struct notes *n, uint64_t id, notes_fn fn, void *ar
 struct notes_call *notes_add(struct notes *n, const char *text, size_t len, const char *key, notes_fn fn, void *arg)
 {
         (void)n;
-        must(len > 0 && parse_is_utf8(text, len) && parse_utf8_chars(text, len) <= NOTE_TEXT_CHARS_MAX);
+        must(len > 0 && utf8_is_valid(text, len) && utf8_chars(text, len) <= NOTE_TEXT_CHARS_MAX);
         must(!key || (*key && strlen(key) <= NOTE_KEY_MAX && parse_is_printable(key)));
         return call_new((enum note_outcome)(len % (NOTE_UNKNOWN + 1)), fn, arg);
 }

@@ -11,8 +11,8 @@
 #include "common/env_text.h"
 #include "common/json/json.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
+#include "common/utf8.h"
 #include "tests/fuzz/fuzz.h"
 
 #define NOBODY    65534 /* runs what reads: were a quote missing, it would do what the input says */
@@ -222,7 +222,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         const char *value = (const char *)data;
         struct said said;
 
-        if (size > VALUE_MAX || !parse_is_utf8(value, size))
+        if (size > VALUE_MAX || !utf8_is_valid(value, size))
                 return 0;
         write_env(value, size, &said);
         write_docker_env(value, size, &said);

@@ -3,15 +3,15 @@
 
 #include "agent/config/hcl.h"
 #include "common/mem.h"
-#include "common/parse.h"
+#include "common/utf8.h"
 #include "tests/fuzz/fuzz.h"
 
 static void check(const struct hcl_node *n, unsigned depth)
 {
         must(depth <= HCL_DEPTH_MAX * 6 && n->line > 0); /* labels nest too */
         must((n->text != NULL) == (n->type != HCL_LIST && n->type != HCL_OBJECT));
-        must(!n->text || parse_is_utf8(n->text, strlen(n->text)));
-        must(!n->key || parse_is_utf8(n->key, strlen(n->key)));
+        must(!n->text || utf8_is_valid(n->text, strlen(n->text)));
+        must(!n->key || utf8_is_valid(n->key, strlen(n->key)));
         for (size_t i = 0; i < n->items_len; i++) {
                 must((n->items[i]->key != NULL) == (n->type == HCL_OBJECT));
                 check(n->items[i], depth + 1);

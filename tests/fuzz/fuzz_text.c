@@ -4,11 +4,12 @@
 #include <unistd.h>
 
 #include "common/buf.h"
+#include "common/encoding.h"
 #include "common/json/json.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/metrics/metrics_text.h"
-#include "common/parse.h"
+#include "common/utf8.h"
 #include "tests/fuzz/fuzz.h"
 
 #define LINE_MAX_LEN 4096
@@ -22,7 +23,7 @@ static void write_json(const char *text, size_t len)
         buf_json_str(&out, text, len);
         read = json_loadb(out.data, out.len, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
         must(json_is_string(read));
-        if (parse_is_utf8(text, len))
+        if (utf8_is_valid(text, len))
                 must(json_string_length(read) == len && memcmp(json_string_value(read), text, len) == 0);
 }
 
@@ -52,7 +53,7 @@ static void write_percent(const char *text)
 
         buf_percent(&out, text, "/");
         must(!strpbrk(buf_text(&out), " ?#&=+\r\n\"<>"));
-        must(parse_percent(buf_text(&out), out.len, false, &read, &len) == 0 && strcmp(read, text) == 0);
+        must(percent_decode(buf_text(&out), out.len, false, &read, &len) == 0 && strcmp(read, text) == 0);
 }
 
 /* As Prometheus reads a label. */
@@ -62,7 +63,7 @@ static void write_label(const char *text)
         const char *p;
 
         metrics_text_label(&out, "v", text);
-        must(out.len >= 4 && memcmp(out.data, "v=\"", 3) == 0 && parse_is_utf8(out.data, out.len));
+        must(out.len >= 4 && memcmp(out.data, "v=\"", 3) == 0 && utf8_is_valid(out.data, out.len));
         for (p = out.data + 3; *p && *p != '"'; p++) {
                 must(*p != '\n');
                 if (*p == '\\')
@@ -85,7 +86,7 @@ static void log_both(const char *text)
 
 static void check_line(const char *line, size_t len, bool json)
 {
-        must(len <= LINE_MAX_LEN && parse_is_utf8(line, len));
+        must(len <= LINE_MAX_LEN && utf8_is_valid(line, len));
         for (size_t i = 0; i < len; i++)
                 must((unsigned char)line[i] >= 0x20 && line[i] != 0x7f);
         if (json) {

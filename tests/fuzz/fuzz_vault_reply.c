@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "agent/vault/vault_api.h"
+#include "common/clock.h"
 #include "common/http/http_client.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "tests/fuzz/fuzz.h"
 

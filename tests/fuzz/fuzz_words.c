@@ -6,9 +6,11 @@
 #include "app/db/note_key.h"
 #include "app/http/query.h"
 #include "common/clock.h"
+#include "common/encoding.h"
 #include "common/json/json.h"
 #include "common/mem.h"
 #include "common/parse.h"
+#include "common/utf8.h"
 #include "tests/fuzz/fuzz.h"
 
 #define DAY_USEC (86400 * USEC_PER_SEC)
@@ -67,13 +69,13 @@ static void read_percent(const char *text, size_t len)
         cleanup_free char *decoded = NULL, *encoded = NULL, *again = NULL;
         size_t decoded_len, again_len;
 
-        if (parse_percent(text, len, true, &decoded, &decoded_len) < 0)
+        if (percent_decode(text, len, true, &decoded, &decoded_len) < 0)
                 return;
         must(decoded_len <= len && decoded[decoded_len] == '\0');
         encoded = mem_new(3 * decoded_len + 1);
         for (size_t i = 0; i < decoded_len; i++)
                 snprintf(encoded + 3 * i, 4, "%%%02X", (unsigned char)decoded[i]);
-        must(parse_percent(encoded, 3 * decoded_len, true, &again, &again_len) == 0);
+        must(percent_decode(encoded, 3 * decoded_len, true, &again, &again_len) == 0);
         must(again_len == decoded_len && memcmp(again, decoded, again_len) == 0);
 }
 
@@ -87,7 +89,7 @@ static void read_form(const char *text, size_t len)
                 size_t value_len;
 
                 before = pos;
-                r = parse_form_next(&pos, end, &key, &value, &value_len);
+                r = form_next(&pos, end, &key, &value, &value_len);
                 must(pos >= before && pos <= end && (r != 1 || (pos > before && key && value)));
         } while (r == 1);
 }
@@ -106,9 +108,9 @@ static void read_utf8(const char *text, size_t len)
         json_t *string = json_stringn(text, len);
         size_t chars = 0, one;
 
-        must(parse_is_utf8(text, len) == (string != NULL));
+        must(utf8_is_valid(text, len) == (string != NULL));
         json_decref(string);
-        for (; len > 0 && string && (one = parse_utf8_one(text, len)) > 0; text += one, len -= one)
+        for (; len > 0 && string && (one = utf8_one(text, len)) > 0; text += one, len -= one)
                 chars++;
         must(!string || len == 0);
         must(chars <= INT32_MAX);

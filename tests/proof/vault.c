@@ -4,9 +4,9 @@
 
 #include "agent/vault/spec.h"
 #include "agent/vault/vault_api.h"
+#include "common/clock.h"
 #include "common/http/http_client.h"
 #include "common/json/json_text.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "tests/proof/contracts.h"
 

@@ -10,7 +10,6 @@
 
 #include "agent/store/store.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "tests/sim/world.h"
 #include "tests/sim/world_runner.h"
 

@@ -17,7 +17,6 @@
 #include "common/clock.h"
 #include "common/json/json.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "tests/sim/world.h"
 

@@ -30,7 +30,6 @@
 #include "common/loop/loop.h"
 #include "common/loop/loop_signal.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define STACK_SIZE  ((size_t)1 << 20)
 #define FDS_MAX     256

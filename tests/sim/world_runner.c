@@ -2,9 +2,9 @@
 #include "tests/sim/world_runner.h"
 
 #include "agent/runner/runner.h"
+#include "common/clock.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 struct program programs['z' + 1];
 

@@ -14,7 +14,6 @@
 #include "common/json/json.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "tests/sim/world.h"
 

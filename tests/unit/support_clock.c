@@ -13,7 +13,6 @@
 
 #include "common/clock.h"
 #include "common/loop/loop.h"
-#include "common/parse.h"
 #include "tests/unit/support_loop.h"
 
 static uint64_t now_usec = 1000 * USEC_PER_SEC;

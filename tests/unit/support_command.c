@@ -14,7 +14,6 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
-#include "common/parse.h"
 
 #define DEADLINE_USEC (10 * USEC_PER_SEC)
 

@@ -11,9 +11,9 @@
 
 #include <cmocka.h>
 
+#include "common/clock.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 #define PYTHON     "/usr/bin/python3"

@@ -16,9 +16,9 @@
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
 
+#include "common/clock.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "common/sys/unixsock.h"
 #include "tests/unit/support_clock.h"

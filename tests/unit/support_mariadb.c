@@ -24,7 +24,6 @@
 #include "common/clock.h"
 #include "common/fs/fs.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define NOBODY     65534
 #define DATABASE   "notes_test"

@@ -13,7 +13,6 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "tests/unit/support_mariadb.h"
 

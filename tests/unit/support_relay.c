@@ -14,8 +14,8 @@
 
 #include <cmocka.h>
 
+#include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/sys/thread.h"
 
 #define PAIRS_MAX 64

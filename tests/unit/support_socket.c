@@ -26,7 +26,6 @@
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "tests/unit/support_loop.h"
 

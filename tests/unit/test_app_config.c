@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "app/config.h"
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

@@ -21,7 +21,6 @@
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
 #include "tests/unit/support_loop.h"
 
 #define SOON_USEC (300 * USEC_PER_MSEC)

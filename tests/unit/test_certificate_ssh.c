@@ -15,7 +15,6 @@
 #include "common/clock.h"
 #include "common/fs/fs.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 static char folder[] = "/dev/shm/lk-ssh-XXXXXX";
 

@@ -1,7 +1,6 @@
 /* tests/unit/test_clock.c: what common/clock.h promises. */
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #include <errno.h>
 #include <setjmp.h>

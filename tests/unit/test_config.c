@@ -23,9 +23,9 @@
 #include "agent/format/format.h"
 #include "agent/api/listener.h"
 #include "common/buf.h"
+#include "common/clock.h"
 #include "common/fs/fs.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/sys/unixsock.h"
 
 #define DIR_NAME "tests/unit/config"

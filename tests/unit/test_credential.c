@@ -12,7 +12,6 @@
 
 #include "agent/config/credential.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 static int read_as(enum credential_kind kind, const char *bytes, size_t len, struct secret **ret_value,

@@ -16,7 +16,6 @@
 #include "common/clock.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/sys/unixsock.h"
 
 #define GIVE_UP_USEC (10 * USEC_PER_SEC)

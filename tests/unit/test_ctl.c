@@ -13,7 +13,6 @@
 #include "agent/ctl/ctl.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "tests/unit/support_command.h"
 
 #define DEADLINE_USEC (10 * USEC_PER_SEC)

@@ -19,7 +19,6 @@
 #include "agent/format/format.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "tests/unit/support_command.h"
 

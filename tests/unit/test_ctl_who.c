@@ -16,7 +16,6 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define UNKNOWN_ID "64123" /* no account has it */
 

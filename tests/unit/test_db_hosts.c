@@ -17,7 +17,6 @@
 #include "app/db/db_repeat.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/sys/thread.h"
 #include "tests/unit/support_mariadb.h"
 #include "tests/unit/support_notes.h"

@@ -11,7 +11,6 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "tests/unit/support_mariadb.h"
 #include "tests/unit/support_notes.h"
 

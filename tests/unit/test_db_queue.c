@@ -11,7 +11,6 @@
 #include "common/clock.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define JOBS 6
 

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "app/db/db_repeat.h"
-#include "common/parse.h"
+#include "common/clock.h"
 
 #define BEGIN_USEC (500 * USEC_PER_SEC)
 

@@ -10,10 +10,10 @@
 
 #include <cmocka.h>
 
+#include "common/clock.h"
 #include "common/fs/file_watch.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 struct scene {
         char dir[64];

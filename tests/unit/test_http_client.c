@@ -16,7 +16,6 @@
 #include "common/http/http_client.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "tests/unit/support_fake_vault.h"
 

@@ -12,7 +12,6 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/sys/unixsock.h"
 #include "tests/unit/support_http.h"
 

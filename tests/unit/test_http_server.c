@@ -12,7 +12,6 @@
 #include <cmocka.h>
 
 #include "common/mem.h"
-#include "common/parse.h"
 #include "tests/unit/support_http.h"
 
 #define GET(path)   "GET " path " HTTP/1.1\r\nHost: a\r\n\r\n"

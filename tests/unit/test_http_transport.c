@@ -13,9 +13,9 @@
 #include <cmocka.h>
 #include <openssl/ssl.h>
 
+#include "common/clock.h"
 #include "common/http/http_hello.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "tests/unit/support_http.h"
 
 #define GET(path) "GET " path " HTTP/1.1\r\nHost: a\r\n\r\n"

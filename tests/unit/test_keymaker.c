@@ -10,9 +10,9 @@
 
 #include "agent/pki/keymaker.h"
 #include "agent/pki/keypair.h"
+#include "common/clock.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 struct scene {

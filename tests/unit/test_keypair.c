@@ -17,7 +17,6 @@
 #include "common/clock.h"
 #include "common/fs/fs.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 static char folder[] = "/tmp/test-keypair-XXXXXX";

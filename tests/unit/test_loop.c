@@ -17,7 +17,6 @@
 #include "common/clock.h"
 #include "common/loop/loop.c" /* to do with the base what a library could do on it */
 #include "common/mem.h"
-#include "common/parse.h"
 #include "tests/unit/support_memscan.h"
 
 #define GIVE_UP_USEC (20 * USEC_PER_SEC)

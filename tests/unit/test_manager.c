@@ -18,7 +18,6 @@
 #include "agent/runner/runner_helper.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/sys/sdjob.h"
 #include "tests/unit/support_command.h"
 

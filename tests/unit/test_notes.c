@@ -14,7 +14,6 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
 #include "tests/unit/support_mariadb.h"
 #include "tests/unit/support_notes.h"
 

@@ -28,7 +28,6 @@
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 #define CERTIFICATE                                                                                                    \

@@ -22,7 +22,6 @@
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 #define HOOKS_MAX 4

@@ -11,7 +11,6 @@
 #include "agent/store/rights.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "tests/unit/support_socket.h"
 

@@ -1,6 +1,9 @@
 /* tests/unit/test_parse.c: what common/parse.h promises. */
+#include "common/clock.h"
+#include "common/encoding.h"
 #include "common/mem.h"
 #include "common/parse.h"
+#include "common/utf8.h"
 
 #include <errno.h>
 #include <setjmp.h>
@@ -130,13 +133,13 @@ static void utf8_is_checked_as_rfc_3629_says(void **state)
 
         (void)state;
         for (size_t i = 0; i < array_len(good); i++)
-                assert_true(parse_is_utf8(good[i], strlen(good[i])));
+                assert_true(utf8_is_valid(good[i], strlen(good[i])));
         for (size_t i = 0; i < array_len(bad); i++)
-                assert_false(parse_is_utf8(bad[i], strlen(bad[i])));
-        assert_true(parse_is_utf8("a\0b", 3));
-        assert_int_equal(parse_utf8_chars("a\xc3\xbc\xf0\x9f\x94\x91", 7), 3);
-        assert_int_equal(parse_utf8_one("\xf0\x9f\x94\x91z", 5), 4);
-        assert_int_equal(parse_utf8_one("", 0), 0);
+                assert_false(utf8_is_valid(bad[i], strlen(bad[i])));
+        assert_true(utf8_is_valid("a\0b", 3));
+        assert_int_equal(utf8_chars("a\xc3\xbc\xf0\x9f\x94\x91", 7), 3);
+        assert_int_equal(utf8_one("\xf0\x9f\x94\x91z", 5), 4);
+        assert_int_equal(utf8_one("", 0), 0);
 }
 
 static void percent_needs_two_hex_digits(void **state)
@@ -147,16 +150,16 @@ static void percent_needs_two_hex_digits(void **state)
 
         (void)state;
         for (size_t i = 0; i < array_len(bad); i++)
-                assert_int_equal(parse_percent(bad[i], strlen(bad[i]), false, &text, &len), -EINVAL);
+                assert_int_equal(percent_decode(bad[i], strlen(bad[i]), false, &text, &len), -EINVAL);
         assert_null(text);
-        assert_int_equal(parse_percent("%411", 3, false, &text, &len), 0); /* reads no further than its length */
+        assert_int_equal(percent_decode("%411", 3, false, &text, &len), 0); /* reads no further than its length */
         assert_string_equal(text, "A");
         mem_free(text);
-        assert_int_equal(parse_percent("a%2Fb%2f+%00", 12, false, &text, &len), 0);
+        assert_int_equal(percent_decode("a%2Fb%2f+%00", 12, false, &text, &len), 0);
         assert_int_equal(len, 6);
         assert_memory_equal(text, "a/b/+\0", 7); /* the NUL it holds, and the one that is added */
         mem_free(text);
-        assert_int_equal(parse_percent("a+b", 3, true, &text, &len), 0);
+        assert_int_equal(percent_decode("a+b", 3, true, &text, &len), 0);
         assert_string_equal(text, "a b");
         mem_free(text);
 }
@@ -171,14 +174,14 @@ static void form_gives_its_pairs(void **state)
 
         (void)state;
         for (size_t i = 0; i < array_len(expected); i++) {
-                assert_int_equal(parse_form_next(&pos, end, &key, &value, &len), 1);
+                assert_int_equal(form_next(&pos, end, &key, &value, &len), 1);
                 assert_string_equal(key, expected[i][0]);
                 assert_string_equal(value, expected[i][1]);
                 assert_int_equal(len, strlen(value));
                 mem_free(key);
                 mem_free(value);
         }
-        assert_int_equal(parse_form_next(&pos, end, &key, &value, &len), 0);
+        assert_int_equal(form_next(&pos, end, &key, &value, &len), 0);
         assert_ptr_equal(pos, end);
 }
 
@@ -192,7 +195,7 @@ static void bad_form_is_refused(void **state)
         for (size_t i = 0; i < array_len(bad); i++) {
                 const char *pos = bad[i];
 
-                assert_int_equal(parse_form_next(&pos, pos + strlen(pos), &key, &value, &len), -EINVAL);
+                assert_int_equal(form_next(&pos, pos + strlen(pos), &key, &value, &len), -EINVAL);
         }
         assert_null(key);
         assert_null(value);

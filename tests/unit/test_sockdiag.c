@@ -19,8 +19,8 @@
 
 #include <cmocka.h>
 
+#include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/sys/sockdiag.h"
 #include "common/sys/unixsock.h"
 #include "tests/unit/support_handover.h"

@@ -13,7 +13,6 @@
 
 #include "agent/api/socket.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "tests/unit/support_socket.h"
 
 #define DB_DATA "{\"username\":\"u-1\",\"password\":\"p-Oe4\"}"

@@ -10,7 +10,6 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 #include "tests/unit/support_socket.h"
 

@@ -11,7 +11,6 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "tests/unit/support_socket.h"
 
 #define DB_DATA "{\"password\":\"p-1\",\"username\":\"v-notes-1\"}"

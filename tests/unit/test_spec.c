@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "agent/vault/spec.h"
+#include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 static char path[] = "pki/issuer/x/sign/notes", name[] = "n\"otes", alt[] = "a.example", ip[] = "::1", uri[] = "x:y";

@@ -12,7 +12,6 @@
 #include "agent/store/store.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 struct seen {

@@ -11,7 +11,6 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
-#include "common/parse.h"
 #include "common/sys/thread.h"
 
 static void *look_at_mask(void *arg)

@@ -19,7 +19,6 @@
 #include "common/http/http_server.h"
 #include "common/http/http_transport.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "tests/unit/support_memscan.h"
 
 /* The module under test sees a clock that the test can put forward. */

@@ -20,7 +20,6 @@
 #include "agent/store/health.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "tests/unit/support_socket.h"
 
 #define DB_DATA "{\"username\":\"u-1\",\"password\":\"p\\\"Oe4\",\"port\":3306,\"none\":null,\"empty\":\"\"}"

@@ -10,11 +10,12 @@
 
 #include "agent/config/config.h"
 #include "agent/vault/vault_api.h"
+#include "common/clock.h"
 #include "common/http/http_client.h"
 #include "common/json/json_text.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
+#include "common/utf8.h"
 
 #define HOUR_USEC (3600 * USEC_PER_SEC)
 
@@ -880,7 +881,7 @@ static void error_is_one_short_line(void **state)
         r = read_reply(VAULT_READ, 400, body);
         assert_in_range(strlen(r.error), 290, 300);
         assert_string_equal(r.error + strlen(r.error) - 3, "...");
-        assert_true(parse_is_utf8(r.error, strlen(r.error)));
+        assert_true(utf8_is_valid(r.error, strlen(r.error)));
         vault_reply_done(&r);
         mem_free(body);
         mem_free(longer);

@@ -12,7 +12,6 @@
 #include "agent/vault/vault_made.h"
 #include "common/http/http_client.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 #define LEASE "database/creds/notes/jyW4"
