@@ -13,20 +13,32 @@
 #include "common/mem.h"
 #include "common/name_map.h"
 
+#define SEARCH_MAX 64
+
 /* --- when a target is written --- */
+
+/* The queue is in the order of the configuration. If a place is not found near its end, on_group_timer() sorts it once. */
+static void enqueue(struct target *t)
+{
+        struct target_group *g = t->group;
+        struct target *before = TAILQ_LAST(&g->queue, target_queue);
+
+        for (unsigned i = 0; i < SEARCH_MAX && before && before->order > t->order; i++)
+                before = TAILQ_PREV(before, target_queue, queue);
+        if (before)
+                TAILQ_INSERT_AFTER(&g->queue, before, t, queue);
+        else
+                TAILQ_INSERT_HEAD(&g->queue, t, queue);
+        g->is_sorted = g->is_sorted && (!before || before->order < t->order);
+        loop_timer_in(g->timer, 0);
+}
 
 static void set_queued(struct target *t, bool is_queued)
 {
-        struct target_group *g = t->group;
-        const struct target *last = TAILQ_LAST(&g->queue, target_queue);
-
         if (t->is_queued && !is_queued)
-                TAILQ_REMOVE(&g->queue, t, queue);
-        if (!t->is_queued && is_queued) {
-                g->is_sorted = !last || (g->is_sorted && last->order < t->order);
-                TAILQ_INSERT_TAIL(&g->queue, t, queue);
-                loop_timer_in(g->timer, 0);
-        }
+                TAILQ_REMOVE(&t->group->queue, t, queue);
+        if (!t->is_queued && is_queued)
+                enqueue(t);
         t->is_queued = is_queued;
 }
 
