@@ -9,6 +9,7 @@
 #include "agent/pki/keymaker.h"
 #include "agent/pki/keypair.h"
 #include "agent/login/auth.h"
+#include "agent/rules/token.h"
 #include "agent/state/state.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -107,6 +108,8 @@ static void on_answer(const struct vault_reply *reply, void *arg)
         struct keeper *k = arg;
 
         keeper_confirm_answer(k, reply);
+        if (!k->call && !k->mint_holds_token) /* A replaced token must not stay in memory until the next request. */
+                k->asked_with = token_unref(k->asked_with);
         keeper_step(k);
         keepers_look_finished(k->all);
 }
