@@ -195,7 +195,8 @@ static const char *suggest_key(const struct config_reader *r, const struct confi
 static void unknown_key(struct config_reader *r, const struct hcl_node *item, const struct config_schema *schema,
                         const char *title)
 {
-        const char *near = suggest_key(r, schema, item->key);
+        bool is_refused = r->findings->len > FINDINGS_MAX; /* Nothing more is reported, and suggestions are costly. */
+        const char *near = is_refused ? NULL : suggest_key(r, schema, item->key);
         bool is_tolerated = find_key(r, schema, "*") ||
                             (r->compat && !r->in_own_block && !(near && is_tls_setting(find_key(r, schema, near))));
 
