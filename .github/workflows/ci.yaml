@@ -30,6 +30,7 @@ jobs:
             https://github.com/mamba-org/micromamba-releases/releases/download/2.0.5-0/micromamba-linux-64
           chmod 0755 /usr/local/bin/micromamba
       - run: git config --system --add safe.directory "$PWD" && .ci/run
+      - run: make test-deploy PYTEST_ARGS='-k debian_13'
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: failure()
         with: {name: test-logs, path: build/test-logs}
