@@ -17,9 +17,10 @@ rm -f $DIR/counts/*
 probe=$DIR/probe
 echo 'int LLVMFuzzerTestOneInput(const void *d, unsigned long n); int LLVMFuzzerTestOneInput(const void *d, unsigned long n) { (void)d; (void)n; return 0; }' >$probe.c
 if ! clang -fsanitize=fuzzer,address -o $probe $probe.c 2>$probe.log; then
-        echo "SKIPPED: clang cannot build a fuzz target here: $(head -n 1 $probe.log); make deps brings libclang-rt-dev"
-        echo "0 passed, 0 failed, $(echo "$targets" | wc -w) skipped"
-        exit 0
+        echo "  FAIL  clang cannot build a fuzz target: $(head -n 1 $probe.log)"
+        echo "        Run make deps, or install clang and libclang-rt-dev. The compiler's output is in $probe.log."
+        echo "0 passed, 1 failed"
+        exit 1
 fi
 make --no-print-directory -j"$(nproc)" CC=clang SAN=fuzzer-no-link,address,undefined BUILD=$DIR fuzz-targets || exit 1
 
