@@ -1,14 +1,22 @@
 #!/bin/sh
-# Runs the cmocka programs named on the command line, several at once, as many of them wait, and adds up what they say.
-# Ends in "N passed, N failed".
+# cmocka-all.sh PROGRAM...: runs cmocka programs, several at once because many of them wait, and adds up their results.
+# Ends in "N passed, N failed, N skipped".
 set -u
 cd "$(dirname "$0")/../.." || exit 1
 
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
+# These take longest, so they start first.
+LONGEST='test_ctl_exec|test_runner|test_notes|test_db_.*|test_http_client.*|test_histories|test_weeks|test_fleet'
 
-printf '%s\0' "$@" | xargs -0 -n 1 -P $((4 * $(nproc))) tests/tools/cmocka.sh "$folder/counts"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+: >"$directory/counts"
 
-# What left no count did not come to its end.
-awk -v programs=$# '{ passed += $1; failed += $2 }
-        END { failed += programs - NR; printf "%d passed, %d failed\n", passed, failed; exit failed > 0 }' "$folder/counts"
+{
+        printf '%s\n' "$@" | grep -E "/($LONGEST)\$"
+        printf '%s\n' "$@" | grep -vE "/($LONGEST)\$"
+} | xargs -d '\n' -n 1 -P $((4 * $(nproc))) tests/tools/cmocka.sh "$directory/counts"
+
+# A program without a line of counts did not finish.
+awk -v programs=$# '{ passed += $1; failed += $2; skipped += $3 }
+        END { failed += programs - NR; printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped; exit failed > 0 }' \
+        "$directory/counts"

@@ -1,25 +1,39 @@
-#!/bin/sh
-# cmocka.sh FILE PROGRAM: runs one cmocka program, says in one piece how it went, and adds "passed failed" to FILE.
+#!/bin/bash
+# cmocka.sh FILE PROGRAM: runs one cmocka program, prints its result in one piece, and appends "passed failed skipped" to FILE.
+# With only PROGRAM, the output ends in "N passed, N failed, N skipped", and the exit code tells whether a test failed.
 set -u
+
+[ $# -gt 1 ] || exec "$(dirname "$0")/cmocka-all.sh" "$(realpath "$1")"
 
 name=$(basename "$2")
 out=$1.$name
-CMOCKA_MESSAGE_OUTPUT=stdout timeout 300 "$2" >"$out" 2>&1
+# The limit only ends a program that hangs. It leaves room for a sanitizer build on a busy machine.
+TIMEFORMAT='%1R %3U %3S'
+{ time CMOCKA_MESSAGE_OUTPUT=stdout timeout -k 10 "${UNIT_TIMEOUT:-600}" "$2" >"$out" 2>&1; } 2>"$out.time"
 rc=$?
-good=$(grep -c '^\[       OK \]' "$out")
-bad=$(grep -c '^\[  FAILED  \] [a-zA-Z_0-9]*$' "$out")
-# A failed test is named twice: where it fails and in the summary. A program that died names none.
-bad=$(((bad + 1) / 2))
+seconds=$(tail -n 1 "$out.time" | tr , . | LC_ALL=C awk '{ printf "%s s, %.1f s CPU", $1, $2 + $3 }')
+
+# cmocka names a failed or skipped test twice: where it ends and in the summary.
+tests_marked() {
+        sed -n "s/^\[  $1 *\] \([a-zA-Z_0-9]*\)\$/\1/p" "$out" | sort -u
+}
+good=$(grep -ac '^\[       OK \]' "$out")
+bad=$(tests_marked FAILED | wc -l)
+mapfile -t skipped < <(tests_marked SKIPPED)
+# A program that crashed or timed out names no test.
 [ "$rc" -eq 0 ] || [ "$bad" -gt 0 ] || bad=1
 
 exec 9>>"$1"
 flock 9
-echo "$good $bad" >&9
+echo "$good $bad ${#skipped[@]}" >&9
 if [ "$bad" -gt 0 ]; then
-        echo "  FAIL  $name (exit code $rc)"
+        echo "  FAIL  $name (exit code $rc, $seconds)"
         sed 's/^/        /' "$out"
-        # In one line, as pytest tells a failure: .ci/run repeats those at its end.
-        echo "FAILED $2 - $(grep -E 'ERROR|LINE|FAILED  \] [a-z]|SUMMARY' "$out" | head -n 6 | tr -s '\n ' ' ')"
+        # This line has the form of pytest's, which .ci/run repeats at its end.
+        echo "FAILED $2 - $(grep -aE 'ERROR|LINE|FAILED  \] [a-z]|SUMMARY' "$out" | head -n 6 | tr -s '\n ' ' ')"
 else
-        echo "  ok    $name: $good"
+        echo "  ok    $name: $good ($seconds)"
 fi
+for test in "${skipped[@]}"; do
+        echo "  skip  $name: $test"
+done

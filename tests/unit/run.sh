@@ -1,5 +1,5 @@
 #!/bin/sh
-# run.sh [NAME...]: builds and runs the named unit tests (test_loop, for example), or all of them. Ends in "N passed, N failed".
+# run.sh [NAME...]: builds and runs the named unit tests (test_loop, for example), or all of them. Ends in "N passed, N failed, N skipped".
 set -eu
 cd "$(dirname "$0")/../.."
 
