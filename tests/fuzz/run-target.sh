@@ -5,10 +5,12 @@ set -u
 name=$1
 program=$DIR/tests/fuzz/$name tree=tests/fuzz/corpus/$name found=$DIR/corpus/$name log=build/test-logs/$name.log
 mkdir -p "$tree" "$found"
+dictionary=tests/fuzz/$name.dict
+[ -f "$dictionary" ] || dictionary=tests/fuzz/words.dict
 
 # Twice the time and a minute is for a target that does not end by itself.
 if timeout -k 5 $((FUZZ_SECONDS * 2 + 60)) "$program" -max_total_time="$FUZZ_SECONDS" -timeout=20 -rss_limit_mb=2048 -max_len=4096 \
-        -print_final_stats=1 -dict=tests/fuzz/words.dict -artifact_prefix="$DIR/$name-" "$found" "$tree" >"$log" 2>&1; then
+        -print_final_stats=1 -dict="$dictionary" -artifact_prefix="$DIR/$name-" "$found" "$tree" >"$log" 2>&1; then
         touch "$DIR/counts/$name.passed"
         echo "  ok    $name: $(sed -n 's/^stat::number_of_executed_units: *//p' "$log") inputs, $(find "$found" -type f | wc -l) kept"
 else
