@@ -19,6 +19,17 @@ void records_warn_damaged(const char *path)
         log_warn("%s: damaged; the files of removed blocks may remain, so delete them by hand", path);
 }
 
+/* A power failure can leave NULs in place of lines. They must not end the text, because intact lines may follow. */
+static void replace_nuls(const char *path, char *text, size_t len)
+{
+        if (strlen(text) == len)
+                return;
+        records_warn_damaged(path);
+        for (size_t i = 0; i < len; i++)
+                if (text[i] == '\0')
+                        text[i] = '\n';
+}
+
 char *records_read_text(const char *path)
 {
         cleanup_free char *aside = mem_printf("%s.aside", path);
@@ -26,10 +37,12 @@ char *records_read_text(const char *path)
         size_t len;
         int err = fs_read_whole(path, JOURNAL_MAX, &text, &len);
 
-        if (err < 0 && err != -ENOENT && rename(path, aside) == 0)
+        if (err == 0)
+                replace_nuls(path, text, len);
+        else if (err != -ENOENT && rename(path, aside) == 0)
                 log_warn("%s: %s; renamed to %s and ignored; delete the files of removed blocks by hand", path,
                          strerror(-err), aside);
-        else if (err < 0 && err != -ENOENT)
+        else if (err != -ENOENT)
                 records_warn_damaged(path);
         return text;
 }
