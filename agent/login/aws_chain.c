@@ -243,6 +243,7 @@ static void on_assumed_role(const struct http_client_reply *reply, void *arg)
                 cleanup_free char *name = vault_error_line(secret_bytes(code));
                 cleanup_free char *line = vault_error_line(secret_bytes(message));
 
+                auth_redact(name, c->token);
                 auth_redact(line, c->token);
                 give_up(c, BROKEN, "STS refused the token: %.60s: %s", name, line);
         } else if (is_ok(c, reply)) {
