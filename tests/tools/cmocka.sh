@@ -7,6 +7,7 @@ set -u
 
 name=$(basename "$2")
 out=$1.$name
+export UNIT_SHARED_DIR=${1%/*} # The programs of one run share there what is expensive to create.
 # The limit only ends a program that hangs. It leaves room for a sanitizer build on a busy machine.
 TIMEFORMAT='%1R %3U %3S'
 { time CMOCKA_MESSAGE_OUTPUT=stdout timeout -k 10 "${UNIT_TIMEOUT:-600}" "$2" >"$out" 2>&1; } 2>"$out.time"

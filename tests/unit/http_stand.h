@@ -44,8 +44,8 @@
 #include "common/metrics/metrics.h"
 #include "common/parse.h"
 #include "tests/unit/support_http.h"
+#include "tests/unit/support_wait.h"
 
-#define GIVE_UP_USEC (20 * USEC_PER_SEC)
 #define ADDED_USEC   (UINT64_C(1795502400) * USEC_PER_SEC) /* 2026-11-24T06:40:00Z */
 
 struct notes_call {

@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/select.h>
 #include <sys/syscall.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
@@ -55,16 +56,39 @@ static void on_millisecond(int fd, unsigned what, void *loop)
         loop_stop(loop);
 }
 
+void stepped_skip(uint64_t usec)
+{
+        fd_set fired;
+
+        assert_int_equal(clock_boottime_usec(), now_usec); /* or the program is not linked for this clock */
+        now_usec += usec;
+        if (due_usec > now_usec)
+                return;
+        due_usec = USEC_NEVER;
+        fire_in(loop_fd, 1);
+        /* poll() would fail in the tests that lower the limit on descriptors to zero. */
+        FD_ZERO(&fired);
+        FD_SET(loop_fd, &fired);
+        assert_int_equal(select(loop_fd + 1, &fired, NULL, NULL, NULL), 1);
+}
+
+void stepped_pass(struct loop *loop, uint64_t usec)
+{
+        turn_a_few_times(loop);
+        while (usec > 0) {
+                uint64_t step_usec = usec < 10 * USEC_PER_MSEC ? usec : 10 * USEC_PER_MSEC;
+
+                stepped_skip(step_usec);
+                turn_a_few_times(loop);
+                usec -= step_usec;
+        }
+}
+
 void stepped_run(struct loop *loop)
 {
         struct loop_watch *watch;
 
-        assert_int_equal(clock_boottime_usec(), now_usec); /* or the program is not in STEPPED_BIN */
-        now_usec += USEC_PER_MSEC;
-        if (due_usec <= now_usec) {
-                due_usec = USEC_NEVER;
-                fire_in(loop_fd, 1);
-        }
+        stepped_skip(USEC_PER_MSEC);
         if (real_fd < 0)
                 real_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
         fire_in(real_fd, 1000 * 1000);

@@ -1,5 +1,6 @@
 /* tests/unit/support_command.c: one command of the command line in a process of its own, against the real socket. */
 #include "tests/unit/support_command.h"
+#include "tests/unit/support_wait.h"
 
 #include <fcntl.h>
 #include <setjmp.h>
@@ -14,8 +15,6 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
-
-#define DEADLINE_USEC (10 * USEC_PER_SEC)
 
 void begin(struct world *w, struct run *r, command_fn fn, const char *arg)
 {
@@ -57,7 +56,7 @@ void read_some(struct run *r)
 
 void wait_for_text(struct world *w, struct run *r, const char *text)
 {
-        uint64_t end = clock_monotonic_usec() + DEADLINE_USEC;
+        uint64_t end = clock_monotonic_usec() + GIVE_UP_USEC;
 
         for (read_some(r); !strstr(buf_text(&r->text[0]), text); read_some(r)) {
                 if (clock_monotonic_usec() > end)
@@ -68,7 +67,7 @@ void wait_for_text(struct world *w, struct run *r, const char *text)
 
 void finish(struct world *w, struct run *r)
 {
-        uint64_t end = clock_monotonic_usec() + DEADLINE_USEC;
+        uint64_t end = clock_monotonic_usec() + GIVE_UP_USEC;
         int status;
 
         while (waitpid(r->pid, &status, WNOHANG) == 0) {

@@ -1,5 +1,6 @@
 /* tests/unit/support_fake_vault.c: tests/fakes/vault.py as a child process, and calls to it. */
 #include "tests/unit/support_fake_vault.h"
+#include "tests/unit/support_wait.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -18,7 +19,6 @@
 
 #define PYTHON     "/usr/bin/python3"
 #define FAKE_VAULT "tests/fakes/vault.py"
-#define SOON_USEC  (20 * USEC_PER_SEC) /* by then anything has happened, or the test fails */
 
 struct loop *fake_loop;
 struct fake fake_vault;
@@ -34,7 +34,7 @@ void fake_run_loop(void)
 {
         struct loop_timer *guard = loop_timer_new(fake_loop, on_too_late, NULL);
 
-        loop_timer_in(guard, SOON_USEC);
+        loop_timer_in(guard, GIVE_UP_USEC);
         assert_int_equal(loop_run(fake_loop), 0);
         loop_timer_free(guard);
 }
@@ -136,7 +136,7 @@ struct http_client *fake_client(const struct fake *f, struct http_client_config 
         if (!config.ca_cert)
                 config.ca_cert = json_str(f->told, "ca_cert");
         if (config.timeout_usec == 0)
-                config.timeout_usec = 10 * USEC_PER_SEC;
+                config.timeout_usec = 2 * GIVE_UP_USEC;
         c = http_client_new(fake_loop, &config, &error);
         if (!c)
                 fail_msg("%s", error);

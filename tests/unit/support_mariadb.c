@@ -8,28 +8,30 @@
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 #include <mysql.h>
 
-#include "common/clock.h"
 #include "common/fs/fs.h"
 #include "common/mem.h"
+#include "tests/unit/support_wait.h"
 
-#define NOBODY     65534
-#define DATABASE   "notes_test"
-#define START_USEC (60 * USEC_PER_SEC)
-#define MARIADBD   "/usr/sbin/mariadbd"
-#define GALERA     "/usr/lib/galera/libgalera_smm.so"
+#define NOBODY   65534
+#define DATABASE "notes_test"
+#define MARIADBD "/usr/sbin/mariadbd"
+#define GALERA   "/usr/lib/galera/libgalera_smm.so"
 
 struct mariadb {
         char folder[64];
@@ -42,8 +44,10 @@ struct mariadb {
         bool is_node; /* of a Galera cluster */
 };
 
+static struct mariadb *_Atomic paused; /* One server at a time is paused. */
+
 /* Runs a program, as nobody where this is root: the server refuses to run as root. Output goes to a file in the folder. */
-static pid_t start(const struct mariadb *m, const char *const *argv)
+static pid_t start(const struct mariadb *m, const char *const *argv, int stdin_fd)
 {
         pid_t parent = getpid(), pid = fork();
         char *log;
@@ -53,6 +57,8 @@ static pid_t start(const struct mariadb *m, const char *const *argv)
                 return pid;
         /* Nothing is left behind, whatever ends the test. */
         prctl(PR_SET_PDEATHSIG, SIGKILL);
+        if (stdin_fd >= 0 && dup2(stdin_fd, 0) < 0)
+                _exit(127);
         log = mem_printf("%s/log", m->folder);
         fd = open(log, O_WRONLY | O_CREAT | O_APPEND, 0644);
         if (fd < 0 || dup2(fd, 1) < 0 || dup2(fd, 2) < 0 || getppid() != parent)
@@ -67,19 +73,14 @@ static pid_t start(const struct mariadb *m, const char *const *argv)
         _exit(127);
 }
 
-static int run(const struct mariadb *m, const char *const *argv)
+static int run_shell(const struct mariadb *m, const char *script, int stdin_fd)
 {
-        pid_t pid = start(m, argv);
+        pid_t pid = start(m, (const char *const[]){"/bin/sh", "-euc", script, NULL}, stdin_fd);
         int status = -1;
 
         while (waitpid(pid, &status, 0) < 0 && errno == EINTR)
                 ;
         return status;
-}
-
-static int run_shell(const struct mariadb *m, const char *script)
-{
-        return run(m, (const char *const[]){"/bin/sh", "-euc", script, NULL});
 }
 
 /* Bound, but not listening: the server can bind it too, and the kernel gives it to nobody else until *ret_fd is closed. */
@@ -123,6 +124,9 @@ static void serve(struct mariadb *m)
                                 "--innodb-buffer-pool-size=16M",
                                 "--innodb-log-file-size=8M",
                                 "--innodb-lock-wait-timeout=2",
+                                "--connect-timeout=600", /* a stalled client must not be dropped during its login */
+                                "--key-buffer-size=1M",
+                                "--aria-pagecache-buffer-size=4M",
                                 "--ssl-cert=../server.pem",
                                 "--ssl-key=../server.key",
                                 "--lc-messages-dir=/usr/share/mysql"};
@@ -133,7 +137,7 @@ static void serve(struct mariadb *m)
                                       "--wsrep-cluster-address=gcomm://",
                                       "--innodb-autoinc-lock-mode=2",
                                       options};
-        uint64_t end = clock_monotonic_usec() + START_USEC;
+        uint64_t end = give_up_time();
         size_t n = 0;
 
         while (argv[n])
@@ -144,12 +148,60 @@ static void serve(struct mariadb *m)
                 argv[n++] = "--skip-log-bin";
         for (size_t i = 0; m->is_node && i < array_len(galera); i++)
                 argv[n++] = galera[i];
-        m->pid = start(m, argv);
+        m->pid = start(m, argv, -1);
         while (!(m->root = dial_root(m))) {
-                if (clock_monotonic_usec() > end || waitpid(m->pid, NULL, WNOHANG) != 0)
+                if (has_given_up(end) || waitpid(m->pid, NULL, WNOHANG) != 0)
                         fail_msg("mariadbd does not start; see %s/log", m->folder);
                 usleep(20000);
         }
+}
+
+static void create_certificates(const struct mariadb *m)
+{
+        const char *script =
+                "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=test-ca "
+                "-keyout ca.key -out ca.pem\n"
+                "openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost "
+                "-keyout server.key -out server.csr\n"
+                "echo subjectAltName=DNS:localhost,IP:127.0.0.1 >server.ext\n"
+                "openssl x509 -req -in server.csr -CA ca.pem -CAkey ca.key -CAcreateserial -days 2 "
+                "-extfile server.ext -out server.pem\n";
+
+        assert_int_equal(run_shell(m, script, -1), 0);
+}
+
+static void create_data(const struct mariadb *m)
+{
+        const char *script =
+                "exec mariadb-install-db --no-defaults --datadir=\"$PWD/data\" --skip-test-db "
+                "--auth-root-authentication-method=normal --innodb-log-file-size=8M --innodb-buffer-pool-size=16M";
+
+        assert_int_equal(run_shell(m, script, -1), 0);
+}
+
+/* Creating a data directory takes seconds of CPU time, so the programs of one run share an archive of the first one. */
+static void create_or_copy_data(const struct mariadb *m)
+{
+        const char *shared = getenv("UNIT_SHARED_DIR");
+        cleanup_free char *path = shared ? mem_printf("%s/mariadb.tar", shared) : NULL;
+        int fd, status;
+
+        if (!path) {
+                create_data(m);
+                return;
+        }
+        fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+        assert_true(fd >= 0);
+        assert_int_equal(flock(fd, LOCK_EX), 0);
+        if (lseek(fd, 0, SEEK_END) > 0) {
+                assert_int_equal(lseek(fd, 0, SEEK_SET), 0);
+                status = run_shell(m, "exec tar -xf -", fd);
+        } else {
+                create_data(m);
+                status = run_shell(m, "exec tar -cf - data >&0", fd);
+        }
+        close(fd);
+        assert_int_equal(status, 0);
 }
 
 static void install(struct mariadb *m)
@@ -157,18 +209,8 @@ static void install(struct mariadb *m)
         char *schema = NULL;
         size_t len;
 
-        assert_int_equal(run_shell(m,
-                                   "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj "
-                                   "/CN=test-ca "
-                                   "-keyout ca.key -out ca.pem\n"
-                                   "openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost "
-                                   "-keyout server.key -out server.csr\n"
-                                   "echo subjectAltName=DNS:localhost,IP:127.0.0.1 >server.ext\n"
-                                   "openssl x509 -req -in server.csr -CA ca.pem -CAkey ca.key -CAcreateserial -days 2 "
-                                   "-extfile server.ext -out server.pem\n"
-                                   "exec mariadb-install-db --no-defaults --datadir=\"$PWD/data\" --skip-test-db "
-                                   "--auth-root-authentication-method=normal --innodb-log-file-size=8M"),
-                         0);
+        create_certificates(m);
+        create_or_copy_data(m);
         serve(m);
         assert_int_equal(fs_read_whole("app/schema.sql", 65536, &schema, &len), 0);
         mariadb_sql(m, "CREATE DATABASE " DATABASE "; USE " DATABASE "; %s", schema);
@@ -213,6 +255,8 @@ struct mariadb *mariadb_new_posing(const char *version)
 /* The server first: a session that is closed before it rolls back, and what waited for it is committed before the crash. */
 static void end(struct mariadb *m)
 {
+        if (paused == m)
+                paused = NULL;
         if (m->pid > 0) {
                 kill(m->pid, SIGKILL);
                 while (waitpid(m->pid, NULL, 0) < 0 && errno == EINTR)
@@ -347,11 +391,47 @@ void mariadb_pause(struct mariadb *m)
         assert_int_equal(kill(m->pid, SIGSTOP), 0);
         assert_int_equal(waitpid(m->pid, &status, WUNTRACED), m->pid);
         assert_true(WIFSTOPPED(status));
+        paused = m;
 }
 
 void mariadb_resume(struct mariadb *m)
 {
+        paused = NULL;
         kill(m->pid, SIGCONT);
+}
+
+bool mariadb_is_paused_peer(int fd)
+{
+        const struct mariadb *m = paused;
+        union {
+                struct sockaddr any;
+                struct sockaddr_in in;
+                struct sockaddr_un un;
+        } peer = {.un = {0}};
+        socklen_t len = sizeof(peer);
+
+        if (!m || getpeername(fd, &peer.any, &len) < 0)
+                return false;
+        if (peer.any.sa_family == AF_UNIX)
+                return strcmp(peer.un.sun_path, m->socket) == 0;
+        return peer.any.sa_family == AF_INET && ntohs(peer.in.sin_port) == m->port;
+}
+
+void mariadb_hold_inserts(struct mariadb *m)
+{
+        mariadb_sql(m, "DO GET_LOCK('inserts', 3600); CREATE TRIGGER hold BEFORE INSERT ON notes FOR EACH ROW "
+                       "SET @held = GET_LOCK('inserts', 3600) + RELEASE_LOCK('inserts')");
+}
+
+bool mariadb_holds_an_insert(void *mariadb)
+{
+        return mariadb_number(mariadb,
+                              "SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User lock'") > 0;
+}
+
+void mariadb_release_inserts(struct mariadb *m)
+{
+        mariadb_sql(m, "DO RELEASE_LOCK('inserts')");
 }
 
 void mariadb_crash(struct mariadb *m)
@@ -397,21 +477,34 @@ int mariadb_tear_down(void **state)
 }
 
 /* What the test before cut off may still be at work: its insert would come after the table was emptied. */
-static void wait_until_nobody_works(void)
+static void wait_until_nobody_works(struct mariadb *m)
 {
-        uint64_t deadline = clock_monotonic_usec() + 10 * USEC_PER_SEC;
+        uint64_t end = give_up_time();
 
-        while (mariadb_number(server, "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'app'") > 0 &&
-               clock_monotonic_usec() < deadline)
-                usleep(10000);
+        while (mariadb_number(m, "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'app'") > 0) {
+                if (has_given_up(end))
+                        fail_msg("the previous test still has a session");
+                mariadb_kill_user(m, "app");
+                usleep(2000);
+        }
+}
+
+void mariadb_reset(struct mariadb *m)
+{
+        if (paused == m)
+                mariadb_resume(m);
+        if (m->pid == 0)
+                mariadb_restart(m);
+        mariadb_sql(m, "ROLLBACK; UNLOCK TABLES; DO RELEASE_LOCK('inserts'); "
+                       "SET GLOBAL read_only = 0, GLOBAL max_allowed_packet = DEFAULT");
+        wait_until_nobody_works(m);
+        mariadb_sql(m, "DROP TRIGGER IF EXISTS hold; DROP TRIGGER IF EXISTS refuse; TRUNCATE notes");
 }
 
 int mariadb_fresh(void **state)
 {
         (void)state;
-        if (!server)
-                return 0;
-        wait_until_nobody_works();
-        mariadb_sql(server, "TRUNCATE notes");
+        if (server)
+                mariadb_reset(server);
         return 0;
 }

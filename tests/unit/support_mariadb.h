@@ -20,6 +20,11 @@ void mariadb_add_user(struct mariadb *m, const char *name, const char *password)
 void mariadb_kill_user(struct mariadb *m, const char *name); /* its sessions end, those of nobody are an error to the server and none here */
 void mariadb_pause(struct mariadb *m);                 /* SIGSTOP */
 void mariadb_resume(struct mariadb *m);
+bool mariadb_is_paused_peer(int fd);                   /* Is fd connected to the paused server? Any thread may call this. */
+void mariadb_hold_inserts(struct mariadb *m);          /* Inserts wait inside the server, and no lock timeout ends the wait. */
+bool mariadb_holds_an_insert(void *mariadb);
+void mariadb_release_inserts(struct mariadb *m);
+void mariadb_reset(struct mariadb *m);                 /* Undoes what a test, also a failed one, has left behind, and empties the table. */
 void mariadb_crash(struct mariadb *m);                 /* SIGKILL */
 void mariadb_restart(struct mariadb *m);               /* after a crash: same data, socket and port */
 bool mariadb_restart_without_cluster(struct mariadb *m); /* same data, as a Galera node that has lost the others: no table can be used. false, said aloud: no Galera here */

@@ -14,24 +14,18 @@
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
 #include "common/secret.h"
+#include "tests/unit/support_loop.h"
 #include "tests/unit/support_mariadb.h"
-
-#define GIVE_UP_USEC (20 * USEC_PER_SEC)
-#define LOOK_USEC    UINT64_C(500)
+#include "tests/unit/support_wait.h"
+#include "tests/unit/thread_clock.h"
 
 const struct notes_config desk_patient = {.wait_usec = 15 * USEC_PER_SEC,
                                           .settle_usec = 3 * USEC_PER_SEC,
                                           .deadline_usec = 18 * USEC_PER_SEC,
                                           .queue_max = 1000};
 
-struct wait {
-        struct desk *desk;
-        bool (*cond)(void *arg);
-        void *arg;
-        uint64_t end_usec;
-        struct loop_timer *timer;
-        bool is_late;
-};
+/* A copy of the open desk. A failed assertion discards the test's stack, but the threads keep running and keep their sessions. */
+static struct desk open_desk;
 
 static void on_change(const struct db_pool_status *status, void *arg)
 {
@@ -54,14 +48,32 @@ void desk_begin(struct desk *d, struct mariadb *mariadb, const struct notes_conf
         d->metrics = metrics_new();
         d->pool = db_pool_new(d->loop, d->metrics, on_change, d);
         d->notes = notes_new(d->loop, d->pool, d->metrics, config);
+        open_desk = *d;
+}
+
+void desk_free_pool(struct desk *d)
+{
+        d->notes = notes_free(d->notes);
+        d->pool = db_pool_free(d->pool);
+        open_desk = *d;
 }
 
 void desk_end(struct desk *d)
 {
-        d->notes = notes_free(d->notes);
-        d->pool = db_pool_free(d->pool);
+        desk_free_pool(d);
         d->metrics = metrics_free(d->metrics);
         d->loop = loop_free(d->loop);
+        thread_clock_forget_loop();
+        open_desk = (struct desk){0};
+}
+
+int desk_fresh(void **state)
+{
+        struct desk left = open_desk;
+
+        if (left.loop)
+                desk_end(&left);
+        return mariadb_fresh(state);
 }
 
 void desk_login(struct desk *d, uint64_t version, const char *user, const char *password, bool again)
@@ -99,27 +111,22 @@ void desk_ready(struct desk *d)
         desk_until_version(d, 1, 1);
 }
 
-static void look(void *arg)
+/* Returns when the condition holds, or when the threads are idle at limit_usec. The condition may be NULL. */
+static void run(struct desk *d, bool (*cond)(void *arg), void *arg, uint64_t limit_usec)
 {
-        struct wait *w = arg;
+        uint64_t end = give_up_time(), mark;
 
-        w->is_late = clock_monotonic_usec() > w->end_usec;
-        if (w->is_late || w->cond(w->arg))
-                loop_stop(w->desk->loop);
-        else
-                loop_timer_in(w->timer, LOOK_USEC);
+        do {
+                if (has_given_up(end))
+                        fail_msg("what was waited for did not happen (error: %s)", d->error);
+                mark = thread_clock_mark();
+                turn_a_few_times(d->loop);
+        } while (!(cond && cond(arg)) && !thread_clock_step(mark, limit_usec));
 }
 
 void desk_until(struct desk *d, bool (*cond)(void *arg), void *arg)
 {
-        struct wait w = {.desk = d, .cond = cond, .arg = arg, .end_usec = clock_monotonic_usec() + GIVE_UP_USEC};
-
-        w.timer = loop_timer_new(d->loop, look, &w);
-        loop_timer_in(w.timer, 0);
-        assert_int_equal(loop_run(d->loop), 0);
-        loop_timer_free(w.timer);
-        if (w.is_late)
-                fail_msg("what was waited for did not happen (error: %s)", d->error);
+        run(d, cond, arg, USEC_NEVER);
 }
 
 struct span {
@@ -160,16 +167,15 @@ void desk_until_version(struct desk *d, uint64_t login, uint64_t place)
         desk_until(d, is_in_use, &(struct versions){d, login, place});
 }
 
-static bool is_over(void *arg)
-{
-        return clock_monotonic_usec() >= *(uint64_t *)arg;
-}
-
 void desk_turn(struct desk *d, uint64_t usec)
 {
-        uint64_t end = clock_monotonic_usec() + usec;
+        run(d, NULL, NULL, clock_monotonic_usec() + usec);
+}
 
-        desk_until(d, is_over, &end);
+void desk_skip(struct desk *d, uint64_t usec)
+{
+        thread_clock_skip(usec);
+        turn_a_few_times(d->loop);
 }
 
 bool desk_is_denied(void *desk)
@@ -257,6 +263,24 @@ bool stream_is_done(void *stream)
         const struct stream *s = stream;
 
         return !s->left && !s->under_way;
+}
+
+struct progress {
+        struct stream *stream;
+        uint64_t created, lists;
+};
+
+static bool has_progressed(void *arg)
+{
+        const struct progress *p = arg;
+        struct stream *s = p->stream;
+
+        return s->bad || stream_is_done(s) || (s->created >= p->created && s->lists >= p->lists);
+}
+
+void stream_go_on(struct stream *s, unsigned calls)
+{
+        desk_until(s->desk, has_progressed, &(struct progress){s, s->created + calls, s->lists + calls});
 }
 
 void stream_end(struct stream *s)

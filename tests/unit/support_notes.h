@@ -1,4 +1,4 @@
-/* tests/unit/support_notes.h: the loop, the pool and the notes of one test, and what came of its calls. */
+/* tests/unit/support_notes.h: the loop, the pool and the notes of one test, and what came of its calls. They run on thread_clock.h. */
 #ifndef TESTS_SUPPORT_NOTES_H
 #define TESTS_SUPPORT_NOTES_H
 
@@ -46,19 +46,23 @@ extern const struct notes_config desk_patient; /* longer than any trouble that a
 
 void desk_begin(struct desk *d, struct mariadb *mariadb, const struct notes_config *config);
 void desk_end(struct desk *d);
+void desk_free_pool(struct desk *d); /* Frees the notes and the pool, and keeps the loop. */
+int desk_fresh(void **state);        /* The setup of a test: ends the desk of a test that has failed, and resets the server. */
 void desk_login(struct desk *d, uint64_t version, const char *user, const char *password, bool again);
 void desk_place(struct desk *d, uint64_t version, const char *socket, bool again); /* socket NULL: the server's */
 void desk_hosts(struct desk *d, uint64_t version, const char *hosts, bool again);
 void desk_ready(struct desk *d); /* user "app", password "p", version 1 of both; returns when they are in use */
-/* Turns the loop until cond is true; fails the test after 20 s. */
+/* Turns the loop until cond is true; the simulated clock moves whenever the threads are idle. */
 void desk_until(struct desk *d, bool (*cond)(void *arg), void *arg);
 void desk_until_done(struct desk *d, struct outcome *outcomes, size_t len);
 void desk_until_version(struct desk *d, uint64_t login, uint64_t place); /* in use, and all older sessions closed */
-void desk_turn(struct desk *d, uint64_t usec);
+void desk_turn(struct desk *d, uint64_t usec); /* Lets this much time pass, and returns when the threads are idle. */
+void desk_skip(struct desk *d, uint64_t usec); /* Lets this much time pass at once, while a statement is still running. */
 struct outcome desk_add(struct desk *d, const char *text, const char *key); /* and what came of it */
 struct outcome desk_list(struct desk *d, unsigned limit, uint64_t before);
 bool desk_is_denied(void *desk); /* for desk_until(): the newest login is refused */
 void stream_begin(struct stream *s, struct desk *d, unsigned calls);
+void stream_go_on(struct stream *s, unsigned calls); /* Waits for this many more reads, and as many writes, or for the last call. */
 bool stream_is_done(void *stream); /* for desk_until() */
 /* What is not begun is not; fails the test unless all were answered well and each note stands in the table exactly once. */
 void stream_end(struct stream *s);

@@ -29,6 +29,33 @@ struct relay {
         atomic_bool stop;
 };
 
+/* The client ports of the connections that hang. There is one relay at a time. */
+static atomic_uint hanging_ports[PAIRS_MAX];
+static atomic_uint relay_listen_port;
+
+static unsigned port_of(int fd, bool is_of_peer)
+{
+        struct sockaddr_in a = {0};
+        socklen_t len = sizeof(a);
+        int r = is_of_peer ? getpeername(fd, (struct sockaddr *)&a, &len)
+                           : getsockname(fd, (struct sockaddr *)&a, &len);
+
+        return r == 0 && a.sin_family == AF_INET ? ntohs(a.sin_port) : 0;
+}
+
+bool relay_is_hanging_peer(int fd)
+{
+        unsigned port;
+
+        if (!relay_listen_port || port_of(fd, true) != relay_listen_port)
+                return false;
+        port = port_of(fd, false);
+        for (size_t i = 0; i < PAIRS_MAX; i++)
+                if (port && hanging_ports[i] == port)
+                        return true;
+        return false;
+}
+
 static int dial(unsigned port)
 {
         struct sockaddr_in a = {
@@ -57,6 +84,7 @@ static void take_one(struct relay *r)
                 r->pass--;
                 r->ends[r->len][1] = dial(r->to_port);
         } else {
+                hanging_ports[r->len] = port_of(fd, true);
                 r->hanging++;
         }
         r->len++;
@@ -111,6 +139,9 @@ struct relay *relay_new(unsigned to_port)
         assert_int_equal(listen(r->listen_fd, 64), 0);
         assert_int_equal(getsockname(r->listen_fd, (struct sockaddr *)&a, &len), 0);
         r->port = ntohs(a.sin_port);
+        for (size_t i = 0; i < PAIRS_MAX; i++)
+                hanging_ports[i] = 0;
+        relay_listen_port = r->port;
         r->pass = UINT32_MAX;
         r->thread = thread_new("relay", run, r);
         return r;
@@ -121,7 +152,8 @@ struct relay *relay_free(struct relay *r)
         if (!r)
                 return NULL;
         r->stop = true;
-        assert_true(thread_join(r->thread, 10 * USEC_PER_SEC));
+        assert_true(thread_join(r->thread, USEC_NEVER));
+        relay_listen_port = 0;
         close(r->listen_fd);
         for (size_t i = 0; i < r->len; i++)
                 for (int j = 0; j < 2; j++)

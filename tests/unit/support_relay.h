@@ -2,6 +2,8 @@
 #ifndef TESTS_SUPPORT_RELAY_H
 #define TESTS_SUPPORT_RELAY_H
 
+#include <stdbool.h>
+
 struct relay;
 
 struct relay *relay_new(unsigned to_port);           /* new, on 127.0.0.1 */
@@ -9,5 +11,6 @@ struct relay *relay_free(struct relay *r);           /* closes all; takes NULL *
 unsigned relay_port(const struct relay *r);
 void relay_pass(struct relay *r, unsigned more);     /* so many more connections are passed on; those after them are taken and hang */
 unsigned relay_hanging(struct relay *r);             /* connections that hang or hung so far */
+bool relay_is_hanging_peer(int fd);                  /* Is fd the client side of a connection that hangs? Any thread may call this. */
 
 #endif

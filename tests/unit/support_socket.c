@@ -1,5 +1,6 @@
 /* tests/unit/support_socket.c: the socket output on a real UNIX socket, with a fake agent above it and raw clients below. */
 #include "tests/unit/support_socket.h"
+#include "tests/unit/support_wait.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -28,8 +29,6 @@
 #include "common/metrics/metrics.h"
 #include "common/secret.h"
 #include "tests/unit/support_loop.h"
-
-#define DEADLINE_USEC (5 * USEC_PER_SEC)
 
 /* --- the agent above the seam --- */
 
@@ -256,9 +255,10 @@ void tcp_free_address(char address[TCP_ADDRESS_LEN])
         socklen_t len = sizeof(addr);
         int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
+        /* The socket stays bound but does not listen, so the agent can bind the port and the kernel gives it to nobody else. */
+        assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
         assert_int_equal(bind(fd, (struct sockaddr *)&addr, sizeof(addr)), 0);
         assert_int_equal(getsockname(fd, (struct sockaddr *)&addr, &len), 0);
-        close(fd);
         snprintf(address, TCP_ADDRESS_LEN, "127.0.0.1:%u", ntohs(addr.sin_port));
 }
 
@@ -295,7 +295,7 @@ void client_send(int fd, const char *text)
 
 void client_receive(struct world *w, int fd, struct buf *in, const char *until)
 {
-        uint64_t end = clock_monotonic_usec() + DEADLINE_USEC;
+        uint64_t end = give_up_time();
 
         for (;;) {
                 char bytes[65536];
@@ -310,8 +310,8 @@ void client_receive(struct world *w, int fd, struct buf *in, const char *until)
                                 fail_msg("the stream ended before \"%s\" came: %s", until, buf_text(in));
                         return;
                 }
-                if (n < 0 && clock_monotonic_usec() > end)
-                        fail_msg("\"%s\" did not come in 5 s: %s", until ? until : "(end)", buf_text(in));
+                if (n < 0 && has_given_up(end))
+                        fail_msg("\"%s\" did not come: %s", until ? until : "(end)", buf_text(in));
                 if (n < 0)
                         world_turn(w);
         }

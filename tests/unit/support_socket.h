@@ -51,13 +51,13 @@ void world_publish(struct world *w, const char *name, const char *data,
                    uint64_t seconds); /* a lease of so many; 0: none */
 void world_turn(struct world *w);     /* lets the loop run for a moment */
 
-void tcp_free_address(char address[TCP_ADDRESS_LEN]); /* "127.0.0.1:PORT" */
+void tcp_free_address(char address[TCP_ADDRESS_LEN]); /* "127.0.0.1:PORT"; the port stays reserved until the program exits */
 int tcp_connect(const char *address);
 int client_connect(struct world *w);               /* as ourselves */
 int client_connect_as(struct world *w, uid_t uid); /* needs root: can_change_user() */
 bool can_change_user(void);
 void client_send(int fd, const char *text);
-/* Lets the loop run until what came from fd holds `until` (NULL: until the end of the stream); fails after 5 s. */
+/* Lets the loop run until what came from fd holds `until` (NULL: until the end of the stream); fails after GIVE_UP_SEC. */
 void client_receive(struct world *w, int fd, struct buf *in, const char *until);
 /* One request on a connection of its own; the whole answer, new. headers: "Name: value\r\n" or "". */
 char *client_ask(struct world *w, int fd, const char *method, const char *target, const char *headers,

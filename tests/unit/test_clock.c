@@ -96,13 +96,14 @@ static void what_is_written_reads_back(void **state)
 
 static void clocks_agree_with_the_kernel(void **state)
 {
+        uint64_t before = (uint64_t)time(NULL);
         uint64_t boot = clock_boottime_usec(), mono = clock_monotonic_usec(), real = clock_realtime_usec();
 
         (void)state;
         assert_true(clock_boottime_usec() >= boot);
         assert_true(clock_monotonic_usec() >= mono);
         assert_true(clock_boottime_usec() >= mono); /* it also counts suspends */
-        assert_in_range(real / USEC_PER_SEC, (uint64_t)time(NULL) - 2, (uint64_t)time(NULL) + 1);
+        assert_in_range(real / USEC_PER_SEC, before, (uint64_t)time(NULL) + 1);
 }
 
 static void boot_id_is_one_line(void **state)

@@ -17,11 +17,11 @@
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/sys/unixsock.h"
+#include "tests/unit/support_wait.h"
 
-#define GIVE_UP_USEC (10 * USEC_PER_SEC)
-#define PEERS_MAX    32
-#define UNAVAILABLE  "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n"
-#define STREAM_HEAD  "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n"
+#define PEERS_MAX   32
+#define UNAVAILABLE "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n"
+#define STREAM_HEAD "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n"
 
 struct scene;
 

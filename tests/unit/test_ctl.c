@@ -14,8 +14,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "tests/unit/support_command.h"
-
-#define DEADLINE_USEC (10 * USEC_PER_SEC)
+#include "tests/unit/support_wait.h"
 
 static int get_field(struct world *w, const char *arg)
 {
@@ -185,7 +184,7 @@ static void set_status(struct world *w, const char *kind, int version, int refre
 
 static void begin_rotate(struct world *w, struct run *r)
 {
-        uint64_t end = clock_monotonic_usec() + DEADLINE_USEC;
+        uint64_t end = clock_monotonic_usec() + GIVE_UP_USEC;
 
         begin(w, r, rotate, "db");
         while (!w->rotated && clock_monotonic_usec() < end)

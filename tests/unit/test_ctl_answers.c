@@ -14,6 +14,7 @@
 #include "agent/ctl/ctl.h"
 #include "common/mem.h"
 #include "tests/unit/support_command.h"
+#include "tests/unit/support_wait.h"
 
 /* Each on a socket of its own, where one answer is given: the commands, by that socket's path. */
 
@@ -78,7 +79,7 @@ static void answer(struct world *w, int listener, const char *text)
         cleanup_buf struct buf request = BUF_INIT;
         int fd;
 
-        assert_int_equal(poll(&p, 1, 10000), 1);
+        assert_int_equal(poll(&p, 1, GIVE_UP_SEC * 1000), 1);
         fd = accept(listener, NULL, NULL);
         assert_true(fd >= 0);
         client_receive(w, fd, &request, "\r\n\r\n");

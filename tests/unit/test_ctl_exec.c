@@ -1,13 +1,16 @@
 /* tests/unit/test_ctl_exec.c: leasekeeper exec: options, variables, and the life of the program, against the real socket. */
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -21,9 +24,9 @@
 #include "common/mem.h"
 #include "common/secret.h"
 #include "tests/unit/support_command.h"
+#include "tests/unit/support_wait.h"
 
-#define ARGS_MAX      16
-#define DEADLINE_USEC (10 * USEC_PER_SEC)
+#define ARGS_MAX 16
 /* Says who it is and lives until SIGTERM; a HUP is said, too. */
 #define SERVICE "trap 'echo hup' HUP; trap 'echo bye; exit 7' TERM; echo \"user $U\"; while :; do sleep 0.05; done"
 
@@ -217,6 +220,88 @@ static void the_secrets_variables_replace_inherited_ones(void **state)
         exec_options_done(&o);
 }
 
+/* --- the command's clock --- */
+
+/* The command runs in a child process. Its clock is in shared memory and moves only when the test moves it. */
+static struct {
+        _Atomic uint64_t now_usec;
+        _Atomic uint64_t due_usec; /* when the command's poll() times out; USEC_NEVER if it has no timeout */
+        atomic_uint idle_polls;    /* how often the command has found nothing to do */
+} * command_clock;
+static bool is_command;
+static uint64_t last_reading_usec;
+
+uint64_t __real_clock_boottime_usec(void);
+uint64_t __wrap_clock_boottime_usec(void);
+int __real_poll(struct pollfd *fds, nfds_t len, int timeout_ms);
+int __wrap_poll(struct pollfd *fds, nfds_t len, int timeout_ms);
+
+uint64_t __wrap_clock_boottime_usec(void)
+{
+        if (!is_command)
+                return __real_clock_boottime_usec();
+        last_reading_usec = command_clock->now_usec;
+        return last_reading_usec;
+}
+
+/* Only the command's main loop polls two descriptors. */
+int __wrap_poll(struct pollfd *fds, nfds_t len, int timeout_ms)
+{
+        uint64_t due_usec = timeout_ms < 0 ? USEC_NEVER : last_reading_usec + (uint64_t)timeout_ms * USEC_PER_MSEC;
+
+        if (!is_command || len != 2)
+                return __real_poll(fds, len, timeout_ms);
+        while (command_clock->now_usec < due_usec) {
+                int r = __real_poll(fds, len, 5);
+
+                if (r != 0)
+                        return r;
+                command_clock->due_usec = due_usec;
+                command_clock->idle_polls++;
+        }
+        return 0;
+}
+
+/* Returns when the command has handled everything that the agent and the clock had for it. */
+static void wait_until_idle(struct world *w)
+{
+        uint64_t end = give_up_time();
+        unsigned before;
+
+        world_turn(w);
+        /* The first of the two polls may have begun before this call. */
+        for (before = command_clock->idle_polls; command_clock->idle_polls < before + 2; world_turn(w))
+                assert_false(has_given_up(end));
+}
+
+static void pass_time(struct world *w, uint64_t usec)
+{
+        command_clock->now_usec += usec;
+        wait_until_idle(w);
+}
+
+/* Waits until the command has set a timer, and returns the time that is left, without the millisecond that poll() adds. */
+static uint64_t wait_for_timer(struct world *w)
+{
+        uint64_t end = give_up_time();
+
+        for (wait_until_idle(w); command_clock->due_usec == USEC_NEVER; wait_until_idle(w))
+                assert_false(has_given_up(end));
+        return command_clock->due_usec - command_clock->now_usec - USEC_PER_MSEC;
+}
+
+static void expire_timer(struct world *w)
+{
+        (void)wait_for_timer(w);
+        command_clock->now_usec = command_clock->due_usec;
+}
+
+static void assert_no_timer(struct world *w)
+{
+        wait_until_idle(w);
+        assert_true(command_clock->due_usec == USEC_NEVER);
+}
+
 /* --- the program's life --- */
 
 static const char *const *words; /* of the command that begins */
@@ -226,6 +311,7 @@ static int run_words(struct world *w, const char *arg)
         char *args[ARGS_MAX] = {0};
 
         (void)arg;
+        is_command = true;
         for (size_t i = 0; words[i]; i++)
                 args[i] = mem_strdup(words[i]);
         return ctl_exec(w->path, args);
@@ -248,15 +334,20 @@ static void add_db(struct world *w)
         world_publish(w, "db", "{\"username\":\"u1\",\"password\":\"p1\"}", 60);
 }
 
-static void turn_for(struct world *w, uint64_t usec)
+static void wait_for_note(struct world *w, struct run *r, const char *text)
 {
-        for (uint64_t end = clock_monotonic_usec() + usec; clock_monotonic_usec() < end;)
+        uint64_t end = give_up_time();
+
+        for (read_some(r); !strstr(buf_text(&r->text[1]), text); read_some(r)) {
+                if (has_given_up(end))
+                        fail_msg("\"%s\" did not come: %s", text, buf_text(&r->text[1]));
                 world_turn(w);
+        }
 }
 
 static void wait_for_acks(struct world *w, unsigned acked)
 {
-        for (uint64_t end = clock_monotonic_usec() + DEADLINE_USEC; w->acked < acked && clock_monotonic_usec() < end;)
+        for (uint64_t end = clock_monotonic_usec() + GIVE_UP_USEC; w->acked < acked && clock_monotonic_usec() < end;)
                 world_turn(w);
         assert_int_equal(w->acked, acked);
 }
@@ -311,11 +402,9 @@ static void agent_and_secret_are_waited_for(void **state)
         world_add(w, "db", "database/creds/notes", getuid());
         world_stop(w);
         BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", "echo $U");
-        for (uint64_t end = clock_monotonic_usec() + DEADLINE_USEC;
-             !strstr(buf_text(&r.text[1]), "waiting for the agent\n") && clock_monotonic_usec() < end; read_some(&r))
-                world_turn(w);
+        wait_for_note(w, &r, "waiting for the agent\n");
         world_start(w);
-        turn_for(w, USEC_PER_SEC / 2);
+        wait_for_note(w, &r, "waiting for the next version");
         world_publish(w, "db", "{\"username\":\"u1\"}", 60);
         finish(w, &r);
         assert_int_equal(r.code, 0);
@@ -331,10 +420,7 @@ static void a_signal_ends_the_wait(void **state)
 
         world_add(w, "db", "database/creds/notes", getuid());
         BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", "echo $U");
-        for (uint64_t end = clock_monotonic_usec() + DEADLINE_USEC;
-             !strstr(buf_text(&r.text[1]), "waiting for the next version") && clock_monotonic_usec() < end;
-             read_some(&r))
-                world_turn(w);
+        wait_for_note(w, &r, "waiting for the next version");
         kill(r.pid, SIGTERM);
         finish(w, &r);
         assert_int_equal(r.code, 128 + SIGTERM);
@@ -354,12 +440,15 @@ static void changes_that_come_together_are_one_restart(void **state)
         wait_for_text(w, &r, "user u1\n");
         wait_for_acks(w, 2);
         world_publish(w, "kv", "{\"x\":\"2\"}", 0);
+        assert_int_equal(wait_for_timer(w), 2 * USEC_PER_SEC);
+        pass_time(w, USEC_PER_SEC);
         world_publish(w, "db", "{\"username\":\"u2\"}", 60);
-        turn_for(w, USEC_PER_SEC / 2);
+        assert_int_equal(wait_for_timer(w), USEC_PER_SEC);
         assert_int_equal(w->acked, 2); /* the old program lives: nothing is acknowledged */
+        expire_timer(w);
         wait_for_text(w, &r, "user u2\n");
         wait_for_acks(w, 4);
-        turn_for(w, 5 * USEC_PER_SEC / 2);
+        assert_no_timer(w);
         kill(r.pid, SIGTERM);
         finish(w, &r);
         assert_int_equal(r.code, 7);
@@ -367,9 +456,9 @@ static void changes_that_come_together_are_one_restart(void **state)
         run_done(&r);
 }
 
-static void publish_short_lease(struct world *w, unsigned user)
+/* A lease of 5 s has a grace period of 1 s. */
+static void publish_short_lease(struct world *w, const char *data)
 {
-        cleanup_free char *data = mem_printf("{\"username\":\"u%u\"}", user);
         struct store_version v = {.issued_usec = clock_realtime_usec(),
                                   .end_boot_usec = clock_boottime_usec() + 60 * USEC_PER_SEC,
                                   .end_wall_usec = USEC_NEVER,
@@ -380,27 +469,22 @@ static void publish_short_lease(struct world *w, unsigned user)
         store_publish(w->store, store_find(w->store, "db"), &v);
 }
 
-/* A stall can delay any one restart, so the test asks for one of five to beat the usual wait of two seconds. */
+/* The old credentials are revoked when the grace period ends, so the program needs most of that time to exit. */
 static void short_grace_period_shortens_the_wait_for_further_changes(void **state)
 {
         struct world *w = *state;
-        uint64_t took_usec = USEC_NEVER;
         struct run r;
 
         add_db(w);
+        w->secrets[0].grace_usec = 30 * USEC_PER_SEC; /* the default, which the short lease reduces */
         BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", SERVICE);
         wait_for_text(w, &r, "user u1\n");
-        for (unsigned user = 2; user < 7 && took_usec >= 2 * USEC_PER_SEC; user++) {
-                cleanup_free char *line = mem_printf("user u%u\n", user);
-                uint64_t start_usec = clock_monotonic_usec();
-
-                publish_short_lease(w, user);
-                wait_for_text(w, &r, line);
-                took_usec = clock_monotonic_usec() - start_usec;
-        }
+        publish_short_lease(w, "{\"username\":\"u2\"}");
+        assert_int_equal(wait_for_timer(w), USEC_PER_SEC / 4);
+        expire_timer(w);
+        wait_for_text(w, &r, "user u2\n");
         kill(r.pid, SIGTERM);
         finish(w, &r);
-        assert_true(took_usec < 2 * USEC_PER_SEC);
         run_done(&r);
 }
 
@@ -408,19 +492,26 @@ static void short_grace_period_shortens_the_wait_for_further_changes(void **stat
 static void equal_content_restarts_nothing(void **state)
 {
         struct world *w = *state;
+        unsigned given;
         struct run r;
 
         add_db(w);
         BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", SERVICE);
         wait_for_text(w, &r, "user u1\n");
         store_lose(w->store, store_find(w->store, "db"), "the lease has ended");
-        turn_for(w, USEC_PER_SEC / 4);
+        wait_for_note(w, &r, "waiting for the next version");
+        assert_no_timer(w);
         world_publish(w, "db", "{\"username\":\"u1\",\"password\":\"p2\"}", 60);
-        turn_for(w, USEC_PER_SEC / 4);
+        assert_no_timer(w);
         world_stop(w);
-        turn_for(w, USEC_PER_SEC / 4);
+        wait_for_note(w, &r, "waiting for the agent\n");
         world_start(w);
-        turn_for(w, 3 * USEC_PER_SEC);
+        /* Nobody has been given this version, so the count shows when the command has connected again. */
+        given = w->given;
+        world_publish(w, "db", "{\"username\":\"u1\",\"password\":\"p3\"}", 60);
+        for (uint64_t end = give_up_time(); w->given == given; world_turn(w))
+                assert_false(has_given_up(end));
+        assert_no_timer(w);
         kill(r.pid, SIGTERM);
         finish(w, &r);
         assert_string_equal(buf_text(&r.text[0]), "user u1\nbye\n");
@@ -436,11 +527,12 @@ static void a_version_that_does_not_fit_is_rejected_and_the_program_goes_on(void
         BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", SERVICE);
         wait_for_text(w, &r, "user u1\n");
         world_publish(w, "db", "{\"user\":\"u2\"}", 60);
-        for (uint64_t end = clock_monotonic_usec() + DEADLINE_USEC; !w->rejected && clock_monotonic_usec() < end;)
+        for (uint64_t end = clock_monotonic_usec() + GIVE_UP_USEC; !w->rejected && clock_monotonic_usec() < end;)
                 world_turn(w);
         assert_int_equal(w->rejected, 1);
         assert_int_equal(w->denied, 0);
         world_publish(w, "db", "{\"username\":\"u3\"}", 60);
+        expire_timer(w);
         wait_for_text(w, &r, "user u3\n");
         kill(r.pid, SIGTERM);
         finish(w, &r);
@@ -458,6 +550,9 @@ static void a_program_that_does_not_end_is_killed(void **state)
               "trap '' TERM; echo \"user $U\"; [ $U = u2 ] || while :; do sleep 0.05; done; exit 5");
         wait_for_text(w, &r, "user u1\n");
         world_publish(w, "db", "{\"username\":\"u2\"}", 60);
+        expire_timer(w);
+        assert_int_equal(wait_for_timer(w), 300 * USEC_PER_MSEC);
+        expire_timer(w);
         finish(w, &r);
         assert_int_equal(r.code, 5);
         assert_non_null(strstr(buf_text(&r.text[1]), "leasekeeper: sh did not exit in time; killing it\n"));
@@ -475,11 +570,12 @@ static void a_signalled_program_acknowledges_nothing(void **state)
         wait_for_text(w, &r, "user u1\n");
         wait_for_acks(w, 1);
         world_publish(w, "db", "{\"username\":\"u2\"}", 60);
+        expire_timer(w);
         wait_for_text(w, &r, "hup\n");
-        turn_for(w, USEC_PER_SEC / 4);
+        assert_no_timer(w);
         assert_int_equal(w->acked, 1);
         kill(r.pid, SIGHUP);
-        for (uint64_t end = clock_monotonic_usec() + DEADLINE_USEC;
+        for (uint64_t end = clock_monotonic_usec() + GIVE_UP_USEC;
              count(buf_text(&r.text[0]), "hup") < 2 && clock_monotonic_usec() < end; read_some(&r))
                 world_turn(w);
         kill(r.pid, SIGTERM);
@@ -505,6 +601,7 @@ static void a_stop_during_a_restart_starts_nothing_anew(void **state)
         unsetenv("GO");
         wait_for_text(w, &r, "user u1\n");
         world_publish(w, "db", "{\"username\":\"u2\"}", 60);
+        expire_timer(w);
         wait_for_text(w, &r, "bye\n");
         kill(r.pid, SIGTERM);
         close(open(go, O_CREAT | O_WRONLY | O_CLOEXEC, 0600));
@@ -531,11 +628,11 @@ static void ready_is_said_once_the_program_lives(void **state)
         world_add(w, "db", "database/creds/notes", getuid());
         BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", "echo \"notify $NOTIFY_SOCKET\"; " SERVICE);
         unsetenv("NOTIFY_SOCKET");
-        turn_for(w, USEC_PER_SEC / 4);
+        wait_for_note(w, &r, "waiting for the next version");
         assert_int_equal(recv(fd, said, sizeof(said) - 1, 0), -1);
         world_publish(w, "db", "{\"username\":\"u1\"}", 60);
         wait_for_text(w, &r, "notify \nuser u1\n");
-        for (uint64_t end = clock_monotonic_usec() + DEADLINE_USEC;
+        for (uint64_t end = clock_monotonic_usec() + GIVE_UP_USEC;
              recv(fd, said, sizeof(said) - 1, 0) < 0 && clock_monotonic_usec() < end;)
                 world_turn(w);
         assert_string_equal(said, "READY=1");
@@ -571,5 +668,9 @@ int main(void)
                 on_a_world(ready_is_said_once_the_program_lives),
         };
 
+        command_clock = mmap(NULL, sizeof(*command_clock), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+        if (command_clock == MAP_FAILED)
+                return 1;
+        command_clock->now_usec = 1000 * USEC_PER_SEC;
         return cmocka_run_group_tests(tests, NULL, NULL);
 }

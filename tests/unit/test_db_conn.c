@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+#include <mysql.h>
 
 #include "app/db/db_conn.h"
 #include "app/db/db_login.h"
@@ -20,8 +21,21 @@
 #include "common/secret.h"
 #include "tests/unit/support_mariadb.h"
 #include "tests/unit/support_memscan.h"
+#include "tests/unit/support_wait.h"
 
 #define PASSWORD "correct-horse-7"
+
+/* No server hangs in these tests, and a busy machine can exceed the timeouts of a few seconds. */
+int __real_mysql_options(MYSQL *mysql, enum mysql_option option, const void *arg);
+int __wrap_mysql_options(MYSQL *mysql, enum mysql_option option, const void *arg);
+int __wrap_mysql_options(MYSQL *mysql, enum mysql_option option, const void *arg)
+{
+        static const unsigned seconds = GIVE_UP_SEC;
+        bool is_timeout = option == MYSQL_OPT_CONNECT_TIMEOUT || option == MYSQL_OPT_READ_TIMEOUT ||
+                          option == MYSQL_OPT_WRITE_TIMEOUT;
+
+        return __real_mysql_options(mysql, option, is_timeout ? &seconds : arg);
+}
 
 static int set_up(void **state)
 {

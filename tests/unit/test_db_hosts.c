@@ -1,6 +1,7 @@
 /* tests/unit/test_db_hosts.c: hosts that hang, refuse in use or lose their cluster are left, and none of them is hammered. */
 #include <dlfcn.h>
 #include <netdb.h>
+#include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdatomic.h>
@@ -41,19 +42,38 @@ static int set_up(void **state)
         return 0;
 }
 
-static int tear_down(void **state)
+static struct mariadb *third; /* only some tests have it */
+static struct relay *relay;
+static int stderr_fd = -1; /* the real one, while the log is captured */
+
+static void restore_stderr(void)
 {
-        second = mariadb_free(second);
-        return mariadb_tear_down(state);
+        if (stderr_fd < 0)
+                return;
+        dup2(stderr_fd, STDERR_FILENO);
+        close(stderr_fd);
+        stderr_fd = -1;
 }
 
+/* This also runs after a test that has failed halfway, perhaps with a server paused. */
 static int fresh(void **state)
 {
+        restore_stderr();
+        desk_fresh(state);
+        relay = relay_free(relay);
+        third = mariadb_free(third);
         if (server) {
-                mariadb_sql(second, "SET GLOBAL read_only = 0; DROP TRIGGER IF EXISTS refuse; TRUNCATE notes");
-                mariadb_sql(server, "DROP TRIGGER IF EXISTS refuse; DROP USER IF EXISTS u2");
+                mariadb_reset(second);
+                mariadb_sql(server, "DROP USER IF EXISTS u2");
         }
-        return mariadb_fresh(state);
+        return 0;
+}
+
+static int tear_down(void **state)
+{
+        fresh(state);
+        second = mariadb_free(second);
+        return mariadb_tear_down(state);
 }
 
 static void offer(struct desk *d, uint64_t version, unsigned first, unsigned last)
@@ -140,7 +160,6 @@ static void a_host_that_hung_is_the_last_to_be_tried(void **state)
 {
         struct desk d;
         struct outcome o = {0};
-        struct mariadb *third;
         char hosts[100];
 
         need_server();
@@ -167,7 +186,6 @@ static void a_host_that_hung_is_the_last_to_be_tried(void **state)
         assert_int_equal(notes_at(second, "second"), 1);
         mariadb_sql(server, "SET GLOBAL read_only = 0");
         desk_end(&d);
-        mariadb_free(third);
 }
 
 /* Proved and no good in use, whatever the server says: the next host has it at once. */
@@ -260,15 +278,15 @@ static void who_fails_in_use_is_not_hammered(void **state)
 }
 
 struct log { /* what this process logs meanwhile */
-        int stderr_fd, file_fd;
+        int file_fd;
 };
 
 static void log_begin(struct log *l)
 {
         fflush(stderr);
-        l->stderr_fd = dup(STDERR_FILENO);
+        stderr_fd = dup(STDERR_FILENO);
         l->file_fd = memfd_create("log", MFD_CLOEXEC);
-        assert_true(l->stderr_fd >= 0 && l->file_fd >= 0);
+        assert_true(stderr_fd >= 0 && l->file_fd >= 0);
         dup2(l->file_fd, STDERR_FILENO);
 }
 
@@ -277,9 +295,8 @@ static void log_end(struct log *l, const char *what, unsigned most)
         char text[32768] = "";
         unsigned lines = 0;
 
-        dup2(l->stderr_fd, STDERR_FILENO);
+        restore_stderr();
         assert_true(pread(l->file_fd, text, sizeof(text) - 1, 0) >= 0);
-        close(l->stderr_fd);
         close(l->file_fd);
         for (const char *at = strchr(text, '\n'); at; at = strchr(at + 1, '\n'))
                 lines++;
@@ -371,28 +388,26 @@ static void a_session_goes_to_whom_it_is_due_for(void **state)
 /* A Galera node that has lost its cluster takes logins, SET and PREPARE: that proves nothing. */
 static void a_node_without_its_cluster_is_not_used(void **state)
 {
-        struct mariadb *node;
         struct desk d;
 
         need_server();
-        node = mariadb_new();
-        mariadb_add_user(node, "app", "p");
-        if (mariadb_restart_without_cluster(node)) {
-                desk_begin(&d, server, &config);
-                offer(&d, 1, mariadb_port(node), mariadb_port(server));
-                desk_login(&d, 1, "app", "p", false);
-                assert_int_equal(desk_add(&d, "served", NULL).outcome, NOTE_CREATED);
-                assert_int_equal(notes_at(server, "served"), 1);
-                desk_end(&d);
+        third = mariadb_new();
+        mariadb_add_user(third, "app", "p");
+        if (!mariadb_restart_without_cluster(third))
+                skip();
+        desk_begin(&d, server, &config);
+        offer(&d, 1, mariadb_port(third), mariadb_port(server));
+        desk_login(&d, 1, "app", "p", false);
+        assert_int_equal(desk_add(&d, "served", NULL).outcome, NOTE_CREATED);
+        assert_int_equal(notes_at(server, "served"), 1);
+        desk_end(&d);
 
-                desk_begin(&d, server, &config);
-                offer(&d, 1, mariadb_port(node), mariadb_port(node));
-                desk_login(&d, 1, "app", "p", false);
-                desk_until(&d, has_failed, &d);
-                assert_non_null(strstr(d.error, "1047"));
-                desk_end(&d);
-        }
-        mariadb_free(node);
+        desk_begin(&d, server, &config);
+        offer(&d, 1, mariadb_port(third), mariadb_port(third));
+        desk_login(&d, 1, "app", "p", false);
+        desk_until(&d, has_failed, &d);
+        assert_non_null(strstr(d.error, "1047"));
+        desk_end(&d);
 }
 
 /* While a new login is refused, the old one follows the hosts all the same. */
@@ -444,9 +459,8 @@ static bool hangs(void *arg)
 static void work_goes_on_where_new_connections_hang(void **state)
 {
         struct desk d;
-        struct relay *relay;
         char host[32];
-        unsigned late = 0;
+        uint64_t limit_usec = clock_monotonic_usec() + 60 * USEC_PER_SEC;
 
         need_server();
         mariadb_add_user(server, "u2", "q");
@@ -459,21 +473,19 @@ static void work_goes_on_where_new_connections_hang(void **state)
         relay_pass(relay, 1); /* the new login is proved; the other thread's session with it hangs */
         desk_login(&d, 2, "u2", "q", false);
         desk_until(&d, hangs, relay);
-        for (int i = 0; i < 400; i++) {
-                uint64_t begin_usec = clock_monotonic_usec(), took_usec;
+        while (relay_hanging(relay) < 4) {
+                uint64_t begin_usec = clock_monotonic_usec();
 
                 assert_int_equal(desk_list(&d, 1, 0).outcome, NOTE_OK);
                 assert_int_equal(desk_add(&d, "on", NULL).outcome, NOTE_CREATED);
-                took_usec = clock_monotonic_usec() - begin_usec;
-                assert_true(took_usec < 2500 * USEC_PER_MSEC); /* a dial that hangs takes 3 s */
-                late += took_usec >= USEC_PER_SEC;
-                desk_turn(&d, 20 * USEC_PER_MSEC);
+                /* The clock would have moved if a call had waited for a connection attempt. */
+                assert_int_equal(clock_monotonic_usec(), begin_usec);
+                assert_true(begin_usec < limit_usec);
+                desk_turn(&d, 100 * USEC_PER_MSEC);
         }
-        assert_in_range(late, 0, 1); /* the machine may stall once; dials come again and again */
         relay_pass(relay, UINT32_MAX);
         desk_until_version(&d, 2, 1);
         desk_end(&d);
-        relay_free(relay);
 }
 
 static atomic_bool is_looking_up;
@@ -487,9 +499,13 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
         } real = {.symbol = dlsym(RTLD_NEXT, "getaddrinfo")};
 
         if (name && strcmp(name, "hangs.example") == 0) {
+                static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+                static pthread_cond_t never = PTHREAD_COND_INITIALIZER;
+
                 is_looking_up = true;
+                pthread_mutex_lock(&mutex);
                 for (;;)
-                        pause();
+                        pthread_cond_wait(&never, &mutex); /* Unlike pause(), this lets the simulated clock move. */
         }
         return real.fn(name, service, hints, ret);
 }

@@ -13,14 +13,16 @@
 #include "common/mem.h"
 #include "tests/unit/support_mariadb.h"
 #include "tests/unit/support_notes.h"
+#include "tests/unit/thread_clock.h"
 
 static int fresh(void **state)
 {
+        desk_fresh(state);
         if (server) {
                 mariadb_sql(server, "DROP USER IF EXISTS app, u2, u3, u4");
                 mariadb_add_user(server, "app", "p");
         }
-        return mariadb_fresh(state);
+        return 0;
 }
 
 static uint64_t sessions_of(const char *user)
@@ -35,10 +37,12 @@ static bool app_has_no_session(void *arg)
         return sessions_of("app") == 0;
 }
 
-static bool app_has_one_session(void *arg)
+/* The server lists a session that is inside a trigger under the user who defined the trigger. */
+static bool only_the_held_session_is_left(void *arg)
 {
         (void)arg;
-        return sessions_of("app") == 1;
+        return mariadb_number(server, "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'app' AND "
+                                      "state != 'User lock'") == 0;
 }
 
 static bool app_has_two_sessions(void *arg)
@@ -68,11 +72,12 @@ static bool has_login_and_error(void *arg)
         return d->error[0] != '\0' && d->status.offered_login;
 }
 
-static bool waits_for_a_row(void *arg)
+static bool waits_for_the_table(void *user)
 {
-        (void)arg;
-        return mariadb_number(server, "SELECT variable_value FROM information_schema.global_status "
-                                      "WHERE variable_name = 'Innodb_row_lock_current_waits'") > 0;
+        return mariadb_number(server,
+                              "SELECT COUNT(*) FROM information_schema.processlist WHERE user = '%s' AND state LIKE "
+                              "'Waiting for table%%'",
+                              (const char *)user) > 0;
 }
 
 static bool has_error(void *arg)
@@ -173,7 +178,7 @@ static void the_same_version_again_makes_new_sessions(void **state)
         stream_begin(&s, &d, UINT32_MAX);
         desk_login(&d, 1, "app", "p", true);
         desk_place(&d, 1, NULL, true);
-        desk_turn(&d, 100000);
+        stream_go_on(&s, 200);
         stream_end(&s);
         desk_until_version(&d, 1, 1);
         desk_until(&d, has_newer_sessions_only, &newest);
@@ -224,7 +229,7 @@ static void a_revoked_login_costs_no_call(void **state)
         desk_until(&d, is_second_offered, &d);
         assert_false(d.status.newest_failed); /* what the first one met is not its fault */
         desk_until_version(&d, 2, 1);
-        desk_turn(&d, 50000);
+        stream_go_on(&s, 100);
         stream_end(&s);
         desk_end(&d);
 }
@@ -381,18 +386,18 @@ static void the_statement_under_way_is_let_finish(void **state)
         mariadb_add_user(server, "u2", "q");
         desk_begin(&d, server, &desk_patient);
         desk_ready(&d);
-        mariadb_sql(server, "BEGIN; INSERT INTO notes (text, idempotency_key) VALUES ('slow', 'k')");
-        notes_add(d.notes, "slow", 4, "k", on_outcome, &o); /* waits for the one above */
-        desk_until(&d, waits_for_a_row, NULL);
+        mariadb_hold_inserts(server);
+        notes_add(d.notes, "slow", 4, "k", on_outcome, &o);
+        desk_until(&d, mariadb_holds_an_insert, server);
         desk_login(&d, 2, "u2", "q", false);
-        desk_until(&d, app_has_one_session, NULL);
+        desk_until(&d, only_the_held_session_is_left, NULL);
         desk_until(&d, is_second_in_use, &d);
-        desk_turn(&d, 100000);
+        desk_skip(&d, 100000);
         assert_int_equal(d.status.login_version, 2);
         assert_false(d.status.old_closed);
         assert_false(o.done);
-        assert_int_equal(sessions_of("app"), 1);
-        mariadb_sql(server, "ROLLBACK");
+        assert_true(mariadb_holds_an_insert(server));
+        mariadb_release_inserts(server);
         desk_until_done(&d, &o, 1);
         assert_int_equal(o.outcome, NOTE_CREATED);
         desk_until_version(&d, 2, 1);
@@ -405,23 +410,35 @@ static void a_locked_table_does_not_hold_up_the_login(void **state)
 {
         struct desk d;
         struct outcome o = {0};
+        char old_user[] = "app", new_user[] = "u2";
+        uint64_t newest;
 
         need_server();
         mariadb_add_user(server, "u2", "q");
         desk_begin(&d, server, &desk_patient);
         desk_ready(&d);
+        /* The note records the session's lock timeouts. */
+        mariadb_sql(server, "CREATE TRIGGER hold BEFORE INSERT ON notes FOR EACH ROW "
+                            "SET NEW.text = GREATEST(@@lock_wait_timeout, @@innodb_lock_wait_timeout)");
         mariadb_sql(server, "LOCK TABLES notes WRITE");
         notes_add(d.notes, "slow", 4, NULL, on_outcome, &o);
-        desk_turn(&d, 50000);
+        desk_until(&d, waits_for_the_table, old_user);
         desk_login(&d, 2, "u2", "q", false);
         desk_until_version(&d, 2, 1);
-        desk_turn(&d, 5 * USEC_PER_SEC);
+        desk_until(&d, waits_for_the_table, new_user);
+        newest = mariadb_number(server, "SELECT MAX(id) FROM information_schema.processlist WHERE user = 'u2'");
+        desk_turn(&d, 0); /* The writer is idle once the server has ended its wait for the lock. */
         assert_false(o.done);
         assert_true(d.status.working);
         assert_int_equal(sessions_of("u2"), 2);
         mariadb_sql(server, "UNLOCK TABLES");
         desk_until_done(&d, &o, 1);
         assert_int_equal(o.outcome, NOTE_CREATED);
+        assert_int_equal(mariadb_number(server, "SELECT MAX(id) FROM information_schema.processlist WHERE user = 'u2'"),
+                         newest);
+        /* The server ends a wait for a lock before the client gives up on the session. */
+        assert_in_range(mariadb_number(server, "SELECT text FROM notes") * USEC_PER_SEC, 1,
+                        thread_clock_io_timeout_usec() - 1);
         desk_end(&d);
 }
 
@@ -495,7 +512,7 @@ static void the_next_host_is_used_where_one_fails(void **state)
         assert_int_equal(mariadb_number(second, "SELECT COUNT(*) FROM notes"), 1);
         mariadb_free(second);
         stream_begin(&s, &d, UINT32_MAX);
-        desk_turn(&d, 500000);
+        stream_go_on(&s, 200);
         stream_end(&s);
         desk_until_version(&d, 1, 1);
         desk_until(&d, app_has_two_sessions, NULL);
@@ -569,8 +586,7 @@ static void a_pool_that_is_freed_tells_nothing_more(void **state)
         desk_begin(&d, server, &desk_patient);
         desk_place(&d, 1, "/nonexistent/sock", false);
         desk_login(&d, 1, "app", "p", false);
-        d.notes = notes_free(d.notes);
-        d.pool = db_pool_free(d.pool);
+        desk_free_pool(&d);
         changes = d.changes;
         desk_turn(&d, 10000);
         assert_int_equal(d.changes, changes);

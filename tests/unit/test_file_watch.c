@@ -14,12 +14,12 @@
 #include "common/fs/file_watch.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
+#include "tests/unit/support_clock.h"
 
 struct scene {
         char dir[64];
         char *path;
         struct loop *loop;
-        struct loop_timer *deadline;
         struct file_watch *watch;
         unsigned told;
 };
@@ -32,11 +32,6 @@ static void on_change(void *arg)
         loop_stop(s->loop);
 }
 
-static void on_deadline(void *arg)
-{
-        loop_stop(((struct scene *)arg)->loop);
-}
-
 static int setup(void **state)
 {
         struct scene *s = mem_new(sizeof(*s));
@@ -46,7 +41,6 @@ static int setup(void **state)
         assert_non_null(mkdtemp(s->dir));
         s->path = mem_printf("%s/secret-id", s->dir);
         s->loop = loop_new();
-        s->deadline = loop_timer_new(s->loop, on_deadline, s);
         paths[0] = s->path;
         s->watch = file_watch_new(s->loop, paths, on_change, s);
         assert_non_null(s->watch);
@@ -59,8 +53,8 @@ static int teardown(void **state)
         struct scene *s = *state;
 
         file_watch_free(s->watch);
-        loop_timer_free(s->deadline);
         loop_free(s->loop);
+        stepped_forget();
         unlink(s->path);
         rmdir(s->dir);
         mem_free(s->path);
@@ -80,9 +74,8 @@ static void put(const char *path)
 static unsigned told_within(struct scene *s, uint64_t usec)
 {
         s->told = 0;
-        loop_timer_in(s->deadline, usec);
-        loop_run(s->loop);
-        loop_timer_cancel(s->deadline);
+        for (uint64_t end = clock_boottime_usec() + usec; !s->told && clock_boottime_usec() < end;)
+                stepped_pass(s->loop, 10 * USEC_PER_MSEC);
         return s->told;
 }
 

@@ -334,7 +334,7 @@ static void client_may_be_freed_in_on_reply(void **state)
         struct scene s = {.client = fake_client(&fake_vault, (struct http_client_config){0})};
 
         (void)state;
-        fake_script("slow", "[{\"half_open\":true,\"times\":3}]");
+        fake_script("slow", "[{\"half_open\":true,\"forever\":true}]");
         for (int i = 0; i < 3; i++)
                 http_client_send(s.client, &(struct http_client_request){.method = "GET", .path = "/v1/slow"},
                                  on_unwanted, NULL);
@@ -360,7 +360,7 @@ static void client_may_be_freed_at_a_deadline(void **state)
         struct scene s = {.client = fake_client(&fake_vault, (struct http_client_config){0})};
 
         (void)state;
-        fake_script("slow", "[{\"half_open\":true}]");
+        fake_script("slow", "[{\"half_open\":true,\"forever\":true}]");
         http_client_send(
                 s.client,
                 &(struct http_client_request){.method = "GET", .path = "/v1/slow", .timeout_usec = 100 * USEC_PER_MSEC},
@@ -385,10 +385,10 @@ static void a_request_waits_no_longer_than_the_client_may(void **state)
                 .client = fake_client(&fake_vault, (struct http_client_config){.timeout_usec = 100 * USEC_PER_MSEC})};
 
         (void)state;
-        fake_script("slow", "[{\"half_open\":true}]");
+        fake_script("slow", "[{\"half_open\":true,\"forever\":true}]");
         http_client_send(
                 s.client,
-                &(struct http_client_request){.method = "GET", .path = "/v1/slow", .timeout_usec = 60 * USEC_PER_SEC},
+                &(struct http_client_request){.method = "GET", .path = "/v1/slow", .timeout_usec = 3600 * USEC_PER_SEC},
                 on_timeout_stop, &s);
         fake_run_loop();
         assert_int_equal(s.replies, 1);
@@ -420,7 +420,7 @@ static void calls_may_be_made_and_cancelled_in_on_reply(void **state)
         struct scene s = {.client = fake_client(&fake_vault, (struct http_client_config){0})};
 
         (void)state;
-        fake_script("slow", "[{\"half_open\":true}]");
+        fake_script("slow", "[{\"half_open\":true,\"forever\":true}]");
         s.victim = http_client_send(s.client, &(struct http_client_request){.method = "GET", .path = "/v1/slow"},
                                     on_unwanted, NULL);
         http_client_send(s.client, &(struct http_client_request){.method = "GET", .path = "/v1/sys/health"},

@@ -7,6 +7,7 @@
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -25,8 +26,9 @@
 #include "common/mem.h"
 #include "common/secret.h"
 #include "tests/unit/support_fake_vault.h"
+#include "tests/unit/support_wait.h"
 
-static volatile bool takes_no_signal;
+static atomic_bool takes_no_signal, lookup_has_begun, lookup_may_end, lookup_has_ended;
 
 static bool blocks_signals(void)
 {
@@ -43,7 +45,10 @@ int getaddrinfo(const char *node, const char *service, const struct addrinfo *hi
 
         if (node && strcmp(node, "hanging.invalid") == 0) {
                 takes_no_signal = blocks_signals();
-                sleep(3);
+                lookup_has_begun = true;
+                for (uint64_t end = give_up_time(); !lookup_may_end && !has_given_up(end);)
+                        usleep(10000);
+                lookup_has_ended = true;
                 return EAI_AGAIN;
         }
         if (!real)
@@ -68,7 +73,8 @@ static void half_open_calls_end_at_their_deadline(void **state)
         assert_int_equal(a.error, -ETIMEDOUT);
         assert_int_equal(a.status, 0);
         assert_non_null(strstr(a.text, "timed out after 0.4 s"));
-        assert_in_range(clock_monotonic_usec() - start_usec, 400 * USEC_PER_MSEC, 5 * USEC_PER_SEC);
+        /* A call that waited for the timeout of the client instead would have made fake_run_loop() give up. */
+        assert_true(clock_monotonic_usec() - start_usec >= 400 * USEC_PER_MSEC);
         secret_free(a.body);
 
         a = fake_get(c, "/v1/sys/health"); /* and the client is as good as new */
@@ -81,19 +87,29 @@ static void silent_server_does_not_hold_the_loop(void **state)
 {
         struct http_client *c =
                 fake_client(&fake_vault, (struct http_client_config){.address = "https://hanging.invalid:8200"});
-        uint64_t start_usec = clock_monotonic_usec();
-        struct fake_answer a = fake_call(
-                c,
-                &(struct http_client_request){.method = "GET", .path = "/v1/x", .timeout_usec = 200 * USEC_PER_MSEC});
+        uint64_t start_usec;
+        bool free_waits = curl_version_info(CURLVERSION_NOW)->version_num < CURL_VERSION_BITS(7, 87, 0);
+        struct fake_answer a = {0};
+        struct http_call *call = http_client_send(c, &(struct http_client_request){.method = "GET", .path = "/v1/x"},
+                                                  fake_on_answer, &a);
 
         (void)state;
+        /* The first call has no short timeout, so it is certain to reach the lookup. */
+        for (uint64_t end = give_up_time(); !lookup_has_begun && !has_given_up(end);)
+                fake_run_loop_for(USEC_PER_MSEC);
+        start_usec = clock_monotonic_usec();
+        a = fake_call(c, &(struct http_client_request){
+                                 .method = "GET", .path = "/v1/x", .timeout_usec = 200 * USEC_PER_MSEC});
         assert_int_equal(a.error, -ETIMEDOUT);
         secret_free(a.body);
-        assert_in_range(clock_monotonic_usec() - start_usec, 200 * USEC_PER_MSEC, 2 * USEC_PER_SEC);
-        http_client_free(c);
+        assert_true(clock_monotonic_usec() - start_usec >= 200 * USEC_PER_MSEC);
+        http_call_cancel(call);
+        assert_false(lookup_has_ended);
         /* Before libcurl 7.87, freeing the client waits for the lookup. */
-        if (curl_version_info(CURLVERSION_NOW)->version_num >= CURL_VERSION_BITS(7, 87, 0))
-                assert_in_range(clock_monotonic_usec() - start_usec, 200 * USEC_PER_MSEC, 2 * USEC_PER_SEC);
+        lookup_may_end = free_waits;
+        http_client_free(c);
+        assert_true(free_waits || !lookup_has_ended);
+        lookup_may_end = true;
         assert_true(takes_no_signal); /* libcurl's threads inherit: a handler there would run beside the loop */
         assert_false(blocks_signals());
 }

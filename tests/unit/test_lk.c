@@ -15,8 +15,9 @@
 #include "common/client/leasekeeper.h"
 #include "common/mem.h"
 #include "tests/unit/support_command.h"
+#include "tests/unit/support_wait.h"
 
-#define WAIT_MS 10000
+#define WAIT_MS (GIVE_UP_SEC * 1000)
 
 static const char *shown(const struct lk_event *e, const char *member)
 {

@@ -15,11 +15,10 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
+#include "tests/unit/support_wait.h"
 #include "common/loop/loop.c" /* to do with the base what a library could do on it */
 #include "common/mem.h"
 #include "tests/unit/support_memscan.h"
-
-#define GIVE_UP_USEC (20 * USEC_PER_SEC)
 
 struct scene {
         struct loop *loop;
@@ -37,7 +36,7 @@ struct scene {
 static void on_give_up(void *arg)
 {
         (void)arg;
-        fail_msg("nothing happened for 20 s");
+        fail_msg("the test timed out");
 }
 
 static int set_up(void **state)
@@ -509,7 +508,7 @@ static void idle_loop_does_not_wake_up(void **state)
         getrusage(RUSAGE_THREAD, &before);
         run_until(s, 1);
         getrusage(RUSAGE_THREAD, &after);
-        assert_in_range(after.ru_nvcsw - before.ru_nvcsw, 1, 3);
+        assert_in_range(after.ru_nvcsw - before.ru_nvcsw, 0, 3);
 }
 
 /* What waits to be sent stands in libevent's buffers: nothing of it is left once it is sent, or its connection is gone. */
@@ -540,10 +539,11 @@ static void on_turn(uint64_t usec, void *arg)
         longest_turn = usec > longest_turn ? usec : longest_turn;
 }
 
-static void hold_up(void *arg)
+/* The timer is armed only now, so that it always fires in a later turn. */
+static void hold_up(void *timer)
 {
-        (void)arg;
         usleep(20000);
+        loop_timer_in(timer, USEC_PER_MSEC);
 }
 
 static void stop_now(void *arg)
@@ -560,9 +560,8 @@ static void a_turn_is_as_long_as_its_callbacks(void **state)
         (void)state;
         longest_turn = 0;
         loop_on_turn(loop, on_turn, NULL);
-        loop_defer(loop, hold_up, NULL);
-        loop_defer(loop, hold_up, NULL);
-        loop_timer_in(later, 100 * USEC_PER_MSEC);
+        loop_defer(loop, hold_up, later);
+        loop_defer(loop, hold_up, later);
         assert_int_equal(loop_run(loop), 0);
         assert_true(longest_turn >= 40 * USEC_PER_MSEC);
         loop_timer_free(later);

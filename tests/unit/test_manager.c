@@ -20,6 +20,7 @@
 #include "common/mem.h"
 #include "common/sys/sdjob.h"
 #include "tests/unit/support_command.h"
+#include "tests/unit/support_wait.h"
 
 #define MANAGER "org.freedesktop.systemd1"
 
@@ -194,16 +195,24 @@ static void the_jobs_end_is_the_commands(void **state)
         assert_run(w, act, "done.service", 1, "", "restart of done.service: No such file or directory\n");
 }
 
-static bool is_restart(struct world *w, const char *type, bool expected)
+static uint64_t call_timeout_usec;
+
+/* The timeout that the code asks for is recorded and replaced, because a busy machine can exceed it. */
+int __real_sd_bus_set_method_call_timeout(sd_bus *bus, uint64_t usec);
+int __wrap_sd_bus_set_method_call_timeout(sd_bus *bus, uint64_t usec);
+int __wrap_sd_bus_set_method_call_timeout(sd_bus *bus, uint64_t usec)
 {
-        uint64_t end = clock_monotonic_usec() + 10 * USEC_PER_SEC;
+        call_timeout_usec = usec;
+        return __real_sd_bus_set_method_call_timeout(bus, GIVE_UP_USEC);
+}
+
+static bool is_restart(struct world *w, const char *type)
+{
         bool is;
 
         job_type = type;
         start_manager(w);
-        do /* it waits for a second at most, which a busy machine may need for itself */
-                is = sdjob_is_restart();
-        while (is != expected && clock_monotonic_usec() < end);
+        is = sdjob_is_restart();
         stop_manager(w);
         return is;
 }
@@ -212,9 +221,10 @@ static void a_restart_of_our_own_is_told_from_a_stop(void **state)
 {
         struct world *w = *state;
 
-        assert_true(is_restart(w, "restart", true));
-        assert_false(is_restart(w, "stop", false));
-        assert_false(is_restart(w, NULL, false));
+        assert_true(is_restart(w, "restart"));
+        assert_in_range(call_timeout_usec, 1, USEC_PER_SEC / 3); /* Three calls delay a stop by a second at most. */
+        assert_false(is_restart(w, "stop"));
+        assert_false(is_restart(w, NULL));
         assert_false(sdjob_is_restart()); /* nobody tells */
 }
 

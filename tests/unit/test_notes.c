@@ -99,6 +99,13 @@ static void slow_down(uint64_t usec)
         metrics_free(m);
 }
 
+static int fresh(void **state)
+{
+        desk_fresh(state);
+        slow_down(0);
+        return 0;
+}
+
 /* More distinct reads than there is time for: once their callers have given up, none of them is in a newcomer's way. */
 static void reads_that_nobody_waits_for_are_not_run(void **state)
 {
@@ -442,8 +449,7 @@ static void without_credentials_calls_wait_and_then_fail(void **state)
         desk_until_done(&d, o, 3);
         for (size_t i = 0; i < 3; i++) {
                 assert_int_equal(o[i].outcome, NOTE_UNAVAILABLE);
-                assert_true(o[i].done_usec >= begin + hurried.wait_usec);
-                assert_true(o[i].done_usec < begin + hurried.wait_usec + 5 * USEC_PER_SEC);
+                assert_int_equal(o[i].done_usec, begin + hurried.wait_usec);
                 assert_non_null(strstr(o[i].reason, "credentials"));
         }
         desk_end(&d);
@@ -470,20 +476,14 @@ static void a_hanging_server_does_not_hold_calls(void **state)
         desk_end(&d);
 }
 
-/* The server has the note, and has not answered. This counter is live; innodb_trx is as old as its last reader left it. */
-static bool waits_for_a_lock(void *arg)
-{
-        (void)arg;
-        return statements("Innodb_row_lock_current_waits") > 0;
-}
-
+/* The server has the note, and has not answered. */
 static void begin_write_under_way(struct desk *d, const struct notes_config *config, struct outcome *o)
 {
         desk_begin(d, server, config);
         desk_ready(d);
-        mariadb_sql(server, "BEGIN; INSERT INTO notes (text, idempotency_key) VALUES ('other', 'held')");
+        mariadb_hold_inserts(server);
         notes_add(d->notes, "mine", 4, "held", on_outcome, o);
-        desk_until(d, waits_for_a_lock, NULL);
+        desk_until(d, mariadb_holds_an_insert, server);
 }
 
 /* The database dies under a write and stays away: the answer comes soon after the wait, not when a whole call's time is over. */
@@ -504,7 +504,7 @@ static void a_write_whose_server_died_is_told_soon(void **state)
         mariadb_restart(server);
         assert_int_equal(o.outcome, NOTE_UNKNOWN);
         assert_string_equal(o.key, "held");
-        assert_true(o.done_usec >= begin_usec + config.wait_usec + config.settle_usec);
+        assert_int_equal(o.done_usec, begin_usec + config.wait_usec + config.settle_usec);
         desk_end(&d);
 }
 
@@ -522,9 +522,9 @@ static void a_write_is_settled_after_the_wait(void **state)
         need_server();
         begin_write_under_way(&d, &config, &o);
         begin_usec = clock_monotonic_usec();
-        desk_turn(&d, config.wait_usec + 100 * USEC_PER_MSEC);
+        desk_skip(&d, config.wait_usec + 100 * USEC_PER_MSEC);
         assert_false(o.done);
-        mariadb_sql(server, "ROLLBACK");
+        mariadb_release_inserts(server);
         desk_until_done(&d, &o, 1);
         assert_int_equal(o.outcome, NOTE_CREATED);
         assert_true(o.done_usec >= begin_usec + config.wait_usec);
@@ -618,11 +618,7 @@ static void killed_sessions_lose_and_double_nothing(void **state)
         desk_ready(&d);
         stream_begin(&s, &d, 8000);
         while (!stream_is_done(&s)) {
-                const struct stream before = s;
-
-                /* By the clock alone, a busy machine would see each session killed before it has logged in. */
-                while (!stream_is_done(&s) && (s.created == before.created || s.lists == before.lists) && !s.bad)
-                        desk_turn(&d, 5000);
+                stream_go_on(&s, 40);
                 if (s.bad)
                         break;
                 mariadb_kill_user(server, "app");
@@ -758,36 +754,36 @@ static void latency_is_counted_by_operation(void **state)
 int main(void)
 {
         const struct CMUnitTest tests[] = {
-                cmocka_unit_test_setup(a_call_never_answers_before_it_returns, mariadb_fresh),
-                cmocka_unit_test_setup(pages_end_with_no_next, mariadb_fresh),
-                cmocka_unit_test_setup(get_finds_or_says_not, mariadb_fresh),
-                cmocka_unit_test_setup(reads_that_nobody_waits_for_are_not_run, mariadb_fresh),
-                cmocka_unit_test_setup(a_write_that_nobody_waits_for_is_not_begun, mariadb_fresh),
-                cmocka_unit_test_setup(freeing_does_not_wait_for_added_latency, mariadb_fresh),
-                cmocka_unit_test_setup(reads_that_wait_share_a_query, mariadb_fresh),
-                cmocka_unit_test_setup(a_list_shows_what_was_answered_before_it, mariadb_fresh),
-                cmocka_unit_test_setup(writes_that_wait_go_in_one_statement, mariadb_fresh),
-                cmocka_unit_test_setup(a_batch_fits_into_a_packet, mariadb_fresh),
-                cmocka_unit_test_setup(a_text_longer_than_a_packet_fails_alone, mariadb_fresh),
-                cmocka_unit_test_setup(a_bad_note_in_a_batch_fails_alone, mariadb_fresh),
-                cmocka_unit_test_setup(the_same_key_and_text_is_the_same_note, mariadb_fresh),
-                cmocka_unit_test_setup(keys_hold_within_a_batch, mariadb_fresh),
-                cmocka_unit_test_setup(made_up_keys_are_no_clients, mariadb_fresh),
-                cmocka_unit_test_setup(an_unknown_outcome_is_settled_by_its_key, mariadb_fresh),
-                cmocka_unit_test_setup(without_credentials_calls_wait_and_then_fail, mariadb_fresh),
-                cmocka_unit_test_setup(a_hanging_server_does_not_hold_calls, mariadb_fresh),
-                cmocka_unit_test_setup(a_write_whose_server_died_is_told_soon, mariadb_fresh),
-                cmocka_unit_test_setup(a_write_is_settled_after_the_wait, mariadb_fresh),
-                cmocka_unit_test_setup(the_deadline_counts_from_the_requests_beginning, mariadb_fresh),
-                cmocka_unit_test_setup(a_cancelled_call_says_nothing, mariadb_fresh),
-                cmocka_unit_test_setup(freeing_ends_calls_without_a_word, mariadb_fresh),
-                cmocka_unit_test_setup(killed_sessions_lose_and_double_nothing, mariadb_fresh),
-                cmocka_unit_test_setup(killed_sessions_lose_and_double_nothing_on_mysql, mariadb_fresh),
-                cmocka_unit_test_setup(a_crashed_server_loses_and_doubles_nothing, mariadb_fresh),
-                cmocka_unit_test_setup(a_server_that_died_idle_leaves_no_note_in_doubt, mariadb_fresh),
-                cmocka_unit_test_setup(a_busy_server_is_waited_for, mariadb_fresh),
-                cmocka_unit_test_setup(a_revoked_grant_is_unavailable_not_unknown, mariadb_fresh),
-                cmocka_unit_test_setup(latency_is_counted_by_operation, mariadb_fresh),
+                cmocka_unit_test_setup(a_call_never_answers_before_it_returns, fresh),
+                cmocka_unit_test_setup(pages_end_with_no_next, fresh),
+                cmocka_unit_test_setup(get_finds_or_says_not, fresh),
+                cmocka_unit_test_setup(reads_that_nobody_waits_for_are_not_run, fresh),
+                cmocka_unit_test_setup(a_write_that_nobody_waits_for_is_not_begun, fresh),
+                cmocka_unit_test_setup(freeing_does_not_wait_for_added_latency, fresh),
+                cmocka_unit_test_setup(reads_that_wait_share_a_query, fresh),
+                cmocka_unit_test_setup(a_list_shows_what_was_answered_before_it, fresh),
+                cmocka_unit_test_setup(writes_that_wait_go_in_one_statement, fresh),
+                cmocka_unit_test_setup(a_batch_fits_into_a_packet, fresh),
+                cmocka_unit_test_setup(a_text_longer_than_a_packet_fails_alone, fresh),
+                cmocka_unit_test_setup(a_bad_note_in_a_batch_fails_alone, fresh),
+                cmocka_unit_test_setup(the_same_key_and_text_is_the_same_note, fresh),
+                cmocka_unit_test_setup(keys_hold_within_a_batch, fresh),
+                cmocka_unit_test_setup(made_up_keys_are_no_clients, fresh),
+                cmocka_unit_test_setup(an_unknown_outcome_is_settled_by_its_key, fresh),
+                cmocka_unit_test_setup(without_credentials_calls_wait_and_then_fail, fresh),
+                cmocka_unit_test_setup(a_hanging_server_does_not_hold_calls, fresh),
+                cmocka_unit_test_setup(a_write_whose_server_died_is_told_soon, fresh),
+                cmocka_unit_test_setup(a_write_is_settled_after_the_wait, fresh),
+                cmocka_unit_test_setup(the_deadline_counts_from_the_requests_beginning, fresh),
+                cmocka_unit_test_setup(a_cancelled_call_says_nothing, fresh),
+                cmocka_unit_test_setup(freeing_ends_calls_without_a_word, fresh),
+                cmocka_unit_test_setup(killed_sessions_lose_and_double_nothing, fresh),
+                cmocka_unit_test_setup(killed_sessions_lose_and_double_nothing_on_mysql, fresh),
+                cmocka_unit_test_setup(a_crashed_server_loses_and_doubles_nothing, fresh),
+                cmocka_unit_test_setup(a_server_that_died_idle_leaves_no_note_in_doubt, fresh),
+                cmocka_unit_test_setup(a_busy_server_is_waited_for, fresh),
+                cmocka_unit_test_setup(a_revoked_grant_is_unavailable_not_unknown, fresh),
+                cmocka_unit_test_setup(latency_is_counted_by_operation, fresh),
         };
 
         return cmocka_run_group_tests(tests, mariadb_set_up, mariadb_tear_down);

@@ -18,6 +18,7 @@
 #include "common/mem.h"
 #include "common/secret.h"
 #include "tests/unit/support_fake_vault.h"
+#include "tests/unit/support_wait.h"
 
 #define LAST_OLD_OPTION 308 /* CURLOPT_DOH_SSL_VERIFYSTATUS, the last one of 7.76 */
 #define SLOW_HOST       "slow.invalid"
@@ -65,7 +66,7 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *re
 
         *(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
         if (name && strcmp(name, SLOW_HOST) == 0) {
-                const struct timespec limit = {.tv_sec = time(NULL) + 15};
+                const struct timespec limit = {.tv_sec = time(NULL) + GIVE_UP_SEC};
 
                 lookups_begun++;
                 (void)sem_timedwait(&lookup_may_end, &limit);

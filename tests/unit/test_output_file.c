@@ -29,6 +29,7 @@
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/secret.h"
+#include "tests/unit/support_wait.h"
 
 #define CERTIFICATE                                                                                                    \
         "{\"ca_chain\":[\"CHAIN1\",\"CHAIN2\\n\"],\"certificate\":\"CERT\",\"issuing_ca\":\"CHAIN1\",\"private_key\":" \
@@ -244,7 +245,7 @@ static void the_file_goes_where_stopping_revokes(void **state)
 
 static void run_until_current(struct world *w)
 {
-        uint64_t end = clock_monotonic_usec() + 20 * USEC_PER_SEC;
+        uint64_t end = clock_monotonic_usec() + GIVE_UP_USEC;
 
         while (!output_file.is_current(w->self)) {
                 assert_true(clock_monotonic_usec() < end);
@@ -363,7 +364,7 @@ static void assert_trouble(const struct world *w, const char *start)
 static void a_failed_write_is_tried_again(void **state)
 {
         struct world *w = *state;
-        uint64_t end = clock_monotonic_usec() + 10 * USEC_PER_SEC;
+        uint64_t end = clock_monotonic_usec() + GIVE_UP_USEC;
 
         assert_int_equal(mkdir(w->outputs[0].path, 0700), 0); /* in the way */
         start(w);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -23,6 +24,7 @@
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
 #include "common/secret.h"
+#include "tests/unit/support_wait.h"
 
 #define HOOKS_MAX 4
 
@@ -246,6 +248,7 @@ static void one_signal_for_several_secrets(void **state)
                            "sleep 0.05; done' >/dev/null 2>&1 & while ! test -s %s; do sleep 0.01; done",
                            w->log, file, file, file);
         char text[] = "signal HUP";
+        struct stat st;
 
         assert_int_equal(system(command), 0);
         for (size_t i = 0; i < 2; i++) {
@@ -257,7 +260,7 @@ static void one_signal_for_several_secrets(void **state)
         publish(w, 0);
         publish(w, 1);
         run_until_done(w);
-        while (access(w->log, F_OK) < 0)
+        for (uint64_t end = give_up_time(); (stat(w->log, &st) < 0 || st.st_size == 0) && !has_given_up(end);)
                 run_for(w, 10 * USEC_PER_MSEC);
         run_for(w, 300 * USEC_PER_MSEC); /* there is no second one */
         assert_log(w, "HUP\n");
@@ -406,7 +409,8 @@ static void nothing_is_left_of_a_removed_secret(void **state)
         add_hook(w, 0, "sleep 1000", false);
         start(w);
         publish(w, 0);
-        run_for(w, 200 * USEC_PER_MSEC);
+        for (uint64_t end = give_up_time(); access(file, F_OK) < 0 && !has_given_up(end);)
+                run_for(w, 10 * USEC_PER_MSEC);
         assert_int_equal(access(file, F_OK), 0);
         store_remove(w->store, w->s[0]);
         assert_int_not_equal(access(file, F_OK), 0);

@@ -23,6 +23,8 @@
 
 #include <cmocka.h>
 
+#include "tests/unit/support_clock.h"
+
 #include "app/absence.c"  /* NOLINT */
 #include "app/rotation.c" /* NOLINT: the names above give it an agent, a database and a certificate made up here */
 #include "common/buf.h"
@@ -43,7 +45,6 @@ static struct scene {
         bool cert_is_bad;
         uint64_t cert_end_usec;
         unsigned changes, rereads;
-        struct loop_timer *stop;
 } scene;
 
 /* --- the agent --- */
@@ -272,10 +273,10 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
         (void)state;
-        loop_timer_free(scene.stop);
         rotation_free(scene.rotation);
         metrics_free(scene.metrics);
         loop_free(scene.loop);
+        stepped_forget();
         buf_done(&scene.did);
         return 0;
 }
@@ -333,20 +334,6 @@ static void the_half_of_a_pair_that_works_is_acknowledged_and_the_other_named(vo
         assert_metric("notesd_credential_swaps_total{secret=\"dbinfo\",outcome=\"failed\"} 1\n");
 }
 
-static void on_stop(void *arg)
-{
-        (void)arg;
-        loop_stop(scene.loop);
-}
-
-static void turn_for(uint64_t usec)
-{
-        if (!scene.stop)
-                scene.stop = loop_timer_new(scene.loop, on_stop, NULL);
-        loop_timer_in(scene.stop, usec);
-        assert_int_equal(loop_run(scene.loop), 0);
-}
-
 static void a_refused_login_is_rejected_at_once_and_every_2_s_while_it_is_refused(void **state)
 {
         (void)state;
@@ -359,13 +346,13 @@ static void a_refused_login_is_rejected_at_once_and_every_2_s_while_it_is_refuse
         db_says(7, 1, true, true, "denied");
         assert_did("reject db 8;");
         assert_metric("notesd_credential_swaps_total{secret=\"db\",outcome=\"denied\"} 1\n");
-        turn_for(REJECT_AGAIN_USEC + REJECT_AGAIN_USEC / 4);
+        stepped_pass(scene.loop, REJECT_AGAIN_USEC + REJECT_AGAIN_USEC / 4);
         assert_did("reject db 8;");
         gives_login(9);
         assert_did("login 9 u;");
         db_says(9, 1, true, false, "");
         assert_did("ack db 9;");
-        turn_for(REJECT_AGAIN_USEC + REJECT_AGAIN_USEC / 4);
+        stepped_pass(scene.loop, REJECT_AGAIN_USEC + REJECT_AGAIN_USEC / 4);
         assert_did("");
         assert_true(loop_timer_due(scene.rotation->reject_timer) == USEC_NEVER);
 }

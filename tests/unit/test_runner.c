@@ -23,6 +23,7 @@
 #include "common/parse.h"
 #include "common/secret.h"
 #include "tests/unit/support_memscan.h"
+#include "tests/unit/support_wait.h"
 
 #define LONG_USEC (60 * USEC_PER_SEC)
 
@@ -42,6 +43,8 @@ struct world {
         char folder[64];
 };
 
+static const char *current_folder; /* The helper process inherits it. */
+
 static void on_deadline(void *arg)
 {
         (void)arg;
@@ -54,6 +57,7 @@ static int world_new(void **state)
 
         strcpy(w->folder, "/dev/shm/leasekeeper-test-XXXXXX");
         assert_non_null(mkdtemp(w->folder));
+        current_folder = w->folder;
         w->runner = runner_new();
         w->loop = loop_new();
         runner_attach(w->runner, w->loop);
@@ -281,17 +285,34 @@ static void long_output_is_cut_and_holds_up_nobody(void **state)
         assert_int_equal(strspn(e.output, "x"), RUNNER_OUTPUT_MAX);
 }
 
+/* A timeout of this length begins only once the file exists, so that the program has had time to set its traps. */
+#define TIMEOUT_ONCE_READY_USEC 12345
+#define READY_FILE              "%s/ready"
+
+void __real_loop_timer_in(struct loop_timer *t, uint64_t usec);
+void __wrap_loop_timer_in(struct loop_timer *t, uint64_t usec);
+void __wrap_loop_timer_in(struct loop_timer *t, uint64_t usec)
+{
+        if (usec == TIMEOUT_ONCE_READY_USEC) {
+                cleanup_free char *path = mem_printf(READY_FILE, current_folder);
+
+                for (uint64_t end = give_up_time(); access(path, F_OK) < 0 && !has_given_up(end);)
+                        usleep(2000);
+        }
+        __real_loop_timer_in(t, usec);
+}
+
 /* Also what the program started, and what does not listen to SIGTERM. */
 static void at_the_timeout_the_whole_group_ends(void **state)
 {
         struct world *w = *state;
-        cleanup_free char *shell = mem_printf("sh -c 'trap \"\" TERM; echo $$ >%s/child; while :; do sleep 1; done' & "
-                                              "wait",
-                                              w->folder);
+        cleanup_free char *shell = mem_printf("sh -c 'trap \"\" TERM; echo $$ >%s/child; : >" READY_FILE
+                                              "; while :; do sleep 1; done' & wait",
+                                              w->folder, w->folder);
         struct ended e;
         pid_t child;
 
-        (void)begin(w, &(struct runner_command){.shell = shell, .timeout_usec = 2 * USEC_PER_SEC}, &e);
+        (void)begin(w, &(struct runner_command){.shell = shell, .timeout_usec = TIMEOUT_ONCE_READY_USEC}, &e);
         child = wait_for_pid(w, "child");
         wait_for_ends(w);
         assert_true(e.end.timed_out);
@@ -300,11 +321,11 @@ static void at_the_timeout_the_whole_group_ends(void **state)
 
 static void who_ignores_sigterm_is_killed(void **state)
 {
+        struct world *w = *state;
+        cleanup_free char *shell = mem_printf("trap '' TERM; : >" READY_FILE "; while :; do sleep 1; done", w->folder);
         struct ended e;
 
-        run(*state,
-            &(struct runner_command){.shell = "trap '' TERM; while :; do sleep 1; done", .timeout_usec = USEC_PER_SEC},
-            &e);
+        run(w, &(struct runner_command){.shell = shell, .timeout_usec = TIMEOUT_ONCE_READY_USEC}, &e);
         assert_true(e.end.timed_out);
         assert_int_equal(e.end.signo, SIGKILL);
 }
@@ -331,21 +352,34 @@ static void what_stays_in_the_background_lives(void **state)
 static void many_run_at_once(void **state)
 {
         struct world *w = *state;
-        uint64_t begun = clock_boottime_usec();
+        cleanup_free char *gate = mem_printf("%s/gate", w->folder);
         struct ended ends[50];
+        int gate_fd;
 
+        /* No program can exit before all of them have started. */
+        assert_int_equal(mkfifo(gate, 0600), 0);
+        gate_fd = open(gate, O_RDWR | O_CLOEXEC);
+        assert_true(gate_fd >= 0);
         for (int i = 0; i < (int)array_len(ends); i++) {
-                cleanup_free char *shell = mem_printf("sleep 2; echo %d; exit %d", i, i);
+                cleanup_free char *shell =
+                        mem_printf("echo $$ >%s/%d; read line <%s; echo %d; exit %d", w->folder, i, gate, i, i);
 
                 (void)begin(w, &(struct runner_command){.shell = shell}, &ends[i]);
         }
+        for (int i = 0; i < (int)array_len(ends); i++) {
+                cleanup_free char *file = mem_printf("%d", i);
+
+                (void)wait_for_pid(w, file);
+        }
+        for (size_t i = 0; i < array_len(ends); i++)
+                assert_int_equal(write(gate_fd, "\n", 1), 1);
         wait_for_ends(w);
         for (int i = 0; i < (int)array_len(ends); i++) {
                 assert_int_equal(ends[i].times, 1);
                 assert_int_equal(ends[i].end.exit_code, i);
                 assert_int_equal(atoi(ends[i].output), i);
         }
-        assert_true(clock_boottime_usec() - begun < 50 * USEC_PER_SEC); /* one after the other: 100 s */
+        close(gate_fd);
 }
 
 static void a_running_one_gets_signals(void **state)

@@ -4,6 +4,7 @@
 #include "common/sys/sdnotify.h"
 #include "common/sys/watchdog.h"
 #include "tests/unit/support_handover.h"
+#include "tests/unit/support_clock.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -98,19 +99,11 @@ static void watchdog_is_what_the_manager_wants(void **state)
         assert_int_equal(sdnotify_watchdog_usec(), 0);
 }
 
-static void on_last_bark(void *arg)
-{
-        loop_stop(arg);
-}
-
 /* By a call that the loop defers: a loop whose deferred work never runs is not fed for. */
 static void watchdog_is_fed_while_the_loop_turns(void **state)
 {
         struct loop *loop = loop_new();
-        struct loop_timer *end = loop_timer_new(loop, on_last_bark, loop);
         struct watchdog *w;
-        unsigned fed = 0;
-        uint64_t begin_usec;
 
         (void)state;
         w = watchdog_new(loop);
@@ -119,19 +112,17 @@ static void watchdog_is_fed_while_the_loop_turns(void **state)
         setenv("WATCHDOG_USEC", "60000", 1);
         w = watchdog_new(loop);
         assert_string_equal(hear(), "WATCHDOG=1");
-        usleep(60000);
-        assert_string_equal(hear(), "");
-        begin_usec = clock_boottime_usec();
-        for (int i = 0; i < 15; i++) { /* in pieces: a stall costs one of them, not all */
-                loop_timer_in(end, 10000);
-                assert_int_equal(loop_run(loop), 0);
-                while (strcmp(hear(), "WATCHDOG=1") == 0)
-                        fed++;
+        for (int i = 0; i < 5; i++) {
+                stepped_pass(loop, 30000 - 1);
+                assert_string_equal(hear(), "");
+                stepped_skip(1);
+                assert_string_equal(hear(), ""); /* It is due, but the loop has not run. */
+                stepped_pass(loop, 0);
+                assert_string_equal(hear(), "WATCHDOG=1");
         }
-        assert_in_range(fed, 2, 1 + (clock_boottime_usec() - begin_usec) / 30000);
         watchdog_free(w);
-        loop_timer_free(end);
         loop_free(loop);
+        stepped_forget();
 }
 
 static void no_manager_is_fine(void **state)

@@ -12,14 +12,12 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
-#include "common/clock.h"
 #include "common/mem.h"
 #include "common/sys/sockdiag.h"
 #include "common/sys/unixsock.h"
@@ -35,6 +33,22 @@ int socket(int family, int type, int protocol)
                 return -1;
         }
         return (int)syscall(SYS_socket, family, type, protocol);
+}
+
+static unsigned netlink_requests, netlink_dumps;
+
+ssize_t __real_sendto(int fd, const void *bytes, size_t len, int flags, const struct sockaddr *to, socklen_t to_len);
+ssize_t __wrap_sendto(int fd, const void *bytes, size_t len, int flags, const struct sockaddr *to, socklen_t to_len);
+ssize_t __wrap_sendto(int fd, const void *bytes, size_t len, int flags, const struct sockaddr *to, socklen_t to_len)
+{
+        struct nlmsghdr head;
+
+        if (to && to->sa_family == AF_NETLINK && len >= sizeof(head)) {
+                memcpy(&head, bytes, sizeof(head));
+                netlink_requests++;
+                netlink_dumps += (head.nlmsg_flags & NLM_F_DUMP) != 0;
+        }
+        return __real_sendto(fd, bytes, len, flags, to, to_len);
 }
 
 /* --- real connections --- */
@@ -248,35 +262,19 @@ static void a_sandbox_needs_the_service_managers_socket(void **state)
         close(fd);
 }
 
-static uint64_t cpu_usec(void)
-{
-        struct rusage u;
-
-        assert_int_equal(getrusage(RUSAGE_SELF, &u), 0);
-        return (uint64_t)(u.ru_utime.tv_sec + u.ru_stime.tv_sec) * USEC_PER_SEC +
-               (uint64_t)(u.ru_utime.tv_usec + u.ru_stime.tv_usec);
-}
-
-/* Processor time, which other work on the machine does not use up. */
-static void a_question_costs_30_usec_at_most(void **state)
+/* The kernel finds one socket in a hash table. A dump would visit every socket of the machine for each connection. */
+static void a_lookup_is_one_request_and_no_dump(void **state)
 {
         union address at = loopback(AF_INET);
         int listener = listen_on(&at), client = connect_as(&at, geteuid());
         int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
-        uint64_t best = UINT64_MAX;
         struct peer peer;
 
         (void)state;
-        for (unsigned round = 0; round < 5; round++) {
-                uint64_t before = cpu_usec(), spent;
-
-                for (unsigned i = 0; i < 1000; i++)
-                        assert_int_equal(sockdiag_peer(fd, &peer), 0);
-                spent = cpu_usec() - before;
-                best = spent < best ? spent : best;
-        }
-        print_message("%.1f usec a question\n", (double)best / 1000);
-        assert_true(best <= 30 * 1000);
+        netlink_requests = netlink_dumps = 0;
+        assert_int_equal(sockdiag_peer(fd, &peer), 0);
+        assert_int_equal(netlink_requests, 1);
+        assert_int_equal(netlink_dumps, 0);
         close(fd);
         close(client);
         close(listener);
@@ -418,7 +416,7 @@ int main(void)
                 cmocka_unit_test(a_half_closed_peer_is_still_there),
                 cmocka_unit_test(it_works_here),
                 cmocka_unit_test(a_sandbox_needs_the_service_managers_socket),
-                cmocka_unit_test(a_question_costs_30_usec_at_most),
+                cmocka_unit_test(a_lookup_is_one_request_and_no_dump),
                 cmocka_unit_test(only_a_living_end_of_this_pair_counts),
                 cmocka_unit_test(no_part_of_an_answer_is_one),
                 cmocka_unit_test(several_answers_are_none),

@@ -20,6 +20,15 @@
 
 static const char *const lists[] = {LAST("secrets"), LAST("status"), LAST("explain")};
 
+/* A report becomes late only when a test moves this clock. */
+static uint64_t now_usec = 1000 * USEC_PER_SEC;
+
+uint64_t __wrap_clock_monotonic_usec(void);
+uint64_t __wrap_clock_monotonic_usec(void)
+{
+        return now_usec;
+}
+
 static void add_secrets(struct world *w, size_t up_to)
 {
         while (w->secrets_len < up_to) {
@@ -172,7 +181,7 @@ static void long_turns_do_not_delay_a_report_for_ever(void **state)
 
         add_secrets(w, SECRETS_MAX);
         fd = begin(w, LAST("status"));
-        usleep(SOCKET_REPORT_LATE_USEC + 1);
+        now_usec += SOCKET_REPORT_LATE_USEC + 1;
         w->stops_at_describe = true;
         assert_int_equal(loop_run(w->loop), 0);
         assert_int_equal(w->described, SECRETS_MAX);
@@ -191,7 +200,7 @@ static void a_report_is_not_late_for_waiting_behind_others(void **state)
         w->stops_at_describe = true;
         while (w->described < 2 * SOCKET_REPORT_SECRETS) /* both have been read by then */
                 assert_int_equal(loop_run(w->loop), 0);
-        usleep(SOCKET_REPORT_LATE_USEC + 1);
+        now_usec += SOCKET_REPORT_LATE_USEC + 1;
         while (w->described <= SECRETS_MAX)
                 assert_int_equal(loop_run(w->loop), 0);
         assert_int_equal(w->described, SECRETS_MAX + SOCKET_REPORT_SECRETS);

@@ -155,6 +155,7 @@ static void the_token_is_not_shown(void **state)
 static void health_for_clients_that_ask_first(void **state)
 {
         struct world *w = *state;
+        uint64_t before = clock_realtime_usec() / USEC_PER_SEC;
         cleanup_json json_t *body = get_json(w, "/v1/sys/health", 200);
         cleanup_free char *head = client_ask(w, client_connect(w), "HEAD", "/v1/sys/health", "", "");
         uint64_t now = 0;
@@ -162,7 +163,7 @@ static void health_for_clients_that_ask_first(void **state)
         assert_true(json_flag(body, "initialized"));
         assert_true(json_is_false(json_object_get(body, "sealed")));
         assert_true(json_u64(body, "server_time_utc", &now));
-        assert_in_range(now, clock_realtime_usec() / USEC_PER_SEC - 5, clock_realtime_usec() / USEC_PER_SEC);
+        assert_in_range(now, before, clock_realtime_usec() / USEC_PER_SEC);
         assert_int_equal(answer_status(head), 200);
 }
 

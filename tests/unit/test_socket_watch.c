@@ -176,7 +176,7 @@ static void rights_taken_away_close_the_stream(void **state)
 
         store_set_config(w->store, s, &before); /* a reload that changes nothing for this peer */
         world_turn(w);
-        store_update_end(w->store, s, clock_boottime_usec() + USEC_PER_SEC, false);
+        store_update_end(w->store, s, clock_boottime_usec() + 600 * USEC_PER_SEC, false);
         client_receive(w, fd, &in, "event: lease");
 
         after.allow = &other;
@@ -377,7 +377,7 @@ static void long_poll_answers_with_the_next_version(void **state)
         world_publish(w, "db", DB_DATA, 60);
         client_send(fd, "GET /agent/v1/secrets/db?after=7&wait=30s&consumer=app HTTP/1.1\r\nHost: x\r\n\r\n");
         world_turn(w);
-        store_update_end(w->store, s, clock_boottime_usec() + USEC_PER_SEC, false); /* a renewal is no version */
+        store_update_end(w->store, s, clock_boottime_usec() + 600 * USEC_PER_SEC, false); /* a renewal is no version */
         world_turn(w);
         assert_int_equal(recv(fd, (char[1]){0}, 1, MSG_DONTWAIT | MSG_PEEK), -1);
         world_publish(w, "db", "{\"password\":\"p-2\"}", 60);

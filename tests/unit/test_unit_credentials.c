@@ -21,6 +21,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "tests/unit/support_socket.h"
+#include "tests/unit/support_wait.h"
 
 #define DB_DATA "{\"username\":\"u-1\",\"password\":\"p\\\"Oe4\",\"port\":3306,\"none\":null,\"empty\":\"\"}"
 
@@ -248,7 +249,7 @@ static unsigned open_files(void)
 static void who_has_gone_is_not_waited_for(void **state)
 {
         struct world *w = *state;
-        uint64_t end = clock_monotonic_usec() + 20 * USEC_PER_SEC;
+        uint64_t end = clock_monotonic_usec() + GIVE_UP_USEC;
         unsigned before = open_files();
         int gone = ask("notesd.service", "password"), there = ask("notesd.service", "all");
 

@@ -21,6 +21,7 @@
 
 #include "common/mem.h"
 #include "common/sys/unixsock.h"
+#include "tests/unit/support_wait.h"
 
 struct scene {
         char folder[32];
@@ -292,7 +293,7 @@ static void peer_of_another_user_with_many_groups(void **state)
                 connect_as_another(s->path, go_on[0]);
         }
         close(go_on[0]);
-        assert_int_equal(poll(&(struct pollfd){.fd = s->fd, .events = POLLIN}, 1, 20000), 1);
+        assert_int_equal(poll(&(struct pollfd){.fd = s->fd, .events = POLLIN}, 1, GIVE_UP_SEC * 1000), 1);
         fd = accept(s->fd, NULL, NULL);
         assert_true(fd >= 0);
         assert_int_equal(unixsock_peer(fd, &p), 0);

@@ -1,0 +1,22 @@
+# Link options of unit tests that replace a clock or a system call.
+unit_wrap = $(patsubst %,-Wl$(,)--wrap=%,$(1))
+
+# The database threads run on a simulated clock; see thread_clock.h.
+THREAD_CLOCK_BIN := $(patsubst %,$(BUILD)/tests/unit/test_%,db_hosts db_pool notes)
+$(THREAD_CLOCK_BIN): $(BUILD)/tests/unit/thread_clock.o
+$(THREAD_CLOCK_BIN): LDFLAGS += $(call unit_wrap,clock_boottime_usec clock_monotonic_usec timerfd_settime thread_new thread_join \
+                pthread_cond_wait pthread_cond_timedwait pthread_cond_signal pthread_clockjoin_np)
+
+# The test moves the clock of `leasekeeper exec`.
+$(BUILD)/tests/unit/test_ctl_exec: LDFLAGS += $(call unit_wrap,clock_boottime_usec poll)
+
+# These use the stepped clock of support_clock.h.
+$(patsubst %,$(BUILD)/tests/unit/test_%,file_watch rotation sdnotify): \
+                LDFLAGS += $(call unit_wrap,clock_boottime_usec clock_monotonic_usec timerfd_settime)
+
+# Each of these explains its replacement where it defines it.
+$(BUILD)/tests/unit/test_db_conn: LDFLAGS += $(call unit_wrap,mysql_options)
+$(BUILD)/tests/unit/test_manager: LDFLAGS += $(call unit_wrap,sd_bus_set_method_call_timeout)
+$(BUILD)/tests/unit/test_runner: LDFLAGS += $(call unit_wrap,loop_timer_in)
+$(BUILD)/tests/unit/test_sockdiag: LDFLAGS += $(call unit_wrap,sendto)
+$(BUILD)/tests/unit/test_socket_report: LDFLAGS += $(call unit_wrap,clock_monotonic_usec)
