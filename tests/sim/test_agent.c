@@ -13,6 +13,7 @@
 
 #include "common/mem.h"
 #include "tests/sim/world.h"
+#include "tests/unit/support_scale.h"
 
 #define DB    "database/creds/notes"
 #define OTHER "database/creds/other"
@@ -363,8 +364,9 @@ static void trouble_and_kills(unsigned seed)
 static void days_of_trouble_and_kills(void **state)
 {
         const char *one = getenv("SIM_SEED");
+        unsigned seeds = is_full_run() || one ? 8 : 1;
 
-        for (unsigned seed = 1; seed <= 8; seed++) {
+        for (unsigned seed = 1; seed <= seeds; seed++) {
                 if (one && (unsigned)atoi(one) != seed)
                         continue;
                 world_teardown(state);

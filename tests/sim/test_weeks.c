@@ -8,16 +8,18 @@
 #include <cmocka.h>
 
 #include "tests/sim/support_sim.h"
+#include "tests/unit/support_scale.h"
 
-#define DAY   86400.0
-#define SEEDS 12
+#define DAY 86400.0
 
 /* SIM_SEEDS=500 tries as many. */
 static unsigned seeds(void)
 {
         const char *many = getenv("SIM_SEEDS");
 
-        return many ? (unsigned)atoi(many) : SEEDS;
+        if (many)
+                return (unsigned)atoi(many);
+        return is_full_run() || getenv("SIM_SEED") ? 12 : 2;
 }
 
 /* SIM_SEED=7 runs that seed alone. */
@@ -43,7 +45,7 @@ struct calm {
 
 static void run_calm(const struct calm *c)
 {
-        for (unsigned seed = 0; seed < 3; seed++) {
+        for (unsigned seed = 0; seed < (is_full_run() ? 3 : 1); seed++) {
                 struct sim_options o = c->o;
                 struct sim *s;
 

@@ -24,6 +24,7 @@
 #include "agent/pki/keypair.h"
 #include "agent/config/config.h"
 #include "agent/store/store.h"
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/fs/fs.h"
 #include "common/log.h"
@@ -95,7 +96,8 @@ ssize_t getrandom(void *bytes, size_t len, unsigned flags)
 /* --- the loop --- */
 
 struct loop_timer {
-        struct loop_timer *next;
+        uint64_t number; /* in the order of creation */
+        size_t pos;      /* in the heap, while it is armed */
         loop_fn fn;
         void *arg;
         uint64_t due_usec;
@@ -120,7 +122,9 @@ struct defer {
 };
 
 struct loop {
-        struct loop_timer *timers;
+        struct loop_timer **heap; /* of the armed timers */
+        size_t heap_len, heap_cap;
+        uint64_t timers_created;
         struct loop_watch *watches[WATCHES_MAX];
         struct loop_signal *signals[SIGNALS_MAX];
         struct defer defers[DEFERS_MAX];
@@ -167,6 +171,8 @@ struct loop *loop_new(void)
 
 struct loop *loop_free(struct loop *loop)
 {
+        if (loop)
+                mem_free(loop->heap);
         return mem_free(loop);
 }
 
@@ -186,24 +192,72 @@ struct loop_timer *loop_timer_new(struct loop *loop, loop_fn fn, void *arg)
 {
         struct loop_timer *t = mem_new(sizeof(*t));
 
-        *t = (struct loop_timer){.next = loop->timers, .fn = fn, .arg = arg, .due_usec = USEC_NEVER};
-        loop->timers = t;
+        *t = (struct loop_timer){.number = loop->timers_created++, .fn = fn, .arg = arg, .due_usec = USEC_NEVER};
         return t;
 }
 
-void loop_timer_at(struct loop_timer *t, uint64_t boottime_usec)
+/* Of the timers that are due at one instant, the newest fires first. */
+static bool fires_before(const struct loop_timer *a, const struct loop_timer *b)
 {
-        t->due_usec = boottime_usec;
+        return a->due_usec != b->due_usec ? a->due_usec < b->due_usec : a->number > b->number;
 }
 
-void loop_timer_in(struct loop_timer *t, uint64_t usec)
+static void heap_swap(struct loop_timer *a, struct loop_timer *b)
 {
-        t->due_usec = clock_boottime_usec() + usec;
+        size_t pos = a->pos;
+
+        a->pos = b->pos;
+        b->pos = pos;
+        the_loop->heap[a->pos] = a;
+        the_loop->heap[b->pos] = b;
+}
+
+static void heap_reorder(struct loop_timer *t)
+{
+        struct loop_timer **heap = the_loop->heap;
+
+        while (t->pos > 0 && fires_before(t, heap[(t->pos - 1) / 2]))
+                heap_swap(t, heap[(t->pos - 1) / 2]);
+        for (size_t child = 2 * t->pos + 1; child < the_loop->heap_len; child = 2 * t->pos + 1) {
+                if (child + 1 < the_loop->heap_len && fires_before(heap[child + 1], heap[child]))
+                        child++;
+                if (!fires_before(heap[child], t))
+                        break;
+                heap_swap(t, heap[child]);
+        }
 }
 
 void loop_timer_cancel(struct loop_timer *t)
 {
+        struct loop_timer *last;
+
+        if (t->due_usec == USEC_NEVER)
+                return;
         t->due_usec = USEC_NEVER;
+        last = the_loop->heap[--the_loop->heap_len];
+        if (last == t)
+                return;
+        heap_swap(t, last);
+        heap_reorder(last);
+}
+
+void loop_timer_at(struct loop_timer *t, uint64_t boottime_usec)
+{
+        struct loop *l = the_loop;
+
+        loop_timer_cancel(t);
+        if (boottime_usec == USEC_NEVER)
+                return;
+        l->heap = array_grow(l->heap, l->heap_len, &l->heap_cap, sizeof(struct loop_timer *));
+        t->due_usec = boottime_usec;
+        t->pos = l->heap_len++;
+        l->heap[t->pos] = t;
+        heap_reorder(t);
+}
+
+void loop_timer_in(struct loop_timer *t, uint64_t usec)
+{
+        loop_timer_at(t, clock_boottime_usec() + usec);
 }
 
 uint64_t loop_timer_due(const struct loop_timer *t)
@@ -213,12 +267,8 @@ uint64_t loop_timer_due(const struct loop_timer *t)
 
 struct loop_timer *loop_timer_free(struct loop_timer *t)
 {
-        struct loop_timer **p = &the_loop->timers;
-
-        while (t && *p != t)
-                p = &(*p)->next;
         if (t)
-                *p = t->next;
+                loop_timer_cancel(t);
         return mem_free(t);
 }
 
@@ -317,16 +367,6 @@ static bool run_one_watch(struct loop *loop)
         return false;
 }
 
-static struct loop_timer *first_timer(struct loop *loop)
-{
-        struct loop_timer *first = NULL;
-
-        for (struct loop_timer *t = loop->timers; t; t = t->next)
-                if (t->due_usec != USEC_NEVER && (!first || t->due_usec < first->due_usec))
-                        first = t;
-        return first;
-}
-
 int loop_run(struct loop *loop)
 {
         unsigned spin = 0;
@@ -338,7 +378,7 @@ int loop_run(struct loop *loop)
                         assert_in_range(++spin, 0, 100000);
                         continue;
                 }
-                t = first_timer(loop);
+                t = loop->heap_len ? loop->heap[0] : NULL;
                 if (!t || (double)t->due_usec / 1e6 > until_s) {
                         world.now_s = until_s > world.now_s ? until_s : world.now_s;
                         switch_stacks(&of_agent, &of_test, test_stack, test_stack_size);
@@ -349,7 +389,7 @@ int loop_run(struct loop *loop)
                         spin = 0;
                 }
                 assert_in_range(++spin, 0, 100000);
-                t->due_usec = USEC_NEVER;
+                loop_timer_cancel(t);
                 t->fn(t->arg);
         }
         return 0;

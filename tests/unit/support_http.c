@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -387,6 +388,18 @@ void http_scene_pass(struct http_scene *s, uint64_t usec)
 {
         for (uint64_t i = 0; i < usec / USEC_PER_MSEC; i++)
                 http_scene_turn(s);
+}
+
+/* An idle loop goes to sleep once in each turn, unless it is preempted just then. A spinning loop never does. */
+void http_scene_assert_at_rest(struct http_scene *s)
+{
+        enum { TURNS = 500 };
+        struct rusage before, after;
+
+        assert_int_equal(getrusage(RUSAGE_THREAD, &before), 0);
+        http_scene_pass(s, TURNS * USEC_PER_MSEC);
+        assert_int_equal(getrusage(RUSAGE_THREAD, &after), 0);
+        assert_true(after.ru_nvcsw - before.ru_nvcsw >= TURNS / 10);
 }
 
 static int dial(enum http_transport transport, unsigned short port, const char *path)

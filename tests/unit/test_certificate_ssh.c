@@ -43,15 +43,16 @@ static char *signed_key(const char *type, const char *validity)
 
 static void the_end_of_each_type_of_key_is_read(void **state)
 {
-        static const char *const types[] = {"ed25519", "rsa", "ecdsa -b 256", "ecdsa -b 384", "ecdsa -b 521"};
+        static const char *const types[] = {"ed25519", "rsa -b 2048", "ecdsa -b 256", "ecdsa -b 384", "ecdsa -b 521"};
 
         (void)state;
         for (size_t i = 0; i < array_len(types); i++) {
+                uint64_t before = clock_realtime_usec();
                 cleanup_free char *line = signed_key(types[i], "-1m:+2h");
                 uint64_t end = 0, now = clock_realtime_usec();
 
                 assert_int_equal(certificate_ssh_end(line, &end), 0);
-                assert_in_range(end, now + 7100 * USEC_PER_SEC, now + 7201 * USEC_PER_SEC);
+                assert_in_range(end, before + 7198 * USEC_PER_SEC, now + 7201 * USEC_PER_SEC);
         }
 }
 

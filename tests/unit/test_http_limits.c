@@ -439,8 +439,6 @@ static void lack_of_descriptors_is_waited_out(void **state)
         struct http_scene *s = *state;
         struct http_client_raw *c;
         struct rlimit normal, none;
-        struct rusage before, after;
-        uint64_t cpu_usec;
 
         http_scene_start(s, s->transport);
         http_scene_turn(s);
@@ -449,17 +447,9 @@ static void lack_of_descriptors_is_waited_out(void **state)
         assert_int_equal(getrlimit(RLIMIT_NOFILE, &normal), 0);
         none = (struct rlimit){0, normal.rlim_max};
         assert_int_equal(setrlimit(RLIMIT_NOFILE, &none), 0);
-        getrusage(RUSAGE_THREAD, &before);
-        http_scene_pass(s, 500 * USEC_PER_MSEC);
-        getrusage(RUSAGE_THREAD, &after);
+        http_scene_assert_at_rest(s);
         assert_int_equal(setrlimit(RLIMIT_NOFILE, &normal), 0);
         assert_int_equal(s->accepted, 0);
-        cpu_usec = (uint64_t)(after.ru_utime.tv_sec - before.ru_utime.tv_sec + after.ru_stime.tv_sec -
-                              before.ru_stime.tv_sec) *
-                           USEC_PER_SEC +
-                   (uint64_t)(after.ru_utime.tv_usec - before.ru_utime.tv_usec + after.ru_stime.tv_usec -
-                              before.ru_stime.tv_usec);
-        assert_in_range(cpu_usec, 0, 200 * USEC_PER_MSEC); /* the turns of this test cost some themselves */
         wait_for(s, raw_has(c, HELLO));
 }
 

@@ -6,7 +6,6 @@
 #include <stdint.h>
 #include <string.h>
 #include <sys/ioctl.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -16,6 +15,7 @@
 #include "common/clock.h"
 #include "common/http/http_hello.h"
 #include "common/mem.h"
+#include "tests/unit/support_clock.h"
 #include "tests/unit/support_http.h"
 
 #define GET(path) "GET " path " HTTP/1.1\r\nHost: a\r\n\r\n"
@@ -32,24 +32,6 @@ static unsigned count(const struct http_client_raw *c, const char *text)
                 n++;
         }
         return n;
-}
-
-static uint64_t cpu_usec(void)
-{
-        struct rusage r;
-
-        getrusage(RUSAGE_THREAD, &r);
-        return (uint64_t)(r.ru_utime.tv_sec + r.ru_stime.tv_sec) * USEC_PER_SEC +
-               (uint64_t)(r.ru_utime.tv_usec + r.ru_stime.tv_usec);
-}
-
-/* A server that has nothing to do sleeps: half a second in turns of a millisecond costs some, a spinning loop costs all of it. */
-static void assert_at_rest(struct http_scene *s)
-{
-        uint64_t cpu = cpu_usec();
-
-        http_scene_pass(s, 500 * USEC_PER_MSEC);
-        assert_in_range(cpu_usec() - cpu, 0, 250 * USEC_PER_MSEC);
 }
 
 static void pipeline(struct http_client_raw *c, const char *request, unsigned n)
@@ -118,7 +100,7 @@ static void pipelines_of_slow_answers_go_on(void **state)
                 s->held = NULL;
         }
         wait_for(s, count(c, "late\n") == 400);
-        assert_at_rest(s);
+        http_scene_assert_at_rest(s);
 }
 
 static void a_pipeline_that_is_left_alone_leaves_the_server_at_rest(void **state)
@@ -135,7 +117,7 @@ static void a_pipeline_that_is_left_alone_leaves_the_server_at_rest(void **state
                 raw_send(c, GET("/later"));
                 wait_for(s, s->held);
                 pipeline(c, GET("/x"), 975);
-                assert_at_rest(s); /* it waits for its answer, with more behind */
+                http_scene_assert_at_rest(s); /* it waits for its answer, with more behind */
                 if (ending == 0)
                         raw_close(c);
                 else if (ending == 1)
@@ -147,7 +129,7 @@ static void a_pipeline_that_is_left_alone_leaves_the_server_at_rest(void **state
                         asked++;
                         wait_for(s, count(other, HELLO) == asked);
                 }
-                assert_at_rest(s);
+                http_scene_assert_at_rest(s);
                 if (s->held)
                         http_reply(s->held, 200, "text/plain", "late\n", 5);
                 s->held = NULL;
@@ -442,7 +424,7 @@ static void handshakes_that_are_left_make_way(void **state)
         for (size_t i = 0; i < LEFT; i++)
                 close(fds[i]);
         wait_for(s, http_server_conns(s->server) == array_len(c));
-        assert_at_rest(s);
+        http_scene_assert_at_rest(s);
 }
 
 /* --- who makes way --- */
@@ -477,8 +459,9 @@ static void clients_that_read_nothing_make_way(void **state)
         raw_send(c, GET("/healthz"));
         wait_for(s, raw_has(c, HELLO));
         raw_close(c);
-        for (unsigned i = 0; i < 2500; i++) {
-                slow->paused = i % 100 != 0; /* it takes some now and then */
+        for (unsigned i = 0; i < 250; i++) {
+                slow->paused = i % 10 != 0; /* it takes some now and then */
+                stepped_skip(9 * USEC_PER_MSEC);
                 http_scene_turn(s);
         }
         for (size_t i = 0; i < array_len(deaf); i++) { /* each newcomer takes the place of a deaf one */
@@ -633,7 +616,7 @@ static void what_is_no_client_hello_is_closed_and_costs_nothing(void **state)
         }
         assert_int_equal(s->requests, 0);
         assert_int_equal(http_server_conns(s->server), 0);
-        assert_at_rest(s);
+        http_scene_assert_at_rest(s);
 }
 
 int main(void)

@@ -18,6 +18,7 @@
 #include "common/fs/fs.h"
 #include "common/mem.h"
 #include "common/secret.h"
+#include "tests/unit/support_scale.h"
 
 static char folder[] = "/tmp/test-keypair-XXXXXX";
 
@@ -106,13 +107,13 @@ static void every_kind_of_key_is_made(void **state)
                 {KEY_EC_P256, "prime256v1"},
                 {KEY_EC_P384, "secp384r1"},
                 {KEY_RSA_2048, "(2048 bit, 2 primes)"},
-                {KEY_RSA_4096, "(4096 bit, 2 primes)"},
                 {KEY_ED25519, "ED25519"},
+                {KEY_RSA_4096, "(4096 bit, 2 primes)"}, /* This takes seconds, so only a full run makes it. */
         };
         char name[] = "localhost";
 
         (void)state;
-        for (size_t i = 0; i < array_len(cases); i++) {
+        for (size_t i = 0; i < array_len(cases) - !is_full_run(); i++) {
                 struct keypair *k = key_of(cases[i].type);
                 const struct secret *pem = keypair_private_pem(k);
                 char *csr = csr_of(k, CONFIG(.common_name = name)), *out;
