@@ -5,6 +5,7 @@ import os
 import re
 import socket
 import subprocess
+import time
 
 import pytest
 
@@ -150,7 +151,9 @@ def test_a_socket_path_that_is_a_trap_is_refused(stand, trap):
 
 # Crowds
 
-ROUNDS = 10
+def cpu_seconds(agent):
+    """Read the CPU clock of the process (see clock_getcpuclockid(3)), which does not count the time that it waits for a processor."""
+    return time.clock_gettime(~agent.process.pid << 3 | 2)
 
 
 @pytest.fixture
@@ -165,20 +168,23 @@ def control(request, scratch, pair):
 @pytest.mark.root
 def test_a_thousand_idle_clients_slow_nobody_down(stand, control):
     """
-    With them, a deaf one and one of a byte a second: median and 99th percentile of an honest reader are at most twice those at
-    an agent without them. He asks both by turns, so that what this machine does beside meets both.
+    While the idle clients, one that reads nothing and one that sends a byte a second are connected, every read is answered, and costs
+    at most twice the CPU time that it costs an agent without them. The reader alternates between the agents, and both run on the
+    same processor, so other work on the machine affects both alike.
     """
     agent, other, ids = stand.provision(**CALM).start_agent(), control.provision(**CALM).start_agent(), stand.ids
-    rounds = []
-    for _ in range(ROUNDS):  # ten reads make a 99th percentile: chance is in some rounds, what the crowd does in all
-        with subprocess.Popen(caller("crowd", agent.socket, 1000, uid=ids.stranger, ids=ids), stdin=subprocess.PIPE,
-                              stdout=subprocess.PIPE, text=True, cwd="/") as crowd:
-            assert crowd.stdout.readline().strip() == "1000"
-            lines = answer_of("pace", "db", 1000, agent.socket, other.socket, uid=ids.app, ids=ids).splitlines()
-            assert "leasekeeper_build_info" in agent.metrics()
-            crowd.stdin.close()
-        among, alone = ([float(word) for word in line.split()] for line in lines)
-        if all(ms <= 2 * ms_alone for ms, ms_alone in zip(among, alone)):
-            return
-        rounds.append(f"{among} among them, {alone} alone")
-    raise AssertionError(f"medians and 99th percentiles in ms: {rounds}")
+    for each in (agent, other):
+        os.sched_setaffinity(each.process.pid, {min(os.sched_getaffinity(0))})
+    with subprocess.Popen(caller("crowd", agent.socket, 1000, uid=ids.stranger, ids=ids), stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, text=True, cwd="/") as crowd:
+        assert crowd.stdout.readline().strip() == "1000"
+        # Connections are accepted in order, so the agent has accepted the crowd once it answers this request.
+        agent.status()
+        before = cpu_seconds(agent), cpu_seconds(other)
+        answer_of("pace", "db", 2000, agent.socket, other.socket, uid=ids.app, ids=ids)
+        among, alone = cpu_seconds(agent) - before[0], cpu_seconds(other) - before[1]
+        assert "leasekeeper_build_info" in agent.metrics()
+        assert crowd.poll() is None
+        crowd.stdin.close()
+    print(f"CPU seconds: {among:.3f} among the crowd, {alone:.3f} alone")
+    assert among <= 2 * alone

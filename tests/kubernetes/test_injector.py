@@ -7,7 +7,6 @@ import base64
 import json
 import re
 import signal
-import time
 
 import pytest
 
@@ -53,7 +52,7 @@ def agent_container(image, is_init, persist, enable_quit):
                                 "allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}}
 
 
-def injected_pod(name, image, persist=False, enable_quit=False, revoke=False, restart_policy="Always"):
+def injected_pod(name, image, persist=False, enable_quit=False, revoke=False, restart_policy="Always", grace_seconds=30):
     """The options stand for agent-cache-enable, agent-enable-quit and agent-revoke-on-shutdown."""
     sidecar = agent_container(image, False, persist, enable_quit)
     if revoke:
@@ -63,7 +62,8 @@ def injected_pod(name, image, persist=False, enable_quit=False, revoke=False, re
     volumes = [{"name": volume, "emptyDir": {"medium": "Memory"}} for volume in ("home-init", "home-sidecar", "secrets", "cache")]
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "namespace": NAMESPACE},
             "spec": {"initContainers": [agent_container(image, True, persist, enable_quit)], "containers": [app, sidecar],
-                     "restartPolicy": restart_policy, "volumes": [*volumes, {"name": "tls", "secret": {"secretName": "vault-tls"}}]}}
+                     "restartPolicy": restart_policy, "terminationGracePeriodSeconds": grace_seconds,
+                     "volumes": [*volumes, {"name": "tls", "secret": {"secretName": "vault-tls"}}]}}
 
 
 @pytest.fixture(scope="module")
@@ -145,13 +145,8 @@ def test_the_app_of_a_job_can_ask_the_sidecar_to_quit(inject, cluster):
     assert ended["exitCode"] == 0
 
 
-def test_a_pod_is_deleted_within_two_seconds(inject, cluster):
-    """A sidecar that misses SIGTERM takes the grace period of 30 s every time. A busy machine gets several attempts."""
-    seconds = []
-    while len(seconds) < 5 and min(seconds, default=2) >= 2:
-        pod = inject(f"deleted-{len(seconds)}", persist=True)
-        began = time.monotonic()
-        cluster.delete(pod)
-        seconds.append(round(time.monotonic() - began, 2))
-    print(f"deletion took {seconds} s")
-    assert min(seconds) < 2
+def test_a_deleted_pod_exits_without_being_killed(inject, cluster):
+    """The kubelet would kill a sidecar that misses SIGTERM only after an hour, long after delete() has given up."""
+    pod = inject("deleted", persist=True, grace_seconds=3600)
+    cluster.delete(pod)
+    assert cluster.pods(NAMESPACE) == []
