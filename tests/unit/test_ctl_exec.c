@@ -13,6 +13,7 @@
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -305,6 +306,7 @@ static void assert_no_timer(struct world *w)
 /* --- the program's life --- */
 
 static const char *const *words; /* of the command that begins */
+static pid_t last_command;
 
 static int run_words(struct world *w, const char *arg)
 {
@@ -321,6 +323,7 @@ static int run_words(struct world *w, const char *arg)
         do {                                                                                                           \
                 words = (const char *const[]){__VA_ARGS__, NULL};                                                      \
                 begin(w, r, run_words, NULL);                                                                          \
+                last_command = (r)->pid;                                                                               \
         } while (0)
 #define assert_exec(w, code, out, err, ...)                                                                            \
         do {                                                                                                           \
@@ -643,7 +646,19 @@ static void ready_is_said_once_the_program_lives(void **state)
         run_done(&r);
 }
 
-#define on_a_world(fn) cmocka_unit_test_setup_teardown(fn, world_new, world_free)
+/* A failed test leaves its command running. The command passes SIGUSR1 on, and no program in these tests handles it. */
+static int tear_down(void **state)
+{
+        if (last_command > 0 && waitpid(last_command, NULL, WNOHANG) == 0) {
+                kill(last_command, SIGUSR1);
+                kill(last_command, SIGTERM);
+                waitpid(last_command, NULL, 0);
+        }
+        last_command = 0;
+        return world_free(state);
+}
+
+#define on_a_world(fn) cmocka_unit_test_setup_teardown(fn, world_new, tear_down)
 
 int main(void)
 {

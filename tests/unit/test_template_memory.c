@@ -105,10 +105,18 @@ static int answer_with_buf(void *context, const struct template_ask *ask, struct
         return 1;
 }
 
+/* A release build renders this well within the default limit on CPU time. AddressSanitizer makes it several times slower. */
+#ifdef __SANITIZE_ADDRESS__
+#define LARGE_SECRET_CPU_MSEC 60000
+#else
+#define LARGE_SECRET_CPU_MSEC 0
+#endif
+
 static void a_secret_of_20_mib_is_rendered(void **state)
 {
         static const char text[] = "{{(secret `p`).Data.v}}!";
         const size_t lines = (size_t)20 * 1024;
+        const struct template_options options = {.cpu_limit_msec = LARGE_SECRET_CPU_MSEC};
         cleanup_buf struct buf json = BUF_INIT;
         const struct template_world world = {.context = &json, .answer = answer_with_buf};
         struct template_findings findings;
@@ -122,7 +130,7 @@ static void a_secret_of_20_mib_is_rendered(void **state)
         for (size_t i = 0; i < lines; i++)
                 buf_printf(&json, "%1023zu\\n", i);
         buf_str(&json, "\"}");
-        assert_int_equal(template_execute(t, &world, NULL, &output, &error), 0);
+        assert_int_equal(template_execute(t, &world, &options, &output, &error), 0);
         assert_int_equal(secret_len(output), lines * 1024 + 1);
         assert_string_equal(secret_bytes(output) + lines * 1024 - 7, " 20479\n!");
         template_free(t);

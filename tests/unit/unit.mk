@@ -13,6 +13,9 @@ $(BUILD)/tests/unit/test_ctl_exec: LDFLAGS += $(call unit_wrap,clock_boottime_us
 # These use the stepped clock of support_clock.h.
 $(patsubst %,$(BUILD)/tests/unit/test_%,file_watch rotation sdnotify): \
                 LDFLAGS += $(call unit_wrap,clock_boottime_usec clock_monotonic_usec timerfd_settime)
+# In these, world_turn() also moves that clock, so a silent client is not evicted or timed out because the machine is slow.
+$(patsubst %,$(BUILD)/tests/unit/test_%,output_socket socket_port): \
+                LDFLAGS += $(call unit_wrap,clock_boottime_usec clock_monotonic_usec timerfd_settime turn_for loop_free)
 
 # Each of these explains its replacement where it defines it.
 $(BUILD)/tests/unit/test_db_conn: LDFLAGS += $(call unit_wrap,mysql_options)
