@@ -141,16 +141,20 @@ static void a_host_that_hangs_is_left_in_time(void **state)
 {
         struct desk d;
         struct outcome o[2] = {0};
+        uint64_t begin_usec;
 
         need_server();
         begin(&d, &config);
         mariadb_pause(second);
+        begin_usec = clock_monotonic_usec();
         notes_list(d.notes, 1, 0, on_outcome, &o[0]);
         notes_add(d.notes, "moved", 5, NULL, on_outcome, &o[1]);
         desk_until_done(&d, o, 2);
         mariadb_resume(second);
         assert_int_equal(o[0].outcome, NOTE_OK);
         assert_int_equal(o[1].outcome, NOTE_CREATED);
+        /* The lower bound shows that the read timeout of 4 s ran on the simulated clock. */
+        assert_in_range(o[0].done_usec - begin_usec, 4 * USEC_PER_SEC, config.wait_usec);
         assert_int_equal(notes_at(server, "moved"), 1);
         desk_end(&d);
 }

@@ -1,7 +1,8 @@
-/* tests/unit/thread_clock.c: see thread_clock.h. This file is not in libsupport.a, because it replaces poll() for the whole program. */
+/* tests/unit/thread_clock.c: see thread_clock.h. This file is not in libsupport.a, because it replaces poll() and read() for the whole program. */
 #include "tests/unit/thread_clock.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -9,7 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
+#include <sys/time.h>
 #include <sys/timerfd.h>
 #include <time.h>
 #include <unistd.h>
@@ -212,6 +215,30 @@ int simulated_poll(struct pollfd *fds, nfds_t nfds, int timeout)
         pthread_mutex_unlock(&lock);
         fds->revents = both[0].revents;
         return fds->revents != 0;
+}
+
+/* Returns how long a read from fd would block, or 0 if it does not block or has no timeout. */
+static int receive_timeout_ms(int fd)
+{
+        struct timeval timeout = {0};
+        socklen_t len = sizeof(timeout);
+
+        if (getsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, &len) < 0 || (fcntl(fd, F_GETFL) & O_NONBLOCK))
+                return 0;
+        return (int)((timeout.tv_sec * 1000) + (timeout.tv_usec / 1000));
+}
+
+/* Over TLS, the library blocks in read() instead, and relies on the socket's timeout. */
+ssize_t simulated_read(int fd, void *bytes, size_t len) __asm__("read");
+ssize_t simulated_read(int fd, void *bytes, size_t len)
+{
+        int timeout_ms = self ? receive_timeout_ms(fd) : 0;
+
+        if (timeout_ms > 0 && simulated_poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, timeout_ms) == 0) {
+                errno = EAGAIN;
+                return -1;
+        }
+        return syscall(SYS_read, fd, bytes, len);
 }
 
 static void *run_worker(void *arg)
