@@ -158,6 +158,12 @@ def base_image():
         raise Failed("debootstrap is missing: sudo apt-get install debootstrap")
     root = tempfile.mkdtemp(prefix="leasekeeper-base.")
     try:
+        # As in Debian's own images, dpkg does not sync each file, and apt fetches no translations.
+        for path, setting in (("etc/dpkg/dpkg.cfg.d/unsafe-io", "force-unsafe-io\n"),
+                              ("etc/apt/apt.conf.d/no-languages", 'Acquire::Languages "none";\n')):
+            os.makedirs(os.path.dirname(os.path.join(root, path)))
+            with open(os.path.join(root, path), "w", encoding="utf-8") as f:
+                f.write(setting)
         code, text, said = output("debootstrap", "--variant=minbase", "--include=ca-certificates", suite, root)
         if code:
             raise Failed(f"debootstrap {suite}: {(said or text).strip().splitlines()[-1:]}")

@@ -1,17 +1,20 @@
 # What sets Vault and the database up, once, and revokes on demand. Build context: the top of the tree.
 ARG BASE_IMAGE=debian:bookworm-slim
 
-# The agent says what it needs at Vault. Word for word the first stage of compose/agent/Dockerfile: it is built once for both.
+# The steps up to libcommon.a are identical in the agent's, the app's and the provisioner's Dockerfile, so Docker runs them once.
 FROM ${BASE_IMAGE} AS build
 RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
         gcc make pkg-config libc6-dev libevent-dev libcurl4-openssl-dev libjansson-dev libssl-dev libsystemd-dev \
-        libpcre2-dev >/dev/null
+        libpcre2-dev libmariadb-dev libmariadb-dev-compat >/dev/null
+# Warnings from another compiler must not fail the build. The programs are stripped, so they need no debug information.
+ENV WERROR="" OPT="-O2 -g0"
 WORKDIR /src
 COPY Makefile ./
 COPY common common
+RUN make -j2 BUILD=/out /out/libcommon.a
+# The agent prints the Vault policy that it needs. These two steps are shared with the agent's Dockerfile too.
 COPY agent agent
-# Warnings are for those who work on it; another compiler must be able to build it.
-RUN make -j2 WERROR= BUILD=/out /out/leasekeeperd /out/leasekeeper && strip /out/leasekeeperd /out/leasekeeper
+RUN make -j2 BUILD=/out /out/leasekeeperd /out/leasekeeper && strip /out/leasekeeperd /out/leasekeeper
 COPY compose/agent/agent.hcl ./
 RUN /out/leasekeeperd policy -config agent.hcl >/out/policy.hcl
 
