@@ -1,5 +1,8 @@
 """A machine with systemd as PID 1 (a container), the package in it, and what a test asks of both."""
 
+import base64
+import contextlib
+import fcntl
 import hashlib
 import json
 import os
@@ -7,7 +10,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
+import uuid
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(TOP, "tests", "integration"))
@@ -15,12 +18,21 @@ sys.path.insert(0, os.path.join(TOP, "tests", "integration"))
 # stand.py makes the modules of compose/ importable: it stands first.
 from stand import Stand  # noqa: E402
 from daemons import App  # noqa: E402
-from servers import Failed, wait_until  # noqa: E402
+from servers import Failed  # noqa: E402
 import provision  # noqa: E402
+import servers  # noqa: E402
 
 SUITE = os.environ.get("DEPLOY_SUITE", "bookworm")
 SYSTEM = ["ca-certificates", "dbus", "libnss-systemd", "procps", "systemd", "systemd-sysv"]
-LATER = ["polkitd"]  # which debootstrap cannot configure
+WORK = os.path.join(TOP, "build", "deploy")
+RUN_ID = os.environ.get("PYTEST_XDIST_TESTRUNUID") or uuid.uuid4().hex
+INSTALL = "DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends"
+# Reads one command per line, in base64, and replies with its exit status, output and error output.
+SHELL_LOOP = """while read -r line; do
+        printf '%s' "$line" | base64 -d >/dev/shm/test-command
+        /bin/sh /dev/shm/test-command >/dev/shm/test-out 2>/dev/shm/test-err </dev/null
+        printf '%s o%s e%s\\n' "$?" "$(base64 -w0 /dev/shm/test-out)" "$(base64 -w0 /dev/shm/test-err)"
+done"""
 # mount --make-rshared: systemd prepares credentials in a mount namespace of its own and relies on propagation to bring
 # them back. SYS_PTRACE: PrivateUsers= together with ProtectProc=. The host's network: so that servers and clients on its
 # loopback are the same for both; without NET_ADMIN the box cannot change it.
@@ -38,6 +50,36 @@ def run(*words, **kwargs):
     return done.stdout
 
 
+def wait_until(what, condition, seconds=120, step=0.1):
+    """Like servers.wait_until(), with defaults for a busy machine and for conditions that start a process."""
+    return servers.wait_until(what, condition, seconds, step)
+
+
+@contextlib.contextmanager
+def locked(name):
+    """Exclude the other pytest workers. Yield the lock file."""
+    os.makedirs(WORK, exist_ok=True)
+    with open(os.path.join(WORK, f"{name}.lock"), "a+", encoding="utf-8") as f:
+        fcntl.flock(f, fcntl.LOCK_EX)
+        yield f
+
+
+def once(name, build):
+    """Call build() once per run, in the first worker that needs it. The other workers wait. Return its result, through JSON."""
+    with locked(name) as f:
+        f.seek(0)
+        run_id, _, result = f.read().partition(" ")
+        if run_id != RUN_ID:
+            result = json.dumps(build())
+            f.truncate(0)
+            f.write(f"{RUN_ID} {result}")
+        return json.loads(result)
+
+
+def has_image(name):
+    return subprocess.run(["docker", "image", "inspect", name], capture_output=True, check=False).returncode == 0
+
+
 def earlier_version(deb, folder):
     """Return a copy of the package whose version, and dependency on that version, sorts just before the real one."""
     tree = tempfile.mkdtemp(dir=folder)
@@ -51,7 +93,7 @@ def earlier_version(deb, folder):
     with open(control, "w", encoding="utf-8") as f:
         f.write(text)
     path = os.path.join(folder, os.path.basename(deb))
-    run("dpkg-deb", "--root-owner-group", "-b", tree, path)
+    run("dpkg-deb", "--root-owner-group", "-Znone", "-b", tree, path)
     shutil.rmtree(tree)
     return path
 
@@ -62,24 +104,25 @@ def depends_of(debs):
     return {word.split("|")[0].split("(")[0].strip() for word in depends} - {"leasekeeper-agent"}
 
 
-def make_image(debs):
-    """Return: the name of an image of the suite with systemd and what the package depends on. Made once."""
-    packages = sorted(depends_of(debs) | set(SYSTEM))
-    tag = hashlib.sha256(" ".join([SUITE, *packages, *LATER]).encode()).hexdigest()[:12]
-    name = f"leasekeeper-deploy:{SUITE}-{tag}"
-    if subprocess.run(["docker", "image", "inspect", name], capture_output=True, check=False).returncode == 0:
-        return name
-    root = tempfile.mkdtemp(prefix="leasekeeper-deploy.")
-    try:
-        run("debootstrap", "--variant=minbase", "--include=" + ",".join(packages), SUITE, root)
-        run("chroot", root, "apt-get", "install", "-y", "--no-install-recommends", *LATER,
-            env={**os.environ, "DEBIAN_FRONTEND": "noninteractive"})
-        shutil.rmtree(os.path.join(root, "var/cache/apt/archives"), ignore_errors=True)
-        with subprocess.Popen(["tar", "-C", root, "-c", "."], stdout=subprocess.PIPE) as tar:
-            run("docker", "import", "-", name, stdin=tar.stdout)
-    finally:
-        shutil.rmtree(root, ignore_errors=True)
+def derive_image(base, command):
+    """Return the name of the image that results from running the command in base. An earlier run's image is reused."""
+    tag = hashlib.sha256(f"{base} {command}".encode()).hexdigest()[:12]
+    name, container = f"leasekeeper-deploy:{SUITE}-{tag}", f"leasekeeper-deploy-{os.getpid()}-{tag}"
+    with locked(f"image-{tag}"):
+        if not has_image(name):
+            try:
+                run("docker", "run", "--name", container, "--pull", "never", "--network", "host", base, "/bin/sh", "-ec", command)
+                run("docker", "commit", container, name)
+            finally:
+                subprocess.run(["docker", "rm", "-f", container], capture_output=True, check=False)
     return name
+
+
+def make_image(base, debs):
+    """Return an image with systemd and the packages' dependencies. Unlike in base, dpkg installs documentation there."""
+    packages = " ".join(sorted({*depends_of(debs), *SYSTEM, "polkitd"}))
+    return derive_image(base, f"rm /etc/dpkg/dpkg.cfg.d/unread; apt-get update -qq; {INSTALL} {packages}; "
+                              "rm /var/cache/apt/archives/*.deb")
 
 
 class Machine:
@@ -88,14 +131,25 @@ class Machine:
     host = "127.0.0.1"  # by which it reaches the servers, and on which notesd listens
     listen = "127.0.0.1"
 
+    def exchange(self, line):
+        """Send a line to the machine's SHELL_LOOP and return its reply."""
+        raise NotImplementedError
+
     def try_sh(self, command, text=None):
         """Return: as subprocess.run() does, of the command in the machine."""
-        raise NotImplementedError
+        script = command
+        if text is not None:
+            script = f"printf %s {base64.b64encode(text.encode()).decode()} | base64 -d | {{ {command}\n}}"
+        reply = self.exchange(base64.b64encode(script.encode()) + b"\n").decode().split()
+        if len(reply) != 3:
+            raise Failed(f"the machine's shell exited during: {command}")
+        out, err = (base64.b64decode(word[1:]).decode(errors="replace") for word in reply[1:])
+        return subprocess.CompletedProcess(command, int(reply[0]), out, err)
 
     def copy_in(self, source, path):
         raise NotImplementedError
 
-    def wait_up(self, seconds=60):
+    def wait_up(self, seconds=120):
         def state():
             shown = self.try_sh("systemctl is-system-running").stdout.strip()
             if shown == "degraded":
@@ -144,23 +198,36 @@ class Machine:
 
 
 class Box(Machine):
-    """A container."""
+    """A container. One shell runs all commands, because docker exec costs far more than most of them."""
 
     def __init__(self, image):
         self.name = run("docker", "run", "-d", "--pull", "never", *BOX_FLAGS, "--entrypoint", "/bin/sh", image,
                         *BOX_COMMAND).strip()[:12]
+        self._open_shell()
 
-    def try_sh(self, command, text=None):
-        return subprocess.run(["docker", "exec", "-i", self.name, "/bin/sh", "-c", command], input=text or "",
-                              capture_output=True, text=True, check=False)
+    def _open_shell(self):
+        self._shell = subprocess.Popen(["docker", "exec", "-i", self.name, "/bin/sh", "-c", SHELL_LOOP],
+                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
+    def _close_shell(self):
+        self._shell.kill()
+        self._shell.communicate()
+
+    def exchange(self, line):
+        self._shell.stdin.write(line)
+        self._shell.stdin.flush()
+        return self._shell.stdout.readline()
 
     def copy_in(self, source, path):
         run("docker", "cp", source, f"{self.name}:{path}")
 
     def reboot(self):
-        run("docker", "restart", "-t", "20", self.name)
+        self._close_shell()
+        run("docker", "restart", "-t", "120", self.name)
+        self._open_shell()
 
     def remove(self):
+        self._close_shell()
         subprocess.run(["docker", "rm", "-f", "-v", self.name], capture_output=True, check=False)
 
 
@@ -242,7 +309,7 @@ certificate "tls" {{
         self.box.sh("systemctl enable --now leasekeeperd notesd")
         self.wait_ready()
 
-    def wait_ready(self, seconds=30):
+    def wait_ready(self, seconds=120):
         wait_until("the agent to be active", lambda: self.box.is_active("leasekeeperd"), seconds)
         wait_until("notesd to be ready", self.app.is_ready, seconds)
 
@@ -268,9 +335,15 @@ certificate "tls" {{
         self.box.remove()
 
 
-def settle(deployment, seconds=1.0):
-    """A moment under load: what an event breaks may break a little later."""
-    time.sleep(seconds)
+def carry_load(load, requests=20):
+    """Wait until every client has sent that many more requests. A client sends at most 20 per second."""
+    targets = [(client, client.requests + requests) for client in load.clients]
+    wait_until(f"{requests} more requests from each client", lambda: all(c.requests >= n for c, n in targets))
+
+
+def settle(deployment, load, requests=20):
+    """Keep the load on for a while, because an event may break something a little later."""
+    carry_load(load, requests)
     assert deployment.box.is_active("notesd")
 
 

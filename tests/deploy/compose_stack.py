@@ -13,11 +13,12 @@ import urllib.parse
 import urllib.request
 
 import pytest
+import yaml
 
-from box import TOP, run
+from box import TOP, once, run, wait_until
 from daemons import App
 from release import STACK, base_image
-from servers import Failed, free_port, wait_until
+from servers import Failed, free_port
 
 SQL = ["mariadb", "--no-defaults", "--socket=/run/db/db.sock", "--user=mysql"]
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
@@ -47,7 +48,7 @@ def compose_two():
                      "apt.conf": f'Dir::State "{folder}/state";\nDir::State::lists "{folder}/lists";\n'
                                  f'Dir::State::status "{folder}/status";\nDir::Cache "{folder}/cache";\n'
                                  f'Dir::Etc::sourcelist "{folder}/sources";\nDir::Etc::sourceparts "/dev/null";\n'
-                                 'APT::Sandbox::User "root";\n'}
+                                 'APT::Sandbox::User "root";\nAcquire::Languages "none";\n'}
             for name, text in files.items():
                 with open(os.path.join(folder, name), "w", encoding="utf-8") as f:
                     f.write(text)
@@ -83,7 +84,7 @@ class Stack:
         self.env = {**os.environ, "COMPOSE_PROJECT_NAME": self.project, "BASE_IMAGE": base_image("bookworm"),
                     "PYTHONDONTWRITEBYTECODE": "1", **{k: str(v) for k, v in self.ports.items()}, **variables}
         self.env.pop("COMPOSE", None)
-        config = None if program else compose_two()
+        config = None if program else once("compose", compose_two)
         self.has_compose_two = config is not None
         if program:
             self.env["COMPOSE"] = program
@@ -91,7 +92,7 @@ class Stack:
             self.env["DOCKER_CONFIG"] = config
         self.app = None
 
-    def try_make(self, target, timeout=900, **variables):
+    def try_make(self, target, timeout=2400, **variables):
         return subprocess.run([sys.executable, STACK, *target.split()], env={**self.env, **variables}, capture_output=True,
                               text=True, check=False, timeout=timeout)
 
@@ -107,7 +108,7 @@ class Stack:
         before, done = self.versions(), self.try_make("rotate")
         if done.returncode and "(mint_burst)" not in done.stdout:
             raise Failed(f"rotate ended with {done.returncode}: {(done.stdout + done.stderr)[-3000:]}\n{self.tails()}")
-        wait_until("new versions", lambda: all(self.versions()[n] != before[n] for n in ("db", "tls")), 90, 0.3)
+        wait_until("new versions", lambda: all(self.versions()[n] != before[n] for n in ("db", "tls")), 180, 0.5)
 
     def compose(self, *words):
         return run(sys.executable, STACK, "compose", *words, env=self.env)
@@ -139,7 +140,7 @@ class Stack:
         state = self.inspect(service)["State"]
         return state["Running"] and state["Health"]["Status"] == "healthy"
 
-    def wait_healthy(self, *services, seconds=90):
+    def wait_healthy(self, *services, seconds=180):
         for service in services:
             wait_until(f"{service} to be healthy", lambda s=service: self.healthy(s), seconds, 0.3)
 
@@ -147,7 +148,7 @@ class Stack:
         """As the kernel would: Docker does not know of it beforehand, and its restart policy holds."""
         pid = self.pid(service)
         os.kill(pid, signal.SIGKILL)
-        wait_until(f"{service} to run again", lambda: self.pid(service) not in (0, pid), 60, 0.2)
+        wait_until(f"{service} to run again", lambda: self.pid(service) not in (0, pid), step=0.3)
 
     def try_exec(self, service, *words, user=None):
         options = ["-u", user] if user else []
@@ -234,11 +235,20 @@ def one_line(text):
 
 
 @pytest.fixture(scope="session")
-def stack():
+def images():
+    """Build this tree's images with `make images`. Return {service: image name}."""
+    def build():
+        project = Stack("test")
+        project.make("images")
+        return {name: service["image"] for name, service in yaml.safe_load(project.compose("config"))["services"].items()}
+    return once("images", build)
+
+
+@pytest.fixture(scope="session")
+def stack(images):
     """The stack, images of this tree, database users that outlast the tests: what is replaced, a test asked for."""
     stack = Stack("test", DB_TTL="1h", DB_MAX_TTL="24h")
     try:
-        stack.make("images")
         yield stack.up()
     finally:
         stack.remove()

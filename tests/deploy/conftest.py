@@ -5,22 +5,30 @@ import tempfile
 
 import pytest
 
-from box import TOP, Box, Deployment, make_image
-from compose_stack import stack  # noqa: F401
-from release import build_debs
+from box import SUITE, TOP, Box, Deployment, make_image, once
+from compose_stack import images, stack  # noqa: F401
+from release import Packages, base_image, build_debs
 from servers import Scratch
 from stand import Pair
 
 LOG_DIR = os.path.join(TOP, "build", "test-logs")
+# Each of these fixtures has a pytest worker of its own, and a fourth worker runs the remaining tests. See run.sh.
+WORKER_FIXTURES = ("stack", "mysql", "own_box")
+
+# make test-debian13 sets this variable.
+collect_ignore = [] if os.environ.get("DEBIAN13_ALL") else ["test_debian13.py"]
 
 
 def pytest_configure(config):
-    config.addinivalue_line("markers", "alone: it runs before the others, whose servers are not there yet")
     config.addinivalue_line("markers", "last: it runs after the others, for it leaves the stack unusable")
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
-    items.sort(key=lambda item: (item.get_closest_marker("alone") is None, item.get_closest_marker("last") is not None))
+    for item in items:
+        item.add_marker(pytest.mark.xdist_group(next((name for name in WORKER_FIXTURES if name in item.fixturenames), "other")))
+    # The tests of the shared box mostly wait, so they start early and overlap with the builds that the other tests need.
+    items.sort(key=lambda item: (item.get_closest_marker("last") is not None, "deployed" not in item.fixturenames))
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -36,12 +44,12 @@ def pytest_runtest_makereport(item, call):
 
 @pytest.fixture(scope="session")
 def debs():
-    return build_debs()
+    return Packages(*once("debs", build_debs))
 
 
 @pytest.fixture(scope="session")
 def image(debs):
-    return make_image(debs)
+    return make_image(base_image(SUITE), debs)
 
 
 @pytest.fixture(scope="session")
@@ -96,7 +104,8 @@ def deployed(_shared):
     _shared.box.sh("systemctl start leasekeeperd notesd")
     _shared.wait_ready()
     yield _shared
-    _shared.box.sh("rm -rf /etc/systemd/system/leasekeeperd.service.d && systemctl daemon-reload")
+    drop_ins = "/etc/systemd/system/leasekeeperd.service.d"
+    _shared.box.sh(f"if [ -d {drop_ins} ]; then rm -r {drop_ins} && systemctl daemon-reload; fi")
 
 
 @pytest.fixture

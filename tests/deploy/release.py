@@ -11,25 +11,26 @@ import tempfile
 
 import pytest
 
-from box import SUITE, TOP, run
+from box import INSTALL, SUITE, TOP, has_image, locked, run
 from servers import Failed
 
 STACK = os.path.join(TOP, "compose", "stack.py")
 # What the tests do as root: they mount, they set clocks of a process's own, they try to look into the daemons.
 FLAGS = ["--network", "host", "--tmpfs", "/run:exec", "--shm-size", "2g", "--cap-add", "SYS_ADMIN", "--cap-add", "SYS_PTRACE",
          "--cap-add", "SYS_TIME", "--security-opt", "seccomp=unconfined", "--security-opt", "apparmor=unconfined"]
-INSTALL = "DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends"
 Packages = collections.namedtuple("Packages", "app agent")
 
 
 def base_image(suite):
-    """The base of that suite, made if there is none. Skips, with the reason, where Debian's archive does not give it."""
+    """Return the base image of that suite, and build it if it is missing. Only an optional suite is skipped if that fails."""
     name = f"leasekeeper-base:{suite}"
-    if subprocess.run(["docker", "image", "inspect", name], capture_output=True, check=False).returncode:
-        done = subprocess.run([sys.executable, "-B", STACK, "base-image"], capture_output=True, text=True, check=False,
-                              env={**os.environ, "SUITE": suite})
-        if done.returncode:
-            pytest.skip(f"no base image of Debian {suite}: {done.stderr.strip()[-300:]}")
+    with locked(f"base-{suite}"):
+        if not has_image(name):
+            done = subprocess.run([sys.executable, "-B", STACK, "base-image"], capture_output=True, text=True, check=False,
+                                  env={**os.environ, "SUITE": suite})
+            if done.returncode:
+                give_up = pytest.fail if suite in ("bookworm", SUITE) else pytest.skip
+                give_up(f"no base image of Debian {suite}: {done.stderr.strip()[-300:]}")
     return name
 
 
@@ -67,7 +68,7 @@ def run_in_clone(suite, command, log_dir, result, name):
             with open(log, "w", encoding="utf-8") as f:
                 code = subprocess.run(["docker", "run", "--name", name, "--pull", "never", *FLAGS, *as_this_machine(), "-v",
                                        f"{tree}:/tree", image, "/bin/sh", "-c", command],
-                                      stdout=f, stderr=f, check=False, timeout=2400).returncode
+                                      stdout=f, stderr=f, check=False, timeout=5400).returncode
         finally:
             end(name)
             if os.path.isdir(os.path.join(tree, result)):
@@ -85,7 +86,7 @@ def build_debs():
     if os.environ.get("DEB"):
         return packages_in(os.environ["DEB"])
     if SUITE == platform.freedesktop_os_release().get("VERSION_CODENAME"):
-        run("make", "--no-print-directory", "-C", TOP, "deb")
+        run("make", "--no-print-directory", "-C", TOP, "deb", env={**os.environ, "DPKG_DEB_COMPRESSOR_LEVEL": "0"})
         return packages_in(os.path.join(TOP, "build", "deb"))
     folder = os.path.join(TOP, "build", "deploy", f"deb-{SUITE}")
     tools = f"{INSTALL} make git dpkg-dev lintian && apt-get build-dep -y -qq --no-install-recommends ./systemd"

@@ -35,7 +35,8 @@ trap 'exit 130' INT TERM
 if command -v dockerd >/dev/null; then engine_packages=''; else engine_packages="docker.io iptables"; fi
 command -v docker-compose >/dev/null || engine_packages="$engine_packages docker-compose"
 # shellcheck disable=SC2086  # a list of words
-tests/tools/install.sh debootstrap debhelper dpkg-dev lintian python3-yaml $engine_packages || die "packages are missing"
+tests/tools/install.sh debootstrap debhelper dpkg-dev lintian python3-yaml python3-pytest-xdist git curl chromium chromium-driver \
+        $engine_packages || die "packages are missing"
 
 start_engine() {
         # Images are kept in build/ from run to run: one engine at a time may have them.
@@ -50,7 +51,7 @@ start_engine() {
         tries=0
         until docker info >/dev/null 2>&1; do
                 tries=$((tries + 1))
-                if [ "$tries" -gt 300 ] || ! kill -0 "$engine" 2>/dev/null; then
+                if [ "$tries" -gt 1200 ] || ! kill -0 "$engine" 2>/dev/null; then
                         die "dockerd did not start: $(tail -n 1 build/test-logs/dockerd.log)"
                 fi
                 sleep 0.1
@@ -58,4 +59,5 @@ start_engine() {
 }
 docker info >/dev/null 2>&1 || start_engine
 
-tests/tools/pytest.sh deploy tests/deploy "$@" 9>&-
+# The tests mostly wait, so four workers run them, whatever the number of cores. conftest.py assigns the tests; -n 0 runs them in turn.
+tests/tools/pytest.sh deploy tests/deploy -n 4 --dist loadgroup "$@" 9>&-

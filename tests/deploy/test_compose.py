@@ -8,24 +8,23 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
 
 import pytest
 
-from box import TOP, run
+from box import TOP, carry_load, run, wait_until
 from compose_stack import Stack, Unchanged, one_line
 from load import Load
 from release import STACK
-from servers import Failed, free_port, wait_until
+from servers import free_port
 
 SERVICES = ["agent", "app", "db", "prometheus", "vault"]
 IMAGES = [*SERVICES, "provisioner"]
 CONNECT = "exec 3<>/dev/tcp/{}/{}"
 
 
-def settle(stack, seconds=1.5):
-    """A moment under load: what an event breaks may break a little later."""
-    time.sleep(seconds)
+def settle(stack, load):
+    """Keep the load on for a while, because an event may break something a little later."""
+    carry_load(load, 30)
     assert stack.inspect("app")["State"]["Running"]
 
 
@@ -156,25 +155,25 @@ def test_an_image_says_what_it_is_and_holds(stack, service):
 
 def test_a_killed_agent_adopts_its_token_and_leases(stack):
     with Unchanged(stack), Load(stack.app, each=1, name="kill") as load:
-        settle(stack)
+        carry_load(load, 10)
         stack.kill("agent")
         stack.wait_healthy("agent")
-        settle(stack)
+        settle(stack, load)
         load.wait_enough()
     load.check(stack)
 
 
 def test_a_restarted_and_a_recreated_agent_adopt_too(stack):
     with Unchanged(stack), Load(stack.app, each=1, name="recreate") as load:
-        settle(stack)
+        carry_load(load, 10)
         stack.compose("restart", "agent")
         stack.wait_healthy("agent")
-        settle(stack)
+        settle(stack, load)
         old = stack.ids()["agent"]
         stack.compose("up", "-d", "--force-recreate", "agent")
         stack.wait_healthy("agent")
         assert stack.ids()["agent"] != old
-        settle(stack)
+        settle(stack, load)
         load.wait_enough()
     load.check(stack)
 
@@ -182,11 +181,11 @@ def test_a_restarted_and_a_recreated_agent_adopt_too(stack):
 def test_hup_rotates_under_load(stack):
     before, users = stack.versions(), stack.users()
     with Load(stack.app, each=1, name="hup") as load:
-        settle(stack)
+        carry_load(load, 10)
         stack.compose("kill", "-s", "HUP", "agent")
         wait_until("new versions", lambda: all(stack.versions()[n] != before[n] for n in ("db", "tls")))
         wait_until("the old user to be gone", lambda: not users & stack.users())
-        settle(stack)
+        settle(stack, load)
         load.wait_enough()
     load.check(stack)
     assert len(load.serials) == 2
@@ -194,10 +193,10 @@ def test_hup_rotates_under_load(stack):
 
 def test_vault_comes_back_unsealed(stack):
     with Unchanged(stack), Load(stack.app, each=1, name="vault") as load:
-        settle(stack)
+        carry_load(load, 10)
         stack.kill("vault")
         stack.wait_healthy("vault")
-        settle(stack)
+        settle(stack, load)
         load.wait_enough()
     load.check(stack)
     # It can do its work again, not just answer.
@@ -210,7 +209,7 @@ def test_a_machine_that_starts_again_needs_nobody(stack):
     ids = [stack.ids()[s] for s in SERVICES]
     run("docker", "kill", *ids)
     run("docker", "start", *ids)
-    wait_until("notesd to be ready", stack.app.is_ready, 90, 0.5)
+    wait_until("notesd to be ready", stack.app.is_ready, step=0.5)
     stack.wait_healthy(*SERVICES)
     assert stack.logins() == logins + 1
     assert note["id"] in [n["id"] for n in stack.app.notes()]
@@ -270,9 +269,9 @@ def test_a_program_under_exec_gets_each_new_user(stack):
         return set(re.findall(r"^the database user is (v-approle-\S+)$", stack.log("exec"), re.M))
     stack.compose("--profile", "exec", "up", "-d", "exec")
     try:
-        wait_until("the program to start", users, 60)
+        wait_until("the program to start", users)
         stack.rotate()
-        wait_until("the program to start again", lambda: len(users()) > 1, 60)
+        wait_until("the program to start again", lambda: len(users()) > 1)
         assert stack.inspect("exec")["RestartCount"] == 0
     finally:
         stack.compose("--profile", "exec", "rm", "--stop", "--force", "exec")
@@ -286,8 +285,8 @@ def test_the_dashboards_are_a_profile(stack):
 
 # Wrong use: one line each
 
-def refused(stack, target="up", **variables):
-    done = subprocess.run([sys.executable, "-B", STACK, target], env={**stack.env, **variables}, capture_output=True, text=True,
+def refused(stack, target="up", script=STACK, **variables):
+    done = subprocess.run([sys.executable, "-B", script, target], env={**stack.env, **variables}, capture_output=True, text=True,
                           check=False)
     assert done.returncode == 1, done.stdout
     assert done.stdout == ""
@@ -303,21 +302,13 @@ def test_a_port_that_is_taken_is_said_in_one_line(stack):
     assert not run("docker", "ps", "-aq", "--filter", "label=com.docker.compose.project=leasekeeper-other")
 
 
-def test_an_engine_that_does_not_run_is_said_in_one_line(stack):
+def test_an_engine_that_does_not_run_is_said_in_one_line(stack, tmp_path):
     said = refused(stack, DOCKER_HOST="unix:///nonexistent/docker.sock")
     assert "Docker is not responding at unix:///nonexistent/docker.sock" in said and "systemctl start docker" in said
-    nobody = {"COMPOSE_PROJECT_NAME": "leasekeeper-none"}
-    said = refused(stack, "db-users", **nobody) if not demo_runs() else "make demo, or make up"
+    # The script looks only for demos of its own tree, so a copy cannot find one that another suite has started.
+    shutil.copytree(os.path.join(TOP, "compose"), tmp_path / "compose")
+    said = refused(stack, "db-users", tmp_path / "compose" / "stack.py", COMPOSE_PROJECT_NAME="leasekeeper-none")
     assert "make demo, or make up" in said
-
-
-def demo_runs():
-    sys.path.insert(0, os.path.join(TOP, "compose", "local"))
-    import demo
-    try:
-        return bool(demo.running_demo())
-    except Failed:
-        return False
 
 
 def test_no_right_to_the_engine_is_said_in_one_line(stack):
@@ -356,7 +347,7 @@ def test_compose_1_29_and_the_notes_outlast_down(stack):
         assert old.mints() == 1
         old.rotate()
         old.make("vault-revoke")
-        wait_until("a new user", lambda: old.users() and old.app.is_ready(), 30)
+        wait_until("a new user", lambda: old.users() and old.app.is_ready())
         old.app.add("after the revocation")
         old.make("down")
         assert not old.ids()

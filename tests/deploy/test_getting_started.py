@@ -4,17 +4,22 @@ import shlex
 
 import pytest
 
+from box import INSTALL, derive_image
 from manual import check_step, empty_servers, getting_started, replace_all
 from servers import free_port
 
 DOC = "/usr/share/doc/leasekeeper"
 
 
+@pytest.fixture
+def image(image):
+    """The usual image, with the programs that the page asks for."""
+    return derive_image(image, f"apt-get update -qq; {INSTALL} curl default-mysql-client python3")
+
+
 @pytest.mark.parametrize("route", ["steps", "shortcut"])
 def test_getting_started_works_from_the_package(own_box, debs, scratch, pair, route):
     box = own_box.box
-    box.sh("apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "
-           "curl default-mysql-client python3")
     box.install(debs)
 
     # The box shares this machine's network, so it uses free ports in place of the packaged ones.

@@ -15,8 +15,8 @@ INJECTOR = "base64 /config/agent.json | base64 -d > /home/vault/config.json && v
 
 
 @pytest.fixture(scope="module")
-def agent_image(stack):
-    return stack.inspect("agent")["Image"]
+def agent_image(images):
+    return images["agent"]
 
 
 @pytest.fixture

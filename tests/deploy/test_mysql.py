@@ -1,21 +1,29 @@
 """notesd with Oracle's client library against Oracle's MySQL, in the stack: exactly-once writes under kill and rotation."""
 
 import subprocess
-import time
 
 import pytest
 
-from box import run
+from box import carry_load, locked, run, wait_until
 from compose_stack import SQL, Stack
 from load import Load
 from release import base_image
-from servers import wait_until
 
 
 @pytest.fixture(scope="module")
-def mysql():
+def no_swarm():
+    """Make the swarm test wait, because leaving a swarm breaks name resolution in all running containers."""
+    with locked("swarm"):
+        yield
+
+
+@pytest.fixture(scope="module")
+def mysql(no_swarm, images):
     """MySQL comes from Debian sid, which moves: where its packages are gone, this says so and skips."""
-    stack = Stack("mysql", DB="mysql", DB_TTL="1h", DB_MAX_TTL="24h", SID_IMAGE=base_image("sid"))
+    # The images have names of their own. Compose labels an image with its project, so building the usual names again would
+    # replace the images of the other stack while it runs.
+    stack = Stack("mysql", DB="mysql", DB_TTL="1h", DB_MAX_TTL="24h", SID_IMAGE=base_image("sid"),
+                  LEASEKEEPER_IMAGES="leasekeeper/with-mysql")
     built = stack.try_make("images")
     if built.returncode:
         said = built.stdout + built.stderr
@@ -51,10 +59,10 @@ def test_it_is_mysql_by_oracles_library_over_tls(mysql):
 def test_rotation_under_load_loses_and_doubles_nothing(mysql):
     users = mysql.users()
     with Load(mysql.app, each=1, name="mysql-rotate") as load:
-        time.sleep(1)
+        carry_load(load, 10)
         mysql.rotate()
         wait_until("the old user to be gone", lambda: not users & mysql.users())
-        time.sleep(1)
+        carry_load(load)
         load.wait_enough()
     load.check(mysql)
     assert "v-approle-notes-" in mysql.make("db-users")
@@ -62,23 +70,23 @@ def test_rotation_under_load_loses_and_doubles_nothing(mysql):
 
 def test_killed_sessions_lose_and_double_nothing(mysql):
     with Load(mysql.app, each=1, name="mysql-sessions") as load:
-        time.sleep(1)
+        carry_load(load, 10)
         for _ in range(8):
             for number in sessions(mysql):
                 # It may be gone by itself meanwhile.
                 mysql.try_exec("db", *SQL, "-e", f"KILL {number}")
-            time.sleep(0.4)
+            carry_load(load, 8)
         load.wait_enough()
     load.check(mysql)
 
 
 def test_a_revoked_user_is_replaced_under_load(mysql):
     with Load(mysql.app, each=1, name="mysql-revoke") as load:
-        time.sleep(1)
+        carry_load(load, 10)
         before = mysql.versions()["db"]
         mysql.make("vault-revoke")
-        wait_until("a new version", lambda: mysql.versions()["db"] != before, 60)
-        time.sleep(1)
+        wait_until("a new version", lambda: mysql.versions()["db"] != before)
+        carry_load(load)
         load.wait_enough()
     load.check(mysql)
 
@@ -86,11 +94,11 @@ def test_a_revoked_user_is_replaced_under_load(mysql):
 def test_a_killed_server_doubles_nothing(mysql):
     """While it is away requests may fail; what was confirmed stands once, what was not stands once or not at all."""
     with Load(mysql.app, each=1, name="mysql-kill") as load:
-        time.sleep(1)
+        carry_load(load, 10)
         mysql.kill("db")
         mysql.wait_healthy("db")
-        wait_until("notesd to be ready", mysql.app.is_ready, 60, 0.3)
-        time.sleep(2)
+        wait_until("notesd to be ready", mysql.app.is_ready, step=0.3)
+        carry_load(load, 40)
     counts = {}
     for text in mysql.table():
         counts[text] = counts.get(text, 0) + 1
@@ -101,19 +109,16 @@ def test_a_killed_server_doubles_nothing(mysql):
     assert not refused, refused[:10]
 
 
-def test_the_app_of_the_usual_stack_speaks_to_it_too(mysql):
+def test_the_app_of_the_usual_stack_speaks_to_it_too(mysql, images):
     """With MariaDB's library: one image of the app serves both kinds of server."""
-    image = mysql.inspect("app")["Config"]["Image"].replace("/app-mysql:", "/app-mariadb:")
-    if subprocess.run(["docker", "image", "inspect", image], capture_output=True, check=False).returncode:
-        pytest.skip("the usual stack's app was not built here")
     name = f"{mysql.project}-other-app"
     network = f"{mysql.project}_data"
     command = ["docker", "run", "-d", "--name", name, "--network", network, "--read-only", "--cap-drop", "ALL",
-               "-v", f"{mysql.project}_run:/run/leasekeeper:ro", image, "--consumer", "other"]
+               "-v", f"{mysql.project}_run:/run/leasekeeper:ro", images["app"], "--consumer", "other"]
     subprocess.run(command, check=True, capture_output=True)
     try:
         ready = ["docker", "exec", name, "ready"]
-        wait_until("the other app", lambda: subprocess.run(ready, capture_output=True, check=False).returncode == 0, 30, 0.5)
+        wait_until("the other app", lambda: subprocess.run(ready, capture_output=True, check=False).returncode == 0, step=0.5)
         assert "libmariadb" in run("docker", "exec", name, "ldd", "/usr/sbin/notesd")
     finally:
         subprocess.run(["docker", "rm", "-f", name], capture_output=True, check=False)

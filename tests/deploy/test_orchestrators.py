@@ -10,9 +10,9 @@ import pytest
 import yaml
 
 import nomad_job
-from box import TOP, run
+from box import TOP, WORK, locked, run, wait_until
 from compose_stack import StackApp
-from servers import Failed, free_port, wait_until
+from servers import Failed, free_port
 
 COMPOSE = os.path.join(TOP, "compose")
 KUBERNETES = os.path.join(COMPOSE, "orchestrators", "kubernetes.yaml")
@@ -31,8 +31,11 @@ def tool(name):
         return path
     if not shutil.which("go"):
         pytest.skip(f"neither {name} nor Go is installed")
-    done = subprocess.run(["go", "install", TOOLS[name]], env={**os.environ, "GOBIN": os.path.dirname(path)}, capture_output=True,
-                          text=True, check=False)
+    # Each checker runs once, so it is compiled as cheaply as possible.
+    env = {**os.environ, "GOBIN": os.path.dirname(path), "GOCACHE": os.path.join(WORK, "go-cache"),
+           "GOMODCACHE": os.path.join(WORK, "go-modules"), "CGO_ENABLED": "0", "GOGC": "800"}
+    done = subprocess.run(["go", "install", "-modcacherw", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w", TOOLS[name]], env=env,
+                          capture_output=True, text=True, check=False)
     if done.returncode:
         pytest.skip(f"{name} cannot be installed: {done.stderr.strip()[-300:]}")
     return path
@@ -146,10 +149,11 @@ def swarm():
     """This engine as a swarm of one node. One that is not ours stays what it is."""
     if not os.environ.get("DOCKER_HOST", "").startswith("unix:///run/leasekeeper-deploy."):
         pytest.skip("the engine that answers is not the tests' own")
-    run("docker", "swarm", "init", "--advertise-addr", "127.0.0.1", "--listen-addr", f"127.0.0.1:{free_port()}")
-    yield "leasekeeper-swarm"
-    subprocess.run(["docker", "stack", "rm", "leasekeeper-swarm"], capture_output=True, check=False)
-    subprocess.run(["docker", "swarm", "leave", "--force"], capture_output=True, check=False)
+    with locked("swarm"):  # see no_swarm in test_mysql.py
+        run("docker", "swarm", "init", "--advertise-addr", "127.0.0.1", "--listen-addr", f"127.0.0.1:{free_port()}")
+        yield "leasekeeper-swarm"
+        subprocess.run(["docker", "stack", "rm", "leasekeeper-swarm"], capture_output=True, check=False)
+        subprocess.run(["docker", "swarm", "leave", "--force"], capture_output=True, check=False)
 
 
 @pytest.mark.last  # once an engine has left its swarm, the containers that it runs find no other by name
@@ -166,7 +170,7 @@ def test_the_stack_serves_notes_on_a_swarm(stack, swarm):
         for network, service in joined.items():
             run("docker", "network", "connect", "--alias", service, f"{swarm}_{network}", stack.ids()[service])
         app = StackApp(ports["NOTES_PORT"], ports["NOTES_TLS_PORT"], stack.exec("agent", "cat", "/run/credentials/notes-ca.pem"))
-        wait_until("the app on the swarm", app.is_ready, 90, 0.5)
+        wait_until("the app on the swarm", app.is_ready, step=0.5)
         assert app.add("from a swarm", tls=True)["text"] in stack.table()
     except Failed as e:
         tasks = run("docker", "stack", "ps", "--no-trunc", swarm)

@@ -7,8 +7,8 @@ import subprocess
 
 import pytest
 
-from box import TOP, run
-from servers import Failed, wait_until
+from box import TOP, run, wait_until
+from servers import Failed
 
 RULES = os.path.join(TOP, "compose", "prometheus", "rules")
 with open(os.path.join(TOP, "compose", "grafana", "dashboards", "leasekeeper.json"), encoding="utf-8") as _f:
@@ -53,9 +53,9 @@ def scraped(stack):
         scraped_note = stack.app.add("to be measured")
         assert scraped_note["id"] in [n["id"] for n in stack.app.notes()]
         return sum(value for _, value in stack.query('rate(notesd_http_requests_total{route="/api/v1/notes"}[1m])')) > 0
-    wait_until("the traffic in Prometheus", seen, 60, 1)
+    wait_until("the traffic in Prometheus", seen, step=1)
     wait_until("the recording rules", lambda: stack.query("leasekeeper:secret_remaining:ratio")
-               and stack.query("notesd:http_request_duration_seconds:p99_5m"), 60, 1)
+               and stack.query("notesd:http_request_duration_seconds:p99_5m"), step=1)
     return stack
 
 
@@ -149,5 +149,5 @@ def test_a_rate_limit_violation_at_vault_is_heard_of(scraped):
     answers = run("docker", "run", "--rm", "--network", f"{project}_vault", "-v", f"{project}_vault-ca:/run/vault-ca:ro",
                   "--entrypoint", "/usr/bin/python3", scraped.inspect("provisioner")["Image"], "-B", "-c", code)
     assert "429" in answers
-    wait_until("the alert", lambda: scraped.query('ALERTS{alertname="VaultRateLimit", alertstate="firing"}'), 60, 1)
+    wait_until("the alert", lambda: scraped.query('ALERTS{alertname="VaultRateLimit", alertstate="firing"}'), step=1)
     assert not scraped.query('leasekeeper_vault_requests_total{code="429"} > 0')

@@ -5,7 +5,8 @@ import re
 
 import pytest
 
-from servers import free_port, wait_until
+from box import wait_until
+from servers import free_port
 
 SOCKET = "/run/leasekeeper/agent.sock"
 CREDENTIALS = "/run/leasekeeper/credential.sock"
@@ -152,7 +153,7 @@ def test_a_start_waits_for_a_secret_that_comes_late(rights, how):
         d.wait_ready()
     assert d.box.show("reader", "ActiveState")["ActiveState"] == "activating"
     d.vault.write(d.stand.names.kv2_path, {"data": {"database": "at last"}})
-    wait_until("the start", lambda: d.box.is_active("reader"), 60)
+    wait_until("the start", lambda: d.box.is_active("reader"))
     assert "reader.service late=<at last>" in said_by(d, "reader")[began:]
     assert "late=<>" not in said_by(d, "reader")[began:]
 

@@ -14,11 +14,11 @@ import textwrap
 import pytest
 
 import nomad_job
-from box import TOP, run
+from box import TOP, run, wait_until
 from compose_stack import StackApp
 from daemons import ask
 from login_methods import Jwt, Kubernetes
-from servers import free_port, wait_until
+from servers import free_port
 from stand import Stand
 from test_orchestrators import KUBERNETES, NOMAD, of_kind
 import provision
@@ -117,8 +117,7 @@ class Node:
 
 
 @pytest.fixture
-def node(stack, stand):
-    """The stack has built the images."""
+def node(images, stand):
     with tempfile.TemporaryDirectory(prefix="leasekeeper-node.", dir="/dev/shm") as root:
         node = Node(stand, root)
         yield node
@@ -163,7 +162,7 @@ def test_the_containers_of_the_pod_serve_notes(node, stand):
     for c in others:
         start_in_pod(node, c, group)
         for kind in (key for key in c if key.endswith("Probe")):
-            wait_until(f"the {kind} of {c['name']}", lambda: passes(node, c, c[kind]), 60, 0.3)
+            wait_until(f"the {kind} of {c['name']}", lambda: passes(node, c, c[kind]), step=0.3)
     node.check_notes_and_stop("from a pod")
 
 
@@ -188,7 +187,7 @@ def test_the_tasks_of_the_nomad_job_serve_notes(node, stand):
     node.folder("alloc", {}).chmod(0o777)
     for task in group["task"]:
         start_task(node, task, identity)
-    wait_until("the service's check", lambda: node.answers(HTTP, group["service"][0]["check"][0]["path"][0]), 60, 0.3)
+    wait_until("the service's check", lambda: node.answers(HTTP, group["service"][0]["check"][0]["path"][0]), step=0.3)
     node.check_notes_and_stop("from an allocation")
 
     identity.task = "app"

@@ -7,9 +7,9 @@ import time
 
 import pytest
 
-from box import TOP, Unchanged, earlier_version, settle
+from box import TOP, Unchanged, carry_load, earlier_version, settle, wait_until
 from load import Handshakes, Load
-from servers import free_port, wait_until
+from servers import free_port
 from test_recipes import block as recipe
 
 
@@ -116,11 +116,11 @@ def test_a_port_of_the_unit_that_nobody_serves_is_named(deployed):
 def test_reload_replaces_under_load(deployed):
     before, users = deployed.versions(), deployed.stand.users()
     with Load(deployed.app, each=1, name="reload") as load:
-        settle(deployed)
+        carry_load(load, 10)
         deployed.box.sh("systemctl reload leasekeeperd")
         wait_until("new versions", lambda: all(deployed.versions()[n] != before[n] for n in ("db", "tls")))
         wait_until("the old user to be gone", lambda: not users & deployed.stand.users())
-        settle(deployed, 2)
+        settle(deployed, load, 40)
         load.wait_enough()
     load.check(deployed.stand)
     assert deployed.versions()["dbinfo"] == before["dbinfo"]
@@ -128,9 +128,9 @@ def test_reload_replaces_under_load(deployed):
 
 def test_reload_of_the_app_under_load(deployed):
     with Unchanged(deployed), Load(deployed.app, each=1, name="reload-app") as load:
-        settle(deployed)
+        carry_load(load, 10)
         deployed.box.sh("systemctl reload notesd")
-        settle(deployed, 2)
+        settle(deployed, load, 40)
         load.wait_enough()
     load.check(deployed.stand)
 
@@ -140,9 +140,9 @@ def test_restart_of_the_app_under_load(deployed):
     pid = deployed.box.pid("notesd")
     with Unchanged(deployed), Load(deployed.app, each=2, name="restart-app") as load:
         for _ in range(3):
-            settle(deployed)
+            settle(deployed, load)
             deployed.box.sh("systemctl restart notesd")
-        settle(deployed, 2)
+        settle(deployed, load, 40)
         load.wait_enough()
     load.check(deployed.stand)
     assert deployed.box.pid("notesd") not in (0, pid)
@@ -166,9 +166,9 @@ def test_restart_is_not_a_new_life(deployed):
         return deployed.box.show("leasekeeperd.socket", "ActiveEnterTimestampMonotonic")
     pid, before = deployed.box.pid("leasekeeperd"), opened()
     with Unchanged(deployed), Load(deployed.app, each=1, name="restart") as load:
-        settle(deployed)
+        carry_load(load, 10)
         deployed.box.sh("systemctl restart leasekeeperd")
-        settle(deployed, 2)
+        settle(deployed, load, 40)
         load.wait_enough()
     load.check(deployed.stand)
     assert deployed.box.pid("leasekeeperd") not in (0, pid)
@@ -177,15 +177,15 @@ def test_restart_is_not_a_new_life(deployed):
 
 def test_stop_and_start_is_not_a_new_life(deployed):
     with Unchanged(deployed), Load(deployed.app, each=1, name="stop") as load:
-        settle(deployed)
+        carry_load(load, 10)
         deployed.box.sh("systemctl stop leasekeeperd")
-        settle(deployed, 4)
+        settle(deployed, load, 80)
         # The app has tried to connect meanwhile: a stopped agent stays stopped all the same.
         assert not deployed.box.is_active("leasekeeperd")
         assert not deployed.box.is_active("leasekeeperd.socket")
         assert deployed.box.is_active("notesd.socket")
         deployed.box.sh("systemctl start leasekeeperd")
-        settle(deployed, 2)
+        settle(deployed, load, 40)
         load.wait_enough()
     load.check(deployed.stand)
 
@@ -194,26 +194,26 @@ def test_stop_and_start_is_not_a_new_life(deployed):
 def test_a_killed_agent_comes_back(deployed, how):
     restarts = deployed.box.restarts("leasekeeperd")
     with Unchanged(deployed), Load(deployed.app, each=1, name=f"kill-{how}") as load:
-        settle(deployed)
+        carry_load(load, 10)
         deployed.box.sh(f"systemctl kill -s {how} leasekeeperd")
         wait_until("a restart", lambda: deployed.box.restarts("leasekeeperd") == restarts + 1)
         wait_until("the agent", lambda: deployed.box.is_active("leasekeeperd"))
-        settle(deployed, 2)
+        settle(deployed, load, 40)
         load.wait_enough()
     load.check(deployed.stand)
     assert deployed.box.is_active("leasekeeperd.socket")
 
 
 def test_a_hung_agent_is_ended_by_the_watchdog(deployed):
-    deployed.box.drop_in("leasekeeperd.service", "[Service]\nWatchdogSec=2\nTimeoutAbortSec=1\n")
+    deployed.box.drop_in("leasekeeperd.service", "[Service]\nWatchdogSec=4\nTimeoutAbortSec=1\n")
     deployed.box.sh("systemctl restart leasekeeperd")
     restarts, pid = deployed.box.restarts("leasekeeperd"), deployed.box.pid("leasekeeperd")
     with Unchanged(deployed), Load(deployed.app, each=1, name="hang") as load:
-        settle(deployed)
+        carry_load(load, 10)
         deployed.box.sh(f"kill -STOP {pid}")
         wait_until("a restart", lambda: deployed.box.restarts("leasekeeperd") == restarts + 1)
         wait_until("the agent", lambda: deployed.box.is_active("leasekeeperd"))
-        settle(deployed, 2)
+        settle(deployed, load, 40)
         load.wait_enough()
     load.check(deployed.stand)
     assert "Watchdog timeout" in deployed.box.sh("journalctl -q --no-pager -u leasekeeperd")
@@ -242,11 +242,11 @@ def test_a_hook_reloads_a_unit(deployed):
         d.box.sh("leasekeeper reload")
         # The mint budget may hold it back; its turn comes by itself.
         d.box.try_sh("leasekeeper rotate db")
-        wait_until("the refusal", lambda: "reload of nginx.service" in d.box.sh("leasekeeper health"), 90)
+        wait_until("the refusal", lambda: "reload of nginx.service" in d.box.sh("leasekeeper health"))
         assert d.box.try_sh("cat /run/reloads").returncode != 0
         d.box.sh("cp /usr/share/doc/leasekeeper/examples/leasekeeper-hooks.rules /etc/polkit-1/rules.d/")
-        wait_until("the reload", lambda: d.box.try_sh("cat /run/reloads").stdout == "reloaded\n", 90)
-        wait_until("all to be well", lambda: d.status()["health"]["status"] == "ok", 10)
+        wait_until("the reload", lambda: d.box.try_sh("cat /run/reloads").stdout == "reloaded\n")
+        wait_until("all to be well", lambda: d.status()["health"]["status"] == "ok")
     finally:
         d.box.put("/etc/leasekeeper/agent.hcl", config, "0640", "root:leasekeeper")
         d.box.sh("leasekeeper reload; systemctl stop nginx; rm /etc/systemd/system/nginx.service; systemctl daemon-reload")
@@ -283,7 +283,7 @@ def test_nginx_is_reloaded_by_its_unit_under_load(deployed):
         wait_until("a handshake", lambda: client.serials)
         for count in (2, 3):
             d.box.sh("leasekeeper rotate web")
-            wait_until(f"{count} certificates on the wire", lambda n=count: len(client.serials) >= n, 90)
+            wait_until(f"{count} certificates on the wire", lambda n=count: len(client.serials) >= n)
         assert client.failures == []
     finally:
         client.ended.set()
@@ -299,7 +299,7 @@ def test_a_program_under_the_agent_ends_with_it(deployed):
     try:
         d.box.put("/etc/leasekeeper/agent.hcl", config + program, "0640", "root:leasekeeper")
         d.box.sh("systemctl restart leasekeeperd")
-        wait_until("the program", lambda: "/bin/sleep inf" in d.box.sh("systemctl status --no-pager leasekeeperd"), 30)
+        wait_until("the program", lambda: "/bin/sleep inf" in d.box.sh("systemctl status --no-pager leasekeeperd"))
         d.box.sh("systemctl stop leasekeeperd")
         assert d.box.show("leasekeeperd", "Result", "ExecMainStatus") == {"Result": "success", "ExecMainStatus": "0"}
     finally:
@@ -323,13 +323,13 @@ def test_vault_away_at_boot(own_box, debs):
     d.provision()
     d.configure()
     d.start()
-    d.box.drop_in("leasekeeperd.service", "[Service]\nTimeoutStartSec=3\n")
+    d.box.drop_in("leasekeeperd.service", "[Service]\nTimeoutStartSec=10\n")
     logins, pid = d.logins(), d.box.pid("leasekeeperd")
     d.bao.stop()
     try:
         d.box.reboot()
         wait_until("the agent to be tried", lambda: "Vault" in (d.box.try_sh(
-            "systemctl show -p StatusText leasekeeperd").stdout), 30)
+            "systemctl show -p StatusText leasekeeperd").stdout))
         began = time.monotonic()
         pid = d.box.pid("leasekeeperd")
         while time.monotonic() - began < AWAY_SECONDS:
@@ -431,10 +431,10 @@ def test_upgrade_under_load(own_box, debs, packages):
     sums = "sha256sum /etc/leasekeeper/* /etc/default/notesd /etc/credstore.encrypted/leasekeeper.secret-id"
     before = d.box.sh(sums)
     with Unchanged(d), Load(d.app, each=1, name="upgrade") as load:
-        settle(d)
+        carry_load(load, 10)
         said = d.box.install(debs)
         d.wait_ready()
-        settle(d, 2)
+        settle(d, load, 40)
         load.wait_enough()
     assert "~earlier" in said and "conff" not in said.lower()
     assert d.box.sh(sums) == before

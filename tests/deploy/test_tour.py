@@ -6,9 +6,8 @@ import subprocess
 
 import pytest
 
-from box import TOP
+from box import TOP, wait_until
 from compose_stack import Stack
-from servers import wait_until
 from webdriver import Browser
 
 with open(os.path.join(TOP, "docs", "tour.md"), encoding="utf-8") as _f:
@@ -52,7 +51,7 @@ def add_in_browser(url):
         assert "Add task" in " ".join(browser.text("form button"))
         browser.type("form textarea, form input[name=text]", task)
         browser.click("form button")
-        wait_until("the task on the page", lambda: task in browser.text("body")[0], 20)
+        wait_until("the task on the page", lambda: task in browser.text("body")[0])
     finally:
         browser.close()
 

@@ -5,9 +5,8 @@ import shutil
 import subprocess
 
 import pytest
-from box import TOP, Unchanged, run
+from box import TOP, Unchanged, carry_load, once, run, wait_until
 from load import Load
-from servers import wait_until
 from stand import Stand
 
 PREVIOUS_VERSION, PREVIOUS_COMMIT = "0.2.0", "7358c2c"
@@ -18,6 +17,10 @@ APT_INSTALL = "apt-get install -y --no-install-recommends -o Dpkg::Options::=--f
 @pytest.fixture(scope="module")
 def previous_deb():
     """The package of the previous release, which has both daemons."""
+    return once("previous", build_previous_deb)
+
+
+def build_previous_deb():
     archive = subprocess.run(["git", "archive", PREVIOUS_COMMIT], cwd=TOP, capture_output=True, check=False)
     if archive.returncode:
         pytest.skip(f"this checkout lacks commit {PREVIOUS_COMMIT}; run: git fetch --unshallow")
@@ -31,7 +34,8 @@ def previous_deb():
     subprocess.run(["tar", "-x", "-C", tree], input=archive.stdout, check=True)
     shutil.copytree(os.path.join(tree, "systemd", "debian"), os.path.join(tree, "debian"))
     # Without the variables of an outer make.
-    env = {"PATH": os.environ["PATH"], "OPT": "-O0", "DEB_BUILD_OPTIONS": f"noopt noautodbgsym parallel={os.cpu_count()}"}
+    env = {"PATH": os.environ["PATH"], "OPT": "-O0 -g0", "DPKG_DEB_COMPRESSOR_TYPE": "none",
+           "DEB_BUILD_OPTIONS": f"noopt nostrip parallel={os.cpu_count()}"}
     run("dpkg-buildpackage", "-us", "-uc", "-b", cwd=tree, env=env)
     return deb
 
@@ -41,7 +45,6 @@ def previous(previous_deb):
     """The directory that holds the daemons of the previous release."""
     tree = previous_deb.removesuffix(".deb")
     run("dpkg-deb", "-x", previous_deb, tree)
-    run("make", "-s", "all", cwd=TOP, env={"PATH": os.environ["PATH"]})
     return os.path.join(tree, "usr", "sbin")
 
 
@@ -54,11 +57,6 @@ def stand(scratch, pair):
 
 def logins(stand):
     return sum(entry["type"] == "response" for entry in stand.audit("auth/approle/login"))
-
-
-def carry_load(load):
-    enough = load.requests + 100
-    wait_until("100 more requests", lambda: load.requests >= enough, 60)
 
 
 def test_upgrade_from_the_previous_release_needs_no_login_and_no_lease(stand, previous, monkeypatch):
@@ -78,17 +76,17 @@ def test_upgrade_from_the_previous_release_needs_no_login_and_no_lease(stand, pr
     assert before[0] > 0
 
     with Load(app, each=1) as load:
-        carry_load(load)
+        carry_load(load, 25)
         assert agent.stop() == 0
         agent.launch(env)
         agent.wait_ready()
         assert "moved the state" in agent.process.log_text()
-        carry_load(load)
+        carry_load(load, 25)
         assert (logins(stand), stand.mints(), agent.versions(), stand.users()) == before
         # The old notesd follows a rotation by the new agent, which then revokes the adopted lease.
         assert agent.ask("POST", "/agent/v1/rotate/db").status == 202
-        wait_until("the adopted user to be dropped", lambda: not set(before[3]) & set(stand.users()), 60)
-        carry_load(load)
+        wait_until("the adopted user to be dropped", lambda: not set(before[3]) & set(stand.users()))
+        carry_load(load, 25)
     load.check(stand)
 
     assert app.stop() == 0
@@ -108,10 +106,10 @@ def test_upgrade_from_the_single_package_keeps_configuration_state_and_services(
     sums = "sha256sum /etc/leasekeeper/* /etc/default/notesd /etc/credstore.encrypted/leasekeeper.secret-id"
     before = d.box.sh(sums)
     with Unchanged(d), Load(d.app, each=1, name="split") as load:
-        carry_load(load)
+        carry_load(load, 25)
         d.box.install(debs, APT_INSTALL)
         d.wait_ready()
-        carry_load(load)
+        carry_load(load, 25)
     load.check(d.stand)
     assert d.box.sh(sums) == before
     assert d.status()["version"] != PREVIOUS_VERSION

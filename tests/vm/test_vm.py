@@ -4,9 +4,8 @@ import re
 
 import pytest
 
-from box import Unchanged, settle
+from box import Unchanged, settle, wait_until
 from load import Load
-from servers import wait_until
 
 
 @pytest.mark.parametrize("unit", ["leasekeeperd", "notesd"])
@@ -56,16 +55,16 @@ def test_limits_are_the_units(deployed):
 def test_reload_restart_and_death_under_load(deployed):
     before, users = deployed.versions(), deployed.stand.users()
     with Load(deployed.app, each=1, name="vm") as load:
-        settle(deployed)
+        settle(deployed, load)
         deployed.box.sh("systemctl reload leasekeeperd")
-        wait_until("new versions", lambda: all(deployed.versions()[n] != before[n] for n in ("db", "tls")), 60)
-        wait_until("the old user to be gone", lambda: not users & deployed.stand.users(), 60)
+        wait_until("new versions", lambda: all(deployed.versions()[n] != before[n] for n in ("db", "tls")))
+        wait_until("the old user to be gone", lambda: not users & deployed.stand.users())
         with Unchanged(deployed):
             deployed.box.sh("systemctl restart leasekeeperd")
-            settle(deployed)
+            settle(deployed, load)
             restarts = deployed.box.restarts("leasekeeperd")
             deployed.box.sh("systemctl kill -s KILL leasekeeperd")
-            wait_until("a restart", lambda: deployed.box.restarts("leasekeeperd") == restarts + 1, 60)
-            wait_until("the agent", lambda: deployed.box.is_active("leasekeeperd"), 60)
-            settle(deployed, 2)
+            wait_until("a restart", lambda: deployed.box.restarts("leasekeeperd") == restarts + 1)
+            wait_until("the agent", lambda: deployed.box.is_active("leasekeeperd"))
+            settle(deployed, load, 40)
     load.check(deployed.stand)

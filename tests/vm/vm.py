@@ -8,21 +8,13 @@ import socket
 import subprocess
 import tempfile
 
-from box import SUITE, SYSTEM, TOP, Machine, depends_of, run
+from box import SHELL_LOOP, SUITE, SYSTEM, TOP, Machine, depends_of, run
 from servers import Failed
 
 PACKAGES = ["e2fsprogs", "initramfs-tools", "iproute2", "kmod", "linux-image-cloud-amd64", "udev", "util-linux"]
 ADDRESS, GATEWAY = "10.0.2.15/24", "10.0.2.2"  # of qemu's user network; the gateway is the host's loopback
 
-SHELL = """#!/bin/sh
-# One command a line, in base64; the answer: exit code, output, errors.
-exec 3<>/dev/virtio-ports/test.shell
-while read -r line <&3; do
-        printf '%s' "$line" | base64 -d >/run/test-command
-        /bin/sh /run/test-command >/run/test-out 2>/run/test-err </dev/null
-        printf '%s o%s e%s\\n' "$?" "$(base64 -w0 /run/test-out)" "$(base64 -w0 /run/test-err)" >&3
-done
-"""
+SHELL = f"#!/bin/sh\nexec <>/dev/virtio-ports/test.shell >&0\n{SHELL_LOOP}\n"
 SHELL_UNIT = """[Unit]
 After=multi-user.target dev-virtio\\x2dports-test.shell.device
 [Service]
@@ -102,16 +94,9 @@ class Vm(Machine):
         self._port.settimeout(240)
         self._lines = self._port.makefile("rb")
 
-    def try_sh(self, command, text=None):
-        script = command
-        if text is not None:
-            script = f"printf %s {base64.b64encode(text.encode()).decode()} | base64 -d | {{ {command}\n}}"
-        self._port.sendall(base64.b64encode(script.encode()) + b"\n")
-        line = self._lines.readline().decode().split()
-        if len(line) != 3:
-            raise Failed(f"the machine's shell ended during: {command}")
-        out, err = (base64.b64decode(word[1:]).decode(errors="replace") for word in line[1:])
-        return subprocess.CompletedProcess(command, int(line[0]), out, err)
+    def exchange(self, line):
+        self._port.sendall(line)
+        return self._lines.readline()
 
     def copy_in(self, source, path):
         with open(source, "rb") as f:
