@@ -5,7 +5,7 @@ set -u
 cd "$(dirname "$0")/../.." || exit 1
 
 # These take longest, so they start first.
-LONGEST='test_ctl_exec|test_runner|test_notes|test_db_.*|test_http_client.*|test_histories|test_weeks|test_fleet'
+LONGEST='test_(db_hosts|db_pool|notes|runner|http_limits|http_transport|histories|versions)'
 
 directory=$(mktemp -d)
 trap 'rm -rf "$directory"' EXIT
