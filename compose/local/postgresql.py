@@ -31,6 +31,9 @@ class PostgreSql:
         self.process: Process | None = None
         root = PREFIX.resolve()
         self._bin = Path(scratch.installation(root, self.uid), program("postgres").parent.relative_to(root))
+        scratch.initialise(self.kind, f"{self.folder}/data", self._install)
+
+    def _install(self) -> None:
         # initdb refuses to run as root, and as a user ID that has no account.
         accounts = Path(self.folder, "passwd")
         accounts.write_text(f"postgres:x:{self.uid}:{self.uid}::{self.folder}:/bin/sh\n")

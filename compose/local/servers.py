@@ -5,18 +5,19 @@ Used by the demo and by the tests. The secrets of a run (socket, state, root tok
 """
 
 import contextlib
+import fcntl
+import functools
 import glob
 import json
 import os
-import random
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
 import time
 
+from ports import free_port
 from programs import Failed, bao_program, is_mysql, is_vault, mysqld_program
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -24,9 +25,8 @@ TOP = os.path.dirname(os.path.dirname(HERE))
 sys.path.insert(0, os.path.join(TOP, "compose", "vault"))
 
 import provision  # noqa: E402  (its folder is known only now)
+from admin_api import AdminApi  # noqa: E402
 
-_given_ports = set()
-port_range = range(20000, 32000)  # below those that the kernel gives to connections
 ROOMY = 1 << 30  # bytes that must be free on tmpfs before the servers' data goes there
 
 
@@ -68,7 +68,8 @@ def tmpfs_folders():
 class Scratch:
     """The folder of one run. Goes with it."""
 
-    def __init__(self, name="leasekeeper-demo", ids=None):
+    def __init__(self, name="leasekeeper-demo", ids=None, seeds=None):
+        """seeds: the attribute of that name of another Scratch, to share its initialised data directories."""
         self.ids = ids or Ids()
         places = tmpfs_folders()
         if not places:
@@ -81,7 +82,9 @@ class Scratch:
             self._data = tempfile.mkdtemp(prefix=name + ".")
             os.chmod(self._data, 0o711)
         self._bin = None
+        self._runnable = set()
         self.root = self.folder("root", os.geteuid(), 0o700)
+        self.seeds = seeds or self.folder("seeds", os.geteuid(), 0o700, data=True)
 
     def folder(self, name, uid, mode, gid=None, data=False):
         """Makes a folder of the run. data: may lie on a disk where tmpfs is small."""
@@ -90,9 +93,21 @@ class Scratch:
         self.ids.give(path, uid, mode, gid)
         return path
 
+    def initialise(self, kind, directory, install):
+        """Fill a server's data directory. The first of its kind calls install(), which is slow, and the others get a copy."""
+        seed = os.path.join(self.seeds, kind)
+        with open(seed + ".lock", "w", encoding="ascii") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if not os.path.exists(seed):
+                install()
+                os.rename(directory, seed)
+        subprocess.run(["cp", "-a", "--sparse=always", seed, directory], check=True)
+
     def _can_run(self, path, uid):
         probe = [*self.ids.prefix(uid), "test", "-x", path]
-        return subprocess.run(probe, stderr=subprocess.DEVNULL, check=False).returncode == 0
+        if (path, uid) not in self._runnable and subprocess.run(probe, stderr=subprocess.DEVNULL, check=False).returncode == 0:
+            self._runnable.add((path, uid))
+        return (path, uid) in self._runnable
 
     def _copy_path(self, name):
         if not self._bin:
@@ -157,18 +172,6 @@ def write_private(path, text, mode=0o600):
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
     with os.fdopen(fd, "w", encoding="utf-8") as f:
         f.write(text)
-
-
-def free_port():
-    """A port of port_range that nobody listens on: it stays free until it is used."""
-    while True:
-        port = random.SystemRandom().choice(port_range)
-        if port in _given_ports:
-            continue
-        with socket.socket() as s, contextlib.suppress(OSError):
-            s.bind(("127.0.0.1", port))
-            _given_ports.add(port)
-            return port
 
 
 def wait_until(what, condition, seconds=30.0, step=0.02):
@@ -339,7 +342,7 @@ listener "tcp" {{
         """Starts the process alone: it comes up sealed."""
         if not os.path.exists(self.log):
             write_private(self.log, "")
-        env = {"PATH": "/usr/bin:/bin", "HOME": self.folder, "GOMAXPROCS": "2", "CHECKPOINT_DISABLE": "1"}
+        env = {"PATH": "/usr/bin:/bin", "HOME": self.folder, "GOMAXPROCS": "2", "GOGC": "400", "CHECKPOINT_DISABLE": "1"}
         command = [*self.ids.prefix(self.uid), self.program, "server", f"-config={self.folder}/server.hcl"]
         self.process = Process(self.name, command, self.log, env)
 
@@ -355,9 +358,13 @@ listener "tcp" {{
         with open(os.path.join(self.keys, name), encoding="utf-8") as f:
             return f.read().strip()
 
+    @functools.cached_property
+    def _api(self):
+        return AdminApi(self.address, self.ca_file)
+
     def vault(self):
         """Return: the API with the root token."""
-        return provision.Vault(self.address, self.ca_file, self._key("root-token"))
+        return self._api.with_token(self._key("root-token"))
 
     def unseal(self):
         vault = provision.Vault(self.address, self.ca_file)
@@ -367,10 +374,10 @@ listener "tcp" {{
     def seal(self):
         self.vault().write("sys/seal")
 
-    def audit_entries(self):
-        """Return: the audit log's entries so far, as dicts."""
+    def audit_entries(self, containing=""):
+        """Return: the audit log's entries so far, as dicts. `containing` saves parsing the lines that lack a string."""
         with open(self.audit_log, encoding="utf-8") as f:
-            return [json.loads(line) for line in f if line.endswith("\n")]
+            return [json.loads(line) for line in f if containing in line and line.endswith("\n")]
 
     def stop(self, number=signal.SIGTERM):
         if self.process:
@@ -402,6 +409,8 @@ class Database:
         self.options = []  # more words for the server's command line
         self.path = "/usr/bin:/bin"
         self.process = None
+        from admin_sql import AdminSql  # needs PyMySQL, which the users of compose/stack.py may not have
+        self._admin = AdminSql(self.client_config)
         self._password = provision.random_password()
         write_private(self.client_config, f"[client]\nuser=root\npassword={self._password}\nsocket={self.socket}\n")
         write_private(self.log, "")
@@ -431,21 +440,13 @@ class Database:
             raise Failed(f"{command[0]}: {run.stdout[-1000:]}{run.stderr[-1000:]}")
 
     def _answers(self):
-        if not os.path.exists(self.socket):
-            return False
-        return self._client("SELECT 1").returncode == 0
-
-    def _client(self, text):
-        return subprocess.run([self.client_program, f"--defaults-file={self.client_config}", "--batch", "--skip-column-names",
-                               "--default-character-set=utf8mb4"],
-                              input=text, capture_output=True, text=True, check=False)
+        with contextlib.suppress(Failed):
+            return os.path.exists(self.socket) and self.sql("SELECT 1")
+        return False
 
     def sql(self, text):
         """Runs statements as root. Return: the rows, each a list of texts."""
-        run = self._client(text)
-        if run.returncode:
-            raise Failed(f"{self.title}: {run.stderr.strip()}")
-        return [line.split("\t") for line in run.stdout.splitlines()]
+        return self._admin.run(text)
 
     def users(self, role="%"):
         """Return: the names of the database users that Vault made for that role and that are still there."""
@@ -454,9 +455,11 @@ class Database:
     def kill_user(self, user):
         """Ends all sessions of a user. MySQL has no KILL USER, and a session may end by itself in the meantime."""
         for (session,) in self.sql(f"SELECT ID FROM information_schema.PROCESSLIST WHERE USER = '{user}'"):
-            run = self._client(f"KILL {session}")
-            if run.returncode and "Unknown thread id" not in run.stderr:
-                raise Failed(f"{self.title}: {run.stderr.strip()}")
+            try:
+                self.sql(f"KILL {session}")
+            except Failed as e:
+                if "Unknown thread id" not in str(e):
+                    raise
 
     @property
     def connection(self):
@@ -464,6 +467,7 @@ class Database:
         return f"unix({self.socket})"
 
     def stop(self, number=signal.SIGTERM):
+        self._admin.close()
         if self.process:
             self.process.stop(number, seconds=30)
             self.process = None
@@ -475,9 +479,9 @@ class MariaDb(Database):
     kind, title, client_program = "mariadb", "MariaDB", "mariadb"
 
     def _install(self):
-        self._run_installer("mariadb-install-db", "--no-defaults", f"--datadir={self.data}", f"--tmpdir={self.tmp}",
-                            "--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve",
-                            "--innodb-log-file-size=8M")
+        self.scratch.initialise(self.kind, self.data, lambda: self._run_installer(
+            "mariadb-install-db", "--no-defaults", f"--datadir={self.data}", f"--tmpdir={self.tmp}",
+            "--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve", "--innodb-log-file-size=8M"))
 
     def _command(self):
         return ["/usr/sbin/mariadbd", "--no-defaults", "--innodb-log-file-size=8M", "--performance-schema=OFF"]
@@ -506,16 +510,11 @@ class MySql(Database):
                 "--innodb-redo-log-capacity=8M", "--innodb-use-native-aio=OFF", "--secure-file-priv=NULL", "--log-raw"]
 
     def _install(self):
-        """Initialising takes several seconds, so the servers of one run copy the same empty data directory."""
-        seed = os.path.join(os.path.dirname(self.folder), "mysql-seed")
-        if not os.path.exists(seed):
+        def install():
             self._run_installer(*self._command(), "--initialize-insecure", f"--datadir={self.data}", f"--tmpdir={self.tmp}",
                                 "--innodb-buffer-pool-size=32M")
             os.unlink(os.path.join(self.data, "auto.cnf"))  # holds the server's UUID
-            with contextlib.suppress(OSError):  # another thread was faster
-                os.rename(self.data, seed)
-        if not os.path.exists(self.data):
-            subprocess.run(["cp", "-a", seed, self.data], check=True)
+        self.scratch.initialise(self.kind, self.data, install)
 
     def _init_sql(self):
         # Not logged, so that the members of a replication group start with the same history.

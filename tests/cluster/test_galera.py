@@ -129,14 +129,13 @@ def test_commits_that_collide_with_another_node(stand, galera):
         CREATE TABLE hot (id INT PRIMARY KEY, notes INT, others INT); INSERT INTO hot VALUES (1, 0, 0);
         CREATE TRIGGER count_notes AFTER INSERT ON notes FOR EACH ROW UPDATE hot SET notes = notes + 1""")
     with galera.nodes[1].meanwhile(f"""USE `{database}`;
-        DELIMITER //
         BEGIN NOT ATOMIC
             DECLARE end_at DATETIME DEFAULT NOW() + INTERVAL 8 SECOND;
             DECLARE CONTINUE HANDLER FOR 1213 BEGIN END;
             WHILE NOW() < end_at DO  -- without a pause it may win each time, for longer than a write waits
                     IF SECOND(NOW()) % 2 THEN UPDATE hot SET others = others + 1; ELSE DO SLEEP(0.01); END IF;
                 END WHILE;
-        END //"""):
+        END"""):
         traffic = under_load(stand, galera, "collisions", lambda: None, 5)
     assert "1213" in stand.app.process.log_text()
     assert not traffic.failed(traffic.requests), traffic.summary()

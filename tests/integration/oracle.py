@@ -45,16 +45,20 @@ def check_alive(process):
     assert not code, f"{process.name} ended with {code}: {process.tail()}"
 
 
-def check_metrics(read_metrics):
-    """Each of three answers may be late where the machine is busy, not all of them. Return: the text."""
-    taken = []
-    for _ in range(3):
-        began = time.monotonic()
-        text = read_metrics()
-        taken.append(time.monotonic() - began)
-        if taken[-1] < 1:
-            return text
-    raise AssertionError(f"/metrics took {taken} s")
+def run_queue_seconds(pid):
+    """Return how long a process's main thread has been runnable without getting a CPU."""
+    return int(read_text(f"/proc/{pid}/schedstat").split()[1]) / 1e9
+
+
+def check_metrics(process, read_metrics):
+    """/metrics answers within a second, not counting the time that the daemon or the test waited for a CPU. Return: the text."""
+    def clock():
+        return time.monotonic() - run_queue_seconds(process.pid) - run_queue_seconds("thread-self")
+    began = clock()
+    text = read_metrics()
+    taken = clock() - began
+    assert taken < 1, f"/metrics took {taken:.1f} s"
+    return text
 
 
 @contextlib.contextmanager
@@ -79,7 +83,7 @@ def check_daemon(part, recovers):
     check_alive(part.process)
     if not part.process.running():
         return {}
-    metrics = check_metrics(part.metrics)
+    metrics = check_metrics(part.process, part.metrics)
     if recovers:
         part.process.wait_for("it to be ready again", part.is_ready, RECOVERY)
     check_usage(part.process)

@@ -1,10 +1,12 @@
 """Runs as another user id: asks the agent's socket, follows a watch, tries to open files. Passed to python3 -c."""
 
+import contextlib
 import http.client
 import json
 import os
 import socket
 import sys
+import traceback
 
 
 class UnixConnection(http.client.HTTPConnection):
@@ -20,31 +22,15 @@ class UnixConnection(http.client.HTTPConnection):
         self.sock.connect(self._path)
 
 
-def request(path, method, target, body=None):
-    connection = UnixConnection(path)
-    headers = {"Content-Type": "application/json"} if body else {}
-    connection.request(method, target, body, headers)
-    answer = connection.getresponse()
-    result = {"status": answer.status, "headers": {k.lower(): v for k, v in answer.getheaders()},
-              "text": answer.read().decode()}
-    connection.close()
-    return result
-
-
-def ask(path, *requests):
-    """Each request is a JSON list [method, target, body or null, headers or null]."""
-    for text in requests:
-        method, target, body, headers = json.loads(text)
-        connection = UnixConnection(path)
-        all_headers = dict(headers or {})
-        if body is not None:
-            all_headers.setdefault("Content-Type", "application/json")
-            body = json.dumps(body)
-        connection.request(method, target, body, all_headers)
+def ask(path, method, target, body=None, headers=None):
+    headers = dict(headers or {})
+    if body is not None:
+        headers.setdefault("Content-Type", "application/json")
+        body = json.dumps(body)
+    with contextlib.closing(UnixConnection(path)) as connection:
+        connection.request(method, target, body, headers)
         answer = connection.getresponse()
-        print(json.dumps({"status": answer.status, "headers": {k.lower(): v for k, v in answer.getheaders()},
-                          "text": answer.read().decode()}), flush=True)
-        connection.close()
+        return {"status": answer.status, "headers": {k.lower(): v for k, v in answer.getheaders()}, "text": answer.read().decode()}
 
 
 def watch(path, consumer, *names):
@@ -74,24 +60,34 @@ def watch(path, consumer, *names):
             event["data"] = json.loads(event.get("data", "null"))
             print(json.dumps(event), flush=True)
             if event.get("event") == "secret":
-                request(path, "POST", f"/agent/v1/secrets/{event['data']['name']}/ack",
-                        json.dumps({"version": event["data"]["version"], "consumer": consumer}))
+                ask(path, "POST", f"/agent/v1/secrets/{event['data']['name']}/ack",
+                    {"version": event["data"]["version"], "consumer": consumer})
         event = {}
 
 
-def touch(*paths):
-    """Prints, for each path, what opening and listing it gives."""
-    for path in paths:
+def touch(path):
+    """Return the name of the error that opening or listing the path gives, or None."""
+    try:
+        if os.path.isdir(path):
+            os.listdir(path)
+        else:
+            with open(path, "rb") as f:
+                f.read(1)
+    except OSError as e:
+        return type(e).__name__
+    return None
+
+
+def serve():
+    """Read one call per line, a JSON list of a function's name and its arguments, and print its outcome."""
+    for line in sys.stdin:
+        name, *arguments = json.loads(line)
         try:
-            if os.path.isdir(path):
-                os.listdir(path)
-            else:
-                with open(path, "rb") as f:
-                    f.read(1)
-            print(json.dumps({"path": path, "error": None}))
-        except OSError as e:
-            print(json.dumps({"path": path, "error": type(e).__name__}))
+            outcome = {"value": {"ask": ask, "touch": touch}[name](*arguments)}
+        except Exception:
+            outcome = {"error": traceback.format_exc()}
+        print(json.dumps(outcome), flush=True)
 
 
 if __name__ == "__main__":
-    {"ask": ask, "watch": watch, "touch": touch}[sys.argv[1]](*sys.argv[2:])
+    {"serve": serve, "watch": watch}[sys.argv[1]](*sys.argv[2:])

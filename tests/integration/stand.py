@@ -1,8 +1,11 @@
 """What one test works on: its own mounts, role, database and quota on shared servers, and daemons of its own."""
 
+import collections
+import concurrent.futures
 import json
 import os
 import re
+import selectors
 import shutil
 import subprocess
 import sys
@@ -40,36 +43,47 @@ class Pair:
 class Peer:
     """Somebody on this machine: a user id, groups, and what he sees."""
 
+    # The processes that serve calls, by their command line. They are shared by all tests, and exit when their input is closed.
+    _idle = collections.defaultdict(list)
+    # They are started by a thread that never ends, because --pdeathsig kills a process when the thread that started it does.
+    _starter = concurrent.futures.ThreadPoolExecutor(1)
+
     def __init__(self, ids, uid, groups=()):
-        self._prefix = ids.prefix(uid, groups)
+        self._command = (*ids.prefix(uid, groups), "/usr/bin/python3", "-I", "-S", "-c", PEER)
 
-    def _command(self, *words):
-        return [*self._prefix, "/usr/bin/python3", "-I", "-c", PEER, *words]
-
-    def _lines(self, *words):
+    def _call(self, *call):
+        try:
+            process = self._idle[self._command].pop()
+        except IndexError:  # the first call, or all are busy with calls from other threads
+            process = self._starter.submit(subprocess.Popen, [*self._command, "serve"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                           text=True, cwd="/", env={"PATH": "/usr/bin:/bin"}).result()
+        print(json.dumps(call), file=process.stdin, flush=True)
         # Longer than the longest long poll: a stream that was to be refused does not end, and then this is what ends it.
-        run = subprocess.run(self._command(*words), capture_output=True, text=True, check=False, cwd="/", timeout=90,
-                             env={"PATH": "/usr/bin:/bin"})
-        if run.returncode:
+        with selectors.DefaultSelector() as selector:
+            selector.register(process.stdout, selectors.EVENT_READ)
+            if not selector.select(90):
+                process.kill()
+                raise AssertionError(f"no response to {call[:4]} within 90 s")
+        outcome = json.loads(process.stdout.readline())
+        self._idle[self._command].append(process)
+        if "error" in outcome:
             # A refused connect is an answer too: the socket's own mode speaks before the agent does.
-            raise PermissionError(run.stderr) if "PermissionError" in run.stderr else AssertionError(run.stderr)
-        return [json.loads(line) for line in run.stdout.splitlines()]
+            raise (PermissionError if "PermissionError" in outcome["error"] else AssertionError)(outcome["error"])
+        return outcome["value"]
 
     def ask(self, socket_path, method, target, body=None, headers=None):
-        line = self._lines("ask", socket_path, json.dumps([method, target, body, headers]))[0]
-        return Answer(**line)
+        return Answer(**self._call("ask", os.fspath(socket_path), method, target, body, headers))
 
     def ask_all(self, socket_path, requests):
-        """requests: (method, target, body). Return: the answers, in order, from one process."""
-        words = [json.dumps([method, target, body, None]) for method, target, body in requests]
-        return [Answer(**line) for line in self._lines("ask", socket_path, *words)]
+        """requests: (method, target, body). Return: the answers, in order."""
+        return [self.ask(socket_path, *request) for request in requests]
 
     def touch(self, *paths):
         """Return: {path: name of the error, or None where it could be read}."""
-        return {line["path"]: line["error"] for line in self._lines("touch", *paths)}
+        return {path: self._call("touch", path) for path in map(os.fspath, paths)}
 
     def watch(self, socket_path, consumer, *names):
-        return Watch(self._command("watch", socket_path, consumer, *names))
+        return Watch([*self._command, "watch", socket_path, consumer, *names])
 
 
 class Watch:
@@ -189,7 +203,8 @@ class Stand:
         """Return: the audit log's answers for this test's own paths, or for one."""
         def ours(request_path):
             return request_path == path if path else request_path.startswith(self.names.prefix)
-        return [e for e in self.bao.audit_entries() if ours(e.get("request", {}).get("path", ""))]
+        entries = self.bao.audit_entries(containing=f'"{path or self.names.prefix}')
+        return [e for e in entries if ours(e.get("request", {}).get("path", ""))]
 
     def mints(self):
         """Return: how many leases the role has made."""

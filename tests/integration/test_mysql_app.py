@@ -75,7 +75,7 @@ def test_notesd_recovers_from_20_revocations_in_a_row(stand):
 # Replicas. The second server is a read-only copy that no longer follows the primary.
 
 def make_stale_replica(stand, replica, with_user):
-    table = stand.mariadb.sql(f"SHOW CREATE TABLE `{stand.names.database}`.notes")[0][1].replace("\\n", " ")
+    table = stand.mariadb.sql(f"SHOW CREATE TABLE `{stand.names.database}`.notes")[0][1]
     replica.sql(f"SET GLOBAL read_only = 1; CREATE DATABASE `{stand.names.database}`; USE `{stand.names.database}`; {table}")
     if with_user:
         data = stand.secret("db")["data"]
@@ -97,6 +97,7 @@ def test_replica_that_lacks_the_user_is_skipped_and_named(stand, plain_server):
     assert stand.mints() == 1
 
 
+@pytest.mark.quick
 def test_writable_host_is_preferred_and_a_revocation_is_not_hidden_by_the_replica(stand, plain_server):
     prepare_replica_first(stand, plain_server, with_user=True)
     app = stand.start_app("--db-wait", "20s")
@@ -105,6 +106,7 @@ def test_writable_host_is_preferred_and_a_revocation_is_not_hidden_by_the_replic
     app.add("written with new credentials")
 
 
+@pytest.mark.quick
 def test_reads_leave_a_demoted_primary(stand, plain_server):
     prepare_replica_first(stand, plain_server, with_user=True)
     plain_server.sql("SET GLOBAL read_only = 0")
@@ -114,6 +116,7 @@ def test_reads_leave_a_demoted_primary(stand, plain_server):
     assert app.ask("GET", "/api/v1/notes/1").status == 200
 
 
+@pytest.mark.quick
 def test_replica_serves_reads_until_a_host_becomes_writable(stand, plain_server):
     prepare_replica_first(stand, plain_server, with_user=True)
     stand.mariadb.sql("SET GLOBAL read_only = 1")

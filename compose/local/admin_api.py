@@ -1,0 +1,50 @@
+"""The API of a local Vault server on connections that stay open, because a TLS handshake costs more than most requests."""
+
+import contextlib
+import copy
+import http.client
+import select
+from collections.abc import Iterator
+from typing import Any, Self
+
+import provision
+
+
+class AdminApi(provision.Vault):
+    """Copies share the connections. Calls from several threads at once get a connection each."""
+
+    def __init__(self, address: str, ca_file: str) -> None:
+        super().__init__(address, ca_file)
+        self._idle: list[http.client.HTTPConnection] = []
+
+    def with_token(self, token: str) -> Self:
+        other = copy.copy(self)
+        other.token = token
+        return other
+
+    @contextlib.contextmanager
+    def one_connection(self) -> Iterator[Self]:
+        yield self
+
+    def _take(self) -> http.client.HTTPConnection:
+        try:
+            connection = self._idle.pop()
+        except IndexError:
+            return self._connect()
+        if connection.sock:
+            poller = select.poll()
+            poller.register(connection.sock, select.POLLIN)
+            if poller.poll(0):  # the server has closed it, and the next request reconnects
+                connection.close()
+        return connection
+
+    def raw(self, *args: Any, **kwargs: Any) -> tuple[int, str]:
+        call: Any = copy.copy(self)
+        call._kept = self._take()
+        try:
+            response = provision.Vault.raw(call, *args, **kwargs)
+        except BaseException:
+            call._kept.close()
+            raise
+        self._idle.append(call._kept)
+        return response
