@@ -1,14 +1,11 @@
 """One leasekeeperd of its own on a Vault that misbehaves on cue, and what must hold in every scene, whatever happened in it."""
 
-import concurrent.futures
 import contextlib
-import functools
 import os
 import re
 import secrets
 import shutil
 import sys
-import threading
 import time
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -18,11 +15,9 @@ sys.path[:0] = [os.path.join(TOP, path) for path in ("compose/local", "tests/fak
 from servers import Process, free_port, wait_until, write_private  # noqa: E402
 from daemons import Agent, AgentConfig, UnixConnection, ask, base_env, bin_dir  # noqa: E402
 from vault import Authority, FakeVault  # noqa: E402
-import faults  # noqa: E402
 import oracle  # noqa: E402
 
 LOG_DIR = os.path.join(TOP, "build", "test-logs")
-AT_ONCE = 10  # scenes side by side: they wait more than they work
 LIVELY_CPU = 0.25 if not oracle.SANITIZED else 1.0  # of a core; a busy loop takes all of it
 
 
@@ -236,58 +231,3 @@ class Scene:
         os.makedirs(folder)
         shutil.copy(self.agent.log, folder)
         return folder
-
-
-def scene_of(function):
-    """Marks test_x(scene): it runs at the same time as the other scenes."""
-
-    @functools.wraps(function)
-    def test(scenes, request):
-        scenes.take(request.node, function)
-
-    del test.__wrapped__  # pytest would look through to the arguments of the function itself
-    test.scene = function
-    return test
-
-
-class Scenes:
-    """Runs the marked tests of all modules at once, each in a scene of its own."""
-
-    def __init__(self, scratch, items):
-        self._scratch, self._lock, self._scenes = scratch, threading.Lock(), {}
-        self._items = {item.function.scene: item for item in items}
-        self._pool = concurrent.futures.ThreadPoolExecutor(AT_ONCE)
-        self._futures = {f: self._pool.submit(self._run, f) for f in self._items}
-
-    def _run(self, function):
-        with self._lock:
-            scene = self._scenes[function] = Scene(self._scratch)
-        try:
-            with faults.timed(self._items[function]):
-                function(scene)
-                scene.check(faults.asked(self._items[function])[1])
-        except BaseException:
-            scene.close()
-            raise
-        code = scene.close()
-        assert code in (0, None), f"the agent ended with {code} on SIGTERM"
-
-    def take(self, node, function):
-        """Waits for the end of one test and takes what it raised."""
-        try:
-            self._futures[function].result()
-        finally:
-            node.funcargs["stand"] = self._scenes[function]  # whose logs are kept if it failed
-
-    def end(self):
-        self._pool.shutdown(wait=True, cancel_futures=True)
-
-
-def all_scenes(request, scratch):
-    """The body of each module's fixture `scenes`, of the session: the scenes of all modules begin with the first of them."""
-    if not hasattr(request.session, "fake_scenes"):
-        items = [item for item in request.session.items
-                 if hasattr(item.function, "scene") and not item.get_closest_marker("skip")]
-        request.session.fake_scenes = Scenes(scratch, items)
-        request.addfinalizer(request.session.fake_scenes.end)
-    return request.session.fake_scenes

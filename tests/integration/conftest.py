@@ -2,67 +2,34 @@
 
 import os
 import shutil
+import sys
 
 import pytest
 
 from stand import TOP, Pair, Stand
-from pool_fixture import PoolFixture
-from postgresql import PostgreSql
-import servers
 
+# Rewriting the assertions of all tests takes several seconds, so the workers share the result.
+sys.pycache_prefix, sys.dont_write_bytecode = os.path.join(TOP, "build", "pycache"), False
+sys.path.insert(0, os.path.join(TOP, "tests", "fakes"))
 pytest.register_assert_rewrite("faults", "oracle")
+from pool_fixture import PoolFixture  # noqa: E402
+from postgresql import PostgreSql  # noqa: E402
+from scene import Scene  # noqa: E402
 import faults  # noqa: E402
 import oracle  # noqa: E402
+import servers  # noqa: E402
 
-pytest_plugins = ["faults"]
+pytest_plugins = ["faults", "selection"]
 LOG_DIR = os.path.join(TOP, "build", "test-logs")
 STANDS = ("stand", "own_stand", "short")  # fixtures
-LONGEST = ("test_http_tools", "test_rotation", "scenes", "test_fault_vault", "test_http_fuzz", "test_http_page",
-           "test_engine_outage", "test_policy", "test_python_sqlalchemy")  # begin first
-
-# Files whose tests, except the slow ones, get the marker vault or mysql.
-MARKED_FILES = {
-    "vault": ("test_logins", "test_engine_tokens", "test_rotation", "test_fault_leases", "test_made_is_owned", "test_static_role",
-              "test_templates", "test_policy", "test_provisioning", "test_engine_restart", "test_engine_outage"),
-    "mysql": ("test_app", "test_database", "test_fault_app_database", "test_fault_app_rotation", "test_provisioning"),
-}
 
 
-def pytest_configure(config):
-    config.addinivalue_line("markers", "smoke: part of the named set that also runs under the sanitizers")
-    config.addinivalue_line("markers", "root: proves a boundary between user ids; skipped unless started by root")
-    config.addinivalue_line("markers", "vault: CI runs it on HashiCorp Vault too (make test-vault)")
-    config.addinivalue_line("markers", "mysql: CI runs it on Oracle MySQL too, with both client libraries (make test-mysql)")
-    config.option.loadscopereorder = False  # newer releases of xdist would begin with the files of most tests
-    if hasattr(config, "workerinput"):  # ports of its own: one worker's may be free for a moment, and are not another's
-        number, count = int(config.workerinput["workerid"][2:]), config.workerinput["workercount"]
-        servers.port_range = servers.port_range[number % count::count]
-
-
-def group_of(item):
-    """What must run in one worker: the tests of a file, which share its fixtures; all scenes, which share a pool. A slow one alone."""
-    if hasattr(item.function, "scene"):
-        return "scenes"
-    return item.name if is_alone(item) else item.path.stem
-
-
-def is_alone(item):
-    return item.get_closest_marker("slow") and not hasattr(item.function, "scenario")
-
-
-@pytest.hookimpl(tryfirst=True)  # xdist reads the groups, and -m the markers, in later hooks
-def pytest_collection_modifyitems(items):
-    for item in items:
-        item.add_marker(pytest.mark.xdist_group(group_of(item)))
-        for marker, files in MARKED_FILES.items():
-            if item.path.stem in files and not item.get_closest_marker("slow"):
-                item.add_marker(marker)
-    items.sort(key=lambda item: not is_alone(item) and group_of(item) not in LONGEST)
-    if os.geteuid() != 0:
-        skip = pytest.mark.skip(reason="needs root: without it all runs under one user id and there is no boundary")
-        for item in items:
-            if item.get_closest_marker("root"):
-                item.add_marker(skip)
+def pytest_configure_node(node):
+    """The workers share one directory of initialised databases, which each server copies."""
+    if not hasattr(node.config, "shared_scratch"):
+        node.config.shared_scratch = servers.Scratch("leasekeeper-test")
+        node.config.add_cleanup(node.config.shared_scratch.remove)
+    node.workerinput["seeds"] = node.config.shared_scratch.seeds
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -71,7 +38,7 @@ def pytest_runtest_makereport(item, call):
     report = outcome.get_result()
     if report.when == "call":
         item.test_failed = report.failed
-        stand = item.funcargs.get("stand") or item.funcargs.get("own_stand")
+        stand = item.funcargs.get("stand") or item.funcargs.get("own_stand") or item.funcargs.get("scene")
         if report.failed and stand:
             report.sections.append(("logs of the daemons", stand.keep_logs(item.name)))
             for log in stand.logs():
@@ -81,8 +48,8 @@ def pytest_runtest_makereport(item, call):
 
 
 @pytest.fixture(scope="session")
-def scratch():
-    scratch = servers.Scratch("leasekeeper-test")
+def scratch(pytestconfig):
+    scratch = servers.Scratch("leasekeeper-test", seeds=getattr(pytestconfig, "workerinput", {}).get("seeds"))
     yield scratch
     scratch.remove()
 
@@ -121,7 +88,7 @@ def mysql_pool(scratch, pair):
 
 @pytest.fixture(autouse=True)
 def witness(request):
-    """The oracle looks at the test's daemons after its body, before they are stopped. Who runs tests side by side asks it there."""
+    """The oracle looks at the test's daemons after its body, before they are stopped."""
     stands = [request.getfixturevalue(name) for name in STANDS if name in request.fixturenames]
     yield
     if not getattr(request.node, "test_failed", True):
@@ -140,6 +107,20 @@ def stand(request, scratch, pair):
     stand = Stand(scratch, pair, LOG_DIR)
     yield stand
     finish(request, stand)
+
+
+@pytest.fixture
+def scene(request, scratch):
+    """An agent on a fake Vault. After a test that passed, the oracle checks it, and it must exit cleanly."""
+    scene = Scene(scratch)
+    yield scene
+    passed = not getattr(request.node, "test_failed", True)
+    try:
+        if passed:
+            scene.check(faults.asked(request.node)[1])
+    finally:
+        code = scene.close()
+    assert not passed or code in (0, None), f"the agent ended with {code} on SIGTERM: {scene.keep_logs(request.node.name)}"
 
 
 @pytest.fixture

@@ -5,8 +5,6 @@ without what it needs says so, and recovery is not waited for: @pytest.mark.faul
 """
 
 import collections
-import contextlib
-import time
 
 import pytest
 
@@ -85,16 +83,6 @@ def asked(item):
     return bool(marks), bool(marks) and all(mark.kwargs.get("recovers", True) for mark in marks)
 
 
-@contextlib.contextmanager
-def timed(item):
-    """For tests that run beside others: pytest only knows how long it waited for them."""
-    began = time.monotonic()
-    try:
-        yield
-    finally:
-        item.user_properties.append(("seconds", time.monotonic() - began))
-
-
 # Pytest: the option, the selection, the table
 
 def pytest_addoption(parser):
@@ -103,7 +91,6 @@ def pytest_addoption(parser):
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "fault(number, ..., recovers=True): shows what comes of these faults")
-    config.addinivalue_line("markers", "slow: left out by make integration")
     wanted = config.getoption("--faults")
     config.wanted_faults = set(FAULTS) if wanted == "all" else {int(n) for n in (wanted or "").replace(",", " ").split()}
     if config.wanted_faults - set(FAULTS):
@@ -133,7 +120,7 @@ class Row:
         name = report.nodeid.rpartition("::")[2].partition("@")[0]  # the group that xdist adds
         if name.partition("[")[0] not in self.tests:
             self.tests.append(name.partition("[")[0])
-        self.seconds += dict(report.user_properties).get("seconds", report.duration) if report.when == "call" else report.duration
+        self.seconds += report.duration
         if report.failed and name not in self.failed:
             self.failed.append(name)
         self.passed += report.when == "call" and report.passed

@@ -1,9 +1,7 @@
-"""What the tests of the lease engine share: counting in the audit log, further daemons, tests that run side by side."""
+"""What the tests of the lease engine share: counting in the audit log and further daemons."""
 
-import concurrent.futures
 import contextlib
 import datetime
-import functools
 import json
 import os
 import re
@@ -14,13 +12,9 @@ import time
 from daemons import App, base_env, bin_dir
 from load import Load
 from servers import wait_until
-from stand import Stand
-import faults
-import oracle
 
 CALM = {"default_ttl": "1h", "max_ttl": "24h", "quota": False}
 NAMES = ("db", "dbinfo", "tls")
-TOGETHER = 5  # tests at once: they wait more than they work
 
 
 # Counting
@@ -197,55 +191,3 @@ def under_load(stand, name, app=None, each=1, pause=0.1):
         yield load
         wait_until("enough requests", lambda: load.requests > 120, 60)
     load.check(stand)
-
-
-# Side by side
-
-def side_by_side(function):
-    """Marks test_x(stand): it runs at the same time as the others of its module that are marked."""
-
-    @functools.wraps(function)
-    def test(together, request):
-        together.take(request.node, function)
-
-    del test.__wrapped__  # pytest would look through to the arguments of the function itself
-    test.scenario = function
-    return test
-
-
-class Together:
-    """Runs the marked tests of one module at once, each on a stand of its own."""
-
-    def __init__(self, scratch, pair, log_dir, items):
-        self._items = {item.function.scenario: item for item in items}
-        self._stands = {f: Stand(scratch, pair, log_dir) for f in self._items}
-        self._pool = concurrent.futures.ThreadPoolExecutor(TOGETHER)
-        self._futures = {f: self._pool.submit(self._run, f) for f in self._items}
-
-    def _run(self, function):
-        stand, item = self._stands[function], self._items[function]
-        try:
-            with faults.timed(item):
-                function(stand)
-                oracle.check(stand, *faults.asked(item))
-        except BaseException:
-            stand.stop()
-            raise
-        codes = stand.stop()
-        assert all(code == 0 for code in codes), f"a daemon ended with {codes} on SIGTERM"
-
-    def take(self, node, function):
-        """Waits for the end of one test and takes what it raised."""
-        node.funcargs["stand"] = self._stands[function]  # whose logs are kept if it failed
-        self._futures[function].result()
-
-    def end(self):
-        self._pool.shutdown(wait=True, cancel_futures=True)
-
-
-def run_together(request, scratch, pair, log_dir):
-    """The body of a module's fixture `together`."""
-    items = [item for item in request.session.items if item.module is request.module and hasattr(item.function, "scenario")]
-    together = Together(scratch, pair, log_dir, items)
-    yield together
-    together.end()

@@ -3,9 +3,9 @@
 set -u
 cd "$(dirname "$0")/../.." || exit 1
 
-# The whole set runs in several workers, each with servers of its own: it waits more than it works. What somebody picks runs
-# in one process, where a debugger works too. What is marked `slow` runs where it is picked, and by make faults.
-where=tests/integration workers="-n $(($(nproc) + 1)) --dist loadgroup" marks='not slow'
+# The whole set runs in several workers for each core, because most tests wait for most of their time. What somebody picks runs in one
+# process, where a debugger works too. What is marked `slow` runs where it is picked, and by make faults.
+where=tests/integration workers="-n ${WORKERS:-$((4 * $(nproc)))} --dist loadgroup" marks='not slow'
 for word in "$@"; do
         case $word in
         tests/integration/*) where='' workers='' marks='' ;;
@@ -14,9 +14,7 @@ for word in "$@"; do
         esac
 done
 
-if ! ls tests/integration/test_*.py >/dev/null 2>&1; then
-        echo "0 passed, 0 failed"
-        exit 0
-fi
+# Fills the cache of compiled tests once, instead of in every worker. The real run reports any error.
+[ -z "$workers" ] || /usr/bin/python3 -B -m pytest -p no:cacheprovider --collect-only tests/integration >/dev/null 2>&1
 # shellcheck disable=SC2086  # a list of words
 exec tests/tools/pytest.sh pytest $workers $where -m "$marks" "$@"

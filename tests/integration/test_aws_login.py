@@ -18,7 +18,7 @@ import aws as fake_aws
 import programs
 import vault as fake_vault
 
-pytestmark = [pytest.mark.root, pytest.mark.vault]
+pytestmark = [pytest.mark.root, pytest.mark.vault, pytest.mark.xdist_group("aws")]
 
 SERVER_ID = "vault.example.org  eu"
 SOURCES = ("configuration", "environment", "profile", "web", "container", "instance")

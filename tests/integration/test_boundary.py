@@ -61,6 +61,7 @@ def saved_secret_id(stand):
 
 
 @pytest.mark.root
+@pytest.mark.quick
 def test_health_and_metrics_tell_strangers_no_names(stand):
     """A reader hears of what it may read, the port gives labels, an operator hears Vault's words; nobody else does."""
     stand.provision(**CALM)
@@ -82,6 +83,7 @@ def test_health_and_metrics_tell_strangers_no_names(stand):
 
 
 @pytest.mark.root
+@pytest.mark.quick
 def test_no_token_within_the_apps_reach(stand):
     stand.start(CALM)
     stand.app.add("a note")
@@ -139,6 +141,7 @@ def test_the_apps_open_files_lead_nowhere_secret(stand):
 
 
 @pytest.mark.root
+@pytest.mark.quick
 def test_state_and_configuration_are_closed_to_the_app(stand):
     stand.provision(**CALM)
     agent = stand.make_agent()
@@ -173,6 +176,7 @@ def test_peer_denied(stand):
 
 
 @pytest.mark.root
+@pytest.mark.quick
 def test_the_app_is_no_operator(stand):
     stand.provision(**CALM).start_agent()
     for method, target in (("GET", "/agent/v1/status"), ("POST", "/agent/v1/rotate"), ("POST", "/agent/v1/rotate/db")):
@@ -191,6 +195,7 @@ def test_who_is_outside_the_group_cannot_connect(stand):
 
 
 @pytest.mark.root
+@pytest.mark.quick
 def test_a_rule_by_supplementary_group(stand):
     """allow { group } counts the groups that the kernel tells of, not the first alone."""
     stand.provision(**CALM)
@@ -204,6 +209,7 @@ def test_a_rule_by_supplementary_group(stand):
 
 
 @pytest.mark.root
+@pytest.mark.quick
 def test_root_needs_a_rule_like_anybody_else(stand):
     stand.provision(**CALM).start_agent()
     assert stand.agent.ask("GET", "/agent/v1/secrets/db").status == 403
@@ -248,7 +254,8 @@ def test_no_secret_in_log(stand):
 
 
 @pytest.mark.root
-@pytest.mark.skipif(SANITIZED, reason="its leak checker must trace the process")
+@pytest.mark.no_sanitizer("its leak checker must trace the process")
+@pytest.mark.quick
 def test_the_agent_leaves_no_core_and_is_not_dumpable(stand):
     """Nor does the app."""
     stand.start(CALM)

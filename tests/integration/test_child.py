@@ -68,6 +68,7 @@ def program_of(agent):
     return helper, program
 
 
+@pytest.mark.quick
 def test_the_program_of_exec_is_started_anew_with_another_login(stand, child):
     agent = child(SLOW)
     old = stand.users()
@@ -95,6 +96,7 @@ def test_a_program_that_ignores_its_signal_is_killed(child):
     assert len(lines(agent, "ignored")) == 1 and not lines(agent, "term")
 
 
+@pytest.mark.quick
 def test_the_program_ends_with_the_agent(child):
     agent = child(SERVICE)
     _, program = program_of(agent)
@@ -189,6 +191,7 @@ def test_the_agent_ends_as_its_program_does(run, command, ours, theirs):
 
 
 @pytest.mark.root
+@pytest.mark.quick
 def test_the_program_of_exec_runs_as_its_user(run, scratch):
     owner = f'user = "{scratch.ids.app}"\n group = "{scratch.ids.app_group}"'
     script = "echo its $(id -u) $(id -g) $(id -G); cat run/state/tokens.json; exit 5"

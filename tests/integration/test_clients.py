@@ -43,6 +43,7 @@ class Client:
         return code
 
 
+@pytest.mark.quick
 def test_the_example_consumer_swaps_and_acknowledges(stand):
     agent = stand.provision(**CALM).start_agent()
     with open(os.path.join(TOP, "docs", "examples", "consumer.py"), encoding="utf-8") as program:

@@ -5,6 +5,8 @@ import signal
 import socket
 import time
 
+import pytest
+
 CALM = {"default_ttl": "1h", "max_ttl": "24h"}
 CROWD = 2048
 
@@ -42,6 +44,7 @@ def blocked_signals(pid, thread):
         return int(next(line for line in status if line.startswith("SigBlk:")).split()[1], 16)
 
 
+@pytest.mark.quick
 def test_signals_are_for_the_loop_alone(stand):
     """Each thread beside the loop's blocks what can be blocked: 32 and 33 are the C library's own, 9 and 19 nobody's."""
     app = stand.start(CALM)

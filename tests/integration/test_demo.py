@@ -11,8 +11,12 @@ import sys
 import tempfile
 import time
 
+import pytest
+
 from daemons import bin_dir
 from servers import TOP, free_port, wait_until
+
+pytestmark = pytest.mark.xdist_group("demo")  # the commands find the newest demo of this checkout
 
 DEMO = [sys.executable, "-B", os.path.join(TOP, "compose", "local", "demo.py")]
 STACK = [sys.executable, "-B", os.path.join(TOP, "compose", "stack.py")]  # what make's commands run; finds the demo
@@ -55,6 +59,7 @@ def folders():
     return [d for place in ("/run", "/dev/shm") for d in os.listdir(place) if d.startswith("leasekeeper-demo.")]
 
 
+@pytest.mark.quick
 def test_make_alone_links_the_programs(tmp_path):
     """As the README's commands need them: build/leasekeeperd, build/leasekeeper, build/notesd."""
     for name in ("Makefile", "agent", "app", "common", "docs", "tests"):
@@ -79,6 +84,7 @@ def test_a_demo_of_some_seconds_ends_by_itself_without_a_failed_request():
     assert folders() == before
 
 
+@pytest.mark.quick
 def test_a_taken_port_gets_one_line():
     with socket.socket() as s:
         s.bind(("127.0.0.1", 0))
@@ -103,6 +109,7 @@ def a_newer_demo_of_another_clone():
         shutil.rmtree(folder)
 
 
+@pytest.mark.quick
 def test_the_commands_against_a_running_demo_and_ctrl_c(tmp_path):
     before = folders()
     log = tmp_path / "demo.log"

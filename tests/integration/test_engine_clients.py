@@ -53,6 +53,7 @@ def reader(agent, *words):
 
 # leasekeeper
 
+@pytest.mark.quick
 def test_status_is_a_table_for_people(stand, agent):
     shown = operator(agent, "status")
     assert (shown.returncode, shown.stderr) == (0, "")
@@ -91,6 +92,7 @@ def test_status_says_who_holds_the_old_version_and_what_failed(stand, agent):
     assert "404" in shown, shown
 
 
+@pytest.mark.quick
 def test_get_gives_a_field_raw_and_the_whole_as_json(stand, agent):
     secret = stand.secret("db")
     assert reader(agent, "get", "db", "password").stdout == secret["data"]["password"]
@@ -104,6 +106,7 @@ def test_get_gives_a_field_raw_and_the_whole_as_json(stand, agent):
     assert reader(agent, "get", "nothing").returncode == 1
 
 
+@pytest.mark.quick
 def test_watch_prints_a_line_for_each_version(stand, agent):
     version = version_of(stand)
     out = os.path.join(stand.scratch.root, f"{stand.tag}-lines")
@@ -126,6 +129,7 @@ def test_watch_prints_a_line_for_each_version(stand, agent):
             watching.wait()
 
 
+@pytest.mark.quick
 def test_rotate_returns_when_the_new_versions_are_published(stand, agent):
     before = versions(stand)
     done = operator(agent, "rotate")
@@ -155,6 +159,7 @@ def test_rotate_tells_who_has_to_wait(stand, agent):
     assert "db: waiting for" in again.stdout
 
 
+@pytest.mark.quick
 def test_reload_and_health_on_the_command_line(stand, agent):
     assert operator(agent, "reload").returncode == 0
     assert operator(agent, "health").stdout.splitlines()[0] == "ok"
@@ -223,6 +228,7 @@ def test_bao_reads_a_lease_through_the_socket(stand, agent, name):
     assert not made.asked(), "a read on the socket reached OpenBao"
 
 
+@pytest.mark.quick
 def test_bao_reads_both_versions_of_kv(stand, agent):
     address = {"BAO_ADDR": "unix://" + agent.socket}
     for path in (stand.names.kv1_path, stand.names.kv2_path.replace("/data/", "/")):
@@ -303,6 +309,7 @@ print(json.dumps(said))
 
 
 @pytest.mark.parametrize("way", ["socket", "port"])
+@pytest.mark.quick
 def test_hvac_reads_through_the_agent(stand, port_agent, way):
     found = glob.glob(os.path.join(TOP, "build", "clients", "lib", "python3*", "site-packages"))
     if not found:

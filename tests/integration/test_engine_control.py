@@ -7,19 +7,12 @@ import time
 
 import pytest
 
-from conftest import LOG_DIR
 from daemons import bin_dir
-from lease_support import (CALM, Made, accessor, audit_time, block, put_file, relaunch, reload, run_leasekeeperd, run_together,
-                           side_by_side, status_of, token_lives, under_load, user_of, version_of, versions, wait_for_log,
-                           wait_for_other_version)
+from lease_support import (CALM, Made, accessor, audit_time, block, put_file, relaunch, reload, run_leasekeeperd, status_of,
+                           token_lives, under_load, user_of, version_of, versions, wait_for_log, wait_for_other_version)
 from servers import wait_until
 
 BROKEN = "secret \"db\" { path = 7\n"
-
-
-@pytest.fixture(scope="module")
-def together(request, scratch, pair):
-    yield from run_together(request, scratch, pair, LOG_DIR)
 
 
 def more_secret(stand):
@@ -30,7 +23,7 @@ def break_config(agent):
     put_file(agent, os.path.basename(agent.config_file), BROKEN)
 
 
-@side_by_side
+@pytest.mark.quick
 def test_a_reload_applies_the_difference_alone(stand):
     """Untouched secrets keep their version and cause no request; the added one is there."""
     stand.start(CALM)
@@ -46,7 +39,6 @@ def test_a_reload_applies_the_difference_alone(stand):
     assert stand.secret("more")["data"] == stand.dbinfo()
 
 
-@side_by_side
 def test_on_hup_reload_leaves_out_the_replacing(stand):
     stand.provision(**CALM).start_agent(top_extra='on_hup = "reload"')
     before, made = versions(stand), Made(stand)
@@ -59,7 +51,6 @@ def test_on_hup_reload_leaves_out_the_replacing(stand):
     assert made.asked() == [("read", "sys/internal/ui/mounts/" + stand.names.kv2_path), ("read", stand.names.kv2_path)]
 
 
-@side_by_side
 def test_sighup_reads_the_difference_and_then_replaces(stand):
     stand.start(CALM, grace="2s")
     before, user, made = versions(stand), user_of(stand), Made(stand)
@@ -75,7 +66,6 @@ def test_sighup_reads_the_difference_and_then_replaces(stand):
     assert (made.logins(), made.leases()) == (0, 1)
 
 
-@side_by_side
 def test_sigusr1_replaces_without_reading_the_configuration(stand):
     stand.start(CALM, grace="2s")
     before, made = versions(stand), Made(stand)
@@ -91,7 +81,6 @@ def test_sigusr1_replaces_without_reading_the_configuration(stand):
 
 @pytest.mark.fault(27)
 @pytest.mark.smoke
-@side_by_side
 def test_a_bad_configuration_is_refused_as_a_whole(stand):
     """By SIGHUP and by reload: nothing changes, nothing is replaced; log, status and the answer say so."""
     stand.provision(**CALM).start_agent()
@@ -115,7 +104,6 @@ def test_a_bad_configuration_is_refused_as_a_whole(stand):
     assert agent.status()["health"] == {"status": "ok", "reasons": []}
 
 
-@side_by_side
 def test_another_vault_needs_a_restart(stand):
     stand.provision(**CALM).start_agent()
     before, made = versions(stand), Made(stand)
@@ -128,7 +116,6 @@ def test_another_vault_needs_a_restart(stand):
     assert not made.asked()
 
 
-@side_by_side
 def test_a_reload_tells_what_waits_for_a_restart(stand):
     """Each time, until the restart or the old text; all else is in force."""
     agent = stand.provision(**CALM).start_agent()
@@ -156,7 +143,6 @@ def test_a_reload_tells_what_waits_for_a_restart(stand):
 
 
 @pytest.mark.smoke
-@side_by_side
 def test_a_removed_secret_is_lost_unlinked_and_revoked(stand):
     """Its readers are told, its files go at once, its lease after g; the others are not touched."""
     stand.provision(**CALM)
@@ -186,7 +172,6 @@ def test_a_removed_secret_is_lost_unlinked_and_revoked(stand):
 
 
 @pytest.mark.root
-@side_by_side
 def test_a_right_that_is_taken_away_closes_the_stream_at_once(stand):
     """The stream of who lost it ends; that of who kept his goes on."""
     stand.provision(**CALM)
@@ -205,7 +190,6 @@ def test_a_right_that_is_taken_away_closes_the_stream_at_once(stand):
 
 
 @pytest.mark.root
-@side_by_side
 def test_a_new_reader_is_given_nothing_of_the_old_path(stand):
     """One reload changes path and rights, and Vault refuses the new path: the old content stays with its old readers."""
     def statuses():
@@ -234,7 +218,7 @@ def test_a_new_reader_is_given_nothing_of_the_old_path(stand):
     assert statuses() == [200, 200]
 
 
-@side_by_side
+@pytest.mark.quick
 def test_on_stop_keep_leaves_lease_token_and_files(stand):
     stand.provision(**CALM)
     agent = stand.make_agent()
@@ -253,7 +237,6 @@ def test_on_stop_keep_leaves_lease_token_and_files(stand):
 
 @pytest.mark.fault(27)
 @pytest.mark.smoke
-@side_by_side
 def test_on_stop_revoke_leaves_nothing(stand):
     """Streams are told, files unlinked, token and lease revoked, the state removed; the next start is a new life."""
     stand.provision(**CALM)
@@ -285,7 +268,7 @@ def test_on_stop_revoke_leaves_nothing(stand):
     assert (made.logins(), made.leases()) == (1, 1)
 
 
-@side_by_side
+@pytest.mark.quick
 def test_exit_after_auth(stand):
     """0 once everything is published to the outputs; 1 where the login is refused."""
     stand.provision(**CALM)

@@ -14,21 +14,14 @@ import time
 
 import pytest
 
-from conftest import LOG_DIR
 from daemons import ask
-from lease_support import (CALM, Made, audit_time, block, run_together, second_app, side_by_side, status_of, under_load, user_of,
-                           version_of, versions, wait_for_other_version)
+from lease_support import (CALM, Made, audit_time, block, second_app, status_of, under_load, user_of, version_of, versions,
+                           wait_for_other_version)
 from servers import wait_until
 
 IN_FLIGHT = 8  # QUEUE_IN_FLIGHT_MAX
 
 
-@pytest.fixture(scope="module")
-def together(request, scratch, pair):
-    yield from run_together(request, scratch, pair, LOG_DIR)
-
-
-@side_by_side
 def test_one_of_two_apps_is_stopped_during_a_replacement(stand):
     """Two of one user id: the old database user lives until the stopped one has moved on; neither fails a request."""
     stand.start(CALM, grace="12s")
@@ -52,7 +45,7 @@ def test_one_of_two_apps_is_stopped_during_a_replacement(stand):
         assert status_of(stand.agent, "db")["held_by"] == []
 
 
-@side_by_side
+@pytest.mark.quick
 def test_one_forbidden_secret_among_ten(stand):
     """Nine are untouched for longer than their TTL; the tenth is tried slowly, and the token is asked once in 10 s."""
     stand.provision(default_ttl="10s", max_ttl="1h", quota=False)
@@ -115,7 +108,6 @@ print(json.dumps(answers))
 """
 
 
-@side_by_side
 def test_ten_thousand_rejects_cause_at_most_the_budget(stand):
     """One consumer that takes, acknowledges and rejects: the bucket and one look-up a second are the wall."""
     stand.provision(**CALM)
@@ -141,7 +133,6 @@ def test_ten_thousand_rejects_cause_at_most_the_budget(stand):
     assert user_of(stand) in stand.users()
 
 
-@side_by_side
 def test_rate_limit_holds_and_renewals_go_first(stand):
     """60 secrets that all want to be read each second, 20 requests a second: never more, and the lease is kept."""
     stand.provision(default_ttl="10s", max_ttl="1h", quota=False)
@@ -210,7 +201,6 @@ def skewed(bao, seconds):
         thread.join()
 
 
-@side_by_side
 def test_a_vault_with_another_clock_is_told_and_harms_nothing(stand):
     """An hour ahead: leases are counted by our own clock, status and metrics name the difference."""
     stand.provision(default_ttl="10s", max_ttl="1h", quota=False)

@@ -10,18 +10,11 @@ import pytest
 
 import provision
 
-from conftest import LOG_DIR
-from lease_support import (CALM, Made, accessor, block, put_file, relaunch, run_leasekeeperd, run_together,
-                           side_by_side, status_of, token_lives, under_load, user_of, version_of, versions,
-                           wait_for_log, wait_for_only_user, wait_for_other_version)
+from lease_support import (CALM, Made, accessor, block, put_file, relaunch, run_leasekeeperd, status_of, token_lives, under_load,
+                           user_of, version_of, versions, wait_for_log, wait_for_only_user, wait_for_other_version)
 from servers import wait_until
 
 KILLS = 50
-
-
-@pytest.fixture(scope="module")
-def together(request, scratch, pair):
-    yield from run_together(request, scratch, pair, LOG_DIR)
 
 
 def kill_often(agent, pauses):
@@ -36,7 +29,6 @@ def kill_often(agent, pauses):
 
 
 @pytest.mark.fault(26)
-@side_by_side
 def test_killed_fifty_times_with_a_lease_of_an_hour(stand):
     """No login, no lease, no failed request; the same versions, the same database user."""
     stand.start(CALM)
@@ -49,7 +41,6 @@ def test_killed_fifty_times_with_a_lease_of_an_hour(stand):
 
 
 @pytest.mark.fault(26)
-@side_by_side
 def test_killed_fifty_times_with_a_role_of_10_s_and_30_s(stand):
     """No login; leases: those that were due, and at most one more for a kill between Vault's answer and the saving."""
     stand.start({"default_ttl": "10s", "max_ttl": "30s", "quota": False})
@@ -63,7 +54,6 @@ def test_killed_fifty_times_with_a_role_of_10_s_and_30_s(stand):
 
 
 @pytest.mark.smoke
-@side_by_side
 def test_stop_and_start_adopts_everything(stand):
     """Five times SIGTERM and start, the last with another configuration for other secrets: 0 logins, 0 leases."""
     stand.start(CALM)
@@ -86,7 +76,6 @@ def test_stop_and_start_adopts_everything(stand):
 
 
 @pytest.mark.smoke
-@side_by_side
 def test_what_ended_while_nobody_was_there_is_not_served(stand):
     """Down for longer than the lease: one new lease under the saved token, and no login."""
     stand.provision(default_ttl="10s", max_ttl="10s", quota=False).start_agent()
@@ -100,7 +89,7 @@ def test_what_ended_while_nobody_was_there_is_not_served(stand):
     assert (made.logins(), made.leases()) == (0, 1)
 
 
-@side_by_side
+@pytest.mark.quick
 def test_a_restart_with_nothing_but_the_state_logs_in_again(stand):
     """The wrapped secret-id is gone, the token is revoked: what the state holds is enough (rule 8)."""
     stand.provision(**CALM).start_agent()
@@ -116,7 +105,6 @@ def test_a_restart_with_nothing_but_the_state_logs_in_again(stand):
     assert (made.logins(), made.leases()) == (1, 1)
 
 
-@side_by_side
 def test_a_restart_forgets_no_reader(stand):
     """Somebody without a name read the version: killed and started, the agent still gives him the whole grace."""
     stand.provision(**CALM).start_agent(grace="5s")
@@ -133,7 +121,6 @@ def test_a_restart_forgets_no_reader(stand):
     assert time.monotonic() - began > 3
 
 
-@side_by_side
 def test_a_second_agent_on_the_same_state_is_refused(stand):
     stand.provision(**CALM).start_agent()
     before, made = versions(stand), Made(stand)
@@ -145,7 +132,6 @@ def test_a_second_agent_on_the_same_state_is_refused(stand):
     assert not made.asked()
 
 
-@side_by_side
 def test_a_secret_that_is_gone_from_the_configuration_after_a_restart(stand):
     """Not served again; its lease is revoked after g, which the new life counts anew."""
     stand.provision(**CALM)
@@ -164,7 +150,6 @@ def test_a_secret_that_is_gone_from_the_configuration_after_a_restart(stand):
     wait_until("its file in the state to go", lambda: "secret-second.json" not in os.listdir(agent.state), 5)
 
 
-@side_by_side
 def test_what_left_while_nobody_was_there_leaves_nothing(stand):
     """A static secret and a certificate have no lease to revoke; their files and their state go, and Vault is not asked."""
     stand.provision(**CALM)
@@ -186,7 +171,6 @@ def test_what_left_while_nobody_was_there_leaves_nothing(stand):
     assert made.asked("sys/leases/revoke") == []
 
 
-@side_by_side
 def test_other_parameters_after_a_restart_replace_what_was_saved(stand):
     """Served until the new one is there; what did not change is adopted as it is."""
     stand.start(CALM)
@@ -212,7 +196,6 @@ def damage(agent, name):
 
 
 @pytest.mark.smoke
-@side_by_side
 def test_a_damaged_file_of_the_state_is_set_aside_alone(stand):
     """A secret's file: that secret is minted anew. The tokens' file: one login, and leases are replaced under it."""
     stand.start(CALM, wrapped=False, grace="2s")
@@ -239,7 +222,6 @@ def test_a_damaged_file_of_the_state_is_set_aside_alone(stand):
 
 
 @pytest.mark.root
-@side_by_side
 def test_an_agent_that_cannot_save_says_so_and_does_not_mint(stand):
     stand.provision(**CALM)
     agent = stand.make_agent()
@@ -276,7 +258,6 @@ def test_an_agent_that_cannot_save_says_so_and_does_not_mint(stand):
         subprocess.run(["umount", "-l", agent.state], check=False)
 
 
-@side_by_side
 def test_a_wrapped_secret_id_that_comes_early_is_unwrapped_at_once_and_kept(stand):
     """Rule 8: it is used when a login is due, which may be long after the wrapping has run out."""
     stand.provision(**CALM).start_agent()

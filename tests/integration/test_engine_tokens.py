@@ -5,20 +5,14 @@ import time
 
 import pytest
 
-from conftest import LOG_DIR
-from lease_support import (CALM, Made, accessor, put_file, run_together, set_role, side_by_side, token_lives,
-                           under_load, user_of, versions, wait_for_log, wait_for_only_user, wait_for_other_version)
+from lease_support import (CALM, Made, accessor, put_file, set_role, token_lives, under_load, user_of, versions, wait_for_log,
+                           wait_for_only_user, wait_for_other_version)
 from servers import wait_until
 from daemons import policy_text
 
 import provision
 
 FRESH = 5  # seconds from the loss to fresh credentials
-
-
-@pytest.fixture(scope="module")
-def together(request, scratch, pair):
-    yield from run_together(request, scratch, pair, LOG_DIR)
 
 
 def wait_for_fresh(stand, user, version):
@@ -31,7 +25,6 @@ def wait_for_fresh(stand, user, version):
 
 
 @pytest.mark.fault(7)
-@side_by_side
 def test_leases_revoked_by_prefix(stand):
     """The app notices first; no request fails, and one lease is made."""
     stand.start(CALM)
@@ -45,7 +38,7 @@ def test_leases_revoked_by_prefix(stand):
     assert (after["dbinfo"], after["tls"]) == (before["dbinfo"], before["tls"])
 
 
-@side_by_side
+@pytest.mark.quick
 def test_a_database_user_dropped_by_hand(stand):
     """Vault does not notice, the lease lives on: the app's second word is enough."""
     stand.start(CALM)
@@ -58,7 +51,6 @@ def test_a_database_user_dropped_by_hand(stand):
 
 
 @pytest.mark.fault(7)
-@side_by_side
 def test_a_revocation_that_nobody_reports_is_noticed(stand):
     """Rule 15: no app uses it, and the look-up finds that it is gone."""
     stand.provision(**CALM).start_agent(db_extra='verify = "2s"')
@@ -70,7 +62,6 @@ def test_a_revocation_that_nobody_reports_is_noticed(stand):
 
 @pytest.mark.fault(5)
 @pytest.mark.smoke
-@side_by_side
 def test_the_token_revoked(stand):
     """Its lease dies with it: one login, one lease, no failed request; the certificate keeps its version."""
     stand.start(CALM)
@@ -84,7 +75,6 @@ def test_the_token_revoked(stand):
     assert token_lives(stand, accessor(stand)) and not token_lives(stand, old)
 
 
-@side_by_side
 def test_a_renewed_token_moves_the_end_that_readers_are_told(stand):
     """It ends before its lease does: what is said moves with it, on the socket, to who watches and as Vault."""
     stand.provision(**CALM, token_ttl="9s").start_agent()
@@ -97,7 +87,6 @@ def test_a_renewed_token_moves_the_end_that_readers_are_told(stand):
     assert 0 < answer.json()["lease_duration"] <= 9
 
 
-@side_by_side
 def test_the_token_at_its_max_ttl(stand):
     """It is replaced before it ends: one login, one lease a dynamic secret; the old one is revoked."""
     stand.provision(**CALM, token_ttl="10s", token_max_ttl="15s")  # the first renewal is capped, and leaves 8 s or more
@@ -114,7 +103,6 @@ def test_the_token_at_its_max_ttl(stand):
 
 
 @pytest.mark.fault(12)
-@side_by_side
 def test_a_batch_token(stand):
     """It cannot be renewed and caps its leases: another login at 2/3 of its life, and nothing fails."""
     stand.provision(**CALM, token_ttl="12s", token_max_ttl="12s")
@@ -132,7 +120,6 @@ def test_a_batch_token(stand):
     assert not made.asked("auth/token/renew-self")
 
 
-@side_by_side
 def test_a_periodic_token_is_renewed_for_ever(stand):
     """Its max_ttl does not bind it, its leases stay."""
     stand.provision(**CALM, token_ttl="10s", token_max_ttl="11s")
@@ -146,7 +133,6 @@ def test_a_periodic_token_is_renewed_for_ever(stand):
 
 
 @pytest.mark.fault(12, recovers=False)
-@side_by_side
 def test_a_token_for_a_few_uses_is_refused_with_a_clear_word(stand):
     stand.provision(**CALM)
     set_role(stand, token_num_uses=10)
@@ -172,7 +158,6 @@ def start_refused(stand, wrong):
     return agent, right, made
 
 
-@side_by_side
 def test_a_secret_id_file_that_changes_after_a_refusal_is_used_at_once(stand):
     """Rule 8: refused ones are not repeated, new ones do not wait."""
     agent, _, made = start_refused(stand, "secret-id")
@@ -183,7 +168,6 @@ def test_a_secret_id_file_that_changes_after_a_refusal_is_used_at_once(stand):
     assert (made.logins(), made.leases()) == (1, 1)
 
 
-@side_by_side
 def test_a_role_id_file_that_is_corrected_after_a_refusal_is_used_at_once(stand):
     """Rule 8: the role-id is as easily wrong as the secret-id, and Vault does not say which of them was."""
     agent, right, made = start_refused(stand, "role-id")
@@ -199,7 +183,6 @@ def set_policy(stand, without):
 
 
 @pytest.mark.fault(6)
-@side_by_side
 def test_a_token_that_may_not_renew_itself_is_replaced_before_it_ends(stand):
     """Rules 6, 7: the token lives, its policy forbids that one path: another login in time, and nothing fails."""
     stand.provision(**CALM, token_ttl="8s", token_max_ttl="1h")
@@ -216,7 +199,6 @@ def test_a_token_that_may_not_renew_itself_is_replaced_before_it_ends(stand):
     assert versions(stand)["tls"] == before["tls"]
 
 
-@side_by_side
 def test_a_token_that_may_not_look_itself_up(stand):
     """Rule 7: said once; a 403 does not condemn it, a failed renewal leads to one login."""
     stand.provision(**CALM, token_ttl="10s", token_max_ttl="1h")
@@ -233,7 +215,6 @@ def test_a_token_that_may_not_look_itself_up(stand):
 
 
 @pytest.mark.smoke
-@side_by_side
 def test_a_swapped_wrapping_token_is_not_unwrapped_and_what_is_kept_stays_good(stand):
     """It was made for something else: said, dropped, no login counted as refused; the kept secret-id still logs in."""
     stand.provision(**CALM).start_agent()
@@ -251,7 +232,6 @@ def test_a_swapped_wrapping_token_is_not_unwrapped_and_what_is_kept_stays_good(s
     assert (made.logins(), made.leases()) == (1, 1)
 
 
-@side_by_side
 def test_a_token_that_may_not_revoke_leases_leaves_them_to_their_end(stand):
     """Rule 16: said once; replacing goes on."""
     stand.provision(default_ttl="6s", max_ttl="6s", quota=False)

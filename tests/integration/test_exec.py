@@ -125,6 +125,7 @@ def test_a_sqlalchemy_program_lives_through_rotations_under_exec(shell):
     assert len(lines(process, "restarting python3")) == 2, "an agent that restarts is no reason to restart the program"
 
 
+@pytest.mark.quick
 def test_a_signalled_program_reads_its_login_again(shell):
     process, old, new = follow(shell, "A program that rereads its credentials")
     assert shell.stand.users() == old | new, "nobody has said that the old user is not used any more"
@@ -139,6 +140,7 @@ def read_proc(pid, name):
         return f.read()
 
 
+@pytest.mark.quick
 def test_exec_shows_its_secrets_to_the_program_alone(shell):
     """Neither arguments, nor messages, nor our own environment; and nobody but root looks into leasekeeper itself."""
     process = shell.start(f'leasekeeper exec -env-all db -- sh -c "{SERVICE}"')

@@ -12,13 +12,8 @@ import pytest
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
 from daemons import bin_dir  # noqa: E402
-from scene import all_scenes, forever, scene_of, secret  # noqa: E402
+from scene import forever, secret  # noqa: E402
 from servers import wait_until  # noqa: E402
-
-
-@pytest.fixture(scope="session")
-def scenes(request, scratch):
-    return all_scenes(request, scratch)
 
 
 def changed(**fields):
@@ -131,31 +126,26 @@ def mint_badly(scene, replies, recovers):
 
 
 @pytest.mark.fault(11, 15)
-@scene_of
 def test_a_mint_that_cannot_be_used_changes_nothing(scene):
     mint_badly(scene, BAD_MINTS, recovers=True)
 
 
 @pytest.mark.fault(17)
-@scene_of
 def test_a_mint_that_breaks_on_the_wire_changes_nothing(scene):
     """And no path that breaks makes the whole Vault pass for away."""
     mint_badly(scene, BAD_WIRE, recovers=True)
     assert "is available again" not in scene.agent.process.log_text()
 
 
-@scene_of
 def test_a_mint_that_is_refused_changes_nothing(scene):
     mint_badly(scene, {k: v for k, v in REFUSALS.items() if k not in QUICK}, recovers=False)
 
 
-@scene_of
 def test_a_mint_that_fails_for_a_while_changes_nothing(scene):
     mint_badly(scene, QUICK, recovers=True)
 
 
 @pytest.mark.fault(11, 15)
-@scene_of
 def test_a_renewal_that_cannot_be_used_never_mints(scene):
     """Stale while it fails, renewed as soon as it works again, the same version all the while."""
     replies = {**BAD_WIRE, **REFUSALS, **{k: v for k, v in BAD_MINTS.items() if "data" not in k}}
@@ -184,7 +174,6 @@ def test_a_renewal_that_cannot_be_used_never_mints(scene):
 
 
 @pytest.mark.fault(11)
-@scene_of
 def test_a_lease_that_cannot_be_renewed_is_replaced_before_it_ends(scene):
     """renewable: false is an answer like any other: nobody tries, and there is always one that lives."""
     scene.model.lease_ttl, scene.model.renewable = 6, False
@@ -199,7 +188,6 @@ def test_a_lease_that_cannot_be_renewed_is_replaced_before_it_ends(scene):
 
 
 @pytest.mark.fault(14, recovers=False)
-@scene_of
 def test_a_redirect_is_not_followed(scene):
     """Neither token nor credentials go to another host, whatever is asked."""
     elsewhere = scene.other_vault()
@@ -222,7 +210,6 @@ def test_a_redirect_is_not_followed(scene):
 
 
 @pytest.mark.fault(14)
-@scene_of
 def test_retry_after_is_honoured(scene):
     """429 on a mint and on a renewal, as a number and as a date: nothing is asked before the time that Vault names."""
     scene.model.lease_ttl = 16  # 70 % of it and the wait end well before its last tenth
@@ -242,7 +229,6 @@ def test_retry_after_is_honoured(scene):
     assert scene.versions()["renewed"] == before["renewed"]
 
 
-@scene_of
 def test_rotate_while_vault_is_sealed_says_that_it_waits(scene):
     """Nothing is rotating, for nothing can; it comes by itself when Vault is back."""
     scene.start(secret("db"), secret("info", "kv/notes/dbinfo", 'refresh = "1s"'))
@@ -260,7 +246,6 @@ def test_rotate_while_vault_is_sealed_says_that_it_waits(scene):
 
 
 @pytest.mark.fault(23)
-@scene_of
 def test_a_vault_that_answers_health_alone_is_no_reason_to_loop(scene):
     """sys/health is 200 and every audited call 500: what is served stays, the calls are few, and all is well afterwards."""
     scene.model.lease_ttl = 12
@@ -284,7 +269,6 @@ def test_a_vault_that_answers_health_alone_is_no_reason_to_loop(scene):
     scene.wait_good()
 
 
-@scene_of
 def test_what_the_policy_forbids_to_all_is_said_once_a_token(scene):
     """Twenty leases may neither be looked up nor revoked: two lines, and two more under the next token."""
     scene.model.lease_ttl = 3600
@@ -307,7 +291,6 @@ def test_what_the_policy_forbids_to_all_is_said_once_a_token(scene):
     wait_until("both to be said again", lambda: (said("sys/leases/lookup"), said("sys/leases/revoke")) == (2, 2), 20, 0.1)
 
 
-@scene_of
 def test_one_path_that_always_resets_is_no_outage(scene):
     """Its own back-off counts and nobody else is touched; sys/health is asked no more often than it fails."""
     scene.model.lease_ttl = 10
@@ -328,7 +311,6 @@ def test_one_path_that_always_resets_is_no_outage(scene):
 
 
 @pytest.mark.fault(6)
-@scene_of
 def test_a_policy_that_loses_renew_self(scene):
     """Renewing the token is forbidden: a try per back-off step, and another token before this one ends."""
     scene.model.token_ttl = 12
@@ -343,7 +325,6 @@ def test_a_policy_that_loses_renew_self(scene):
     assert scene.data("db")
 
 
-@scene_of
 def test_a_revoked_token_and_a_refused_login_do_not_hammer(scene):
     """Nothing is served any more, and Vault hears of it a few times; a fresh secret-id is used within 2 s."""
     start_with(scene, [f"db{i}" for i in range(20)])
@@ -369,7 +350,6 @@ def test_a_revoked_token_and_a_refused_login_do_not_hammer(scene):
     assert scene.count("auth/approle/login") == 3
 
 
-@scene_of
 def test_a_clock_that_is_far_off_is_told_once(scene):
     """A Date an hour ahead: a warning and a gauge, and nothing else comes of it."""
     ahead = time.strftime("%a, %d %b %Y %H:%M:%S GMT", time.gmtime(time.time() + 3600))

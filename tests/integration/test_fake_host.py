@@ -19,15 +19,10 @@ import pytest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
-from scene import all_scenes, certificate, scene_of, secret  # noqa: E402
+from scene import certificate, secret  # noqa: E402
 from oracle import SANITIZED  # noqa: E402
 from preload import preload  # noqa: E402
 from servers import wait_until  # noqa: E402
-
-
-@pytest.fixture(scope="session")
-def scenes(request, scratch):
-    return all_scenes(request, scratch)
 
 
 def passed(seconds):
@@ -53,7 +48,6 @@ def fill(path, number):
 
 
 @pytest.mark.fault(29)
-@scene_of
 def test_no_descriptors_left(scene):
     """40 descriptors and 100 clients: no busy loop, no lease lost, one line in the log, and well again when they are gone."""
     scene.model.lease_ttl = 10
@@ -74,7 +68,6 @@ def test_no_descriptors_left(scene):
 
 
 @pytest.mark.fault(41)
-@scene_of
 def test_who_neither_sends_nor_reads_is_closed(scene):
     """Half a head, and a stream whose first versions lie unread: both end after 10 s, and nobody else is disturbed."""
     scene.model.kv |= {f"kv/notes/big{i}": {"value": "x" * 60000} for i in range(40)}
@@ -96,7 +89,6 @@ def test_who_neither_sends_nor_reads_is_closed(scene):
 
 
 @pytest.mark.fault(27)
-@scene_of
 def test_a_storm_of_sighup(scene):
     """500 at once: the configuration is read, no more is minted than the budget, no reader fails."""
     scene.start(secret("db"), secret("info", "kv/notes/dbinfo"), certificate("tls", "pki/sign/notes"))
@@ -153,7 +145,6 @@ def stuff(folder):
 
 @pytest.mark.fault(33)
 @pytest.mark.root
-@scene_of
 def test_the_state_cannot_be_written(scene):
     """No room, then no inodes: nothing new is minted, what is there is served and renewed; well again when there is some."""
     scene.model.lease_ttl = 8
@@ -206,7 +197,6 @@ def successor_unsaved(scene):
         os.rename(scene.agent.state + ".away", scene.agent.state)
 
 
-@scene_of
 def test_what_has_ended_is_not_served_for_want_of_a_saved_one(scene):
     """The new version cannot be saved, so the old one is served on: to its own end."""
     scene.model.lease_ttl = 8
@@ -219,7 +209,6 @@ def test_what_has_ended_is_not_served_for_want_of_a_saved_one(scene):
     scene.wait_good()
 
 
-@scene_of
 def test_what_waits_to_be_saved_is_not_mixed_with_what_is_served(scene):
     """The state can be written again, another reader comes, and the agent is killed: number and content belong together."""
     scene.start(secret("db"))
@@ -235,7 +224,6 @@ def test_what_waits_to_be_saved_is_not_mixed_with_what_is_served(scene):
 
 @pytest.mark.fault(33)
 @pytest.mark.root
-@scene_of
 def test_an_output_cannot_be_written(scene):
     """The old file stays whole, the socket serves, status and log tell; written as soon as there is room."""
     folder = os.path.join(scene.agent.run, "out")
@@ -342,7 +330,6 @@ def replace_directories(scene, count, after_each=lambda: None):
 
 
 @pytest.mark.fault(34)
-@scene_of
 def test_a_directory_is_never_a_mixture(scene):
     replace_directories(scene, 3)
 
@@ -358,7 +345,6 @@ def change_state(scene, change):
         scene.agent._own(path, json.dumps(content))
 
 
-@scene_of
 def test_the_state_of_another_boot_is_not_trusted(scene):
     """Its clock means nothing any more: set aside with a warning, one login, one new lease."""
     scene.start(secret("db"))
@@ -371,7 +357,6 @@ def test_the_state_of_another_boot_is_not_trusted(scene):
     assert scene.count("auth/approle/login") == 2 and scene.model.counts["mint"] == 2
 
 
-@scene_of
 def test_a_state_that_is_damaged_is_set_aside_alone(scene):
     """Half a file, no JSON, nothing: that secret is fetched anew, its neighbours are adopted, and no login is made."""
     names = ["cut", "text", "empty", "format", "fine"]
@@ -394,7 +379,6 @@ def test_a_state_that_is_damaged_is_set_aside_alone(scene):
 
 @pytest.mark.fault(25)
 @pytest.mark.root
-@scene_of
 def test_a_machine_that_slept(scene):
     """
     BOOTTIME jumps by 43 min: the lease of 1 h is renewed at once and stays; then by more than it had left: it is not served for
@@ -447,8 +431,7 @@ class FakeClock:
 
 
 @pytest.mark.fault(24)
-@pytest.mark.skipif(SANITIZED, reason="a sanitizer's runtime must be the first library of a process")
-@scene_of
+@pytest.mark.no_sanitizer("a sanitizer's runtime must be the first library of a process")
 def test_the_wall_clock_is_set(scene):
     """
     An hour on, an hour back: leases do not move, each is looked up once, certificates stay. Ten years on: the certificate has

@@ -4,21 +4,14 @@ import os
 import sys
 import time
 
-import pytest
-
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
-from scene import all_scenes, forever, scene_of, secret  # noqa: E402
+from scene import forever, secret  # noqa: E402
 from servers import wait_until  # noqa: E402
 from test_fake_answers import changed, twice  # noqa: E402
 
 HOUR = 3600
 FAR = 2 ** 63
-
-
-@pytest.fixture(scope="session")
-def scenes(request, scratch):
-    return all_scenes(request, scratch)
 
 
 def auth(**fields):
@@ -61,7 +54,6 @@ def alive(scene, name):
     return [k for k in list(scene.model.leases) if k.startswith(f"database/creds/{name}/")]
 
 
-@scene_of
 def test_what_an_unusable_mint_made_is_revoked(scene):
     scene.start(*(secret(name, None, "mint_burst = 100", 'verify = "0"') for name in MINTS))
     before = scene.versions()
@@ -83,7 +75,6 @@ def test_what_an_unusable_mint_made_is_revoked(scene):
     wait_until("one lease each", lambda: all(len(alive(scene, name)) <= 2 for name in MINTS), 20, 0.1)
 
 
-@scene_of
 def test_lease_of_an_oversized_response_is_revoked(scene):
     scene.start(secret("db", None, 'verify = "0"'))
     before, leases = scene.versions(), alive(scene, "db")
@@ -95,7 +86,6 @@ def test_lease_of_an_oversized_response_is_revoked(scene):
     scene.vault.script("database/creds/db", [])
 
 
-@scene_of
 def test_what_an_unusable_login_made_is_revoked(scene):
     for name, reply in LOGINS.items():
         # Further tries make nothing: the stop may fall between an answer and its revocation.
@@ -112,7 +102,6 @@ def test_what_an_unusable_login_made_is_revoked(scene):
     assert len(scene.model.tokens) == 1
 
 
-@scene_of
 def test_lives_of_decades_are_taken_for_long_ones(scene):
     scene.model.lease_ttl = scene.model.lease_max_ttl = 175200 * HOUR
     scene.model.token_ttl = scene.model.token_max_ttl = 876000 * HOUR
@@ -124,7 +113,6 @@ def test_lives_of_decades_are_taken_for_long_ones(scene):
     assert scene.versions()["db"] == before and scene.health()["status"] == "ok"
 
 
-@scene_of
 def test_a_login_that_wants_a_second_factor_is_refused_once(scene):
     """Each try would leave a request waiting at Vault, and none would ever be answered."""
     scene.vault.script("auth/approle/login", forever(

@@ -5,11 +5,9 @@ import shutil
 import sys
 import time
 
-import pytest
-
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
-from scene import all_scenes, forever, scene_of, secret  # noqa: E402
+from scene import forever, secret  # noqa: E402
 from servers import wait_until  # noqa: E402
 
 HTML = {"headers": {"Content-Type": "text/html"}, "body": "<html><body>no</body></html>"}
@@ -28,12 +26,6 @@ PAGES = {
 BACK_SECONDS = 5
 
 
-@pytest.fixture(scope="session")
-def scenes(request, scratch):
-    return all_scenes(request, scratch)
-
-
-@scene_of
 def test_pages_in_front_of_vault_cost_no_login_and_no_lease(scene):
     scene.model.lease_ttl = 3600
     scene.start(*(secret(name) for name in PAGES))  # a page costs no draw on the budget
@@ -56,7 +48,6 @@ def test_pages_in_front_of_vault_cost_no_login_and_no_lease(scene):
     assert "not from Vault" in scene.agent.process.log_text()
 
 
-@scene_of
 def test_pages_while_the_agent_boots_are_no_refused_login(scene):
     for name in ("missing", "gateway-json", "gateway-numbered", "welcome", "unauthorized"):
         scene.vault.script("*", forever(PAGES[name]))
@@ -70,7 +61,6 @@ def test_pages_while_the_agent_boots_are_no_refused_login(scene):
         shutil.rmtree(scene.agent.state)
 
 
-@scene_of
 def test_pages_to_a_renewal_of_the_token_keep_it(scene):
     """A page on that path alone: Vault is there, so only that is tried again."""
     scene.model.token_ttl = 12
@@ -85,7 +75,6 @@ def test_pages_to_a_renewal_of_the_token_keep_it(scene):
     assert scene.count("auth/approle/login") == 1
 
 
-@scene_of
 def test_a_page_tells_nothing_of_a_mount(scene):
     """A secret that is new while a page stands in front: what it holds only looks like an answer of KV version 2."""
     content = {"data": {"a": 1}, "metadata": {"version": 1, "created_time": "2026-01-01T00:00:00Z", "deletion_time": "",
@@ -103,7 +92,6 @@ def test_a_page_tells_nothing_of_a_mount(scene):
     assert scene.data("odd")["data"] == content
 
 
-@scene_of
 def test_a_wall_around_sys_health_strands_nobody(scene):
     """An ingress lets the agent's own paths through and nothing of sys/: after one hiccup Vault is known by another path."""
     scene.start(secret("db", None, "mint_burst = 10", 'grace = "1s"'))

@@ -10,14 +10,9 @@ import pytest
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
 from preload import preload  # noqa: E402
-from scene import all_scenes, certificate, forever, scene_of, secret  # noqa: E402
+from scene import certificate, forever, secret  # noqa: E402
 from servers import wait_until  # noqa: E402
 from vault import Authority  # noqa: E402
-
-
-@pytest.fixture(scope="session")
-def scenes(request, scratch):
-    return all_scenes(request, scratch)
 
 
 def stamp(days):
@@ -71,7 +66,6 @@ def bad_answers(scene):
     }
 
 
-@scene_of
 def test_a_local_key_never_goes_to_vault(scene):
     """No line of the keys of two versions stands in anything that the fake was ever sent."""
     scene.start(certificate("tls", "pki/sign/notes"))
@@ -107,7 +101,6 @@ def refuse_and_heal(scene, bad, paths):
 
 
 @pytest.mark.fault(22)
-@scene_of
 def test_one_unit_is_refused_alone(scene):
     """Each of sixteen gets a certificate that cannot be: its old one stays, the good ones beside it are replaced."""
     bad = bad_answers(scene)
@@ -119,7 +112,6 @@ def test_one_unit_is_refused_alone(scene):
 
 
 @pytest.mark.fault(22)
-@scene_of
 def test_a_certificate_of_tomorrow_is_published_with_a_warning(scene):
     """notBefore ahead of our clock: more often our clock is wrong than the certificate. One without SANs gets a warning, too."""
     later, key = scene.vault.authority.make_for("notes.localhost", stamp(0.01), stamp(1))
@@ -147,14 +139,12 @@ def start_with_a_held_key(scene, bits):
     return gate
 
 
-@scene_of
 def test_keys_that_take_long_are_made_beside_the_loop(scene):
     start_with_a_held_key(scene, 2048).unlink()
     scene.wait_other("slow", 0, 90)
     assert "PRIVATE KEY" in scene.data("slow")["data"]["private_key"]
 
 
-@scene_of
 def test_a_key_that_never_comes_does_not_keep_the_agent_from_ending(scene):
     for bits in (3072, 4096):
         start_with_a_held_key(scene, bits)

@@ -3,21 +3,13 @@
 import os
 import sys
 
-import pytest
-
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
 from proxy import Proxy  # noqa: E402
-from scene import all_scenes, forever, scene_of, secret  # noqa: E402
+from scene import forever, secret  # noqa: E402
 from servers import wait_until  # noqa: E402
 
 
-@pytest.fixture(scope="session")
-def scenes(request, scratch):
-    return all_scenes(request, scratch)
-
-
-@scene_of
 def test_vault_below_a_path(scene):
     scene.vault.base = "/some/vault"
     scene.agent.address += "/some/vault/"
@@ -25,7 +17,6 @@ def test_vault_below_a_path(scene):
     assert scene.vault.requests("auth/approle/login") and not scene.vault.requests("/some*")
 
 
-@scene_of
 def test_vault_on_a_unix_socket(scene):
     plain = scene.other_vault(tls=False)
     plain.model.secret_ids = scene.model.secret_ids
@@ -37,7 +28,6 @@ def test_vault_on_a_unix_socket(scene):
         assert scene.agent.stop() == 0
 
 
-@scene_of
 def test_a_read_follows_one_redirect_within_its_node(scene):
     """What does something, and a second redirect, are followed nowhere."""
     def to(path):
@@ -52,7 +42,6 @@ def test_a_read_follows_one_redirect_within_its_node(scene):
     assert not scene.vault.requests("kv/notes/twice")
 
 
-@scene_of
 def test_the_next_address_is_asked(scene):
     """The first is dead from the start, the second dies, and the state is good for whatever is left."""
     scene.model.lease_ttl = 8

@@ -11,15 +11,10 @@ import pytest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
-from scene import all_scenes, forever, scene_of, secret  # noqa: E402
+from scene import forever, secret  # noqa: E402
 from lease_support import within  # noqa: E402
 from servers import free_port, wait_until  # noqa: E402
 from vault import Authority, FakeVault  # noqa: E402
-
-
-@pytest.fixture(scope="session")
-def scenes(request, scratch):
-    return all_scenes(request, scratch)
 
 
 def passed(seconds):
@@ -45,7 +40,6 @@ def bad_certificates(scene):
 
 
 @pytest.mark.fault(19)
-@scene_of
 def test_a_vault_with_a_wrong_certificate_gets_nothing(scene):
     """No token, no request at all, whatever is wrong with it; served meanwhile, and all is well with the right one."""
     scene.model.lease_ttl = 3600
@@ -78,7 +72,6 @@ CipherString = ALL:@SECLEVEL=0
 
 
 @pytest.mark.fault(19, recovers=False)
-@scene_of
 def test_no_plain_text_and_no_old_tls(scene):
     """A Vault that answers in plain HTTP, or offers TLS 1.1 at most, is told nothing."""
     scene.vault.on_connect = "plain"
@@ -96,7 +89,6 @@ def test_no_plain_text_and_no_old_tls(scene):
 
 
 @pytest.mark.fault(20)
-@scene_of
 def test_vaults_ca_is_replaced_on_disk(scene):
     """First it is the wrong one: the secret-id is not sent. New connections go by the new file, without a word to the agent."""
     folder = os.path.join(scene.scratch.root, "next-ca")
@@ -119,7 +111,6 @@ def test_vaults_ca_is_replaced_on_disk(scene):
 
 
 @pytest.mark.fault(21)
-@scene_of
 def test_a_new_client_certificate_is_shown(scene):
     """mTLS: once the files are replaced and the agent is told by a restart, no request rides the old identity."""
     vault = scene.other_vault(want_client_cert=True)
@@ -148,7 +139,6 @@ def test_a_new_client_certificate_is_shown(scene):
 
 # Hanging
 
-@scene_of
 def test_what_hangs_holds_up_nobody_else(scene):
     """Mints and readings that never come back: the others are fetched all the same, they and the token renewed in time."""
     scene.vault.script("database/creds/stuck*", forever({"half_open": True}))
@@ -167,7 +157,6 @@ def test_what_hangs_holds_up_nobody_else(scene):
     assert {scene.status_of(name)["state"] for name in ("db", "other")} == {"valid"}
 
 
-@scene_of
 def test_a_mint_is_not_sent_twice_for_a_connection_that_dies(scene):
     """It may have been carried out: the agent counts it as one without an answer, and nobody repeats it behind its back."""
     scene.start(secret("db", None, "mint_burst = 10"))
@@ -178,7 +167,6 @@ def test_a_mint_is_not_sent_twice_for_a_connection_that_dies(scene):
     scene.wait_other("db", before)
 
 
-@scene_of
 def test_a_renewal_that_hangs_costs_no_lease(scene):
     """Half-open connections: the call ends in time, another one goes through; one in flight for each lease."""
     scene.model.lease_ttl = 16  # 70 % of it, 2 s of hanging and a back-off end well before its last tenth
@@ -192,7 +180,6 @@ def test_a_renewal_that_hangs_costs_no_lease(scene):
 
 
 @pytest.mark.fault(16)
-@scene_of
 def test_a_body_of_one_byte_a_second_is_ended(scene):
     """So is one that never comes after its head."""
     scene.model.kv["kv/notes/stalls"] = {"a": "b"}
@@ -209,7 +196,6 @@ def test_a_body_of_one_byte_a_second_is_ended(scene):
     scene.wait_good()
 
 
-@scene_of
 def test_a_templates_command_does_not_wait_for_ever_for_the_others(scene):
     """At the start all files go first, and the secret of this one does not come."""
     out = scene.agent.out
@@ -221,7 +207,6 @@ def test_a_templates_command_does_not_wait_for_ever_for_the_others(scene):
     assert os.path.exists(f"{out}/first") and not os.path.exists(f"{out}/late")
 
 
-@scene_of
 def test_a_program_that_has_ended_is_not_started_again_while_a_mint_is_waited_for(scene):
     value, go = (pathlib.Path(scene.agent.out, name) for name in ("value", "go"))
     value.write_text("1")
@@ -237,7 +222,6 @@ def test_a_program_that_has_ended_is_not_started_again_while_a_mint_is_waited_fo
     assert process.log_text().count("exec: starting") == 1
 
 
-@scene_of
 def test_a_vault_that_accepts_and_says_nothing(scene):
     """As one that was stopped: calls end in time, nothing piles up, what is valid is served, and it is well again soon."""
     scene.model.lease_ttl = 30
@@ -258,7 +242,6 @@ def test_a_vault_that_accepts_and_says_nothing(scene):
 
 
 @pytest.mark.fault(1)
-@scene_of
 def test_vault_is_down_at_the_start(scene):
     """The agent stays, says 503 with Retry-After, asks rarely, and serves within 2 s of Vault's start."""
     scene.vault.down()
@@ -279,7 +262,6 @@ def test_vault_is_down_at_the_start(scene):
 
 @pytest.mark.slow
 @pytest.mark.fault(8)
-@scene_of
 def test_a_thousand_leases_are_revoked_at_once(scene):
     """Nobody reports it: each is found out and replaced, over a few connections and within the rate limit."""
     names = [f"db{i}" for i in range(1000)]
@@ -299,7 +281,6 @@ def test_a_thousand_leases_are_revoked_at_once(scene):
     assert scene.model.counts["mint"] == 2 * len(names) and scene.count("auth/approle/login") == 1
 
 
-@scene_of
 def test_two_hundred_leases_under_a_small_rate_limit(scene):
     """Everything is to be replaced, and the renewals go first: no lease is lost, whatever waits."""
     scene.model.lease_ttl = 14
@@ -320,7 +301,6 @@ def test_two_hundred_leases_under_a_small_rate_limit(scene):
 
 
 @pytest.mark.fault(14)
-@scene_of
 def test_a_standby_and_a_sealed_vault(scene):
     """Health 429 and 473 are a Vault that answers; a sealed one is asked for its health alone until it is open."""
     scene.model.lease_ttl = 16
@@ -343,7 +323,6 @@ def test_a_standby_and_a_sealed_vault(scene):
     assert scene.read("db").status == 200 and scene.count("auth/approle/login") == 1
 
 
-@scene_of
 def test_one_node_of_several_is_sealed(scene):
     """Behind a balancer every second answer says sealed while the health is good: no loop, nothing lost."""
     scene.model.lease_ttl = 8

@@ -11,17 +11,11 @@ import pytest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
-from scene import all_scenes, scene_of, secret  # noqa: E402
+from scene import secret  # noqa: E402
 from lease_support import CALM, version_of, wait_for_other_version  # noqa: E402
 from load import Load  # noqa: E402
-from oracle import SANITIZED  # noqa: E402
 from servers import wait_until  # noqa: E402
 from test_fake_host import replace_directories  # noqa: E402
-
-
-@pytest.fixture(scope="session")
-def scenes(request, scratch):
-    return all_scenes(request, scratch)
 
 
 # Read-only, and gone
@@ -45,7 +39,6 @@ def expect_alarm(scene, reason):
 
 @pytest.mark.fault(33)
 @pytest.mark.root
-@scene_of
 def test_the_state_is_read_only(scene):
     """Nothing is minted, what is there is served and the alarm stands; all is well once it can be written again."""
     scene.start(secret("db", None, "mint_burst = 100"))
@@ -59,7 +52,6 @@ def test_the_state_is_read_only(scene):
 
 
 @pytest.mark.fault(33)
-@scene_of
 def test_the_state_is_removed(scene):
     """The same, until somebody makes the folder again; from then on a restart finds what is served."""
     scene.start(secret("db", None, "mint_burst = 100"))
@@ -80,7 +72,6 @@ def test_the_state_is_removed(scene):
 
 @pytest.mark.fault(33)
 @pytest.mark.root
-@scene_of
 def test_an_output_is_read_only_or_its_folder_gone(scene):
     """The old file stays whole, the socket has the new content, the alarm names the path. A folder that is gone is made again."""
     folder = os.path.join(scene.agent.out, "below")
@@ -112,7 +103,7 @@ def test_an_output_is_read_only_or_its_folder_gone(scene):
 
 # Thousands of replacements
 
-not_sanitized = pytest.mark.skipif(SANITIZED, reason="a sanitizer takes memory of its own")
+not_sanitized = pytest.mark.no_sanitizer("a sanitizer takes memory of its own")
 
 
 class MemoryCap:
@@ -162,7 +153,6 @@ def replace_under_a_cap(scene, certificates):
 @pytest.mark.fault(31)
 @pytest.mark.root
 @not_sanitized
-@scene_of
 def test_memory_does_not_grow_under_its_limit(scene):
     replace_under_a_cap(scene, 5)
 
@@ -171,7 +161,6 @@ def test_memory_does_not_grow_under_its_limit(scene):
 @pytest.mark.fault(31, 34)
 @pytest.mark.root
 @not_sanitized
-@scene_of
 def test_ten_thousand_certificates_and_never_a_mixture(scene):
     replace_under_a_cap(scene, 106)
 

@@ -11,7 +11,7 @@ import pytest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
-from scene import all_scenes, scene_of, secret  # noqa: E402
+from scene import secret  # noqa: E402
 from lease_support import CALM, accessor, user_of  # noqa: E402
 import oracle  # noqa: E402
 from oracle import SANITIZED  # noqa: E402
@@ -19,16 +19,10 @@ from servers import wait_until  # noqa: E402
 from test_boundary import helper_of  # noqa: E402
 
 
-@pytest.fixture(scope="session")
-def scenes(request, scratch):
-    return all_scenes(request, scratch)
-
-
 # Denied
 
 @pytest.mark.fault(32)
 @pytest.mark.root
-@scene_of
 def test_no_memory_may_be_locked_and_swap_is_on(scene):
     """Nothing is locked; that secrets could reach a disk is said in the log and in the status."""
     swaps = os.path.join(scene.agent.conf, "swaps")
@@ -61,7 +55,6 @@ WITHOUT_PROC = ["unshare", "-m", "/bin/sh", "-c", 'mount -t tmpfs none /proc && 
 
 
 @pytest.mark.fault(37)
-@scene_of
 def test_an_agent_without_getrandom(scene):
     """It names the reason and ends: without it no file of the state has a name that nobody guesses."""
     scene.agent.before = WITHOUT_GETRANDOM
@@ -74,8 +67,7 @@ def test_an_agent_without_getrandom(scene):
 
 @pytest.mark.fault(37)
 @pytest.mark.root
-@pytest.mark.skipif(SANITIZED, reason="a sanitizer reads /proc/self/maps")
-@scene_of
+@pytest.mark.no_sanitizer("a sanitizer reads /proc/self/maps")
 def test_an_agent_without_proc(scene):
     """It serves those whom the kernel names by user; who has a rule by unit alone gets nothing, for nobody can tell his."""
     scene.agent.before = WITHOUT_PROC
@@ -129,7 +121,7 @@ def trace(stand, uid, *pids):
 
 @pytest.mark.fault(35)
 @pytest.mark.root
-@pytest.mark.skipif(SANITIZED, reason="its leak checker must trace the process")
+@pytest.mark.no_sanitizer("its leak checker must trace the process")
 def test_the_same_user_can_neither_trace_nor_read_the_daemons(stand):
     """A process of their own user may do it to another of its own; not to them, nor to the agent's helper."""
     stand.start(CALM)
@@ -150,7 +142,7 @@ def dumping_in(folder):
 
 @pytest.mark.fault(35, recovers=False)
 @pytest.mark.root
-@pytest.mark.skipif(SANITIZED, reason="a sanitizer catches the signals")
+@pytest.mark.no_sanitizer("a sanitizer catches the signals")
 def test_a_crash_leaves_no_core(stand):
     """Where a program that does not care leaves one."""
     stand.start(CALM)

@@ -9,19 +9,13 @@ import pytest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
-from scene import all_scenes, scene_of, secret  # noqa: E402
+from scene import secret  # noqa: E402
 from lease_support import CALM, Made, block, put_file, under_load, versions, wait_for_log, wait_for_other_version  # noqa: E402
-from oracle import SANITIZED  # noqa: E402
 from preload import preload  # noqa: E402
 from servers import wait_until  # noqa: E402
 from test_fake_host import FakeClock  # noqa: E402
 
-not_sanitized = pytest.mark.skipif(SANITIZED, reason="a sanitizer's runtime must be the first library of a process")
-
-
-@pytest.fixture(scope="session")
-def scenes(request, scratch):
-    return all_scenes(request, scratch)
+not_sanitized = pytest.mark.no_sanitizer("a sanitizer's runtime must be the first library of a process")
 
 
 # Sleep
@@ -38,7 +32,6 @@ def sleep_at_vault(model, seconds):
 
 @pytest.mark.fault(25)
 @not_sanitized
-@scene_of
 def test_an_agent_that_slept_for_two_hours(scene):
     """Its process sleeps, too. Within a second it asks again: first for what has ended; what is overdue is spread by rate_limit."""
     scene.model.token_ttl = 24 * HOUR

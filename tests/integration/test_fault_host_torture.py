@@ -16,7 +16,7 @@ import pytest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
-from scene import FakeAgent, all_scenes, certificate, scene_of, secret  # noqa: E402
+from scene import FakeAgent, certificate, secret  # noqa: E402
 from daemons import App  # noqa: E402
 from lease_support import CALM  # noqa: E402
 import oracle  # noqa: E402
@@ -28,11 +28,6 @@ CALLS = {"malloc": "ENOMEM", "write": "ENOSPC", "fsync": "EIO", "getrandom": "EN
 QUICK, THOROUGH = 5, 200  # lives for each kind of call; what is called less often fails each time
 AT_ONCE = 4
 NAMES = ("db", "info", "tls")
-
-
-@pytest.fixture(scope="session")
-def scenes(request, scratch):
-    return all_scenes(request, scratch)
 
 
 class Life:
@@ -135,16 +130,14 @@ def torture_all(scene, lives):
 
 
 @pytest.mark.fault(30)
-@pytest.mark.skipif(oracle.SANITIZED, reason="a sanitizer has a malloc of its own")
-@scene_of
+@pytest.mark.no_sanitizer("a sanitizer has a malloc of its own")
 def test_some_calls_that_fail_leave_no_crash_and_nothing_half_written(scene):
     torture_all(scene, QUICK)
 
 
 @pytest.mark.slow
 @pytest.mark.fault(30)
-@pytest.mark.skipif(oracle.SANITIZED, reason="a sanitizer has a malloc of its own")
-@scene_of
+@pytest.mark.no_sanitizer("a sanitizer has a malloc of its own")
 def test_calls_that_fail_leave_no_crash_and_nothing_half_written(scene):
     torture_all(scene, THOROUGH)
 
@@ -177,7 +170,7 @@ def torture_app(stand, lives):
 
 
 @pytest.mark.fault(30)
-@pytest.mark.skipif(oracle.SANITIZED, reason="a sanitizer has a malloc of its own")
+@pytest.mark.no_sanitizer("a sanitizer has a malloc of its own")
 def test_notesd_without_memory_for_a_moment(stand):
     """It goes on or ends with 1; what it confirmed is there."""
     torture_app(stand, QUICK)
@@ -185,6 +178,6 @@ def test_notesd_without_memory_for_a_moment(stand):
 
 @pytest.mark.slow
 @pytest.mark.fault(30)
-@pytest.mark.skipif(oracle.SANITIZED, reason="a sanitizer has a malloc of its own")
+@pytest.mark.no_sanitizer("a sanitizer has a malloc of its own")
 def test_notesd_without_memory_at_any_moment(stand):
     torture_app(stand, THOROUGH)

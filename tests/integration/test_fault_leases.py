@@ -10,21 +10,14 @@ import pytest
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
 import provision  # noqa: E402
-from conftest import LOG_DIR  # noqa: E402
-from lease_support import (CALM, Made, accessor, put_file, run_together, set_role, side_by_side,  # noqa: E402
-                           under_load, user_of, version_of, versions, wait_for_log, wait_for_other_version)
+from lease_support import (CALM, Made, accessor, put_file, set_role, under_load, user_of, version_of, versions,  # noqa: E402
+                           wait_for_log, wait_for_other_version)
 from proxy import DOWN, UP, Proxy, Way  # noqa: E402
 from servers import is_vault, wait_until  # noqa: E402
 from test_rotation import unix_time  # noqa: E402
 
 
-@pytest.fixture(scope="module")
-def together(request, scratch, pair):
-    yield from run_together(request, scratch, pair, LOG_DIR)
-
-
 @pytest.mark.fault(9)
-@side_by_side
 def test_a_lease_that_reaches_its_max_ttl_is_replaced_in_time(stand):
     """Renewed while that helps; replaced with a fifth of its life left, and both users live while somebody may use the old one."""
     stand.start({"default_ttl": "10s", "max_ttl": "18s", "quota": False}, grace="3s")
@@ -42,7 +35,6 @@ def test_a_lease_that_reaches_its_max_ttl_is_replaced_in_time(stand):
 
 
 @pytest.mark.fault(10)
-@side_by_side
 def test_leases_of_two_seconds(stand):
     """
     They are renewed again and again; the agent is not busy, and sends a few requests per lease.
@@ -73,7 +65,6 @@ def lose_token(stand):
 
 
 @pytest.mark.fault(13)
-@side_by_side
 def test_a_secret_id_that_cannot_be_read_costs_no_login(stand):
     """The last good one logs in; the log names the path and what is wrong, never the content. One with CRLF is a good one."""
     stand.provision(**CALM).start_agent(wrapped=False, refresh="1s", mint_burst=20)
@@ -96,7 +87,6 @@ def test_a_secret_id_that_cannot_be_read_costs_no_login(stand):
 
 
 @pytest.mark.fault(13)
-@side_by_side
 def test_a_secret_id_that_ended_costs_nothing_until_the_token_does(stand):
     """The login before the token's end is refused: told, what there is is served, and a new one is used at once."""
     stand.provision(**CALM, token_ttl="30s", token_max_ttl="30s")
@@ -133,7 +123,6 @@ BREAKS = [Way(then=then, after=after, direction=direction) for then, after, dire
 
 
 @pytest.mark.fault(17)
-@side_by_side
 def test_the_way_to_vault_breaks_at_any_byte(stand):
     """Amid TLS, amid a request, amid an answer: nothing is lost, and a new connection is tried until one holds."""
     stand.provision(default_ttl="45s", max_ttl="1h", quota=False)
@@ -154,7 +143,6 @@ def test_the_way_to_vault_breaks_at_any_byte(stand):
 
 
 @pytest.mark.fault(17)
-@side_by_side
 def test_a_lease_whose_answer_was_lost_ends_by_itself(stand):
     """Vault made it and nobody heard: another one is made, and the lost user is gone when its lease ends."""
     stand.provision(default_ttl="10s", max_ttl="1h", quota=False)

@@ -11,16 +11,11 @@ import pytest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
-from scene import all_scenes, scene_of, secret  # noqa: E402
+from scene import secret  # noqa: E402
 from servers import wait_until  # noqa: E402
 
 NAME = "vault.example"
 SILENCE = 4  # seconds that a look-up waits for an answer: longer than a busy machine stalls
-
-
-@pytest.fixture(scope="session")
-def scenes(request, scratch):
-    return all_scenes(request, scratch)
 
 
 class Dns:
@@ -74,7 +69,6 @@ def by_name(scene, number):
 
 @pytest.mark.root
 @pytest.mark.fault(18)
-@scene_of
 def test_vaults_name_is_unknown_and_then_nobody_answers(scene):
     """The agent serves its socket all the while, is not busy, and logs in once the name leads somewhere."""
     dns = by_name(scene, 1)
@@ -100,7 +94,6 @@ def test_vaults_name_is_unknown_and_then_nobody_answers(scene):
 @pytest.mark.slow
 @pytest.mark.root
 @pytest.mark.fault(18)
-@scene_of
 def test_vaults_name_leads_elsewhere(scene):
     """Vault moved, and its old address is dead: the new one is used within a minute, and nothing is lost."""
     dns = by_name(scene, 2)

@@ -79,6 +79,7 @@ def need(program):
 
 # --- secrets ---
 
+@pytest.mark.quick
 def test_values_are_read_back_as_they_are(wall):
     """By sh, Python, jq where it is there, and as they stand there."""
     wall.put("odd", {"plain": PRINTABLE, "lines": LINES})
@@ -148,6 +149,7 @@ class EngineCall(http.server.BaseHTTPRequestHandler):
         pass
 
 
+@pytest.mark.quick
 def test_docker_reads_its_own_format(wall):
     need("docker")
     wall.put("odd", {"plain": PRINTABLE, "blanks": "  a b  ", "none": ""})
@@ -170,6 +172,7 @@ def test_what_docker_cannot_read_is_refused_by_name(wall):
     assert "docker" in reasons[0] and not os.path.exists(wall.path("odd.env"))
 
 
+@pytest.mark.quick
 def test_the_mariadb_client_logs_in_with_any_password(wall):
     """As a user whose password has each printable character."""
     user, password = f"{wall.stand.tag}-odd", PRINTABLE.replace("🔑", "")
@@ -183,6 +186,7 @@ def test_the_mariadb_client_logs_in_with_any_password(wall):
 
 # --- paths ---
 
+@pytest.mark.quick
 def test_a_version_is_the_one_that_is_named(wall):
     for number in (1, 2, 3):
         wall.put("app", {"number": str(number)})
@@ -300,6 +304,7 @@ def keystore(stand):
     return path, password
 
 
+@pytest.mark.quick
 def test_openssl_opens_the_pkcs12_file(stand, keystore):
     path, password = keystore
     certificates = run("openssl", "pkcs12", "-in", path, "-passin", f"file:{password}", "-nokeys")
@@ -325,6 +330,7 @@ def test_a_restart_leaves_the_pkcs12_file_alone(stand, keystore):
     assert os.stat(path).st_ino == before
 
 
+@pytest.mark.quick
 def test_certificates_say_what_is_configured(stand):
     """By both ways, sign and issue."""
     stand.provision(**CALM)

@@ -96,6 +96,7 @@ def test_nginx_is_reloaded_under_load(stand):
 
 # What programs use
 
+@pytest.mark.quick
 def test_what_a_program_uses_is_kept_while_its_hook_fails(stand):
     """The database user before lives on, longer than its grace; it goes once the program was told of the new one."""
     stand.provision(**CALM)
@@ -151,6 +152,7 @@ def test_a_restart_repeats_only_the_hook_that_was_cut_off(stand):
     assert lines(log) == ["begun", "done", "begun", "begun", "done"]
 
 
+@pytest.mark.quick
 def test_a_hook_comes_after_the_files_and_with_a_reload(stand):
     """It reads the version that it is told of. One that is added later waits for the next version."""
     stand.provision(**CALM)
@@ -170,6 +172,7 @@ def test_a_hook_comes_after_the_files_and_with_a_reload(stand):
     assert f"LEASEKEEPER_VERSION={version}" in lines(f"{log}.env")
 
 
+@pytest.mark.quick
 def test_on_failure_runs_once_when_a_secret_begins_to_fail(stand):
     stand.provision(**CALM)
     agent = stand.make_agent()

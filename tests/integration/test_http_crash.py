@@ -102,6 +102,7 @@ def under_load(stand, strike):
     return total
 
 
+@pytest.mark.quick
 def test_kill_9_of_notesd_under_load(stand):
     stand.start(CALM)
 

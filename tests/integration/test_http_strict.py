@@ -464,10 +464,19 @@ def test_probes_are_answered_while_clients_have_all_places(own_stand):
     stand.mariadb.process.send(signal.SIGSTOP)
     try:
         os.waitid(os.P_PID, stand.mariadb.process.pid, os.WSTOPPED | os.WNOWAIT)  # until then a thread of it may still answer
-        crowd = [connect(app) for _ in range(20)]
-        for s in crowd:
-            s.sendall(b"GET /api/v1/notes HTTP/1.1\r\nHost: localhost\r\n\r\n")
-        wait_until("all places to be taken", lambda: app.ask("GET", "/openapi.json").status == 503)
+        crowd = []
+
+        def add_request():
+            crowd.append(connect(app))
+            crowd[-1].sendall(b"GET /api/v1/notes HTTP/1.1\r\nHost: localhost\r\n\r\n")
+
+        def is_full():
+            """A connection whose request has not been read yet is idle, so this check may take its place. Add another each time."""
+            add_request()
+            return app.ask("GET", "/openapi.json").status == 503
+        for _ in range(19):
+            add_request()
+        wait_until("all places to be taken", is_full)
         assert [app.ask("GET", path).status for path in ("/healthz", "/metrics")] == [200, 200]
     finally:
         stand.mariadb.process.send(signal.SIGCONT)

@@ -44,6 +44,7 @@ def get(app, tls, path="/healthz"):
         return 0
 
 
+@pytest.mark.quick
 def test_clients_show_a_certificate_where_that_is_asked_for(stand, tmp_path):
     """--client-ca-secret: read from Vault's PKI; nobody else gets past the handshake; plain http asks for nothing."""
     stand.provision(**CALM)
@@ -198,6 +199,7 @@ def test_a_ticket_of_the_old_certificate_leads_to_a_full_handshake_with_the_new(
 
 
 @pytest.mark.fault(56)
+@pytest.mark.quick
 def test_a_kept_connection_goes_on_across_the_swap_and_is_ended_by_word(stand):
     """At the second swap for certain: the last answer says so, and not one request is lost."""
     app = stand.start(CALM, grace="1s", tls_extra="mint_burst = 10")
@@ -251,6 +253,7 @@ def serve_as(stand, folder, name):
     mariadb.start()
 
 
+@pytest.mark.quick
 def test_the_database_is_known_by_its_certificate(own_stand):
     """dbinfo.ca_cert: TLS, and only with the server whose certificate has the name that is dialled."""
     stand = own_stand

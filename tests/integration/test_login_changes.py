@@ -5,30 +5,12 @@ import os
 from pathlib import Path
 
 import pytest
-from conftest import LOG_DIR
-from lease_support import (
-    CALM,
-    accessor,
-    put_file,
-    relaunch,
-    reload,
-    run_leasekeeperd,
-    run_together,
-    side_by_side,
-    token_lives,
-    user_of,
-    wait_for_log,
-)
+from lease_support import CALM, accessor, put_file, relaunch, reload, run_leasekeeperd, token_lives, user_of, wait_for_log
 from login_methods import Cert, Jwt, Kubernetes, UserPass
 from servers import wait_until
 from test_logins import lasting, logins, make
 
 pytestmark = pytest.mark.vault
-
-
-@pytest.fixture(scope="module")
-def together(request, scratch, pair):
-    yield from run_together(request, scratch, pair, LOG_DIR)
 
 
 def token_meta(stand):
@@ -66,7 +48,7 @@ def assert_second_role_takes_over(stand, old_accessor, old_user):
     wait_until("the old token to be revoked", lambda: not token_lives(stand, old_accessor), 20)
 
 
-@side_by_side
+@pytest.mark.quick
 def test_corrected_wrapping_token_is_used_after_a_refusal(stand):
     stand.provision(**CALM)
     agent = stand.make_agent()
@@ -80,7 +62,7 @@ def test_corrected_wrapping_token_is_used_after_a_refusal(stand):
     assert agent.process.log_text().count("somebody else may have the secret-id") == 1
 
 
-@side_by_side
+@pytest.mark.quick
 def test_kubernetes_login_recovers_from_a_token_review_failure(stand):
     method, agent, _ = make(stand, lasting(Kubernetes))
     token = method.bad()
@@ -91,7 +73,6 @@ def test_kubernetes_login_recovers_from_a_token_review_failure(stand):
     agent.wait_ready(20)
 
 
-@side_by_side
 def test_new_role_at_reload_logs_in_again_but_a_new_jwt_does_not(stand):
     method, agent, made = start_jwt_with_second_role(stand)
     first, user = accessor(stand), user_of(stand)
@@ -105,7 +86,6 @@ def test_new_role_at_reload_logs_in_again_but_a_new_jwt_does_not(stand):
     assert logins(made, method) == 2
 
 
-@side_by_side
 def test_token_saved_without_fingerprint_is_checked_against_its_metadata(stand):
     method, agent, made = start_jwt_with_second_role(stand)
     first, user = accessor(stand), user_of(stand)
@@ -123,7 +103,6 @@ def test_token_saved_without_fingerprint_is_checked_against_its_metadata(stand):
     assert_second_role_takes_over(stand, first, user)
 
 
-@side_by_side
 def test_password_keeps_its_trailing_space(stand):
     method, agent, _ = make(stand, lasting(UserPass))
     stand.vault.write(f"auth/{method.mount}/users/notes", {"password": "ends in a space "})
@@ -131,7 +110,6 @@ def test_password_keeps_its_trailing_space(stand):
     relaunch(agent, 10)
 
 
-@side_by_side
 def test_template_renews_the_one_pem_file_that_logs_in(stand):
     method, agent, made = make(stand, lasting(Cert), "reload = true")
     path = os.path.join(agent.conf, "credential")

@@ -6,17 +6,10 @@ import time
 
 import pytest
 
-from conftest import LOG_DIR
-from lease_support import (CALM, Made, accessor, reload, run_together, side_by_side, token_lives,
-                           user_of, wait_for_log)
+from lease_support import CALM, Made, accessor, reload, token_lives, user_of, wait_for_log
 from login_methods import Cert, Jwt, Kubernetes, Ldap, UserPass
 from servers import wait_until
 from test_boundary import memory, read_bytes
-
-
-@pytest.fixture(scope="module")
-def together(request, scratch, pair):
-    yield from run_together(request, scratch, pair, LOG_DIR)
 
 
 def logins(made, method):
@@ -100,62 +93,54 @@ def outlives_its_file(stand, kind):
     assert logins(made, method) == 2
 
 
-@side_by_side
 def test_jwt_lives_on(stand):
     lives_on(stand, Jwt)
 
 
 @pytest.mark.root
-@side_by_side
+@pytest.mark.quick
 def test_jwt_leaves_nothing(stand):
     leaves_nothing(stand, Jwt)
 
 
-@side_by_side
 def test_jwt_outlives_its_file(stand):
     outlives_its_file(stand, Jwt)
 
 
-@side_by_side
 def test_kubernetes_lives_on(stand):
     lives_on(stand, Kubernetes)
 
 
 @pytest.mark.root
-@side_by_side
 def test_kubernetes_leaves_nothing(stand):
     leaves_nothing(stand, Kubernetes)
 
 
-@side_by_side
 def test_userpass_lives_on(stand):
     lives_on(stand, UserPass)
 
 
 @pytest.mark.root
-@side_by_side
+@pytest.mark.quick
 def test_userpass_leaves_nothing(stand):
     leaves_nothing(stand, UserPass)
 
 
-@side_by_side
 def test_userpass_outlives_its_file(stand):
     outlives_its_file(stand, UserPass)
 
 
-@side_by_side
 def test_ldap_lives_on(stand):
     lives_on(stand, Ldap)
 
 
 @pytest.mark.root
-@side_by_side
+@pytest.mark.quick
 def test_ldap_leaves_nothing(stand):
     leaves_nothing(stand, Ldap)
 
 
 @pytest.mark.root
-@side_by_side
 def test_cert_leaves_nothing_of_a_replaced_key(stand):
     """The key in use is kept: renewals go over it."""
     method, agent, _ = make(stand, Cert, "reload = true")
@@ -174,13 +159,11 @@ def test_cert_leaves_nothing_of_a_replaced_key(stand):
     assert needle not in read_bytes(agent.log)
 
 
-@side_by_side
 def test_cert_lives_on(stand):
     """The pair is another one before the token ends: it is renewed over the old one, and the next login shows the new."""
     lives_on(stand, Cert)
 
 
-@side_by_side
 def test_cert_that_ends(stand):
     """Health says so from a third of its life before its end; its successor logs in at once, and the old token goes."""
     method, agent, made = make(stand, Cert)
@@ -199,7 +182,6 @@ def test_cert_that_ends(stand):
 
 
 @pytest.mark.fault(21)
-@side_by_side
 def test_cert_that_reloads(stand):
     """With `reload` another pair logs in at once, whenever the old one ends."""
     method, agent, _ = make(stand, Cert, "reload = true")
@@ -212,7 +194,6 @@ def test_cert_that_reloads(stand):
     wait_until("another token", lambda: accessor(stand) != first, 5, 0.05)
 
 
-@side_by_side
 def test_another_user_after_a_refusal_is_tried_at_once(stand):
     """What a reload corrects is as good as a corrected file."""
     method, agent, made = make(stand, UserPass, UserPass.keep)
@@ -228,7 +209,6 @@ def test_another_user_after_a_refusal_is_tried_at_once(stand):
     assert logins(made, method) == 1
 
 
-@side_by_side
 def test_cert_of_the_vault_block_after_a_restart(stand):
     """The pair is the one that all requests show; a token that was adopted is still renewed over the one that it was made with."""
     method, agent, made = make(stand, Cert)
@@ -252,7 +232,7 @@ def test_cert_of_the_vault_block_after_a_restart(stand):
     assert "renewing the Vault token failed" not in agent.process.log_text()
 
 
-@side_by_side
+@pytest.mark.quick
 def test_cert_behind_a_link_to_a_folder(stand):
     """No file there changes when the link is turned to another folder: a period notices."""
     method, agent, _ = make(stand, Cert, "reload = true")

@@ -106,6 +106,7 @@ def test_getting_started_leads_to_a_running_agent_and_app(reader, route):
 
 
 @pytest.mark.vault
+@pytest.mark.quick
 def test_readme_reads_a_secret_from_an_existing_vault(reader):
     readme = re.sub(r"^```text\n.*?^```$", "", pathlib.Path(TOP, "README.md").read_text(), flags=re.M | re.S)
     (make, _), (script, _) = shell_steps(readme)
@@ -121,6 +122,7 @@ def test_readme_reads_a_secret_from_an_existing_vault(reader):
     assert (done.returncode, done.stdout) == (0, "hunter2\n"), done.stderr
 
 
+@pytest.mark.quick
 def test_installed_pages_refer_only_to_installed_files(prefix):
     doc = prefix / "share/doc/leasekeeper"
     links = [(page.name, target) for page in doc.glob("*.md") for target in re.findall(r"\]\(([^)#:]+)[)#]", page.read_text())]

@@ -4,6 +4,8 @@ import base64
 import os
 import subprocess
 
+import pytest
+
 from daemons import policy_text
 
 
@@ -67,6 +69,7 @@ secret "otp" {{
     assert len(stand.vault.call("LIST", f"sys/leases/lookup/{mount}/creds/otp")["data"]["keys"]) == 1
 
 
+@pytest.mark.quick
 def test_a_data_key_of_transit_is_made_again_at_refresh(stand):
     stand.provision()
     mount = f"{stand.names.prefix}transit"
@@ -83,6 +86,7 @@ def test_a_data_key_of_transit_is_made_again_at_refresh(stand):
     assert stand.vault.write(f"{mount}/decrypt/app", {"ciphertext": second["ciphertext"]})["data"]["plaintext"] == second["plaintext"]
 
 
+@pytest.mark.quick
 def test_kv_version_2_gets_its_data_once_and_numbers_as_numbers(stand):
     stand.provision()
     mount = f"{stand.names.prefix}numbers"

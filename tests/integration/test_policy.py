@@ -7,9 +7,8 @@ import urllib.parse
 
 import pytest
 
-from conftest import LOG_DIR
 from daemons import bin_dir, policy_of
-from lease_support import Made, block, run_together, side_by_side
+from lease_support import Made, block
 from servers import wait_until
 from test_parameters import make_ssh, new_key
 
@@ -17,11 +16,6 @@ from test_parameters import make_ssh, new_key
 HASTY = {"default_ttl": "4s", "max_ttl": "10s", "token_ttl": "10s", "token_max_ttl": "16s", "quota": False}
 BUSY = {"refresh": "1s", "grace": "1s", "mint_burst": 100, "db_extra": 'verify = "1s"', "tls_extra": "mint_burst = 100"}
 SHORT = ('grace = "1s"', "mint_burst = 100")
-
-
-@pytest.fixture(scope="module")
-def together(request, scratch, pair):
-    yield from run_together(request, scratch, pair, LOG_DIR)
 
 
 def write_policy(stand, lines):
@@ -69,14 +63,13 @@ def prove(stand, unused=()):
         write_policy(stand, lines.values())
 
 
-@side_by_side
+@pytest.mark.quick
 def test_the_policy_of_the_demo_is_enough_and_no_more(stand):
     stand.provision(**HASTY)
     stand.make_agent(**BUSY)
     prove(stand, unused=[f"{stand.names.kv1_mount}/data/notes/dbinfo", f"{stand.names.kv1_mount}/notes/data/dbinfo"])
 
 
-@side_by_side
 def test_the_policy_for_posts_is_enough_and_no_more(stand):
     """An SSH certificate and a one-time password, a certificate whose key Vault makes, KV version 2."""
     mount = make_ssh(stand, ttl="1m", **HASTY)
@@ -106,13 +99,11 @@ EOT
     prove(stand, unused=[f"{stand.names.kv1_mount}/data/notes/dbinfo", f"{stand.names.kv1_mount}/notes/data/dbinfo", *unused])
 
 
-@side_by_side
 def test_the_policy_of_a_template_that_makes_a_certificate(stand):
     path = stand.names.issue_path
     prove_template(stand, f'{{{{ with secret "{path}" "common_name=localhost" }}}}{{{{ .Data.certificate }}}}{{{{ end }}}}')
 
 
-@side_by_side
 def test_the_policy_of_a_template_that_lists_and_reads(stand):
     """KV version 2, by its short path: what is printed for version 1 is not used."""
     mount = stand.names.kv2_mount
@@ -122,13 +113,13 @@ def test_the_policy_of_a_template_that_lists_and_reads(stand):
                            f"{mount}/notes/data/dbinfo"])
 
 
-@side_by_side
 def test_the_policy_of_a_template_that_writes(stand):
     mount = stand.names.kv1_mount
     prove_template(stand, f'{{{{ with pkiCert "{stand.names.issue_path}" "common_name=localhost" }}}}{{{{ .Cert }}}}{{{{ end }}}}'
                           f'{{{{ with secret "{mount}/made" "by=template" }}}}{{{{ end }}}}', unused=[f"{mount}/data/made"])
 
 
+@pytest.mark.quick
 def test_a_configuration_with_errors_has_no_policy(tmp_path):
     """Half a policy would be written to Vault by the pipe behind it."""
     path = tmp_path / "agent.hcl"

@@ -41,6 +41,7 @@ def background():
     executor.shutdown(wait=False)
 
 
+@pytest.mark.quick
 def test_get_returns_the_current_version_and_hides_its_values(pool, monkeypatch):
     pool.start_agent()
     monkeypatch.setenv("LEASEKEEPER_SOCKET", pool.socket)
@@ -82,6 +83,7 @@ def test_unknown_forbidden_and_invalid_names_raise(pool, client):
         leasekeeper.Client(consumer="my app")
 
 
+@pytest.mark.quick
 def test_watch_acknowledges_when_all_loops_ask_for_the_next_version(pool, client, background):
     pool.start_agent()
     fast, slow = client.watch("db"), client.watch("db")
@@ -159,6 +161,7 @@ def handshake(server_context, ca, host="localhost"):
             return int(tls.getpeercert()["serialNumber"], 16), tls.selected_alpn_protocol()
 
 
+@pytest.mark.quick
 def test_ssl_context_serves_the_newest_certificate_from_memory(pool, client, background, monkeypatch):
     def serial():
         return int(client.get("tls").data["serial_number"].replace(":", ""), 16)

@@ -125,6 +125,7 @@ def test_user_dropped_without_vault_is_replaced(pool, app):
 
 
 @setups("pymysql", "asyncpg")
+@pytest.mark.quick
 def test_open_transaction_keeps_its_user_and_idle_connections_close_without_traffic(pool, app):
     pool.start_agent()
     old = app("""

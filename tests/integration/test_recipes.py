@@ -43,6 +43,7 @@ def check(heading, changes):
     assert re.fullmatch(".*".join(map(re.escape, shown.split("..."))), run.stdout), run.stdout
 
 
+@pytest.mark.quick
 def test_the_mariadb_client_reads_its_login(stand):
     agent = stand.provision(**CALM).make_agent()
     agent.config.db_extra = outputs("The mariadb client", agent)
@@ -73,6 +74,7 @@ def served_certificate(stand, port):
         return ""
 
 
+@pytest.mark.quick
 def test_stunnel_serves_each_certificate(stand):
     """As the agent's user, whose hook reloads it."""
     agent, port, log = stand.provision(**CALM).make_agent(), free_port(), os.path.join(stand.scratch.root, f"{stand.tag}-stunnel.log")

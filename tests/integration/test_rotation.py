@@ -88,6 +88,7 @@ def wait_gone(stand, user, seconds=30):
     wait_until(f"{user} to be gone", lambda: user not in stand.users(), seconds)
 
 
+@pytest.mark.quick
 def test_sighup_to_the_agent_under_load(stand):
     """db and tls are new, the static secret is not, the old user is gone, nothing fails."""
     stand.start(CALM, grace="3s")
@@ -174,6 +175,7 @@ def test_a_revocation_at_vault_is_survived(stand):
     assert stand.mints() == 2
 
 
+@pytest.mark.quick
 def test_a_renewal_keeps_the_version(stand):
     """Rule 1: renewing moves expires_at alone."""
     stand.provision(default_ttl="10s", max_ttl="1h", quota=False).start_agent()
@@ -185,6 +187,7 @@ def test_a_renewal_keeps_the_version(stand):
     assert stand.mints() == 1
 
 
+@pytest.mark.quick
 def test_the_old_user_goes_when_every_consumer_has_acknowledged(stand):
     """Rule 3: with named readers alone the old lease does not wait for its grace."""
     stand.provision(**CALM).start_agent(grace="5m")
@@ -211,6 +214,7 @@ def test_a_read_without_a_name_holds_the_old_user_for_the_grace(stand):
     assert time.monotonic() - began > 3.9
 
 
+@pytest.mark.quick
 def test_the_app_goes_on_while_the_agent_restarts(stand):
     stand.start(CALM)
     with Load(stand.app, each=1, name="restart") as load:

@@ -38,6 +38,7 @@ def seen_after_run(agent):
 
 
 @pytest.mark.parametrize("output", [template, job])
+@pytest.mark.quick
 def test_short_run_gets_the_current_kv_value(stand, agent, output):
     agent.configure(output(stand.names.kv1_path, "password"))
     for password in ("one", "two"):
@@ -58,6 +59,7 @@ def test_short_run_reuses_a_live_lease_and_replaces_a_revoked_one(stand, agent, 
     assert second in stand.users()
 
 
+@pytest.mark.quick
 def test_one_shot_run_reuses_a_valid_certificate_and_replaces_a_revoked_one(stand, agent):
     def serial():
         assert agent.run("-exit-after-auth") == 0, agent.log()

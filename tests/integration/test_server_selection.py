@@ -50,6 +50,7 @@ def test_either_variable_takes_a_program_or_its_prefix(variable, tmp_path):
 
 
 @pytest.mark.parametrize(("variable", "value"), [("VAULT", "vault"), ("DB", "mysql")])
+@pytest.mark.quick
 def test_missing_micromamba_is_explained(variable, value, tmp_path):
     """In an empty tree, where no pinned build is installed, and with a PATH that holds only what the script needs."""
     for directory in ("tests", "tests/tools", "bin"):
@@ -79,6 +80,7 @@ def test_help_names_every_target():
 
 
 @pytest.mark.mysql
+@pytest.mark.quick
 def test_provision_script_detects_the_database(stand, tmp_path):
     database, names = stand.mariadb, stand.names
     write_private(tmp_path / "policy.hcl", policy_text(names))

@@ -66,6 +66,7 @@ def wait_for_output(agent, text):
 # --- file ---
 
 
+@pytest.mark.quick
 def test_file_follows_a_kubernetes_volume_an_open_writer_and_a_deletion(agent):
     for version in ("1", "2"):
         (agent.dir / f"..{version}" / "conf").mkdir(parents=True)
@@ -104,6 +105,7 @@ def health(agent):
     ("kv/optional", ".Data.data.k", {"data": {"k": "here"}}, "kv/data/optional"),
     ("kv1/optional", ".Data.k", {"k": "here"}, "kv1/optional"),
 ])
+@pytest.mark.quick
 def test_an_optional_secret_appears_and_disappears(agent, vault, path, field, body, written_at):
     configure(agent, f"{{{{ with optionalSecret `{path}` }}}}{{{{ {field} }}}}{{{{ else }}}}none{{{{ end }}}}", top=FAST).start()
     wait_for_output(agent, "none")
@@ -228,6 +230,7 @@ def test_pki_cert_adopts_its_destination_after_a_reboot(agent, contents):
     assert render_once(agent, contents) == first, agent.log()
 
 
+@pytest.mark.quick
 def test_pki_cert_adopts_its_destination_in_compatibility_mode(agent):
     first = render_once(agent, certificate())
     reboot(agent)
@@ -355,6 +358,7 @@ def test_the_lowest_renew_at_applies_to_a_shared_certificate(agent):
     wait_for_replacement_at(agent, 0.475, 0.5)
 
 
+@pytest.mark.quick
 def test_a_certificate_is_replaced_at_renew_at(agent):
     configure(agent, certificate("`common_name=a.test` `ttl=20s`"), "renew_at = 0.1").start()
     first = status_of_secret(agent)

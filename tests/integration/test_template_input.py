@@ -87,6 +87,7 @@ def test_the_manual_lists_every_sprig_function():
 
 
 @pytest.mark.vault
+@pytest.mark.quick
 def test_the_examples_of_the_manual_render_as_shown(agent):
     (agent.dir / "motd").write_text("hello")
     cases = [(code_block("gotemplate"), code_block("text"))] + [("{{ " + text + " }}", shown) for text, shown in EXAMPLES]
@@ -98,6 +99,7 @@ def test_the_examples_of_the_manual_render_as_shown(agent):
     assert (agent.dir / "copy").read_text() == "hello"
 
 
+@pytest.mark.quick
 def test_the_configuration_of_the_manual_works(agent):
     (agent.dir / "app.env.tpl").write_text(code_block("gotemplate"))
     block = re.sub(r"/(?:etc|run)/app", str(agent.dir), code_block("hcl")).replace("systemctl reload app", "touch reloaded")
@@ -113,6 +115,7 @@ def test_the_configuration_of_the_manual_works(agent):
 
 @pytest.mark.parametrize("keys", ['function_denylist = ["en*"]', 'function_denylist = ["*"]', 'function_denylist = "file,env"',
                                   'function_denylist = ["file, env"]', 'function_denylist = ["env"] function_blacklist = ["file"]'])
+@pytest.mark.quick
 def test_a_denied_function_fails(agent, keys):
     assert_refused(agent.render('{{ env "STAGE" }}', keys), "env: the function is disabled by function_denylist")
     assert not agent.output.exists()
@@ -288,6 +291,7 @@ def test_a_latin_1_byte_is_located(agent):
     ("{{ .Da\u200bta }}", "template:1:7: a zero-width space (U+200B) in column 7"),
     ("{{\u2013 1 }}", "template:1:3: a typographic dash (U+2013) in column 3"),
 ])
+@pytest.mark.quick
 def test_a_refused_template_names_the_cause_and_the_column(agent, text, cause):
     assert_refused(agent.check(text), cause)
 

@@ -12,7 +12,7 @@ import pytest
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
 from lease_support import CALM, block, daemon_command, relaunch  # noqa: E402
-from scene import all_scenes, forever, scene_of, secret  # noqa: E402
+from scene import forever, secret  # noqa: E402
 from servers import wait_until  # noqa: E402
 
 SECRETS = 150  # of random content
@@ -20,11 +20,6 @@ NUMBERS = ("0", "-0", "-0.0", "0.1", "1.10", "1e3", "1E+3", "5346.2346578", "123
            "-9223372036854775809", "1e999", "1e-999", "0.10000000000000001", "123456789012345678901234567890.123456789")
 STRINGS = ('"a\\u0000b"', '"\\/"', '"/"', '"\\u00e9"', '"é"', '"\\ud83d\\ude00"', '"\U0001f600"', '"\\ud800"', '"\\u2028"',
            '"\\u003c\\u003e\\u0026"', '"\\"\\\\\\b\\f\\n\\r\\t"', '""', '" "', '"\u007f"', '"{\\"a\\":[1, 2]}"')
-
-
-@pytest.fixture(scope="session")
-def scenes(request, scratch):
-    return all_scenes(request, scratch)
 
 
 def exact(text):
@@ -77,7 +72,6 @@ class Maker:
         return self.between("[", [self.value(depth + 1) for _ in range(self.random.randrange(4))], "]")
 
 
-@scene_of
 def test_random_content_reads_the_same_as_with_another_reader(scene):
     """The socket, the file, the state of the next life: each against Python's json on what Vault sent."""
     seed = random.SystemRandom().randrange(1 << 30)
@@ -103,7 +97,6 @@ def test_random_content_reads_the_same_as_with_another_reader(scene):
             assert exact(f.read()) == exact(contents[name]), f"seed {seed}, {name}"
 
 
-@scene_of
 def test_nothing_written_is_nothing_or_content_as_the_mount_has_it(scene):
     """{"data": null} can be written to KV version 2, and looks there like what version 1 may hold."""
     content = {"data": None, "metadata": {"version": 1, "created_time": "2026-01-01T00:00:00Z", "deletion_time": "",
@@ -116,7 +109,6 @@ def test_nothing_written_is_nothing_or_content_as_the_mount_has_it(scene):
     assert scene.read("two").status == 503
 
 
-@scene_of
 def test_content_that_looks_like_a_static_roles_is_content(scene):
     """A `ttl` counts down where an engine rotates a password; in a KV secret it is what somebody wrote."""
     content = {"username": "u", "password": "p", "rotation_period": 3600, "ttl": 3000}
@@ -129,7 +121,6 @@ def test_content_that_looks_like_a_static_roles_is_content(scene):
         assert scene.data(name)["data"]["ttl"] == 60
 
 
-@scene_of
 def test_clients_are_told_of_the_mount_what_vault_said(scene):
     """What `vault kv get kv2/creds/db` asks first: the path only looks like a database's."""
     scene.model.kv2["kv2/data/creds/db"] = {"a": "b"}
@@ -159,6 +150,7 @@ def put(stand, path, text):
     assert answer in ("200", "204"), answer
 
 
+@pytest.mark.quick
 def test_the_real_server_and_every_way_out(stand):
     """Both versions of KV: the socket, /v1, a file, the environment file, the command, the stream, and the next life."""
     stand.provision(**CALM)
@@ -224,7 +216,6 @@ def test_what_a_mount_is_comes_from_the_mount(stand):
     assert member(member(given(f"/v1/{names.kv2_path}"), "metadata"), "deletion_time") != ""
 
 
-@scene_of
 def test_a_mount_that_is_hidden_is_read_by_its_answers_shape(scene):
     scene.vault.script("sys/internal/ui/mounts/*", forever({"status": 403, "body": {"errors": ["preflight"]}}))
     scene.model.kv2["kv2/data/a"] = {"a": "b"}
@@ -235,7 +226,6 @@ def test_a_mount_that_is_hidden_is_read_by_its_answers_shape(scene):
     assert scene.count("sys/internal/ui/mounts/*") == 2 and scene.count("auth/token/lookup-self") == 1
 
 
-@scene_of
 def test_a_404_under_a_hidden_mount_names_the_likely_path(scene):
     scene.vault.script("sys/internal/ui/mounts/*", forever({"status": 403, "body": {"errors": ["preflight"]}}))
     scene.vault.script("kv2/a", forever({"status": 404, "body": {"errors": []}}))

@@ -7,18 +7,11 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
 from lease_support import daemon_command, put_file
-from scene import all_scenes, scene_of, secret
+from scene import secret
 from vault import Authority
-
-
-@pytest.fixture(scope="session")
-def scenes(request, scratch):
-    return all_scenes(request, scratch)
 
 
 def ca_text(scene):
@@ -59,7 +52,6 @@ def assert_refused(scene, message, **env):
     assert code != 0 and message in output, output
 
 
-@scene_of
 def test_ca_path_needs_no_hash_links_and_is_read_again(scene):
     directory = ca_directory(scene, {"company.crt": other_ca_text(scene), "README": "Not a certificate."})
     trust(scene, f'ca_path = "{directory}"')
@@ -70,14 +62,12 @@ def test_ca_path_needs_no_hash_links_and_is_read_again(scene):
     scene.agent.wait_ready()
 
 
-@scene_of
 def test_ca_bundle_may_have_blank_lines_indentation_and_comments(scene):
     messy = "".join(f"  {line}\u00a0\r\n\r\n" for line in ca_text(scene).splitlines())
     Path(scene.agent.ca_file).write_text(f"# Another CA\n{other_ca_text(scene)}\n\n{messy}", encoding="utf-8")
     scene.start(secret("db"))
 
 
-@scene_of
 def test_commented_out_certificate_is_neither_trusted_nor_an_error(scene):
     scene.agent.write_credentials()
     good = ca_text(scene)
@@ -87,7 +77,6 @@ def test_commented_out_certificate_is_neither_trusted_nor_an_error(scene):
     assert_refused(scene, "contains no PEM certificate")
 
 
-@scene_of
 def test_ca_comes_from_the_environment(scene):
     trust(scene, "")
     directory = ca_directory(scene, {"ca.pem": ca_text(scene)})
@@ -102,7 +91,6 @@ def test_ca_comes_from_the_environment(scene):
         scene.stop()
 
 
-@scene_of
 def test_configured_ca_outranks_ssl_cert_file(scene):
     directory = ca_directory(scene, {"ca.pem": ca_text(scene)})
     Path(scene.agent.ca_file).write_text(other_ca_text(scene))
@@ -114,7 +102,6 @@ def test_configured_ca_outranks_ssl_cert_file(scene):
     scene.agent.wait_ready()
 
 
-@scene_of
 def test_vault_headers_are_sent_with_every_request_and_never_logged(scene):
     headers = {"X-Gateway-Key": "gateway-secret-value", "X-Empty": "", "Content-Length": "1"}
     scene.start(secret("db"), env={"VAULT_HEADERS": json.dumps(headers)})
@@ -123,7 +110,6 @@ def test_vault_headers_are_sent_with_every_request_and_never_logged(scene):
     assert "gateway-secret-value" not in scene.agent.process.log_text()
 
 
-@scene_of
 def test_check_reports_bad_and_ignored_variables(scene):
     scene.agent.write_credentials()
     assert_refused(scene, "VAULT_HEADERS is not a JSON object", VAULT_HEADERS="A: b")
@@ -135,7 +121,6 @@ def test_check_reports_bad_and_ignored_variables(scene):
     assert code == 0 and "VAULT_MAX_RETRIES is ignored" in output and "VAULT_SERVICE_HOST" not in output
 
 
-@scene_of
 def test_check_parses_certificates(scene):
     scene.agent.write_credentials()
     good = ca_text(scene)
@@ -166,14 +151,12 @@ def test_check_parses_certificates(scene):
     assert check(scene)[0] == 0
 
 
-@scene_of
 def test_check_refuses_the_credential_files_that_the_daemon_refuses(scene):
     scene.agent.write_credentials()
     put_file(scene.agent, "role-id", "x" * 17000)
     assert_refused(scene, "is larger than 16 KiB")
 
 
-@scene_of
 def test_blank_credential_file_is_only_a_warning(scene):
     """The daemon waits until the file is filled."""
     scene.agent.write_credentials()
@@ -182,7 +165,6 @@ def test_blank_credential_file_is_only_a_warning(scene):
     assert code == 0 and "contains only white space" in output
 
 
-@scene_of
 def test_index_is_still_sent_when_forwarding_is_rejected(scene):
     scene.model.hashicorp = True
     scene.model.index = "djE6MGI1ZTo3OjA6"
@@ -191,7 +173,6 @@ def test_index_is_still_sent_when_forwarding_is_rejected(scene):
     assert scene.vault.requests("database/creds/db")[0].headers["x-vault-index"] == scene.model.index
 
 
-@scene_of
 def test_wrapping_token_survives_refusals_that_are_not_about_it(scene):
     old = "remove_secret_id_file_after_reading = false"
     replace_in_config(scene, old, f'secret_id_response_wrapping_path = "{scene.model.wrap_path}"')
