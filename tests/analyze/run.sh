@@ -24,11 +24,12 @@ run_gcc() {
 }
 
 # max-nodes: a fifth of the usual is six times as fast, and gcc looks at the same paths.
+# The empty configuration overrides .clang-tidy, which belongs to the lint and would turn known findings into errors.
 run_tidy() {
         flags=$(pkg-config --cflags libevent libevent_pthreads libsystemd jansson openssl libcurl mysqlclient)
         # shellcheck disable=SC2016  # the inner shell expands
         find agent app common -name '*.c' | sort |
-                CHECKS=$CHECKS FLAGS=$flags xargs -n 8 -P "$jobs" sh -c 'clang-tidy --quiet --checks="$CHECKS" "$@" -- \
+                CHECKS=$CHECKS FLAGS=$flags xargs -n 8 -P "$jobs" sh -c 'clang-tidy --quiet --config="{}" --checks="$CHECKS" "$@" -- \
                         -std=gnu17 -I. -D_GNU_SOURCE "-DLEASEKEEPER_VERSION=\"0\"" $FLAGS -Xclang -analyzer-config -Xclang max-nodes=50000' sh
 }
 
