@@ -116,13 +116,13 @@ void lease_set_verify(struct lease *l, struct instant now, uint64_t verify_usec)
 void lease_set_renew_at(struct lease *l, struct instant now, float renew_at)
 {
         double least = renew_at > 0 ? renew_at * 0.95 : 2.0 / 3 - 0.05, most = renew_at > 0 ? renew_at : 2.0 / 3 + 0.05;
+        uint64_t earliest = fraction(l->first_usec, least), latest = fraction(l->first_usec, most);
         uint64_t planned = usec_sub(l->replace_wall_usec, l->issued_wall_usec);
 
-        if (l->end_wall_usec == USEC_NEVER ||
-            (planned >= fraction(l->first_usec, least) && planned <= fraction(l->first_usec, most)))
+        if (l->end_wall_usec == USEC_NEVER || (planned >= earliest && planned <= latest))
                 return;
-        l->replace_wall_usec =
-                usec_add(l->issued_wall_usec, fraction(l->first_usec, least + (most - least) * now.random));
+        planned = usec_add(earliest, fraction(usec_sub(latest, earliest), now.random));
+        l->replace_wall_usec = usec_add(l->issued_wall_usec, planned);
 }
 
 void lease_end(struct lease *l)
@@ -267,7 +267,7 @@ void lease_vault_back(struct lease *l, struct instant now, uint64_t outage_usec)
         if (outage_usec > 0 && !l->movable && l->renew_usec <= now.boot_usec)
                 l->renew_usec = resume_usec;
         if (outage_usec > 0 && l->replace_wall_usec <= now.wall_usec)
-                l->replace_wall_usec = usec_add(now.wall_usec, resume_usec - now.boot_usec);
+                l->replace_wall_usec = usec_add(now.wall_usec, usec_sub(resume_usec, now.boot_usec));
         if (l->verify_usec > 0 && l->verify_usec <= now.boot_usec && !l->doubtful && !l->rejected)
                 l->verify_usec = usec_add(now.boot_usec, fraction(l->verify_every_usec, now.random));
 }

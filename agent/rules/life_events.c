@@ -45,8 +45,11 @@ static void remove_replaced(struct life *l, size_t i)
                 l->replaced = mem_free(l->replaced);
 }
 
-/* Of too many replaced leases that nothing holds, one is left to expire: the oldest unacknowledged one, or else the oldest. */
-static void make_room(struct life *l)
+/*
+ * Of too many replaced leases that nothing holds, one is left to expire: the oldest unacknowledged one, or else the oldest.
+ * Returns its index, or SIZE_MAX if there is room.
+ */
+static size_t lease_to_evict(const struct life *l)
 {
         size_t unheld = 0, victim = 0;
 
@@ -56,19 +59,21 @@ static void make_room(struct life *l)
                 if (unheld++ == 0 || (l->replaced[victim].acked && !l->replaced[i].acked))
                         victim = i;
         }
-        if (unheld >= LIFE_REPLACED_MAX)
-                remove_replaced(l, victim);
+        return unheld >= LIFE_REPLACED_MAX ? victim : SIZE_MAX;
 }
 
 /* steals lease's members */
 static void add_replaced(struct life *l, struct lease *lease, bool may_evict)
 {
+        size_t victim;
+
         if (*lease->id == '\0') { /* without a lease there is nothing to revoke */
                 lease_end(lease);
                 return;
         }
-        if (may_evict)
-                make_room(l);
+        victim = may_evict ? lease_to_evict(l) : SIZE_MAX;
+        if (victim != SIZE_MAX)
+                remove_replaced(l, victim);
         l->replaced = mem_resize(l->replaced, l->replaced_len + 1, sizeof(*l->replaced));
         l->replaced[l->replaced_len++] = *lease;
 }
