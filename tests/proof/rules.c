@@ -8,6 +8,7 @@
 #include "agent/rules/bucket.h"
 #include "agent/rules/kind.h"
 #include "agent/rules/life.h"
+#include "agent/rules/outage.h"
 #include "agent/rules/token.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -76,6 +77,25 @@ static struct token *any_maker(struct token *t)
 static uint64_t any_verify(void)
 {
         return any_flag() ? USEC_NEVER : any(0, CONFIG_MAX);
+}
+
+/* The configuration allows 0, or 0.1 to 0.9. */
+static float any_renew_at(void)
+{
+        return Frama_C_float_interval(0.0F, 0.9F);
+}
+
+static struct life_config any_config(void)
+{
+        return (struct life_config){
+                .grace_usec = any(0, CONFIG_MAX),
+                .refresh_usec = any(0, CONFIG_MAX),
+                .verify_usec = any_verify(),
+                .mints = any_flag(),
+                .writes = any_flag(),
+                .renew_at = any_renew_at(),
+                .lease_threshold = Frama_C_float_interval(0.1F, 0.9F), /* ask() adds 0 */
+        };
 }
 
 static struct instant any_instant(void)
@@ -156,19 +176,20 @@ static void use_token(void)
         struct token *t = any_token();
         uint64_t asked = any(0, CLOCK_MAX), ttl = any(0, ANSWER_MAX), at;
 
-        switch (any_int(0, 5)) {
+        switch (any_int(0, 6)) {
         case 0: token_granted(t, now, asked, ttl, any_flag(), any_flag()); break;
         case 1: token_renewed(t, now, asked, ttl, any_flag()); break;
         case 2: token_renew_failed(t, now, any_int(VAULT_UNREACHABLE, VAULT_MALFORMED), any_usec()); break;
         case 3: token_vault_back(t, now, any_usec()); break;
         case 4: token_next(t, now, &at); break;
+        case 5: token_urgent_usec(any_maker(t)); break;
         default: token_alive(t, now); break;
         }
 }
 
 static void use_new_life(void)
 {
-        struct life_config config = {any(0, CONFIG_MAX), any(0, CONFIG_MAX), any_verify(), any_flag()};
+        struct life_config config = any_config();
         struct bucket b = any_bucket();
         struct life l;
 
@@ -238,7 +259,7 @@ static struct lease_grant any_grant(struct token *t)
 static void any_life(struct life *l, struct bucket *b, struct token *t, bool has_current, size_t replaced_len)
 {
         *l = (struct life){
-                .config = {any(0, CONFIG_MAX), any(0, CONFIG_MAX), any_verify(), any_flag()},
+                .config = any_config(),
                 .bucket = b,
                 .last_number = any(0, VERSIONS_MAX),
                 .replaced = replaced_len > 0 ? calloc(replaced_len, sizeof(*l->replaced)) : NULL,
@@ -249,6 +270,7 @@ static void any_life(struct life *l, struct bucket *b, struct token *t, bool has
                 .refresh_usec = any_usec(),
                 .change_usec = any_usec(),
                 .change_backoff = any_backoff(),
+                .ttl_usec = any(0, ANSWER_MAX),
                 .in_flight_number = any(0, VERSIONS_MAX),
                 .denied_usec = any_usec(),
                 .reject_look_up_usec = any_usec(),
@@ -280,7 +302,7 @@ static void answer(struct life *l, struct token *t, struct instant now)
         uint64_t asked = any(0, CLOCK_MAX), usec = any(0, ANSWER_MAX), retry = any_usec();
         enum vault_outcome outcome = any_int(VAULT_UNREACHABLE, VAULT_MALFORMED);
 
-        switch (any_int(0, 15)) {
+        switch (any_int(0, 16)) {
         case 0: life_on_content(l, now, &grant); break;
         case 1: life_on_read(l, now, usec); break;
         case 2: life_on_same(l, now, usec); break;
@@ -296,6 +318,7 @@ static void answer(struct life *l, struct token *t, struct instant now)
         case 12: life_on_look_up_failed(l, now, retry); break;
         case 13: life_on_look_up_forbidden(l, now); break;
         case 14: life_on_revoked(l); break;
+        case 15: life_on_lifetime(l, now, usec, any_usec()); break;
         default: life_on_revoke_failed(l, now, outcome, retry); break;
         }
 }
@@ -339,7 +362,10 @@ static void ask(struct life *l, struct instant now)
         secret_kind_text(l->kind);
         life_next_step(l, now);
         life_wish_wait_usec(l, now);
+        life_urgent_usec(l, now);
         life_find(l, any_usec());
+        l->config.lease_threshold = 0;
+        life_next(l, now);
         life_begin(l, now, &action);
 }
 
@@ -360,6 +386,49 @@ static void use_life(bool has_current, size_t replaced_len)
         //@ assert l.replaced_len <= replaced_len + 1;
 }
 
+/* The keeper also calls these directly, with other arguments than a struct life passes. */
+static void use_lease(void)
+{
+        struct instant now = any_instant();
+        struct token *t = any_token();
+        struct lease_grant grant = any_grant(t);
+        struct lease l = any_lease(t);
+        uint64_t asked = any(0, CLOCK_MAX), usec = any(0, ANSWER_MAX), retry = any_usec();
+        enum vault_outcome outcome = any_int(VAULT_UNREACHABLE, VAULT_MALFORMED);
+
+        switch (any_int(0, 16)) {
+        case 0: lease_begin(&l, now, &grant, any_verify()); break;
+        case 1: lease_set_verify(&l, now, any_verify()); break;
+        case 2: lease_set_renew_at(&l, now, any_renew_at()); break;
+        case 3: lease_end_usec(&l, now); break;
+        case 4: lease_boot_end_usec(&l); break;
+        case 5: lease_last_usec(&l, now); break;
+        case 6: lease_last_tenth_usec(&l, now); break;
+        case 7: lease_replace_usec(&l, now, any(0, CONFIG_MAX)); break;
+        case 8: lease_renewed(&l, now, asked, usec, any_flag()); break;
+        case 9: lease_renew_failed(&l, now, outcome, any_int(VAULT_LEASE_UNKNOWN, VAULT_LEASE_INVALID), retry); break;
+        case 10: lease_looked_up(&l, now, asked, usec); break;
+        case 11: lease_look_up_failed(&l, now, retry); break;
+        case 12: lease_fix_end(&l, now); break;
+        case 13: lease_vault_back(&l, now, any_usec()); break;
+        case 14: lease_replaced(&l, now, any(0, CONFIG_MAX)); break;
+        case 15: lease_revoke_failed(&l, now, outcome, retry); break;
+        default: lease_end(&l); break;
+        }
+}
+
+static void use_times(void)
+{
+        usec_add(any_usec(), any_usec());
+        usec_sub(any_usec(), any_usec());
+        usec_min(any_usec(), any_usec());
+        usec_max(any_usec(), any_usec());
+        instant_wall_to_boot(any_instant(), any_usec());
+        outage_urgent_usec(any_usec());
+        outage_probe_wait_usec(any_instant(), any_usec(), any_usec());
+        outage_resume_usec(any_instant(), any_usec(), any_usec());
+}
+
 /* REPLACED: how many replaced versions there are; each number is a run of its own, side by side. */
 int main(void)
 {
@@ -368,6 +437,8 @@ int main(void)
                 use_token();
                 use_references();
                 use_new_life();
+                use_lease();
+                use_times();
         }
         use_life(false, REPLACED);
         use_life(true, REPLACED);

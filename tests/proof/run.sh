@@ -1,17 +1,36 @@
 #!/bin/sh
-# make proof: Frama-C's Eva shows that no call into agent/rules reads, writes, converts or computes what it must not, whatever its arguments
-# and its state are (rules.c); also that no unsigned number wraps. The same of agent/vault for any answer of bounded size (vault.c).
-# Ends in "N passed, N failed".
+# make proof: Frama-C's Eva shows that no call into agent/rules has undefined behaviour or wraps an unsigned number, whatever its
+# arguments and its state are (rules.c, delivery.c). It shows the same of agent/vault for any response of bounded size (vault.c).
+# An argument selects one of PROOFS. Ends in "N passed, N failed".
+#
+# tests/lint/outside.py reads the `prove` commands, and checks that the harnesses call every function of the headers.
 set -eu
 cd "$(dirname "$0")/../.."
+mkdir -p build/proof
 
-# prove NAME WHAT OPTION... SOURCE...: what Eva cannot show is an alarm.
+PROOFS="vault 4 3 2 1 0 delivery" # the slowest first
+
+# unreached LOG SOURCE...: names the functions of these files in which Eva did not reach every statement.
+unreached() {
+        coverage=$1
+        shift
+        sed -n 's/^[a-z][^(=]*[ *]\([a-z_0-9]*\)(.*/\1/p' "$@" | while read -r function; do
+                grep -q "^ *$function: .*(100.0%)" "$coverage" || echo "not every statement of $function() is reached"
+        done
+}
+
+# prove NAME WHAT OPTION... SOURCE...: what Eva cannot show is an alarm. So is an unreached statement in the files of $reach_all.
 prove() {
         log=build/proof/$1.log what=$2
         shift 2
         frama-c -machdep gcc_x86_64 -c11 -cpp-extra-args="-I. -Itests/proof/stubs -D_GNU_SOURCE" -warn-unsigned-overflow -eva \
-                -eva-alloc-builtin fresh -eva-no-alloc-returns-null -eva-msg-key=-initial-state,-final-states "$@" >"$log" 2>&1 || true
-        grep -A 2 -E '^\[eva:alarm\]|Neither code nor specification|User Error|aborted' "$log" | sed 's/^/        /' >"$log.alarms" || true
+                -eva-alloc-builtin fresh -eva-no-alloc-returns-null -eva-msg-key=-initial-state,-final-states "$@" \
+                -then -metrics -metrics-eva-cover >"$log" 2>&1 || true
+        {
+                grep -A 2 -E '^\[eva:alarm\]|Neither code nor specification|User Error|Frama-C aborted' "$log" || true
+                # shellcheck disable=SC2086  # a list of files
+                [ -z "$reach_all" ] || unreached "$log" $reach_all
+        } | sed 's/^/        /' >"$log.alarms"
         if ! grep -q 'ANALYSIS SUMMARY' "$log" || [ -s "$log.alarms" ]; then
                 echo "  FAIL  $what: $(grep -c 'eva:alarm' "$log") alarms; all of it is in $log"
                 cat "$log.alarms"
@@ -20,35 +39,37 @@ prove() {
         echo "  ok    $what: 0 alarms;$(sed -n 's/.*statements reached.*: \([0-9]*%\) coverage.*/ \1 of the statements reached/p' "$log")"
 }
 
+reach_all=
 case ${1:-} in
 vault)
         prove vault agent/vault -eva-ilevel 100 -eva-widening-delay 50 -eva-split-return-function json_text_find:0 \
                 -eva-slevel-function json_text_find:4,keep_text:8,copy_list:20,parse_list:60,add_list:20,free_list:20 \
                 tests/proof/vault.c tests/proof/contracts.c agent/vault/*.c
-        exit
         ;;
 [0-4])
         prove "rules-$1" "agent/rules, $1 replaced versions" -cpp-extra-args="-DREPLACED=$1" -eva-domains octagon -eva-slevel 40 \
-                -eva-auto-loop-unroll 8 -eva-split-return-function least_needed:0:1:2:3 \
-                tests/proof/rules.c agent/rules/*.c common/backoff.c
-        exit
+                -eva-auto-loop-unroll 8 -eva-slevel-function lease_to_evict:1000 -eva-split-return-function lease_to_evict:0:1:2:3 \
+                tests/proof/rules.c agent/rules/bucket.c agent/rules/kind.c agent/rules/lease.c \
+                agent/rules/life*.c agent/rules/token.c common/backoff.c
+        ;;
+delivery)
+        reach_all="agent/rules/delivery.c agent/rules/snapshot.c"
+        # Paths are kept apart only where strings are moved or freed. Elsewhere that would cost time and show no more.
+        prove delivery "agent/rules, delivery" -eva-domains octagon -eva-min-loop-unroll 4 \
+                -eva-split-return-function continue_action:full,delivery_set_actions:full \
+                -eva-slevel-function usec_add:2,use_new_actions:500,delivery_set_actions:500,continue_action:50 \
+                tests/proof/delivery.c agent/rules/delivery.c agent/rules/snapshot.c common/backoff.c
+        ;;
+"")
+        tests/tools/install.sh frama-c-base gcc
+        echo "$PROOFS" | xargs -n 1 -P "$(nproc)" tests/proof/run.sh | tee build/proof/summary
+        passed=$(grep -c '^  ok ' build/proof/summary || true)
+        failed=$(($(echo "$PROOFS" | wc -w) - passed))
+        echo "$passed passed, $failed failed"
+        [ "$failed" -eq 0 ]
+        ;;
+*)
+        echo "proof: there is no proof $1; choose from: $PROOFS" >&2
+        exit 2
         ;;
 esac
-tests/tools/install.sh frama-c-base gcc
-mkdir -p build/proof
-# calls_all PROOF PREFIXES HEADER...: a call that is added to these headers must be added to the proof.
-calls_all() {
-        proof=$1 prefixes=$2
-        shift 2
-        missing=$(grep -ohE "\\b($prefixes)_[a-z_]+\\(" "$@" | sort -u | while read -r call; do grep -qF "$call" "$proof" || echo "$call)"; done)
-        [ -n "$missing" ] || return 0
-        echo "$proof never calls: $missing"
-        echo "0 passed, 1 failed"
-        exit 1
-}
-calls_all tests/proof/rules.c 'bucket|life|token' agent/rules/bucket.h agent/rules/life.h agent/rules/token.h
-calls_all tests/proof/vault.c 'vault|spec' agent/vault/vault_api.h agent/vault/spec.h
-echo vault 0 1 2 3 4 | xargs -n 1 -P "$(nproc)" tests/proof/run.sh | tee build/proof/summary
-passed=$(grep -c '^  ok ' build/proof/summary || true)
-echo "$passed passed, $((6 - passed)) failed"
-[ "$passed" -eq 6 ]

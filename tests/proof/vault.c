@@ -4,6 +4,7 @@
 
 #include "agent/vault/spec.h"
 #include "agent/vault/vault_api.h"
+#include "agent/vault/vault_error.h"
 #include "common/clock.h"
 #include "common/http/http_client.h"
 #include "common/json/json_text.h"
@@ -71,11 +72,26 @@ static void use_spec(void)
         spec_done(spec_parse(any_text()));
 }
 
+/* Other modules call these too, on texts and bodies of their own. */
+static void read_errors(void)
+{
+        const struct http_client_reply http = {.status = Frama_C_long_interval(LONG_MIN, LONG_MAX),
+                                               .body = secret_new(0),
+                                               .content_type = any_text(),
+                                               .location = any_text()};
+
+        vault_error_line(any_text());
+        vault_error_first(any_json());
+        vault_error_says(any_json(), any_text());
+        vault_error_node(&http, any_json());
+}
+
 static void with_lists(void)
 {
         list_len = any(0, LIST_MAX);
         //@ split list_len;
         use_spec();
+        read_errors();
 }
 
 static void with_bodies(void)

@@ -42,6 +42,9 @@ json_t *json_string(const char *text);
 json_t *json_stringn(const char *bytes, size_t len);
 json_t *json_integer(json_int_t number);
 int json_object_set_new(json_t *object, const char *key, json_t *value);
+int json_object_set_new_nocheck(json_t *object, const char *key, json_t *value);
+int json_object_update(json_t *object, json_t *other);
+json_t *json_copy(json_t *value);
 void json_decref(json_t *value);
 
 #endif
