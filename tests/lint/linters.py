@@ -22,6 +22,14 @@ def new_files(*suffixes: str) -> list[str]:
     return sorted(name for name in found if name not in exempt)
 
 
+def clang_tidy(name: str, flags: list[str]) -> list[str]:
+    if name.startswith("tests/proof/"):
+        # The contracts in a proof harness use their parameters only in annotations, which are comments to a compiler.
+        stubs = ["-Itests/proof/stubs", "-Itests/lint/stubs"]
+        return ["clang-tidy", "--quiet", "--checks=-misc-unused-parameters", name, "--", "-x", "c", *stubs, *flags]
+    return ["clang-tidy", "--quiet", name, "--", "-x", "c", *flags]
+
+
 def commands(flags: list[str]) -> dict[str, list[list[str]]]:
     """Return each linter's commands. There is one per file for clang-tidy, which is the slow one."""
     python = new_files(".py")
@@ -33,7 +41,7 @@ def commands(flags: list[str]) -> dict[str, list[list[str]]]:
     library_mypy = ["env", f"MYPYPATH={PYTHON_LIBRARY}", *mypy, "--python-executable=build/python/bin/python",
                     "--cache-dir=build/lint-cache/library"]
     return {
-        "clang-tidy": [["clang-tidy", "--quiet", name, "--", "-x", "c", *flags] for name in new_files(".c", ".h")],
+        "clang-tidy": [clang_tidy(name, flags) for name in new_files(".c", ".h")],
         "ruff": [[*ruff, *python]] if python else [],
         "mypy": [[*command, *files] for command, files in ((mypy, source), (library_mypy, library)) if files],
     }

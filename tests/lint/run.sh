@@ -1,6 +1,6 @@
 #!/bin/sh
-# make lint: the project's own rules (lint.py), their self-test, and clang-tidy, ruff and mypy (linters.py). The arguments are
-# the compiler flags for clang-tidy. Ends in "N passed, N failed".
+# make lint: the project's own rules (lint.py), the checks of suites that CI does not run (outside.py), the self-tests of both,
+# and clang-tidy, ruff and mypy (linters.py). The arguments are the compiler flags. Ends in "N passed, N failed".
 set -eu
 cd "$(dirname "$0")/../.."
 python=${PYTHON:-/usr/bin/python3}
@@ -9,6 +9,8 @@ python=${PYTHON:-/usr/bin/python3}
 # A script that crashes prints no count, and counts as one failure.
 {
         "$python" -B tests/lint/lint.py || true
+        "$python" -B tests/lint/test_outside.py || true
+        "$python" -B tests/lint/outside.py "$@" || true
         "$python" -B tests/lint/linters.py "$@" || true
 } | awk '/^[0-9]+ passed, [0-9]+ failed$/ { passed += $1; failed += $3; scripts++; next } { print }
-        END { failed += 2 - scripts; printf "%d passed, %d failed\n", passed, failed; exit failed > 0 }'
+        END { failed += 4 - scripts; printf "%d passed, %d failed\n", passed, failed; exit failed > 0 }'
