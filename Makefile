@@ -37,6 +37,8 @@ if_oracle = $(and $(MYSQL_PREFIX),$(filter mysqlclient,$(1)),$(2))
 cflags_of = $(call from_pkg,--cflags,$(1)) $(call if_oracle,$(1),-isystem $(MYSQL_PREFIX)/include/mysql -idirafter $(MYSQL_PREFIX)/include)
 libs_of   = $(call from_pkg,--libs,$(1)) $(call if_oracle,$(1),$(BUILD)/libmysqlclient.so.* -Wl$(,)-rpath$(,)'$$ORIGIN:$$ORIGIN/../..')
 , := ,
+PKG_CFLAGS  := $(call cflags_of,$(PKGS_ALL))
+TEST_CFLAGS := $(call cflags_of,cmocka)
 Q := $(if $(V),,@)
 say = $(if $(V),,@printf '  %-5s %s\n' $(1) $(2))
 
@@ -67,7 +69,7 @@ $(VERSION_STAMP):
 
 $(BUILD)/%.o: %.c $(VERSION_STAMP)
 	$(call say,CC,$<)
-	$(Q)mkdir -p $(@D) && $(CC) $(CPPFLAGS) $(call cflags_of,$(PKGS_ALL) $(if $(findstring tests/,$<),cmocka)) $(CFLAGS) -MMD -MP -c -o $@ $<
+	$(Q)mkdir -p $(@D) && $(CC) $(CPPFLAGS) $(PKG_CFLAGS) $(if $(findstring tests/,$<),$(TEST_CFLAGS)) $(CFLAGS) -MMD -MP -c -o $@ $<
 
 $(BUILD)/app/assets/assets.o: $(wildcard app/assets/*)
 $(BUILD)/libcommon.a: $(call obj,$(SRC_COMMON))
@@ -132,7 +134,7 @@ define HELP
 Main targets
   all               build leasekeeperd, leasekeeper and notesd in build/ (the default)
   demo              run a secrets server, a database, the agent and the app locally (DEMO_SECONDS=60 ends it)
-  test              run the linters, the unit tests and the integration tests
+  test              run the unit tests and the quick integration tests
   install           install under PREFIX (/usr/local); uninstall removes the files again
   deb               build the Debian packages
   deps              install the packages and tools that the build and the tests need
@@ -154,21 +156,22 @@ Containers
   images            build the images; base-image builds their base without a registry
   logs              follow the containers' logs
 
-Parts of make test (PYTEST_ARGS='-k NAME' selects tests in any pytest suite)
+Tests that .ci/run runs (PYTEST_ARGS='-k NAME' selects tests in any pytest suite)
   lint              check formatting and the project's rules; run shellcheck, clang-tidy, ruff and mypy
   unit              run the unit tests and simulations, and replay the fuzzing corpus (ONLY='unit/test_loop sim/%')
   integration       run the integration and browser tests
-
-More tests (.ci/run runs test and the first five)
-  sanitize          run the unit tests and a smoke set under ASan and UBSan; sanitize-all runs everything
+  sanitize          run the unit tests, a smoke set and the faults under ASan and UBSan
   test-vault        test logins, leases, templates, policy and restarts on HashiCorp Vault
   test-mysql        test the app on MySQL, with MariaDB's and with Oracle's client library
   test-java         test the Java library with HikariCP and Spring Boot (installs a JDK and Maven)
   test-deploy       test the package under systemd, and the containers (needs root)
+
+Tests that .ci/nightly runs
+  sanitize-all      run all unit and integration tests under ASan and UBSan
   test-cluster      test failover on three-node clusters
   test-kubernetes   run kubernetes.yaml and injector pods on a real kubelet (needs root and micromamba)
   test-nomad        run the Nomad job on a real Nomad client (needs root and micromamba)
-  test-debian13     run make test on Debian 13, in a container
+  test-debian13     run the lint and the unit and integration tests on Debian 13, in a container
   test-oldest       build and test with the oldest supported compiler and libraries (needs micromamba)
   test-vm           test the package in a virtual machine
   compat            compare templates and configurations with bao agent, or with vault agent (VAULT=vault)
@@ -179,7 +182,7 @@ More tests (.ci/run runs test and the first five)
   sanitize-threads  run the daemons under ThreadSanitizer
   mutants           check that the tests notice deliberately broken rules
   model             check the rotation protocol with Spin
-  proof             prove the lease rules free of undefined behaviour with Frama-C
+  proof             prove the lease and delivery rules free of undefined behaviour with Frama-C
   analyze           run the static analyzers and valgrind
   coverage          measure line and branch coverage
 
