@@ -6,6 +6,8 @@
 SRC_UNIT   := $(wildcard tests/unit/test_*.c tests/sim/test_*.c)
 UNIT_BIN   := $(patsubst %.c,$(BUILD)/%,$(SRC_UNIT))
 $(BUILD)/libsupport.a: $(call obj,$(wildcard tests/unit/support*.c tests/sim/support*.c tests/fuzz/support*.c))
+# Optimizing the tests' own code would take half of the build time. Those that include a source of the product are still optimized.
+$(call obj,$(shell grep -L '^.include ".*\.c"' $(SRC_UNIT) </dev/null)): CFLAGS += -O0 -U_FORTIFY_SOURCE
 
 # A unit test links what it uses from the three libraries; the daemons' own main.o is never among it.
 $(UNIT_BIN): $(BUILD)/%: $(BUILD)/%.o $(BUILD)/libsupport.a $(BASE)/libagent.a $(BASE)/libctl.a $(BUILD)/libapp.a $(BASE)/libcommon.a
@@ -40,7 +42,7 @@ $(FUZZ_BIN): $(BUILD)/%: $(BUILD)/%.o $(if $(findstring fuzzer,$(SAN)),,$(BUILD)
 	$(Q)$(CC) $(LDFLAGS) $(if $(findstring fuzzer,$(SAN)),-fsanitize=fuzzer) -o $@ $(filter %.o,$^) \
 	        -Wl,--start-group $(filter %.a,$^) -Wl,--end-group $(call libs_of,$(PKGS_ALL) cmocka)
 
-lint:
+lint: deps
 	$(Q)PYTHON=$(PYTHON) tests/lint/run.sh -std=gnu17 $(CPPFLAGS) -Icommon/client $(call cflags_of,$(PKGS_ALL) cmocka)
 test-programs: $(UNIT_BIN) $(FUZZ_BIN)
 # ONLY='unit/test_loop sim/%' selects programs.
@@ -57,15 +59,16 @@ analyze: deps
 	$(Q)tests/analyze/run.sh
 coverage: deps
 	$(Q)tests/coverage/run.sh
-integration: all sanitized-example
+integration: deps all sanitized-example
 	$(Q)tests/integration/run.sh $(PYTEST_ARGS)
 # What people copy is run under the sanitizers each time: the library and one program are soon compiled.
 sanitized-example:
 	$(Q)$(MAKE) --no-print-directory SAN=address,undefined BUILD=build/san build/san/docs/examples/minimal
 faults: deps all sanitized-example
 	$(Q)tests/integration/run.sh --faults '$(or $(FAULTS),all)' $(PYTEST_ARGS)
-test: deps
-	$(Q)tests/tools/all.sh
+test:
+	$(Q)tests/tools/deps.sh test
+	$(Q)exec $(PYTHON) -B tests/tools/tiers.py test
 fuzz: deps
 	$(Q)tests/fuzz/run.sh
 sanitize: deps

@@ -1,4 +1,5 @@
-# Each push and each pull request is tested by .ci/run. What passed on main, or under a tag v*, becomes images; a tag a release too.
+# .ci/run tests each push and each pull request. .ci/nightly runs every night, on request, and for a tag v*. A push to main that passes
+# becomes images. A tag that passes both becomes images and a release.
 #
 # The repository's settings say where images go: the variables REGISTRY (a host and a folder) and REGISTRY_USER, the secret
 # REGISTRY_PASSWORD. Without REGISTRY none are made.
@@ -9,13 +10,21 @@ on:
     tags: ["v*"]
   pull_request:
   workflow_dispatch:
+  schedule:
+    - cron: "17 2 * * *"
 permissions:
   contents: read
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        tier: >-
+          ${{ fromJSON(github.event_name == 'schedule' && '["nightly"]' ||
+                       (github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && '["run", "nightly"]' || '["run"]') }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 360
     # Debian 12, as root, and free to start a Docker Engine of its own.
     container:
       image: debian:bookworm
@@ -24,20 +33,19 @@ jobs:
       - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates curl git make
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with: {persist-credentials: false, fetch-depth: 0} # the upgrade test builds the previous release
-      # .ci/run installs HashiCorp Vault and MySQL with it.
+      # The tests install HashiCorp Vault, MySQL and other servers with it.
       - run: |
           curl -fsSL -o /usr/local/bin/micromamba \
             https://github.com/mamba-org/micromamba-releases/releases/download/2.0.5-0/micromamba-linux-64
           chmod 0755 /usr/local/bin/micromamba
-      - run: git config --system --add safe.directory "$PWD" && .ci/run
-      - run: make test-deploy PYTEST_ARGS='-k debian_13'
+      - run: git config --system --add safe.directory "$PWD" && .ci/${{ matrix.tier }}
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: failure()
-        with: {name: test-logs, path: build/test-logs}
+        with: {name: "test-logs-${{ matrix.tier }}", path: build/test-logs}
 
   images:
     needs: test
-    if: github.event_name != 'pull_request' && vars.REGISTRY != ''
+    if: github.event_name != 'pull_request' && github.event_name != 'schedule' && vars.REGISTRY != ''
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     outputs:

@@ -1,6 +1,6 @@
 #!/bin/sh
 # make sanitize: unit tests, and the integration tests marked `smoke` or with a fault that is not slow, under the address and
-# undefined-behaviour sanitizers. make sanitize-all (SANITIZE_ALL=1): each integration test of make test, and make compat.
+# undefined-behaviour sanitizers. make sanitize-all (SANITIZE_ALL=1): each test of make integration, and make compat.
 # Ends in "N passed, N failed".
 set -u
 cd "$(dirname "$0")/../.." || exit 1

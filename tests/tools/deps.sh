@@ -1,5 +1,6 @@
 #!/bin/sh
-# Installs what the build, the demo and the tests need and this machine lacks. `deps.sh demo` leaves out the tests' part.
+# Installs what the build, the demo and the tests need and this machine lacks. `deps.sh demo` installs only what the demo
+# needs, and `deps.sh test` only what `make test` needs.
 # VAULT, BAO and DB select the servers: see compose/local/programs.py.
 #
 # Only packages that bring no service are named (the -core ones of MariaDB), and recommended ones stay out, so that
@@ -9,17 +10,20 @@ cd "$(dirname "$0")/../.."
 
 BUILD_PACKAGES="gcc make pkg-config libc6-dev libevent-dev libcurl4-openssl-dev libjansson-dev libssl-dev libsystemd-dev
         libpcre2-dev default-libmysqlclient-dev"
-SERVER_PACKAGES="ca-certificates mariadb-server-core mariadb-client-core openssl python3 python3-venv util-linux procps"
-TEST_PACKAGES="git curl libcmocka-dev python3-pytest python3-pytest-xdist clang libclang-rt-dev clang-format clang-tidy shellcheck
-        chromium chromium-driver slowhttptest galera-4 python3-sqlalchemy python3-pymysql openssh-client libwrap0
-        python3-botocore python3-mysqldb"
+SERVER_PACKAGES="ca-certificates mariadb-server-core mariadb-client-core openssl python3 python3-venv python3-pymysql util-linux
+        procps"
+TEST_PACKAGES="git curl libcmocka-dev python3-pytest python3-pytest-xdist python3-sqlalchemy openssh-client libwrap0 python3-botocore
+        python3-mysqldb"
+CI_PACKAGES="clang libclang-rt-dev clang-format clang-tidy shellcheck chromium chromium-driver slowhttptest galera-4"
 BAO_DIR=build/openbao
 VAULT_PIN=2.0.1
 # This release answers error 1524 instead of 1045 for some unknown users, and the tests need that case.
 MYSQL_PIN=8.4.2
 
+level=${1:-all}
 packages="$BUILD_PACKAGES $SERVER_PACKAGES"
-[ "${1:-all}" = demo ] || packages="$packages $TEST_PACKAGES"
+[ "$level" = demo ] || packages="$packages $TEST_PACKAGES"
+[ "$level" != all ] || packages="$packages $CI_PACKAGES"
 
 # shellcheck disable=SC2086  # a list of words
 tests/tools/install.sh $packages
@@ -52,14 +56,16 @@ unpack() {
         rm -r "$folder"
 }
 
-if [ "${1:-all}" != demo ]; then
+if [ "$level" != demo ]; then
         unpack nginx
         install_pinned build/clients tests/requirements-clients.txt
         install_pinned build/python tests/requirements-python.txt
-        install_pinned build/http-tools tests/requirements-http.txt
-        install_pinned build/lint tests/requirements-lint.txt
         unpack stunnel4
         tests/tools/unpack-postgresql.sh
+fi
+if [ "$level" = all ]; then
+        install_pinned build/http-tools tests/requirements-http.txt
+        install_pinned build/lint tests/requirements-lint.txt
 fi
 
 install_openbao() {

@@ -18,6 +18,9 @@ if [ "$(id -u)" -ne 0 ]; then
 fi
 echo "deps: installing$missing"
 export DEBIAN_FRONTEND=noninteractive
+# Suites that run at the same time take turns, because apt fails instead of waiting.
+exec 9<"$0"
+flock 9
 # The lists of a fresh machine may be empty or old; a first failure is the sign to fetch them.
 # shellcheck disable=SC2086  # a list of words
 if ! $install >/dev/null 2>&1; then

@@ -4,9 +4,10 @@
 set -u
 cd "$(dirname "$0")/../.." || exit 1
 
-out=build/test-logs/$1.out
-shift
 mkdir -p build/test-logs
+kept=build/test-logs/$1.out
+out=$kept.$$ # another run of the same suite may be writing its own
+shift
 {
         # The process that starts MariaDB and OpenBao is /usr/bin/python3: Debian's pytest belongs to it.
         PYTHONDONTWRITEBYTECODE=1 /usr/bin/python3 -m pytest -p no:cacheprovider --durations=10 -ra -q "$@" 2>&1
@@ -23,5 +24,7 @@ failed=$((${failed:-0} + ${errors:-0}))
 if [ "$rc" -ne 0 ] && [ "$failed" -eq 0 ]; then
         failed=1
 fi
+mv "$out" "$kept"
+rm "$out.rc"
 echo "${passed:-0} passed, $failed failed, ${skipped:-0} skipped"
 exit "$rc"

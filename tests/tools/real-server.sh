@@ -1,6 +1,6 @@
 #!/bin/sh
 # real-server.sh vault|mysql [PYTEST_ARGUMENT...]: installs HashiCorp Vault or MySQL and runs the integration tests that have that
-# marker. On MySQL they run once with each client library. Ends in "N passed, N failed, N skipped".
+# marker. On MySQL, those that use a client library run once with each. The last line is "N passed, N failed, N skipped".
 set -u
 cd "$(dirname "$0")/../.." || exit 1
 
@@ -32,7 +32,12 @@ run() {
         tail -n 1 "$log.log" | grep -E '^[0-9]+ passed, [0-9]+ failed' >>"$log.counts" || echo "0 passed, 1 failed" >>"$log.counts"
 }
 run build "$@"
-[ "$server" = vault ] || run build/oracle "$@"
+if [ "$server" = mysql ]; then
+        for name in harness provisioning python_sqlalchemy server_selection; do
+                set -- "$@" "--ignore=tests/integration/test_$name.py"
+        done
+        run build/oracle "$@"
+fi
 
 awk '{ passed += $1; failed += $3; skipped += $5 }
         END { printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped; exit failed > 0 }' "$log.counts"

@@ -1,0 +1,100 @@
+"""The three tiers of tests that tests/README.md describes.
+
+    tiers.py test                 make test
+    tiers.py ci                   .ci/run
+    tiers.py nightly [SUITE...]   .ci/nightly
+"""
+
+import os
+import signal
+import sys
+from pathlib import Path
+
+from suites import Runner, Suite
+
+TOP = Path(__file__).resolve().parents[2]
+MAKE = "make --no-print-directory"
+BUILD = f"{MAKE} -j{len(os.sched_getaffinity(0))}"
+INTEGRATION = "tests/integration/run.sh"
+# The integration tests that neither make test nor make sanitize runs. make faults repeats the faults on the normal build.
+REMAINING = "not quick and not slow and (not fault or no_sanitizer)"
+
+
+def target(name: str, minutes: float, settings: str = "") -> Suite:
+    return Suite(name, f"{MAKE} {name} {settings}".strip(), minutes)
+
+
+# A tier is a list of phases, and a phase is a list of lanes that run at the same time. The time limits only end a suite that hangs.
+TEST = [
+    [[Suite("build", f"{BUILD} all sanitized-example", 20, is_build=True)]],
+    [[Suite("integration", f"{INTEGRATION} -m quick", 20)],
+     [Suite("unit", f"nice {BUILD} unit", 20)]],
+]
+
+CI = [
+    [[Suite("test", f"UNIT_FULL=1 {MAKE} test", 20)]],
+    [[Suite("integration", f"{INTEGRATION} -m '{REMAINING}'", 20), target("test-vault", 15), target("test-mysql", 15)],
+     [Suite("sanitize-build", f"nice -n 19 {BUILD} SAN=address,undefined binaries test-programs", 30, is_build=True),
+      Suite("lint", f"nice -n 19 {MAKE} lint", 20),
+      Suite("clang", f"nice -n 19 {BUILD} CC=clang binaries", 20, is_build=True)]],
+    [[target("sanitize", 30), target("test-java", 15)],
+     [target("test-deploy", 40, "PYTEST_ARGS=--ignore=tests/deploy/test_mysql.py")]],
+]
+
+NIGHTLY = [
+    target("proof", 30),
+    target("model", 15),
+    target("mutants", 60),
+    target("fuzz", 45),
+    target("analyze", 90),
+    target("compat", 15),
+    Suite("compat-vault", f"{MAKE} compat VAULT=vault", 15),
+    target("faults", 60),
+    Suite("slow", f"{MAKE} integration PYTEST_ARGS=\"-m 'slow and not fault'\"", 15),
+    Suite("vault-all", f"{MAKE} integration VAULT=vault PYTEST_ARGS=\"-m 'not vault and not slow'\"", 30),
+    target("sanitize-all", 60, "UNIT_FULL=1"),
+    target("sanitize-threads", 20),
+    target("coverage", 45),
+    target("history", 15),
+    target("soak", 30),
+    target("test-cluster", 30),
+    Suite("test-cluster-real", f"{MAKE} test-cluster VAULT=vault DB=mysql PYTEST_ARGS=\"-m 'vault or mysql'\"", 30),
+    target("test-oldest", 30),
+    Suite("test-deploy-mysql", f"{MAKE} test-deploy PYTEST_ARGS='-k test_mysql'", 30),
+    target("test-debian13", 100),
+    target("test-vm", 30),
+    target("test-kubernetes", 45, "SLOW=1"),
+    target("test-nomad", 30),
+    target("bench", 60, "BENCH_QUICK=1"),
+]
+
+
+def phases_of(arguments: list[str]) -> list[list[list[Suite]]]:
+    match arguments:
+        case ["test"]:
+            return TEST
+        case ["ci"]:
+            return CI
+        case ["nightly", *names]:
+            known = {suite.name: suite for suite in NIGHTLY}
+            if unknown := [name for name in names if name not in known]:
+                raise SystemExit(f"nightly: there is no suite {unknown[0]}; choose from: {' '.join(known)}")
+            return [[[known[name] for name in names or known]]]
+    raise SystemExit(__doc__)
+
+
+def main() -> int:
+    phases = phases_of(sys.argv[1:])
+    os.chdir(TOP)
+    runner = Runner(Path("build/test-logs", sys.argv[1]))
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, runner.stop)
+    for lanes in phases:
+        runner.run(*lanes)
+        if any(result.failed for result in runner.results if result.suite.name == "build"):
+            break
+    return runner.report()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
