@@ -102,7 +102,8 @@ static struct runner_run *begin(struct world *w, const struct runner_command *c,
 static void wait_for_ends(struct world *w)
 {
         loop_timer_in(w->deadline, LONG_USEC);
-        loop_run(w->loop);
+        if (w->waiting > 0) /* they may have ended while the test waited for something else */
+                loop_run(w->loop);
         loop_timer_cancel(w->deadline);
         assert_int_equal(w->waiting, 0);
 }
