@@ -31,14 +31,16 @@ MYSQL_PREFIX :=
 endif
 BASE := $(BUILD)
 # A library that is not installed is left out, so that each program builds without the libraries that only the others need.
-PKGS_FOUND := $(shell for p in $(PKGS_ALL) cmocka; do pkg-config --exists $$p && echo $$p; done 2>/dev/null)
+# `once` computes a variable at its first use, which is after the prerequisite `deps` has installed the libraries.
+once = $(eval $(1) := $$(2))$($(1))
+PKGS_FOUND = $(call once,PKGS_FOUND,$(shell for p in $(PKGS_ALL) cmocka; do pkg-config --exists $$p && echo $$p; done 2>/dev/null))
 from_pkg  = $(shell pkg-config $(1) $(filter $(PKGS_FOUND),$(filter-out $(if $(MYSQL_PREFIX),mysqlclient),$(2))) 2>/dev/null)
 if_oracle = $(and $(MYSQL_PREFIX),$(filter mysqlclient,$(1)),$(2))
 cflags_of = $(call from_pkg,--cflags,$(1)) $(call if_oracle,$(1),-isystem $(MYSQL_PREFIX)/include/mysql -idirafter $(MYSQL_PREFIX)/include)
 libs_of   = $(call from_pkg,--libs,$(1)) $(call if_oracle,$(1),$(BUILD)/libmysqlclient.so.* -Wl$(,)-rpath$(,)'$$ORIGIN:$$ORIGIN/../..')
 , := ,
-PKG_CFLAGS  := $(call cflags_of,$(PKGS_ALL))
-TEST_CFLAGS := $(call cflags_of,cmocka)
+PKG_CFLAGS  = $(call once,PKG_CFLAGS,$(call cflags_of,$(PKGS_ALL)))
+TEST_CFLAGS = $(call once,TEST_CFLAGS,$(call cflags_of,cmocka))
 Q := $(if $(V),,@)
 say = $(if $(V),,@printf '  %-5s %s\n' $(1) $(2))
 
