@@ -40,7 +40,7 @@ jobs:
           chmod 0755 /usr/local/bin/micromamba
       - run: git config --system --add safe.directory "$PWD" && .ci/${{ matrix.tier }}
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
-        if: failure()
+        if: ${{ failure() || cancelled() }}
         with: {name: "test-logs-${{ matrix.tier }}", path: build/test-logs}
 
   images:

@@ -33,7 +33,7 @@ def is_running(pid):
         return False
 
 
-@pytest.mark.parametrize(("command", "is_build", "total"), [
+@pytest.mark.parametrize(("command", "has_no_count", "total"), [
     ("echo 9 passed, 9 failed; echo 3 passed, 0 failed, 2 skipped", False, "3 passed, 0 failed, 2 skipped"),
     ("echo 3 passed, 2 failed", False, "3 passed, 2 failed, 0 skipped"),
     ("echo 3 passed, 0 failed; exit 1", False, "3 passed, 1 failed, 0 skipped"),
@@ -42,18 +42,19 @@ def is_running(pid):
     ("true", True, "1 passed, 0 failed, 0 skipped"),
     ("kill -9 $$", True, "0 passed, 1 failed, 0 skipped"),
 ], ids=["last-count", "failures", "exit-status", "only-skips", "no-count", "build", "killed-build"])
-def test_suite_is_judged_by_its_count_and_its_exit_status(tmp_path, capfd, command, is_build, total):
-    status, lines = run_suites(tmp_path, capfd, [Suite("one", command, 1, is_build)])
+def test_suite_is_judged_by_its_count_and_its_exit_status(tmp_path, capfd, command, has_no_count, total):
+    status, lines = run_suites(tmp_path, capfd, [Suite("one", command, 1, has_no_count)])
     assert (status, lines[-1]) == (int(" 0 failed" not in total), total)
 
 
 def test_suite_that_hangs_is_ended_with_its_children_and_the_next_one_runs(tmp_path, capfd):
     # The shell starts a background job with SIGINT ignored.
-    hanging = Suite("hanging", f"sleep 600 & echo $! >{tmp_path}/pid; echo 1 passed, 0 failed; wait", 0.05)
+    hanging = Suite("hanging", f"sleep 600 & echo $! >>{tmp_path}/pids; wait", 0.03, has_no_count=True)
+    (tmp_path / "pids").touch()
     status, lines = run_suites(tmp_path, capfd, [hanging, Suite("next", "echo 2 passed, 0 failed", 1)])
-    assert (status, lines[-1]) == (1, "3 passed, 1 failed, 0 skipped")
+    assert (status, lines[-1]) == (1, "2 passed, 1 failed, 0 skipped")
     assert any(line.startswith("hanging ") and "timed out" in line for line in lines)
-    wait_until("its child to exit", lambda: not is_running(int((tmp_path / "pid").read_text())))
+    wait_until("its child to exit", lambda: not any(map(is_running, (tmp_path / "pids").read_text().split())))
 
 
 def test_lanes_run_at_the_same_time(tmp_path, capfd):

@@ -60,7 +60,7 @@ class Attack:
             return list(csv.DictReader(f))
 
 
-# Over TLS the tool sets up a context for each connection and takes two cores by that. In `make test` TLS is attacked by
+# Over TLS the tool sets up a context for each connection and takes two cores by that. In CI, TLS is attacked by
 # test_honest_clients_keep_their_pace_beside_half_requests.
 @pytest.mark.fault(53)
 @pytest.mark.parametrize("scheme", ["http", pytest.param("https", marks=pytest.mark.slow)])

@@ -20,12 +20,13 @@ GRACE_SECONDS = 30  # for a suite to stop its servers
 
 @dataclass(frozen=True)
 class Suite:
-    """A shell command that prints "N passed, N failed" last. One that is only a build prints no count, and counts as one test."""
+    """A shell command that prints "N passed, N failed" last."""
 
     name: str
     command: str
     minutes: float
-    is_build: bool = False
+    has_no_count: bool = False  # a build, for example, which counts as one test
+    may_skip: bool = False  # it does not fail if all of its tests are skipped
 
 
 @dataclass
@@ -44,13 +45,13 @@ class Result:
         counts = COUNTS.findall(self.log.read_text(errors="replace"))
         if counts:
             self.passed, self.failed, self.skipped = (int(number or 0) for number in counts[-1])
-        elif self.suite.is_build and status == 0:
+        elif self.suite.has_no_count and status == 0:
             self.passed = 1
         if timed_out:
             self.verdict = f"timed out after {self.suite.minutes:g} min"
         elif status != 0 or self.failed:
             self.verdict = "FAILED"
-        elif not self.passed:
+        elif not self.passed and not (self.suite.may_skip and self.skipped):
             self.verdict = "ran no test"
         if self.verdict != "passed":
             self.failed = self.failed or 1
@@ -61,7 +62,7 @@ class Runner:
         self.results: list[Result] = []
         self._log_directory = log_directory
         self._running: set[int] = set()
-        self._stopping = False
+        self._stop_signal = 0
         self._lock = threading.RLock()
         self._began = time.monotonic()
         log_directory.mkdir(parents=True, exist_ok=True)
@@ -70,14 +71,14 @@ class Runner:
         """Run the lanes at the same time, and the suites of each in order. The output of a single lane is shown as it comes."""
         def run_lane(lane: list[Suite]) -> None:
             for suite in lane:
-                if not self._stopping:
+                if not self._stop_signal:
                     self._run_suite(suite, live=len(lanes) == 1)
         with concurrent.futures.ThreadPoolExecutor(len(lanes)) as pool:
             list(pool.map(run_lane, lanes))
 
     def stop(self, number: int, _frame: object) -> None:
         """Signal handler. The suites have process groups of their own, which a signal from the terminal does not reach."""
-        self._stopping = True
+        self._stop_signal = number
         for group in list(self._running):
             _signal_group(group, number)
 
@@ -89,6 +90,8 @@ class Runner:
         with result.log.open("wb") as log:
             process = subprocess.Popen(suite.command, shell=True, stdin=subprocess.DEVNULL, stdout=log, stderr=log, process_group=0)
         self._running.add(process.pid)
+        if self._stop_signal:  # it arrived while the suite was being started
+            _signal_group(process.pid, self._stop_signal)
         while not (ended := os.wait4(process.pid, os.WNOHANG))[0]:
             if signals and time.monotonic() > deadline:
                 _signal_group(process.pid, signals.pop(0))
@@ -129,10 +132,10 @@ class Runner:
         print(f"\n{'suite':20} {'passed':>7} {'failed':>7} {'skipped':>7} {'time':>8} {'CPU':>8}  result")
         for r in self.results:
             print(f"{r.suite.name:20} {r.passed:7} {r.failed:7} {r.skipped:7} {r.seconds:6.0f} s {r.cpu_seconds:6.0f} s  {r.verdict}")
-        print(f"{'interrupted' if self._stopping else 'finished'} after {time.monotonic() - self._began:.0f} s")
+        print(f"{'interrupted' if self._stop_signal else 'finished'} after {time.monotonic() - self._began:.0f} s")
         passed, failed, skipped = (sum(getattr(r, name) for r in self.results) for name in ("passed", "failed", "skipped"))
         print(f"{passed} passed, {failed} failed, {skipped} skipped")
-        return 1 if failed or self._stopping else 0
+        return 1 if failed or self._stop_signal else 0
 
 
 def _cpu_seconds(usage: resource.struct_rusage) -> float:

@@ -26,17 +26,17 @@ def target(name: str, minutes: float, settings: str = "") -> Suite:
 
 # A tier is a list of phases, and a phase is a list of lanes that run at the same time. The time limits only end a suite that hangs.
 TEST = [
-    [[Suite("build", f"{BUILD} all sanitized-example", 20, is_build=True)]],
-    [[Suite("integration", f"{INTEGRATION} -m quick", 20)],
+    [[Suite("build", f"{BUILD} all sanitized-example", 20, has_no_count=True)]],
+    [[Suite("integration", f"{INTEGRATION} -m quick {os.environ.get('PYTEST_ARGS', '')}", 20)],
      [Suite("unit", f"nice {BUILD} unit", 20)]],
 ]
 
 CI = [
     [[Suite("test", f"UNIT_FULL=1 {MAKE} test", 20)]],
     [[Suite("integration", f"{INTEGRATION} -m '{REMAINING}'", 20), target("test-vault", 15), target("test-mysql", 15)],
-     [Suite("sanitize-build", f"nice -n 19 {BUILD} SAN=address,undefined binaries test-programs", 30, is_build=True),
+     [Suite("sanitize-build", f"nice -n 19 {BUILD} SAN=address,undefined binaries test-programs", 30, has_no_count=True),
       Suite("lint", f"nice -n 19 {MAKE} lint", 20),
-      Suite("clang", f"nice -n 19 {BUILD} CC=clang binaries", 20, is_build=True)]],
+      Suite("clang", f"nice -n 19 {BUILD} CC=clang binaries", 20, has_no_count=True)]],
     [[target("sanitize", 30), target("test-java", 15)],
      [target("test-deploy", 40, "PYTEST_ARGS=--ignore=tests/deploy/test_mysql.py")]],
 ]
@@ -50,7 +50,8 @@ NIGHTLY = [
     target("compat", 15),
     Suite("compat-vault", f"{MAKE} compat VAULT=vault", 15),
     target("faults", 60),
-    Suite("slow", f"{MAKE} integration PYTEST_ARGS=\"-m 'slow and not fault'\"", 15),
+    Suite("slow", f"(command -v go || tests/tools/install.sh golang-go) && "
+                  f"{MAKE} integration PYTEST_ARGS=\"-m 'slow and not fault'\"", 15),
     Suite("vault-all", f"{MAKE} integration VAULT=vault PYTEST_ARGS=\"-m 'not vault and not slow'\"", 30),
     target("sanitize-all", 60, "UNIT_FULL=1"),
     target("sanitize-threads", 20),
@@ -60,12 +61,12 @@ NIGHTLY = [
     target("test-cluster", 30),
     Suite("test-cluster-real", f"{MAKE} test-cluster VAULT=vault DB=mysql PYTEST_ARGS=\"-m 'vault or mysql'\"", 30),
     target("test-oldest", 30),
-    Suite("test-deploy-mysql", f"{MAKE} test-deploy PYTEST_ARGS='-k test_mysql'", 30),
+    Suite("test-deploy-mysql", f"{MAKE} test-deploy PYTEST_ARGS='-k test_mysql'", 30, may_skip=True),  # sid may lack MySQL
     target("test-debian13", 100),
     target("test-vm", 30),
     target("test-kubernetes", 45, "SLOW=1"),
     target("test-nomad", 30),
-    target("bench", 60, "BENCH_QUICK=1"),
+    Suite("bench", f"{MAKE} bench BENCH_QUICK=1", 60, has_no_count=True),
 ]
 
 
