@@ -47,6 +47,7 @@ class AdminSql:
             connection._execute_command(COM_RESET_CONNECTION, b"")
             connection._read_ok_packet()
             connection.set_charset("utf8mb4")
+            connection.select_db("information_schema")  # the reset keeps the default database
             self._idle.append(connection)
 
     def run(self, statements: str) -> list[list[str]]:

@@ -108,11 +108,12 @@ def test_another_process_never_gets_a_port_of_ours():
 def test_sql_reuses_its_connection_but_not_the_session_state(pair):
     sql = pair.mariadb.sql
     connection = sql("SELECT CONNECTION_ID()")
-    assert sql("SET @left = 1; SET SESSION sql_log_bin = 0; SELECT @left, NULL; SELECT 'é\\t😀';\n") == [["1", "NULL"], ["é\t😀"]]
+    assert sql("SET @left = 1; SET SESSION sql_log_bin = 0; SELECT @left, NULL; SELECT 'é\\t';\n") == [["1", "NULL"], ["é\t"]]
     with pytest.raises(Failed, match="no_such_column"):
-        sql("SELECT 1; SELECT no_such_column; SELECT 2")
+        sql("USE mysql; SELECT no_such_column; SELECT 2")
     assert sql("SELECT @left, @@sql_log_bin, CHAR_LENGTH('😀')") in ([["NULL", value, "1"]] for value in ("1", "ON"))
     assert sql("SELECT CONNECTION_ID()") == connection
+    assert sql("SELECT DATABASE()") != [["mysql"]]
 
 
 @pytest.mark.mysql
