@@ -108,10 +108,10 @@ static struct value warnings_of(struct run *r, const char *json)
 
 static struct value secret_of(struct run *r, const struct template_ask *ask, const struct template_reply *reply)
 {
-        struct value nothing = {.type = VALUE_NIL_POINTER}, data;
+        struct value none = {.type = VALUE_NONE}, nothing = {.type = VALUE_NIL_POINTER}, data;
 
         if (!reply->data) /* The fields of VALUE_NONE are empty instead of an error, so they can be piped to a default. */
-                return ask->is_optional ? (struct value){.type = VALUE_NONE} : nothing;
+                return ask->is_optional ? none : nothing;
         data = value_from_json(r, (struct text){reply->data, reply->data_len}, true, ask->path);
         if (data.type != VALUE_MAP)
                 data = value_map(r, VALUE_MAP);
