@@ -42,7 +42,10 @@ static size_t count_in_region(int mem_fd, uint64_t from, uint64_t to, unsigned s
                 ssize_t n = pread(mem_fd, piece, want, (off_t)at);
                 bool own = at < (uint64_t)(uintptr_t)piece + sizeof(piece) && at + want > (uint64_t)(uintptr_t)piece;
 
-                for (size_t i = 0; n > 0 && !own && i < PIECE && i + MEMSCAN_LEN <= (size_t)n; i++)
+                /* Most of what is read under a sanitizer is shadow memory, which this skips quickly. */
+                if (n <= 0 || own || !memchr(piece, memscan_byte(seed, 0), (size_t)n))
+                        continue;
+                for (size_t i = 0; i < PIECE && i + MEMSCAN_LEN <= (size_t)n; i++)
                         count += is_marker(piece + i, seed);
         }
         return count;
