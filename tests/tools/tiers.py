@@ -32,9 +32,11 @@ TEST = [
 ]
 
 CI = [
+    [[Suite("deps", f"{MAKE} deps", 20, has_no_count=True)],
+     [Suite("sanitize-build", f"nice {BUILD} SAN=address,undefined binaries", 20, has_no_count=True)]],
     [[Suite("test", f"UNIT_FULL=1 {MAKE} test", 20)]],
     [[Suite("integration", f"{INTEGRATION} -m '{REMAINING}'", 20), target("test-vault", 15), target("test-mysql", 15)],
-     [Suite("sanitize-build", f"nice -n 19 {BUILD} SAN=address,undefined binaries test-programs", 30, has_no_count=True),
+     [Suite("sanitize-build-tests", f"nice -n 19 {BUILD} SAN=address,undefined test-programs", 30, has_no_count=True),
       Suite("lint", f"nice -n 19 {MAKE} lint", 20),
       Suite("clang", f"nice -n 19 {BUILD} CC=clang binaries", 20, has_no_count=True)]],
     [[target("sanitize", 30), target("test-java", 15)],
@@ -92,7 +94,7 @@ def main() -> int:
         signal.signal(number, runner.stop)
     for lanes in phases:
         runner.run(*lanes)
-        if any(result.failed for result in runner.results if result.suite.name == "build"):
+        if any(result.failed for result in runner.results if result.suite.name in ("deps", "build")):
             break
     return runner.report()
 
