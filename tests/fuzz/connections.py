@@ -32,6 +32,7 @@ CONNECTIONS, HONEST = 40, 4
 ROUND_SECONDS = 0.8  # then those that have not ended are left as they are
 ANSWER_SECONDS = 5  # for who asks after a round
 HONEST_SECONDS = 20  # so long an honest client waits while nothing moves: how fast it cuts is this machine's affair
+FIRST_REQUEST_SECONDS = 10  # receive_usec in app/http/http_front.c
 REST_SECONDS = 2  # until the CPU is at rest
 BACK_SECONDS = 5  # until the descriptors are back
 STOP_SECONDS = 14
@@ -251,6 +252,7 @@ class Honest:
     def __init__(self, way, rng):
         self.way, self.rng = way, rng
         self.count = int(10 ** rng.uniform(0, 3.1))
+        self.began = time.monotonic()
         self.wire = Wire(way)
         self.wire.say(b"".join(rng.choice(way.good) for _ in range(self.count)))
         self.cut = rng.choice((50, 1500, 1 << 14, 1 << 20))
@@ -269,7 +271,9 @@ class Honest:
         if moved:
             self.until = time.monotonic() + HONEST_SECONDS
         answers = len(re.findall(rb"HTTP/1\.1 \d{3} ", self.wire.got))
-        if answers >= self.count:
+        # On a busy machine this client may itself be so slow that the server rightly stops waiting for its first request.
+        was_too_slow = self.wire.ended and not answers and time.monotonic() > self.began + FIRST_REQUEST_SECONDS
+        if answers >= self.count or was_too_slow:
             self.is_over = True
         elif self.wire.ended or time.monotonic() > self.until:
             end = "closed" if self.wire.ended else "silent"

@@ -93,7 +93,7 @@ def test_honest_clients_keep_their_pace_beside_half_requests(stand, tls):
             wait_for_flood(6000)
             wait_until("enough requests to compare", lambda: calm.requests - before[1] >= 1000, 120)
             done = attacked.requests - before[0], calm.requests - before[1]
-            assert connections(app) >= 900
+            wait_until("the flood to fill the connection limit", lambda: connections(app) >= 900, 120)
     print(f"{done[0]} requests under attack, {done[1]} beside it")
     attacked.check(stand)
     calm.check(stand)

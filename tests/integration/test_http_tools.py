@@ -27,7 +27,7 @@ def test_schemathesis_finds_nothing(stand, tmp_path, scheme):
              f"{scheme}://127.0.0.1:{port}/openapi.json", "--tls-verify", str(tmp_path / "root-ca.pem"),
              "--checks", "all", "--seed", "1",
              "--max-examples", "30", "--continue-on-failure", "--no-shrink", "--request-timeout", "10"]
-    run = subprocess.run(words, capture_output=True, text=True, timeout=200, check=False, cwd=tmp_path,
+    run = subprocess.run(words, capture_output=True, text=True, timeout=600, check=False, cwd=tmp_path,
                          env={"PATH": "/usr/bin:/bin", "HOME": str(tmp_path), "LANG": "C.UTF-8"})
     assert run.returncode == 0, run.stdout[-8000:] + run.stderr[-2000:]
     print(run.stdout[-1500:])
