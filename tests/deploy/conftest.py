@@ -21,6 +21,7 @@ collect_ignore = [] if os.environ.get("DEBIAN13_ALL") else ["test_debian13.py"]
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "quick: used by the modules that this suite imports from tests/integration")
+    config.addinivalue_line("markers", "nightly: it builds or starts a further stack, so .ci/nightly runs it instead of .ci/run")
     config.addinivalue_line("markers", "last: it runs after the others, for it leaves the stack unusable")
 
 

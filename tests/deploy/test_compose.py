@@ -217,6 +217,7 @@ def test_a_machine_that_starts_again_needs_nobody(stack):
 
 # The commands
 
+@pytest.mark.nightly
 def test_newer_images_adopt_too(stack):
     """The agent is replaced while the old app runs, then the app: a version that is valid stays the one in use."""
     versions, users, tag = stack.versions(), stack.users(), "next"
@@ -335,6 +336,7 @@ def test_no_right_to_the_engine_is_said_in_one_line(stack):
 
 # The older Compose, and what stays
 
+@pytest.mark.nightly
 def test_compose_1_29_and_the_notes_outlast_down(stack):
     """The same file with Compose 1.29: up, down, up again; the notes stay, memory does not. The test's stack runs beside it."""
     done = subprocess.run(["docker-compose", "version", "--short"], capture_output=True, text=True, check=False)

@@ -9,6 +9,8 @@ from compose_stack import SQL, Stack
 from load import Load
 from release import base_image
 
+pytestmark = pytest.mark.nightly
+
 
 @pytest.fixture(scope="module")
 def no_swarm():

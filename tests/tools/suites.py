@@ -26,7 +26,6 @@ class Suite:
     command: str
     minutes: float
     has_no_count: bool = False  # a build, for example, which counts as one test
-    may_skip: bool = False  # it does not fail if all of its tests are skipped
 
 
 @dataclass
@@ -51,7 +50,7 @@ class Result:
             self.verdict = f"timed out after {self.suite.minutes:g} min"
         elif status != 0 or self.failed:
             self.verdict = "FAILED"
-        elif not self.passed and not (self.suite.may_skip and self.skipped):
+        elif not self.passed:
             self.verdict = "ran no test"
         if self.verdict != "passed":
             self.failed = self.failed or 1

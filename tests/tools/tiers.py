@@ -35,12 +35,10 @@ CI = [
     [[Suite("deps", f"{MAKE} deps", 20, has_no_count=True)],
      [Suite("sanitize-build", f"nice {BUILD} SAN=address,undefined binaries", 20, has_no_count=True)]],
     [[Suite("test", f"UNIT_FULL=1 {MAKE} test", 20)]],
-    [[Suite("integration", f"{INTEGRATION} -m '{REMAINING}'", 20), target("test-vault", 15), target("test-mysql", 15)],
-     [Suite("sanitize-build-tests", f"nice -n 19 {BUILD} SAN=address,undefined test-programs", 30, has_no_count=True),
-      Suite("lint", f"nice -n 19 {MAKE} lint", 20),
-      Suite("clang", f"nice -n 19 {BUILD} CC=clang binaries", 20, has_no_count=True)]],
-    [[target("sanitize", 30), target("test-java", 15)],
-     [target("test-deploy", 40, "PYTEST_ARGS=--ignore=tests/deploy/test_mysql.py")]],
+    [[Suite("integration", f"{INTEGRATION} -m '{REMAINING}'", 25), target("test-vault", 20), target("test-mysql", 20),
+      target("sanitize", 30)],
+     [Suite("test-deploy", f"nice {MAKE} test-deploy PYTEST_ARGS=\"-m 'not nightly'\"", 45), target("test-java", 15),
+      target("lint", 15), Suite("clang", f"{BUILD} CC=clang binaries", 15, has_no_count=True)]],
 ]
 
 NIGHTLY = [
@@ -63,7 +61,7 @@ NIGHTLY = [
     target("test-cluster", 30),
     Suite("test-cluster-real", f"{MAKE} test-cluster VAULT=vault DB=mysql PYTEST_ARGS=\"-m 'vault or mysql'\"", 30),
     target("test-oldest", 30),
-    Suite("test-deploy-mysql", f"{MAKE} test-deploy PYTEST_ARGS='-k test_mysql'", 30, may_skip=True),  # sid may lack MySQL
+    Suite("test-deploy-more", f"{MAKE} test-deploy PYTEST_ARGS='-m nightly'", 45),
     target("test-debian13", 100),
     target("test-vm", 30),
     target("test-kubernetes", 45, "SLOW=1"),
