@@ -85,7 +85,7 @@ def test_every_test_target_is_in_a_tier_and_every_suite_in_the_readme():
     suites = [suite for tier in (tiers.TEST, tiers.CI, [[tiers.NIGHTLY]]) for lanes in tier for lane in lanes for suite in lane]
     rules = "".join(path.read_text() for path in Path(TOP, "tests").rglob("*.mk")).replace("\\\n", " ")
     targets = set(" ".join(re.findall(r"^\.PHONY:(.*)", rules, re.M)).split())
-    not_suites = {"fuzz-targets", "scale", "screenshots"}  # a part of fuzz; two that regenerate the documentation
+    not_suites = {"fuzz-targets", "test-programs", "scale", "screenshots"}  # these only build, or regenerate the documentation
     assert "proof" in targets
     assert not targets - not_suites - {word for suite in suites for word in suite.command.split()}
     assert not {suite.name for suite in suites} - set(re.findall(r"`([\w-]+)`", Path(TOP, "tests/README.md").read_text()))
