@@ -36,9 +36,9 @@ CI = [
      [Suite("sanitize-build", f"nice {BUILD} SAN=address,undefined binaries", 20, has_no_count=True)]],
     [[Suite("test", f"UNIT_FULL=1 {MAKE} test", 20)]],
     [[Suite("integration", f"{INTEGRATION} -m '{REMAINING}'", 25), target("test-vault", 20), target("test-mysql", 20),
-      target("sanitize", 30)],
-     [Suite("test-deploy", f"nice {MAKE} test-deploy PYTEST_ARGS=\"-m 'not nightly'\"", 45), target("test-java", 15),
-      target("lint", 15), Suite("clang", f"{BUILD} CC=clang binaries", 15, has_no_count=True)]],
+      target("sanitize", 30), target("test-java", 15), target("lint", 15)],
+     [Suite("test-deploy", f"nice {MAKE} test-deploy PYTEST_ARGS=\"-m 'not nightly'\"", 45),
+      Suite("clang", f"{BUILD} CC=clang binaries", 15, has_no_count=True)]],
 ]
 
 NIGHTLY = [
