@@ -73,7 +73,7 @@ $(BUILD)/%.o: %.c $(VERSION_STAMP)
 	$(call say,CC,$<)
 	$(Q)mkdir -p $(@D) && $(CC) $(CPPFLAGS) $(PKG_CFLAGS) $(if $(findstring tests/,$<),$(TEST_CFLAGS)) $(CFLAGS) -MMD -MP -c -o $@ $<
 
-$(BUILD)/app/assets/assets.o: $(wildcard app/assets/*)
+$(BUILD)/app/http/assets.o: $(wildcard app/assets/*)
 $(BUILD)/libcommon.a: $(call obj,$(SRC_COMMON))
 $(BUILD)/libagent.a: $(call obj,$(filter-out agent/main.c,$(SRC_AGENT)))
 $(BUILD)/libctl.a: $(call obj,$(filter-out agent/ctl/ctl_main.c,$(SRC_CTL)))

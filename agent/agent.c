@@ -18,7 +18,7 @@
 #include "agent/store/store.h"
 #include "agent/client/vault_link.h"
 #include "common/clock.h"
-#include "common/sys/clock_step.h"
+#include "common/loop/clock_step.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/loop/loop_signal.h"
@@ -26,7 +26,7 @@
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
 #include "common/sys/sdnotify.h"
-#include "common/sys/watchdog.h"
+#include "common/loop/watchdog.h"
 
 #define EXTEND_EVERY_USEC (10 * USEC_PER_SEC)
 #define EXTEND_BY_USEC    (30 * USEC_PER_SEC)

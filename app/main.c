@@ -5,16 +5,16 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "app/config.h"
+#include "app/service/config.h"
 #include "app/http/csrf.h"
 #include "app/db/db_latency.h"
 #include "app/http/exchange.h"
 #include "app/http/hosts.h"
 #include "app/http/http_front.h"
 #include "app/http/listeners.h"
-#include "app/notes.h"
-#include "app/rotation.h"
-#include "app/tls.h"
+#include "app/service/notes.h"
+#include "app/service/rotation.h"
+#include "app/service/tls.h"
 #include "common/clock.h"
 #include "common/sys/harden.h"
 #include "common/http/http_server.h"
@@ -27,7 +27,7 @@
 #include "common/metrics/metrics.h"
 #include "common/sys/sdnotify.h"
 #include "common/sys/thread.h"
-#include "common/sys/watchdog.h"
+#include "common/loop/watchdog.h"
 
 #define DRAIN_USEC    (10 * USEC_PER_SEC)
 #define SETTLE_USEC   USEC_PER_SEC        /* beyond --db-wait, for a note that may be committed */

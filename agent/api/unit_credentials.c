@@ -17,7 +17,7 @@
 #include "agent/store/health.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
-#include "common/env_text.h"
+#include "common/json/env_text.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"

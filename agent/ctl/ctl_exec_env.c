@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "common/env_text.h"
+#include "common/json/env_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

@@ -7,7 +7,7 @@
 
 #include "agent/ctl/ctl.h"
 #include "common/clock.h"
-#include "common/env_text.h"
+#include "common/json/env_text.h"
 #include "common/mem.h"
 #include "common/parse.h"
 

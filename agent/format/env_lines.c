@@ -3,7 +3,7 @@
 
 #include <errno.h>
 
-#include "common/env_text.h"
+#include "common/json/env_text.h"
 #include "common/json/json.h"
 #include "common/mem.h"
 #include "common/secret.h"

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "common/env_text.h"
+#include "common/json/env_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

@@ -1,7 +1,7 @@
 /* agent/format/format_raw.c: one member of a secret, and nothing else: no quotes, no line end. */
 #include "agent/format/format.h"
 
-#include "common/env_text.h"
+#include "common/json/env_text.h"
 #include "common/mem.h"
 
 static int build(struct json_text data, const struct format_settings *settings, struct formatted *ret, char **ret_error)

@@ -3,8 +3,8 @@
 
 #include "app/http/exchange.h"
 #include "app/http/hosts.h"
-#include "app/notes.h"
-#include "app/tls.h"
+#include "app/service/notes.h"
+#include "app/service/tls.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/http/http_server.h"

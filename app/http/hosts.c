@@ -4,7 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "app/tls.h"
+#include "app/service/tls.h"
 #include "common/http/host_name.h"
 #include "common/mem.h"
 

@@ -1,11 +1,11 @@
 /* app/http/http_health.c: how notesd is doing, for machines: /healthz, /readyz, /metrics, /version, /openapi.json. */
 #include <string.h>
 
-#include "app/assets/assets.h"
+#include "app/http/assets.h"
 #include "app/http/exchange.h"
 #include "app/http/http_health.h"
-#include "app/notes.h"
-#include "app/rotation.h"
+#include "app/service/notes.h"
+#include "app/service/rotation.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/json/json.h"

@@ -6,7 +6,7 @@
 #include "app/http/exchange.h"
 #include "app/http/http_notes.h"
 #include "app/http/note_json.h"
-#include "app/notes.h"
+#include "app/service/notes.h"
 #include "app/http/query.h"
 #include "common/buf.h"
 #include "common/http/http_server.h"

@@ -3,15 +3,15 @@
 #include <string.h>
 #include <strings.h>
 
-#include "app/assets/assets.h"
+#include "app/http/assets.h"
 #include "app/http/csrf.h"
 #include "app/http/exchange.h"
 #include "app/http/http_notes.h"
 #include "app/http/http_page.h"
-#include "app/notes.h"
+#include "app/service/notes.h"
 #include "app/http/page_html.h"
 #include "app/http/query.h"
-#include "app/rotation.h"
+#include "app/service/rotation.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/encoding.h"

@@ -4,8 +4,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "app/config.h"
-#include "app/tls.h"
+#include "app/service/config.h"
+#include "app/service/tls.h"
 #include "common/clock.h"
 #include "common/http/http_server.h"
 #include "common/log.h"

@@ -4,7 +4,7 @@
 
 #include "app/http/etag.h"
 #include "app/http/note_json.h"
-#include "app/notes.h"
+#include "app/service/notes.h"
 #include "common/buf.h"
 #include "common/clock.h"
 

@@ -4,7 +4,7 @@
 
 #include "app/db/note.h"
 #include "app/http/page_html.h"
-#include "app/rotation.h"
+#include "app/service/rotation.h"
 #include "common/buf.h"
 #include "common/clock.h"
 

@@ -2,7 +2,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "app/notes.h"
+#include "app/service/notes.h"
 #include "app/http/query.h"
 #include "common/encoding.h"
 #include "common/mem.h"

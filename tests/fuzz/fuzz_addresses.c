@@ -6,7 +6,7 @@
 #include "agent/config/config.h"
 #include "agent/client/vault_nodes.h"
 #include "agent/api/unit_credentials.h"
-#include "app/config.h"
+#include "app/service/config.h"
 #include "app/db/db_host.h"
 #include "app/db/db_place.h"
 #include "app/db/db_secret.h"

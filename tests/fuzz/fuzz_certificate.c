@@ -4,7 +4,7 @@
 #include "agent/pki/certificate.h"
 #include "agent/pki/certificate_ssh.h"
 #include "agent/pki/pkcs12.h"
-#include "app/tls.h"
+#include "app/service/tls.h"
 #include "common/json/json.h"
 #include "common/mem.h"
 #include "common/secret.h"

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "agent/format/format.h"
-#include "common/env_text.h"
+#include "common/json/env_text.h"
 #include "common/json/json.h"
 #include "common/mem.h"
 #include "common/secret.h"

@@ -41,18 +41,20 @@ FLOORS = {
     "agent": "common common/http agent/vault agent/rules agent/config agent/state agent/client agent/login agent/keeper agent/store "
              "agent/runner agent/output agent/api agent/template agent/render",
     "app/db": "common",
-    "app": "common common/http common/client app/db",
+    "app/service": "common common/http common/client app/db",
+    "app/http": "common common/http app/db app/service",
+    "app": "common common/http app/db app/service app/http",
     "tests": "*",
 }
 # These subdirectories only group files by subject. They belong to their parent's layer.
-GROUPS = ["common/fs", "common/json", "common/loop", "common/metrics", "common/sys", "app/assets", "app/http"]
+GROUPS = ["common/fs", "common/json", "common/loop", "common/metrics", "common/sys"]
 # Who may include which library: each stays behind few files.
 LIBRARY_USERS = {
     "curl/": ["common/http/http_client*.[ch]"],
     "jansson.h": ["common/json/json.[ch]"],
     "mysql": ["app/db/db_conn.c", "app/db/db_dial.[ch]", "app/db/db_tls.[ch]"],
     "openssl/": ["common/*.c", "agent/pki/*.[ch]", "agent/template/function_encode.c", "agent/login/aws_sign.c",
-                 "app/tls*.c", "app/http/csrf.c", "app/db/db_tls.c"],
+                 "app/service/tls.c", "app/http/csrf.c", "app/db/db_tls.c"],
     "systemd/": ["common/sys/sdnotify.c", "common/sys/sdjob.c", "agent/store/policy*.c", "agent/runner/runner_unit.c"],
     "event2/": ["common/loop/loop.c", "common/http/http_io.c"],
     "pcre2.h": ["agent/template/*.c"],
@@ -78,7 +80,7 @@ TROUBLESHOOTING = "docs/TROUBLESHOOTING.md"
 ALERTS = "compose/prometheus/rules/alerts.yml"
 MANUALS = {"docs/leasekeeperd.8": ["agent/command_line.c"],
            "docs/leasekeeper.1": ["agent/ctl/ctl_main.c", "agent/ctl/ctl_exec_options.c"],
-           "docs/notesd.8": ["app/config.c"]}
+           "docs/notesd.8": ["app/service/config.c"]}
 KEYS_PAGE = "docs/leasekeeperd.hcl.5"
 KEYS_SOURCES = ["agent/render/*.c", "agent/config/*.c", "agent/login/auth_*.c", "agent/output/*.c", "agent/api/*.c"]
 
@@ -168,6 +170,18 @@ def check_floors(tree):
         may = FLOORS.get(floor, "").split()
         if target not in FLOORS or (target != floor and target not in may and may != ["*"]):
             yield f'{name}:{number}: includes "{what}": {floor} may include {", ".join([floor, *may])}, by full name'
+
+
+def check_include_cycles(tree):
+    """Directories do not include each other in a cycle, even within one layer."""
+    edges = {}
+    for name, number, what, ours in tree.includes():
+        source, target = os.path.dirname(name), os.path.dirname(what)
+        if ours and source != target and not name.startswith("tests/"):
+            edges.setdefault(source, {}).setdefault(target, f'{name}:{number} includes "{what}"')
+    for group in calls.circles({source: set(targets) for source, targets in edges.items()}):
+        examples = [edges[source][target] for source in group for target in group if target in edges[source]]
+        yield f"{', '.join(group)} include each other: {'; '.join(examples)}"
 
 
 def check_libraries(tree):
@@ -453,8 +467,8 @@ def check_library(tree):
         yield from (f"{where}: {name} is not what {header} offers, or is missing here" for name in sorted(names ^ known))
 
 
-CHECKS = [check_format, check_floors, check_libraries, check_threads, check_token, check_circles, check_dead_code,
-          check_function_length, check_first_comment, check_typedefs, check_words, check_whitespace,
+CHECKS = [check_format, check_floors, check_include_cycles, check_libraries, check_threads, check_token, check_circles,
+          check_dead_code, check_function_length, check_first_comment, check_typedefs, check_words, check_whitespace,
           check_shell, check_python, check_cited_tests, check_links, check_monitoring, check_quoted_messages,
           check_manual_options, check_manual_keys, check_library, check_version, check_subject]
 

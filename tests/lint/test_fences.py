@@ -34,6 +34,7 @@ INCLUDES = [  # the file, what it includes, the check, is it refused?
     ("agent/rules/x.c", "common/json/json.h", lint.check_floors, False),
     ("common/loop/x.c", "common/http/http_server.h", lint.check_floors, True),
     ("app/db/x.c", "app/http/exchange.h", lint.check_floors, True),
+    ("app/service/x.c", "app/http/exchange.h", lint.check_floors, True),
 ]
 
 MAIN = "int main(void)\n{\n        return first();\n}\n"
@@ -53,7 +54,14 @@ CODE = [  # the files, the check, is it refused?
     ({"app/main.c": MAIN, "app/a.c": FIRST, "app/b.c": SECOND.replace("return 0", "return (struct first *)arg->first")},
      lint.check_circles, False),
     ({"app/main.c": MAIN, "app/a.c": FIRST, "app/db/b.c": BACK}, lint.check_circles, False),  # the floors judge folders
-    ({"app/main.c": MAIN, "app/a.c": FIRST, "app/http/b.c": BACK}, lint.check_circles, True),
+    ({"app/main.c": MAIN, "common/a.c": FIRST, "common/json/b.c": BACK}, lint.check_circles, True),
+]
+
+ACYCLIC = {"common/json/a.c": '#include "common/sys/b.h"\n#include "common/json/a.h"\n', "common/sys/b.c": '#include "common/c.h"\n'}
+CODE += [
+    (ACYCLIC, lint.check_include_cycles, False),
+    ({**ACYCLIC, "common/c.h": '#include "common/sys/b.h"\n'}, lint.check_include_cycles, True),
+    ({**ACYCLIC, "common/c.h": '#include "common/json/a.h"\n'}, lint.check_include_cycles, True),
 ]
 
 METRIC = 'metrics_add(m, METRIC_GAUGE,\n "app_up", "Help.");\nlog_warn("%s: the disk is " "full", path);\n'

@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "app/db/db_pool.h"
-#include "app/notes.h"
+#include "app/service/notes.h"
 #include "common/loop/loop.h"
 
 struct mariadb;

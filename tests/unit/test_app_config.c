@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "app/config.h"
+#include "app/service/config.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"

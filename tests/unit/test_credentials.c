@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "app/credentials.h"
+#include "app/service/credentials.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/loop/loop.h"

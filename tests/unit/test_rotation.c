@@ -25,8 +25,8 @@
 
 #include "tests/unit/support_clock.h"
 
-#include "app/absence.c"  /* NOLINT */
-#include "app/rotation.c" /* NOLINT: the names above give it an agent, a database and a certificate made up here */
+#include "app/service/absence.c" /* NOLINT */
+#include "app/service/rotation.c" /* NOLINT: the names above give it an agent, a database and a certificate made up here */
 #include "common/buf.h"
 #include "common/secret.h"
 

@@ -2,7 +2,7 @@
 #include "common/clock.h"
 #include "common/loop/loop.h"
 #include "common/sys/sdnotify.h"
-#include "common/sys/watchdog.h"
+#include "common/loop/watchdog.h"
 #include "tests/unit/support_handover.h"
 #include "tests/unit/support_clock.h"
 

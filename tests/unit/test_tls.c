@@ -30,7 +30,7 @@ static uint64_t clock_ahead_usec(void)
 }
 
 #define clock_boottime_usec clock_ahead_usec
-#include "app/tls.c"
+#include "app/service/tls.c"
 #undef clock_boottime_usec
 
 #define HOUR 3600L

@@ -1,4 +1,4 @@
-/* app/rotation.h: brings each new version of a secret into use (database sessions, certificate) and tells the agent. */
+/* app/service/rotation.h: brings each new version of a secret into use (database sessions, certificate) and tells the agent. */
 #ifndef APP_ROTATION_H
 #define APP_ROTATION_H
 

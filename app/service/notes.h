@@ -1,4 +1,4 @@
-/* app/notes.h: the notes themselves: list, get, add, as calls that answer on the loop. Knows no HTTP and no SQL. */
+/* app/service/notes.h: the notes themselves: list, get, add, as calls that answer on the loop. Knows no HTTP and no SQL. */
 #ifndef APP_NOTES_H
 #define APP_NOTES_H
 

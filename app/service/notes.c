@@ -1,5 +1,5 @@
-/* app/notes.c: the notes themselves: list, get, add, as calls that answer on the loop. */
-#include "app/notes.h"
+/* app/service/notes.c: the notes themselves: list, get, add, as calls that answer on the loop. */
+#include "app/service/notes.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
-/* common/sys/clock_step.c: tells when somebody sets the wall clock (timerfd_create(2), TFD_TIMER_CANCEL_ON_SET). */
-#include "common/sys/clock_step.h"
+/* common/loop/clock_step.c: tells when somebody sets the wall clock (timerfd_create(2), TFD_TIMER_CANCEL_ON_SET). */
+#include "common/loop/clock_step.h"
 
 #include <errno.h>
 #include <string.h>

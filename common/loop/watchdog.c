@@ -1,5 +1,5 @@
-/* common/sys/watchdog.c: tells the service manager that the loop turns, for as long as it does. */
-#include "common/sys/watchdog.h"
+/* common/loop/watchdog.c: tells the service manager that the loop turns, for as long as it does. */
+#include "common/loop/watchdog.h"
 
 #include <stdint.h>
 

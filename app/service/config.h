@@ -1,4 +1,4 @@
-/* app/config.h: what the command line and NOTESD_... in the environment ask of notesd. */
+/* app/service/config.h: what the command line and NOTESD_... in the environment ask of notesd. */
 #ifndef APP_CONFIG_H
 #define APP_CONFIG_H
 

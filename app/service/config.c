@@ -1,4 +1,4 @@
-/* app/config.c: reads the command line of notesd and its NOTESD_... environment. */
+/* app/service/config.c: reads the command line of notesd and its NOTESD_... environment. */
 #include <errno.h>
 #include <getopt.h>
 #include <stdlib.h>
@@ -6,7 +6,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "app/config.h"
+#include "app/service/config.h"
 #include "common/clock.h"
 #include "common/http/host_name.h"
 #include "common/mem.h"

@@ -1,15 +1,15 @@
-/* app/rotation.c: brings each new version of a secret into use and tells the agent what came of it. */
+/* app/service/rotation.c: brings each new version of a secret into use and tells the agent what came of it. */
 #include <string.h>
 
-#include "app/absence.h"
-#include "app/config.h"
-#include "app/credentials.h"
+#include "app/service/absence.h"
+#include "app/service/config.h"
+#include "app/service/credentials.h"
 #include "app/db/db_login.h"
 #include "app/db/db_place.h"
 #include "app/db/db_pool.h"
 #include "app/db/db_secret.h"
-#include "app/rotation.h"
-#include "app/tls.h"
+#include "app/service/rotation.h"
+#include "app/service/tls.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/loop/loop.h"

@@ -1,5 +1,5 @@
-/* common/env_text.c: a member of a secret as an environment variable. */
-#include "common/env_text.h"
+/* common/json/env_text.c: a member of a secret as an environment variable. */
+#include "common/json/env_text.h"
 
 #include <ctype.h>
 

@@ -1,6 +1,6 @@
-/* common/env_text.h: a member of a secret as an environment variable: the rule of `format = "env"` and of `leasekeeper exec`. Pure. */
-#ifndef COMMON_ENV_TEXT_H
-#define COMMON_ENV_TEXT_H
+/* common/json/env_text.h: a member of a secret as an environment variable: the rule of `format = "env"` and of `leasekeeper exec`. Pure. */
+#ifndef COMMON_JSON_ENV_TEXT_H
+#define COMMON_JSON_ENV_TEXT_H
 
 #include <stdbool.h>
 

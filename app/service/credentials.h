@@ -1,4 +1,4 @@
-/* app/credentials.h: the client of the agent's socket: watches secrets, reads them again, acknowledges, rejects. */
+/* app/service/credentials.h: the client of the agent's socket: watches secrets, reads them again, acknowledges, rejects. */
 #ifndef APP_CREDENTIALS_H
 #define APP_CREDENTIALS_H
 

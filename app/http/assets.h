@@ -1,6 +1,6 @@
-/* app/assets/assets.h: the files that are built into notesd. */
-#ifndef APP_ASSETS_H
-#define APP_ASSETS_H
+/* app/http/assets.h: the files that are built into notesd. */
+#ifndef APP_HTTP_ASSETS_H
+#define APP_HTTP_ASSETS_H
 
 #include <stddef.h>
 

@@ -1,4 +1,4 @@
-/* common/sys/clock_step.h: tells when somebody sets the wall clock. */
+/* common/loop/clock_step.h: tells when somebody sets the wall clock. */
 #ifndef COMMON_CLOCK_STEP_H
 #define COMMON_CLOCK_STEP_H
 

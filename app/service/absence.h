@@ -1,4 +1,4 @@
-/* app/absence.h: how long the agent has been away, and the warnings while what it gave runs out. */
+/* app/service/absence.h: how long the agent has been away, and the warnings while what it gave runs out. */
 #ifndef APP_ABSENCE_H
 #define APP_ABSENCE_H
 

@@ -1,5 +1,5 @@
-/* app/assets/assets.c: the files that are built into notesd, and a hash of each for its ETag. */
-#include "app/assets/assets.h"
+/* app/http/assets.c: the files that are built into notesd, and a hash of each for its ETag. */
+#include "app/http/assets.h"
 
 /* Paths are those of the top folder, from where make compiles. The sizes are known to the linker alone. */
 #define EMBED(name, path)                                                                                              \

@@ -1,4 +1,4 @@
-/* common/sys/watchdog.h: tells the service manager that the loop turns, for as long as it does. */
+/* common/loop/watchdog.h: tells the service manager that the loop turns, for as long as it does. */
 #ifndef COMMON_WATCHDOG_H
 #define COMMON_WATCHDOG_H
 

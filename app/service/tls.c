@@ -1,4 +1,4 @@
-/* app/tls.c: the certificate of the https listeners: a fresh SSL_CTX a version, built and checked before it is used. */
+/* app/service/tls.c: the certificate of the https listeners: a fresh SSL_CTX a version, built and checked before it is used. */
 #include <errno.h>
 #include <limits.h>
 #include <openssl/err.h>
@@ -9,7 +9,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "app/tls.h"
+#include "app/service/tls.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/sys/harden.h"

@@ -1,5 +1,5 @@
-/* app/credentials.c: libleasekeeper on our loop: what the agent's socket tells, as callbacks. */
-#include "app/credentials.h"
+/* app/service/credentials.c: libleasekeeper on our loop: what the agent's socket tells, as callbacks. */
+#include "app/service/credentials.h"
 
 #include <errno.h>
 #include <stdlib.h>

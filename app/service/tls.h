@@ -1,4 +1,4 @@
-/* app/tls.h: the certificate of the https listeners: a fresh context a version, swapped as a whole. */
+/* app/service/tls.h: the certificate of the https listeners: a fresh context a version, swapped as a whole. */
 #ifndef APP_TLS_H
 #define APP_TLS_H
 

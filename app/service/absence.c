@@ -1,7 +1,7 @@
-/* app/absence.c: how long the agent has been away, and the warnings while what it gave runs out. */
+/* app/service/absence.c: how long the agent has been away, and the warnings while what it gave runs out. */
 #include <stddef.h>
 
-#include "app/absence.h"
+#include "app/service/absence.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
