@@ -47,6 +47,7 @@ struct auth {
         bool is_warned;           /* that the certificate of the token ends */
         bool is_look_due;         /* at the credential files, once the login is over */
         bool is_other_login;      /* is configured since the last such look */
+        bool is_loaded;           /* auth_load() has run, so saving cannot overwrite what was not read. */
         bool is_ending;           /* on_stop = "revoke" */
         char *error;
         struct metric *logins, *expiry;
@@ -378,6 +379,7 @@ static void on_judged(const struct vault_reply *reply, void *arg)
                 token_died(a);
                 return;
         }
+        auth_record_learn_accessor(a->record.token, reply);
         if (a->record.token->fingerprint[0] == '\0')
                 release_migrated(a, reply);
         if (reply->outcome == VAULT_OK) {
@@ -579,6 +581,7 @@ void auth_load(struct auth *a)
         struct auth_record *r = &a->record;
 
         auth_record_load(r);
+        a->is_loaded = true;
         (void)auth_identity_update(r);
         auth_identity_migrate(r);
         if (!r->method->has_lockout) { /* Only a lockout is a reason to go on waiting after a restart. */
@@ -608,6 +611,16 @@ void auth_vault_back(struct auth *a)
         if (a->record.token && a->record.token->fingerprint[0] == '\0')
                 judge(a);
         step(a);
+}
+
+int auth_save(struct auth *a)
+{
+        return a->is_loaded && !a->is_ending ? auth_record_save(&a->record) : 0;
+}
+
+bool auth_contains_credential(const struct auth *a, const void *bytes, size_t len)
+{
+        return auth_record_is_in(&a->record, bytes, len);
 }
 
 struct token *auth_token(const struct auth *a)

@@ -3,6 +3,7 @@
 #define AGENT_AUTH_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "common/json/json.h"
@@ -32,6 +33,13 @@ void auth_load(struct auth *a);  /* what the state holds, before anything is ask
 void auth_start(struct auth *a); /* the token of the state is used at once, and looked up; without one: logs in */
 void auth_set_config(struct auth *a, const struct config_auth *config); /* SIGHUP: credential files are read again */
 void auth_vault_back(struct auth *a);                                   /* the gate opened */
+/* Saves the tokens and credentials now. Returns 0 or -errno. Does nothing before auth_load() and after auth_revoke_all(). */
+int auth_save(struct auth *a);
+/*
+ * Whether the bytes contain the current token, a replaced one that may still be valid, the short form of either that a lookup
+ * returns, or an accessor of either. A very short token is found only as the whole content (auth_scan.h).
+ */
+bool auth_contains_credential(const struct auth *a, const void *bytes, size_t len);
 
 struct token *auth_token(const struct auth *a);                     /* borrowed; NULL: none that lives and has the configured identity */
 struct token *auth_find(const struct auth *a, uint64_t generation); /* borrowed; NULL: not known any more */

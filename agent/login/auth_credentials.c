@@ -19,6 +19,31 @@ struct secret *auth_secret_copy(const struct secret *s)
         return s ? secret_new_from(secret_bytes(s), secret_len(s)) : NULL;
 }
 
+struct secret *auth_base64url_decode(const char *text, size_t len)
+{
+        static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+        struct secret *decoded = secret_new(len);
+        unsigned bits = 0, bits_len = 0;
+
+        while (len > 0 && text[len - 1] == '=')
+                len--;
+        for (size_t i = 0; i < len; i++) {
+                const char *digit = memchr(digits, text[i], sizeof(digits) - 1);
+                unsigned char byte;
+
+                if (!digit)
+                        return secret_free(decoded);
+                bits = (bits & 0xff) << 6 | (unsigned)(digit - digits);
+                bits_len += 6;
+                if (bits_len < 8)
+                        continue;
+                bits_len -= 8;
+                byte = (unsigned char)(bits >> bits_len);
+                (void)secret_append(decoded, &byte, 1);
+        }
+        return decoded;
+}
+
 void auth_redact(char *message, const struct secret *s)
 {
         /* The message may have been truncated in the middle of the secret, so only its start is searched for. */

@@ -64,9 +64,12 @@ bool auth_old_holds_login(const struct auth_old *o)
         return o->revoking && o->revoking->unwanted;
 }
 
-static void drop(struct auth_record *r, size_t i)
+static void drop(struct auth_record *r, size_t i, bool may_be_valid)
 {
-        auth_record_release(r->old[i]);
+        if (may_be_valid)
+                auth_record_abandon(r, r->old[i]);
+        else
+                auth_record_release(r->old[i]);
         r->old_len--;
         memmove(&r->old[i], &r->old[i + 1], (r->old_len - i) * sizeof(r->old[0]));
 }
@@ -82,7 +85,7 @@ static void on_old_revoked(const struct vault_reply *reply, void *arg)
         if (reply->outcome == VAULT_OK || reply->outcome == VAULT_FORBIDDEN) {
                 for (size_t i = r->old_len; i-- > 0;)
                         if (r->old[i] == o->revoking)
-                                drop(r, i);
+                                drop(r, i, reply->outcome != VAULT_OK);
                 backoff_reset(&o->backoff);
                 auth_record_save(r);
         } else {
@@ -111,11 +114,12 @@ void auth_old_tend(struct auth_old *o)
         struct instant now = auth_now();
         bool may_ask = vault_link_is_open(o->link) && now.boot_usec >= o->retry_usec && !o->done, changed = false;
 
+        auth_record_forget_expired(r);
         for (size_t i = 0; i < r->old_len;) {
                 struct token *t = r->old[i];
 
                 if (!token_alive(t, now) || (t->leases == 0 && !auth_record_can_revoke(r, t))) {
-                        drop(r, i);
+                        drop(r, i, token_alive(t, now));
                         changed = true;
                         continue;
                 }

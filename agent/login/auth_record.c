@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "agent/login/auth_record.h"
+#include "agent/login/auth_scan.h"
 #include "agent/state/state.h"
 #include "common/clock.h"
 #include "common/json/json.h"
@@ -156,6 +157,8 @@ void auth_record_done(struct auth_record *r)
         token_unref(r->candidate);
         for (size_t i = 0; i < r->old_len; i++)
                 token_unref(r->old[i]);
+        for (size_t i = 0; i < r->abandoned_len; i++)
+                token_unref(r->abandoned[i]);
         auth_credentials_done(&r->credentials);
         *r = (struct auth_record){0};
 }
@@ -185,10 +188,61 @@ void auth_record_release(struct token *t)
         token_unref(t);
 }
 
+static void forget_abandoned(struct auth_record *r, size_t i)
+{
+        token_unref(r->abandoned[i]);
+        for (r->abandoned_len--; i < r->abandoned_len; i++)
+                r->abandoned[i] = r->abandoned[i + 1];
+}
+
+void auth_record_forget_expired(struct auth_record *r)
+{
+        for (size_t i = r->abandoned_len; i-- > 0;)
+                if (!token_alive(r->abandoned[i], auth_now()))
+                        forget_abandoned(r, i);
+}
+
+void auth_record_abandon(struct auth_record *r, struct token *t)
+{
+        if (r->abandoned_len == AUTH_OLD_MAX)
+                forget_abandoned(r, 0);
+        r->abandoned[r->abandoned_len++] = token_ref(t);
+        auth_record_release(t);
+}
+
+static bool is_in(const struct token *t, const void *bytes, size_t len)
+{
+        return t && auth_scan(t->value, t->accessor, bytes, len);
+}
+
+bool auth_record_is_in(const struct auth_record *r, const void *bytes, size_t len)
+{
+        /* A token file is read before its token becomes the current one. */
+        const struct secret *next = r->method->login ? NULL : r->credentials.kept;
+
+        if (is_in(r->token, bytes, len) || is_in(r->candidate, bytes, len))
+                return true;
+        for (size_t i = 0; i < r->old_len; i++)
+                if (is_in(r->old[i], bytes, len))
+                        return true;
+        for (size_t i = 0; i < r->abandoned_len; i++)
+                if (is_in(r->abandoned[i], bytes, len))
+                        return true;
+        return next && !(r->token && secret_equal(next, r->token->value)) && auth_scan(next, NULL, bytes, len);
+}
+
+void auth_record_learn_accessor(struct token *t, const struct vault_reply *lookup)
+{
+        if (lookup->outcome != VAULT_OK || !lookup->auth.accessor || *t->accessor != '\0')
+                return;
+        mem_free(t->accessor);
+        t->accessor = mem_strdup(lookup->auth.accessor);
+}
+
 void auth_record_retire(struct auth_record *r, struct token *t)
 {
         if (r->old_len == AUTH_OLD_MAX) { /* left to its end */
-                auth_record_release(r->old[0]);
+                auth_record_abandon(r, r->old[0]);
                 memmove(r->old, r->old + 1, (AUTH_OLD_MAX - 1) * sizeof(r->old[0]));
                 r->old_len--;
         }

@@ -19,6 +19,8 @@ struct auth_record {
         struct token *candidate; /* logged in, not yet looked up; NULL: none */
         struct token *old[AUTH_OLD_MAX];
         size_t old_len;
+        struct token *abandoned[AUTH_OLD_MAX]; /* Replaced tokens that are left to expire, oldest first. They are not saved. */
+        size_t abandoned_len;
         uint64_t last_generation;
 
         char fingerprint[DIGEST_HEX_LEN + 1]; /* The configured identity (auth_identity.h); "" if unknown. */
@@ -43,5 +45,11 @@ bool auth_record_reads_anew(const struct auth_record *r); /* its credentials, fo
 void auth_record_read_again(struct auth_record *r);
 json_t *auth_record_status(const struct auth_record *r, const char *error); /* new: for status; no secret in it */
 void auth_record_release(struct token *t); /* steals one that has left the record, and wipes its client key; takes NULL */
+/* Steals a replaced token that is not going to be revoked. It is remembered until it expires, for auth_record_is_in(). */
+void auth_record_abandon(struct auth_record *r, struct token *t);
+void auth_record_forget_expired(struct auth_record *r); /* Wipes the abandoned tokens that have expired. */
+bool auth_record_is_in(const struct auth_record *r, const void *bytes, size_t len); /* See auth_contains_credential(). */
+/* Only a lookup reveals the accessor of a token from a file. */
+void auth_record_learn_accessor(struct token *t, const struct vault_reply *lookup);
 
 #endif

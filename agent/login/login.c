@@ -140,6 +140,7 @@ static void on_looked_up(const struct vault_reply *reply, void *arg)
                 log_warn("the token's policy forbids auth/token/lookup-self; add: path \"auth/token/lookup-self\" { "
                          "capabilities = [\"read\"] }");
         } else if (reply->outcome == VAULT_OK) {
+                auth_record_learn_accessor(t, reply);
                 token_granted(t, auth_now(), reply->asked_usec, reply->token.ttl_usec, reply->token.renewable,
                               reply->token.is_batch);
         } else if (!is_made) { /* of one that a login made its answer has told enough */

@@ -232,6 +232,7 @@ static const char *read_token(const json_t *body, struct vault_reply *r)
                 return "renewable is neither true nor false";
         if (!count(data, "num_uses", &t->num_uses))
                 return "num_uses is not a number";
+        r->auth.accessor = mem_strdup(json_str(data, "accessor"));
         if (json_is_object(json_object_get(data, "meta")))
                 r->token_meta = json_incref(json_object_get(data, "meta"));
         t->is_batch = type && strcmp(type, "batch") == 0;
