@@ -18,6 +18,7 @@ BUILD = f"{MAKE} -j{len(os.sched_getaffinity(0))}"
 INTEGRATION = "tests/integration/run.sh"
 # The integration tests that neither make test nor make sanitize runs. make faults repeats the faults on the normal build.
 REMAINING = "not quick and not slow and (not fault or no_sanitizer)"
+FEWER_WORKERS = f"WORKERS={3 * len(os.sched_getaffinity(0))}"  # beside another suite that starts servers
 
 
 def target(name: str, minutes: float, settings: str = "") -> Suite:
@@ -25,6 +26,7 @@ def target(name: str, minutes: float, settings: str = "") -> Suite:
 
 
 # A tier is a list of phases, and a phase is a list of lanes that run at the same time. The time limits only end a suite that hangs.
+# A suite that waits for servers must not run under nice, because its requests would time out.
 TEST = [
     [[Suite("build", f"{BUILD} all sanitized-example", 20, has_no_count=True)]],
     [[Suite("integration", f"{INTEGRATION} -m quick {os.environ.get('PYTEST_ARGS', '')}", 20)],
@@ -35,10 +37,11 @@ CI = [
     [[Suite("deps", f"{MAKE} deps", 20, has_no_count=True)],
      [Suite("sanitize-build", f"nice {BUILD} SAN=address,undefined binaries", 20, has_no_count=True)]],
     [[Suite("test", f"UNIT_FULL=1 {MAKE} test", 20)]],
-    [[Suite("integration", f"{INTEGRATION} -m '{REMAINING}'", 25), target("test-vault", 20), target("test-mysql", 20),
-      target("sanitize", 30), target("test-java", 15), target("lint", 15)],
-     [Suite("test-deploy", f"nice {MAKE} test-deploy PYTEST_ARGS=\"-m 'not nightly'\"", 45),
-      Suite("clang", f"{BUILD} CC=clang binaries", 15, has_no_count=True)]],
+    [[Suite("integration", f"{FEWER_WORKERS} {INTEGRATION} -m '{REMAINING}'", 25), target("test-vault", 20, FEWER_WORKERS),
+      target("test-mysql", 20, FEWER_WORKERS)],
+     [target("test-deploy", 40, "PYTEST_ARGS=\"-m 'not nightly'\""), target("test-java", 15)]],
+    [[target("sanitize", 30)],
+     [Suite("lint", f"nice {MAKE} lint", 20), Suite("clang", f"nice {BUILD} CC=clang binaries", 15, has_no_count=True)]],
 ]
 
 NIGHTLY = [
