@@ -71,7 +71,7 @@ static void on_leases_revoked(void *arg)
 static void revoke_all(struct agent *a)
 {
         if (a->config->keep_if_connected || a->revoke_requested)
-                keepers_stop(a->keepers, STORE_STOPPING);
+                keepers_stop(a->keepers);
         keepers_leave(a->keepers);
         next_step_in(a, on_revoked, REVOKE_WAIT_USEC);
         keepers_revoke_rest(a->keepers, on_leases_revoked, a);
@@ -115,7 +115,7 @@ static void on_mints_saved(void *arg)
                 return;
         }
         if (!is_auto)
-                keepers_stop(a->keepers, STORE_STOPPING);
+                keepers_stop(a->keepers);
         a->consumers_until_usec = clock_boottime_usec() + (is_auto ? AUTO_WAIT_USEC : CONSUMERS_WAIT_USEC);
         next_step_in(a, check_consumers, 0);
 }

@@ -71,6 +71,8 @@ struct config_output {
         gid_t gid; /* (gid_t)-1: leave */
         mode_t mode;
         bool is_directory, allow_disk;
+        bool in_place; /* the file is overwritten instead of being replaced */
+        bool restore;  /* default true */
         char *where;
 };
 
@@ -90,6 +92,11 @@ struct config_hooks {
         size_t len;
 };
 
+enum secret_origin {
+        ORIGIN_BLOCK,    /* a secret or certificate block */
+        ORIGIN_IMPLICIT, /* only templates name it */
+};
+
 struct config_secret {
         char *name;
         struct spec spec;      /* what is asked of Vault */
@@ -99,6 +106,8 @@ struct config_secret {
         uint64_t verify_usec;  /* rule 15; USEC_NEVER: a third of the TTL (default), 0: never */
         unsigned mint_burst;   /* default 3, MINT_BURST_MAX at most */
         float renew_at;        /* certificates: the fraction of the lifetime at which one is replaced; 0: about two thirds */
+        enum secret_origin origin : 8;
+        bool has_refresh;      /* the block sets refresh */
         bool required;         /* default true */
         bool remove_deleted;   /* on_delete = "remove": what was deleted at Vault is served no more */
         bool is_credential;    /* a credential block names it */

@@ -1,21 +1,41 @@
-/* agent/keeper/keeper.c: one secret under care: made, configured, finished. What is done for it stands in keeper_step.c. */
+/*
+ * agent/keeper/keeper.c: the lease manager of one secret. It asks life_next() what is due, sends that request, applies the
+ * response, saves the result and publishes it.
+ */
 #include "agent/keeper/keeper.h"
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-#include "agent/pki/keymaker.h"
-#include "agent/pki/keypair.h"
+#include "agent/keeper/keeper_certificate.h"
+#include "agent/keeper/keeper_record.h"
+#include "agent/login/auth.h"
 #include "agent/rules/token.h"
+#include "agent/state/state.h"
 #include "agent/store/holds.h"
 #include "agent/store/rights.h"
-#include "common/clock.h"
+#include "agent/vault/vault_error.h"
+#include "common/log.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/parse.h"
+#include "common/secret.h"
 
-#define GONE_GRACE_USEC (30 * USEC_PER_SEC) /* the default, where the state does not tell what was configured */
+#define GONE_GRACE_USEC     (30 * USEC_PER_SEC) /* the default, if the state does not tell what was configured */
+#define TIMEOUT_LEAST_USEC  (2 * USEC_PER_SEC)
+#define UNKNOWN_LEASE_USEC  (86400 * USEC_PER_SEC) /* how long to try to revoke a lease of unknown duration */
+#define UNSAVED_RETRY_USEC  (5 * USEC_PER_SEC)
+#define SAVE_RETRY_USEC     USEC_PER_SEC
+#define NEW_TOKEN_WAIT_USEC (2 * USEC_PER_SEC)
+#define MOUNT_WAIT_USEC     (5 * USEC_PER_SEC) /* for another secret's lookup, whose response ends the wait */
+#define STEPS_MAX           16                 /* of one secret at once; more would be an endless loop */
+#define WARNINGS_MAX        10                 /* log lines for one response */
+#define REFUSALS_MAX        2                  /* A single 403 may only mean that the token has died. */
+#define EARLIER_IDENTITY    1                  /* Stands for an earlier identity whose fingerprint was not saved. */
+
+static void on_fetched(struct keeper *k, const struct vault_reply *reply);
+static void on_answer(const struct vault_reply *reply, void *arg);
 
 struct instant keeper_now(void)
 {
@@ -23,15 +43,219 @@ struct instant keeper_now(void)
                 .boot_usec = clock_boottime_usec(), .wall_usec = clock_realtime_usec(), .random = backoff_random()};
 }
 
-const struct mount *keeper_mount(const struct keeper *k)
+static const struct mount *mount_of(const struct keeper *k)
 {
-        const struct mount *mount;
-
-        if (!k->source || !k->source->asks_mount)
-                return NULL;
-        mount = mounts_find(&k->all->mounts, k->cfg->spec.path);
-        return !mount && k->hidden_epoch == k->all->mounts.epoch + 1 ? &mount_hidden : mount;
+        return fetch_mount(&k->fetch, &k->all->mounts, k->cfg);
 }
+
+static bool has_lease(const struct keeper *k)
+{
+        return *k->life.current.id != '\0';
+}
+
+/* The content of life.current, whether it is published or not. NULL: there is none. */
+static const struct store_version *current_of(const struct keeper *k)
+{
+        const struct store_version *served = k->secret ? store_current(k->secret) : NULL;
+
+        if (!k->life.has_current || k->unpublished)
+                return k->life.has_current ? k->unpublished : NULL;
+        return served && served->number == k->life.current.number ? served : NULL;
+}
+
+bool keeper_is_outdated(const struct keeper *k)
+{
+        const struct store_version *v = current_of(k);
+
+        return v && v->before;
+}
+
+static struct fetch_secret subject_of(const struct keeper *k)
+{
+        return (struct fetch_secret){.name = k->name,
+                                     .cfg = k->cfg,
+                                     .current = current_of(k),
+                                     .token = k->asked_with,
+                                     .mounts = &k->all->mounts,
+                                     .is_new = !k->life.has_current && k->refreshed_usec == 0};
+}
+
+__attribute__((format(printf, 2, 3))) static void fail(struct keeper *k, const char *fmt, ...)
+{
+        char text[512];
+        va_list ap;
+        bool first;
+
+        va_start(ap, fmt);
+        vsnprintf(text, sizeof(text), fmt, ap);
+        va_end(ap);
+        first = !k->error;
+        mem_free(k->error);
+        k->error = mem_strdup(text);
+        if (first && k->secret)
+                store_tell_failing(k->all->ctx.store, k->secret);
+}
+
+static void succeed(struct keeper *k)
+{
+        k->error = mem_free(k->error);
+        k->refreshed_usec = clock_realtime_usec();
+}
+
+/* --- holds and dependents --- */
+
+/* The leases of a removed block are revoked whoever holds them (LEASES.md, rule 14). */
+static void follow_holds(struct keeper *k, const struct lease *lease)
+{
+        bool counts = k->cfg || (k->state == KEEPER_LEAVING && k->origin == ORIGIN_IMPLICIT);
+        bool held = counts && *lease->id != '\0' && holds_of(k->all->ctx.store, k->name, lease->number);
+
+        if (held != lease->held)
+                life_hold(&k->life, keeper_now(), lease->number, held);
+}
+
+/* A block's own setting takes precedence over that of the templates. */
+static void follow_renew_at(struct keeper *k)
+{
+        float renew_at = k->cfg->renew_at > 0 ? k->cfg->renew_at : store_dependents(k->secret)->renew_at;
+
+        if (renew_at == k->life.config.renew_at)
+                return;
+        k->life.config.renew_at = renew_at;
+        life_reconfigured(&k->life, keeper_now());
+}
+
+void keeper_follow_outputs(struct keeper *k)
+{
+        const struct store_dependents *dependents = k->implicit && k->secret ? store_dependents(k->secret) : NULL;
+
+        if (k->life.has_current)
+                follow_holds(k, &k->life.current);
+        for (size_t i = 0; i < k->life.replaced_len; i++)
+                follow_holds(k, &k->life.replaced[i]);
+        if (k->secret)
+                follow_renew_at(k);
+        k->life.retiring = dependents && TAILQ_EMPTY(&dependents->list);
+        if (!dependents || k->implicit->required == (dependents->required > 0))
+                return;
+        k->implicit->required = dependents->required > 0;
+        if (!k->implicit->required) /* The agent may be ready now. */
+                store_set_config(k->all->ctx.store, k->secret, k->implicit);
+}
+
+/* Is it an implicit secret without dependents, whose current lease is not held? */
+static bool is_unused(const struct keeper *k)
+{
+        return k->life.retiring && k->all->phase != KEEPERS_STOPPED && !(k->life.has_current && k->life.current.held);
+}
+
+/* --- the state --- */
+
+void keeper_cancel(struct keeper *k)
+{
+        if (k->call && k->answered == on_fetched && k->asked_with)
+                k->asked_with->leases--;
+        vault_link_cancel(k->call);
+        k->call = NULL;
+        fetch_end(&k->fetch, &k->all->mounts);
+}
+
+static void free_unpublished(struct keeper *k)
+{
+        if (k->unpublished)
+                store_version_done(k->unpublished);
+        k->unpublished = mem_free(k->unpublished);
+}
+
+static void free_implicit(struct keeper *k)
+{
+        if (!k->implicit)
+                return;
+        mem_free(k->implicit->name);
+        spec_done(&k->implicit->spec);
+        k->implicit = mem_free(k->implicit);
+}
+
+/* The current version becomes a replaced one, whose lease is revoked after the grace period. */
+static void retire_current(struct keeper *k)
+{
+        struct lease current = k->life.current;
+
+        free_unpublished(k);
+        if (!k->life.has_current)
+                return;
+        k->life.has_current = false;
+        life_adopt_replaced(&k->life, keeper_now(), &current);
+}
+
+static void set_state(struct keeper *k, enum keeper_state state)
+{
+        if (state >= KEEPER_LEAVING && k->secret) {
+                k->all->nothing_valid -= !store_current(k->secret);
+                store_remove(k->all->ctx.store, k->secret);
+                k->secret = NULL;
+                k->cfg = NULL;
+                free_implicit(k);
+        }
+        k->state = state;
+        switch (state) {
+        case KEEPER_ACTIVE: break;
+        case KEEPER_UNCONFIRMED:
+                if (k->life.kind == KIND_STATIC)
+                        k->life.refresh_usec = 0;
+                else if (k->life.current.movable) /* A renewal also gives the program a full TTL. */
+                        k->life.current.renew_usec = 0;
+                break;
+        case KEEPER_LEAVING:
+                k->life.leaving = true;
+                keeper_follow_outputs(k);
+                retire_current(k);
+                break;
+        case KEEPER_SUPERSEDED: life_done(&k->life); break;
+        case KEEPER_FINISHED:
+                loop_timer_cancel(k->timer);
+                keeper_cancel(k);
+                life_done(&k->life);
+                loop_timer_in(k->all->reaper, 0);
+                break;
+        }
+}
+
+/* Versions that no lease is held of are of no interest any more, however they went. */
+static void forget_versions(const struct keeper *k)
+{
+        cleanup_free uint64_t *held = mem_array(k->life.replaced_len + 1, sizeof(*held));
+        size_t len = 0;
+
+        if (k->life.has_current)
+                held[len++] = k->life.current.number;
+        for (size_t i = 0; i < k->life.replaced_len; i++)
+                held[len++] = k->life.replaced[i].number;
+        store_keep_versions(k->secret, held, len);
+}
+
+int keeper_save(struct keeper *k)
+{
+        int r;
+
+        if (k->state >= KEEPER_SUPERSEDED)
+                return 0;
+        if (k->secret)
+                forget_versions(k);
+        r = state_save_secret(k->all->ctx.state, k->name, keeper_record_pack(k, current_of(k), mount_of(k)));
+        if (r < 0 && !k->all->save_failing)
+                log_error("%s: the state cannot be written: %s; no new credentials are requested until it can; free "
+                          "some space in state_dir",
+                          k->name, strerror(-r));
+        if (r == 0 && k->all->save_failing)
+                log_info("the state can be written again");
+        if (r == 0)
+                k->saved_wish = life_open_wish(&k->life);
+        k->all->save_failing = r < 0;
+        return r;
+}
+
+/* --- the kind of secret, and its budget --- */
 
 /*
  * Before an answer tells: what is mounted there, where it is KV, makes no lease; anything else may make one, and is asked for as if it
@@ -39,11 +263,12 @@ const struct mount *keeper_mount(const struct keeper *k)
  */
 static enum secret_kind kind_by_mount(const struct keeper *k)
 {
-        const struct mount *mount = keeper_mount(k);
+        const struct mount *mount = mount_of(k);
+        const struct source *source = source_of(&k->cfg->spec);
 
-        if (k->source->creates && !k->source->creates(&k->cfg->spec, mount))
+        if (source->creates && !source->creates(&k->cfg->spec, mount))
                 return KIND_STATIC;
-        return k->source->asks_mount && (!mount || mount_is_static(mount)) ? KIND_STATIC : k->source->kind;
+        return source->asks_mount && (!mount || mount_is_static(mount)) ? KIND_STATIC : source->kind;
 }
 
 /* What is only read has no budget; what turns out to be leased gets one. */
@@ -58,7 +283,7 @@ static void need_budget(struct keeper *k)
         metric_inc(k->all->budget_waits, 0, k->name);
 }
 
-void keeper_set_kind(struct keeper *k, enum secret_kind kind)
+static void set_kind(struct keeper *k, enum secret_kind kind)
 {
         k->life.kind = kind;
         need_budget(k);
@@ -66,61 +291,22 @@ void keeper_set_kind(struct keeper *k, enum secret_kind kind)
                 store_set_kind(k->secret, kind);
 }
 
-void keeper_guess_kind(struct keeper *k)
+/* Sets the kind from what is known of the mount, until a response shows it. */
+static void guess_kind(struct keeper *k)
 {
+        const struct source *source = k->cfg ? source_of(&k->cfg->spec) : NULL;
         enum secret_kind kind;
 
-        if (!k->cfg)
+        if (!source)
                 return;
-        k->life.config.mints = k->source->creates && k->source->creates(&k->cfg->spec, keeper_mount(k));
+        k->life.config.mints = source->creates && source->creates(&k->cfg->spec, mount_of(k));
         need_budget(k);
         if (k->kind_known)
                 return;
         kind = kind_by_mount(k);
         if (kind == KIND_STATIC && k->life.has_current && *k->life.current.id != '\0')
                 kind = KIND_DYNAMIC; /* what is served has a lease; the next answer tells */
-        keeper_set_kind(k, kind);
-}
-
-static struct life_config life_config_of(const struct config_secret *cfg)
-{
-        const struct source *source;
-
-        if (!cfg)
-                return (struct life_config){.grace_usec = GONE_GRACE_USEC};
-        source = source_of(&cfg->spec);
-        return (struct life_config){.grace_usec = cfg->grace_usec,
-                                    .refresh_usec = cfg->refresh_usec,
-                                    .verify_usec = cfg->verify_usec,
-                                    .renew_at = cfg->renew_at,
-                                    .mints = source->creates && source->creates(&cfg->spec, NULL),
-                                    .writes = cfg->spec.parameters != NULL};
-}
-
-struct keeper *keeper_new(struct keepers *all, const char *name, const struct config_secret *cfg, loop_fn on_due)
-{
-        const struct life_config config = life_config_of(cfg);
-        struct keeper *k = mem_new(sizeof(*k));
-
-        k->all = all;
-        k->name = mem_strdup(name);
-        k->cfg = cfg;
-        k->source = cfg ? source_of(&cfg->spec) : NULL;
-        k->timer = loop_timer_new(all->ctx.loop, on_due, k);
-        life_init(&k->life, &config, cfg ? kind_by_mount(k) : KIND_DYNAMIC, NULL, clock_realtime_usec() / 1000 - 1);
-        need_budget(k);
-        k->life.away = !all->can_ask;
-        k->life.leaving = !cfg;
-        if (cfg) {
-                k->secret = store_add(all->ctx.store, cfg, k->life.kind, k->life.last_number + 1);
-                store_set_tag(k->secret, k);
-                all->nothing_valid++;
-        }
-        k->next = all->first;
-        if (k->next)
-                k->next->prev = k;
-        all->first = k;
-        return k;
+        set_kind(k, kind);
 }
 
 /* Of several secrets of one path the largest counts. */
@@ -145,7 +331,1154 @@ static void set_budget(struct keeper *k, const struct config_secret *cfg)
         k->life.in_flight_drew = false; /* the budget that it drew on is gone with the path */
 }
 
-bool keeper_set_config(struct keeper *k, const struct config_secret *cfg)
+/* --- publishing --- */
+
+/* All that is told of a version beside its content. */
+static void describe(const struct lease *l, struct store_version *v)
+{
+        v->number = l->number;
+        v->issued_usec = l->issued_wall_usec;
+        v->end_boot_usec = lease_boot_end_usec(l);
+        v->end_wall_usec = l->end_wall_usec;
+        v->stale = l->failing;
+}
+
+static void count_valid(struct keeper *k, bool had)
+{
+        struct keepers *all = k->all;
+        bool has = store_current(k->secret) != NULL;
+
+        if (had && !has)
+                all->nothing_valid++;
+        else if (!had && has)
+                all->nothing_valid--;
+        vault_link_hurry(all->ctx.link, all->nothing_valid > 0);
+}
+
+/* Steals the members of v, which is the content of life.current. */
+static void publish_version(struct keeper *k, struct store_version *v)
+{
+        const struct lease *l = &k->life.current;
+        const struct mount *mount = mount_of(k);
+        bool had = store_current(k->secret) != NULL;
+
+        if (mount && !mount->hidden) /* Vault clients ask the socket for it. */
+                store_set_mount(k->secret, mount->path, mount->type, mount->kv_version);
+        describe(l, v);
+        v->lease_id = *l->id != '\0' ? mem_strdup(l->id) : NULL;
+        if (v->lease_id)
+                v->lease_usec = l->first_usec;
+        v->renewable = v->lease_id && l->movable;
+        store_publish(k->all->ctx.store, k->secret, v);
+        k->life.current.unnamed = store_read_unnamed(k->secret, l->number);
+        count_valid(k, had);
+}
+
+/* Steals the members of v, which is the content of life.current. The next step publishes it if the state is KEEPER_ACTIVE. */
+static void stage(struct keeper *k, const struct store_version *v, enum keeper_state state)
+{
+        free_unpublished(k);
+        k->unpublished = mem_new(sizeof(*v));
+        *k->unpublished = *v;
+        k->unpublished_usec = clock_boottime_usec();
+        set_state(k, state);
+}
+
+static void publish_expiry(struct keeper *k)
+{
+        const struct store_version *served = k->secret && !k->unpublished ? current_of(k) : NULL;
+        struct store_version now = {0};
+
+        if (!served)
+                return;
+        describe(&k->life.current, &now);
+        store_update_end(k->all->ctx.store, k->secret, now.end_boot_usec, now.stale);
+}
+
+static void publish_loss(struct keeper *k, enum store_loss loss, const char *reason)
+{
+        bool had = store_current(k->secret) != NULL;
+
+        store_lose(k->all->ctx.store, k->secret, loss, reason);
+        count_valid(k, had);
+}
+
+void keeper_withdraw(struct keeper *k)
+{
+        publish_loss(k, LOSS_STOPPING, "agent stopping");
+}
+
+static void stop_serving(struct keeper *k, uint64_t number, enum store_loss loss, const char *why)
+{
+        log_warn("%s: version %llu is no longer served: %s", k->name, (unsigned long long)number, why);
+        publish_loss(k, loss, why);
+}
+
+static uint64_t end_of_served(const struct keeper *k, struct instant now)
+{
+        const struct store_version *v = store_current(k->secret);
+        const struct lease *lease = v ? life_find(&k->life, v->number) : NULL;
+
+        if (lease)
+                return lease->gone ? 0 : lease_end_usec(lease, now);
+        return v ? usec_min(v->end_boot_usec, instant_wall_to_boot(now, v->end_wall_usec)) : USEC_NEVER;
+}
+
+/* Files and templates count as readers without a name. */
+static void expect_outputs(struct keeper *k)
+{
+        if (k->implicit || k->cfg->outputs_len > 0)
+                store_expect_reader(k->secret, k->life.current.number, *k->life.current.id != '\0');
+}
+
+/*
+ * Saved, then published (rule 10). While it cannot be saved nothing else happens to this secret, but that what is served meanwhile may
+ * end. Return: false: it is to be tried again.
+ */
+static bool publish(struct keeper *k)
+{
+        struct instant now = keeper_now();
+        struct store_version v;
+        uint64_t end;
+
+        if (!k->unpublished || k->state == KEEPER_UNCONFIRMED)
+                return true;
+        expect_outputs(k);
+        if (keeper_save(k) < 0) {
+                end = end_of_served(k, now);
+                if (end <= now.boot_usec)
+                        stop_serving(k, store_current(k->secret)->number, LOSS_ENDED,
+                                     "it has expired, and its replacement cannot be saved");
+                loop_timer_at(k->timer, usec_min(now.boot_usec + SAVE_RETRY_USEC, usec_max(end, now.boot_usec + 1)));
+                return false;
+        }
+        if (k->life.current.gone || lease_end_usec(&k->life.current, now) <= now.boot_usec) {
+                free_unpublished(k);
+                return true;
+        }
+        life_put_off(&k->life, now.boot_usec - k->unpublished_usec); /* nobody could leave the old one until now */
+        v = *k->unpublished; /* who is told of it makes the state be saved again: with what is published by then */
+        k->unpublished = mem_free(k->unpublished);
+        publish_version(k, &v);
+        return true;
+}
+
+/*
+ * --- values that are served only while Vault vouches for them ---
+ *
+ * A long-running agent serves a saved value at once and corrects it later. A one-shot run or the program of an exec
+ * block gets no correction, so there a saved value stays in k->unpublished until Vault has renewed or found its lease,
+ * returned the same content, or reported its certificate as not revoked.
+ *
+ * A value without a lease is not tied to a token, so it is tied to the identity that fetched it.
+ */
+
+/* The first 60 bits of the fingerprint, which fit a JSON integer; 0 if it is unknown. */
+static uint64_t identity_of(const struct token *t)
+{
+        char start[16] = "";
+
+        if (t)
+                memcpy(start, t->fingerprint, sizeof(start) - 1);
+        return strtoull(start, NULL, 16);
+}
+
+/* Records who fetched the current version. Return: true if that has changed. */
+static bool note_identity(struct keeper *k)
+{
+        uint64_t before = k->fetched_by;
+
+        k->fetched_by = identity_of(k->asked_with);
+        return k->fetched_by != before;
+}
+
+/* Does the current version lack a lease, and did another identity than that of the current token fetch it? */
+static bool is_foreign(const struct keeper *k)
+{
+        uint64_t identity = identity_of(auth_token(k->all->ctx.auth));
+
+        return k->life.has_current && !has_lease(k) && k->fetched_by != 0 && identity != 0 && k->fetched_by != identity;
+}
+
+/* Versions before 0.3.0 did not save who fetched a value: it was the identity of the saved token. */
+static void assume_identity(struct keeper *k)
+{
+        const struct token *token = auth_token(k->all->ctx.auth);
+
+        if (k->fetched_by != 0 || !k->life.has_current || has_lease(k) || identity_of(token) == 0)
+                return;
+        k->fetched_by = token->is_new_identity ? EARLIER_IDENTITY : identity_of(token);
+        if (token->is_new_identity)
+                keeper_save(k);
+}
+
+/* The lease, if there is one, is revoked after the grace period: the previous run may have left it in a file. */
+static void give_up_saved(struct keeper *k, const char *why)
+{
+        log_info("%s: the saved version is not used because %s; fetching a new one", k->name, why);
+        retire_current(k);
+        set_state(k, KEEPER_ACTIVE);
+}
+
+static const char *why_unconfirmable(const struct keeper *k)
+{
+        const struct token *token = auth_token(k->all->ctx.auth);
+        cleanup_free char *path = NULL;
+
+        if (k->unpublished->made_for)
+                return "its path or parameters have changed";
+        if (is_foreign(k))
+                return "it was fetched by another identity";
+        if (has_lease(k) && token && token != k->life.current.token)
+                return "its lease belongs to an earlier token";
+        if (has_lease(k) && k->life.kind != KIND_CERTIFICATE)
+                return k->life.no_look_ups && (!k->life.current.movable || k->life.current.failing)
+                               ? "its lease cannot be looked up"
+                               : NULL;
+        if (k->life.kind == KIND_STATIC)
+                return NULL;
+        path = keeper_certificate_path(&k->cfg->spec, k->unpublished->data);
+        return path ? NULL : "Vault cannot be asked about it";
+}
+
+/* Before each step: gives up a version that Vault cannot vouch for, so that a new one is fetched. */
+static void check_confirmable(struct keeper *k)
+{
+        struct lease *lease = &k->life.current;
+        const char *why;
+
+        assume_identity(k);
+        if (k->state != KEEPER_UNCONFIRMED && k->life.in_flight != LIFE_MINT && is_foreign(k))
+                life_wish(&k->life, LIFE_WHY_TOKEN, 0);
+        if (k->secret && k->life.has_current && k->life.in_flight != LIFE_MINT &&
+            store_dependents(k->secret)->unfit == lease->number)
+                life_wish(&k->life, LIFE_WHY_ROTATE, 0);
+        if (k->state != KEEPER_UNCONFIRMED || k->life.in_flight != LIFE_WAIT)
+                return;
+        why = why_unconfirmable(k);
+        if (why)
+                give_up_saved(k, why);
+        else if (lease->verify_usec == USEC_NEVER &&
+                 (k->life.kind == KIND_CERTIFICATE || (has_lease(k) && !k->life.no_look_ups)))
+                lease->verify_usec = 0;
+}
+
+/*
+ * With exit_on_retry_failure, a template must not live on a value that Vault denies or no longer has. Once the value has
+ * expired, the template waits for it, and gives up, as it does at the start.
+ */
+static void count_refusal(struct keeper *k, const struct vault_reply *reply)
+{
+        bool refused = reply->outcome == VAULT_FORBIDDEN || reply->outcome == VAULT_NOT_FOUND;
+
+        if (reply->outcome == VAULT_FORBIDDEN && k->asked_with == auth_token(k->all->ctx.auth) && is_foreign(k))
+                k->life.current.end_usec = 0; /* The configured identity was never allowed to have this value. */
+        if (!refused || !k->all->drops_refused || !k->in_template || !k->life.has_current || has_lease(k)) {
+                k->refusals = 0;
+                return;
+        }
+        if (++k->refusals >= REFUSALS_MAX || reply->outcome == VAULT_NOT_FOUND)
+                k->life.current.end_usec = 0;
+}
+
+/* --- requests --- */
+
+/*
+ * A hung request must not cost the lease; 0: the configured one. A renewal or a look-up has half of the time until the last tenth
+ * begins, where a replacement would have to wait for it. A mint, which may have made what nobody would own, has a third of what
+ * the lease was given.
+ */
+static uint64_t timeout_of(const struct keeper *k)
+{
+        const struct lease *lease = &k->life.current;
+        uint64_t configured = 60 * USEC_PER_SEC, most, tenth;
+        struct instant now = keeper_now();
+
+        if (!k->life.has_current || lease->first_usec == 0)
+                return 0;
+        most = lease->first_usec / 3;
+        tenth = lease_last_tenth_usec(lease, now);
+        if (k->life.in_flight != LIFE_MINT && tenth > now.boot_usec)
+                most = usec_min(most, (tenth - now.boot_usec) / 2);
+        return most >= configured ? 0 : usec_max(most, TIMEOUT_LEAST_USEC);
+}
+
+/* Steals the members of request. */
+static void send_request(struct keeper *k, enum link_class class, struct vault_request *request,
+                         void (*answered)(struct keeper *k, const struct vault_reply *reply))
+{
+        struct token *t = auth_token(k->all->ctx.auth);
+
+        token_unref(k->asked_with);
+        k->asked_with = token_ref(t);
+        k->answered = answered;
+        k->call = vault_link_send(k->all->ctx.link, class, request, t, timeout_of(k), on_answer, k);
+        if (answered == on_fetched && t) /* The lease that is on its way would die with its token. */
+                t->leases++;
+}
+
+/* We send key_type and key_bits to issue/ in case the role accepts any type. Every other role warns about them. */
+static bool is_about_our_key_type(const struct keeper *k, const char *warning)
+{
+        return k->cfg && source_of(&k->cfg->spec) == &source_issue && strstr(warning, "key_type") &&
+               strstr(warning, "ignored");
+}
+
+static void log_warnings(const struct keeper *k, const struct vault_reply *reply)
+{
+        for (size_t i = 0; i < json_array_size(reply->warnings) && i < WARNINGS_MAX; i++) {
+                cleanup_free char *line = vault_error_line(json_string_value(json_array_get(reply->warnings, i)));
+
+                if (*line && !is_about_our_key_type(k, line))
+                        log_warn("%s: warning from Vault: %s", k->name, line);
+        }
+}
+
+/* Return: new: "permission denied (403)", without the status if there was no response. */
+static char *failure_of(const struct vault_reply *reply)
+{
+        return reply->status > 0 ? mem_printf("%s (%ld)", reply->error, reply->status) : mem_strdup(reply->error);
+}
+
+/* Logs what failed, why, what is served meanwhile, and when the next attempt is. */
+static void report_failure(struct keeper *k, const char *what, const struct vault_reply *reply, uint64_t next_usec)
+{
+        const struct store_version *v = k->secret ? store_current(k->secret) : NULL;
+        uint64_t now = clock_boottime_usec(), until = v ? store_expires_at(v) : 0;
+        cleanup_free char *serving = NULL, *failure = failure_of(reply);
+        char text[CLOCK_TEXT_LEN];
+
+        fail(k, "%s failed: %s", what, failure);
+        if (v && until != USEC_NEVER)
+                serving = mem_printf("serving version %llu until %s", (unsigned long long)v->number,
+                                     clock_rfc3339(until, text));
+        else if (v)
+                serving = mem_printf("serving version %llu", (unsigned long long)v->number);
+        log_warn("%s: %s failed: %s; %s, next try in %.1f s", k->name, what, failure,
+                 serving ? serving : "no valid version to serve",
+                 next_usec > now ? (double)(next_usec - now) / 1e6 : 0.0);
+}
+
+/* --- renewals, lookups and revocations --- */
+
+static void renewed(struct keeper *k, const struct vault_reply *reply)
+{
+        uint64_t number = k->life.in_flight_number;
+        const struct lease *lease;
+
+        metric_inc(k->all->renewals, 1, k->name, vault_outcome_text(reply->outcome));
+        if (reply->outcome == VAULT_OK) {
+                succeed(k);
+                life_on_renewed(&k->life, keeper_now(), reply->asked_usec, reply->lease_usec, reply->renewable);
+        } else {
+                life_on_renew_failed(&k->life, keeper_now(), reply->outcome, reply->lease_word,
+                                     reply->retry_after_usec);
+        }
+        lease = life_find(&k->life, number);
+        if (lease && reply->outcome != VAULT_OK)
+                report_failure(k, "renewing the lease", reply, lease->renew_usec);
+        if (lease == &k->life.current && reply->warnings && !lease->warned) {
+                k->life.current.warned = true;
+                log_warnings(k, reply);
+        }
+        if (lease)
+                keeper_save(k);
+}
+
+static void looked_up(struct keeper *k, const struct vault_reply *reply)
+{
+        uint64_t number = k->life.in_flight_number;
+
+        if (reply->outcome == VAULT_OK) {
+                life_on_looked_up(&k->life, keeper_now(), reply->asked_usec, reply->lease_usec);
+        } else if (reply->outcome == VAULT_REFUSED && reply->lease_word == VAULT_LEASE_INVALID) {
+                fail(k, "Vault no longer knows the lease of version %llu", (unsigned long long)number);
+                life_on_looked_up(&k->life, keeper_now(), reply->asked_usec, 0);
+        } else if (reply->outcome == VAULT_FORBIDDEN && auth_token(k->all->ctx.auth) == k->asked_with) {
+                if (!k->all->said_no_look_up)
+                        log_warn("the policy forbids sys/leases/lookup, so a revoked lease is detected only when it is "
+                                 "renewed or a consumer rejects it; add: path \"sys/leases/lookup\" { capabilities = "
+                                 "[\"update\"] }");
+                k->all->said_no_look_up = true;
+                life_on_look_up_forbidden(&k->life, keeper_now());
+        } else {
+                life_on_look_up_failed(&k->life, keeper_now(), reply->retry_after_usec);
+        }
+}
+
+static void revoke_failed(struct keeper *k, uint64_t number, const struct vault_reply *reply)
+{
+        const struct lease *lease;
+
+        life_on_revoke_failed(&k->life, keeper_now(), reply->outcome, reply->retry_after_usec);
+        lease = life_find(&k->life, number);
+        if (lease && lease->revoke_refused) {
+                if (!k->all->said_no_revoke)
+                        log_warn("the policy forbids sys/leases/revoke, so replaced leases stay valid until they "
+                                 "expire; add: path \"sys/leases/revoke\" { capabilities = [\"update\"] }");
+                k->all->said_no_revoke = true;
+        } else if (lease) {
+                mem_free(k->revoke_error);
+                k->revoke_error = failure_of(reply);
+                log_warn("%s: revoking the lease of version %llu failed: %s; retrying until it expires", k->name,
+                         (unsigned long long)number, k->revoke_error);
+        }
+}
+
+static void revoked(struct keeper *k, const struct vault_reply *reply)
+{
+        uint64_t number = k->life.in_flight_number;
+
+        metric_inc(k->all->revocations, 1, vault_outcome_text(reply->outcome));
+        if (reply->outcome == VAULT_OK) {
+                log_info("%s: the lease of version %llu is revoked", k->name, (unsigned long long)number);
+                life_on_revoked(&k->life);
+        } else {
+                revoke_failed(k, number, reply);
+        }
+        keeper_save(k);
+        auth_tend(k->all->ctx.auth);
+}
+
+/* A role with no_store has no record of its certificates. */
+static void on_certificate(struct keeper *k, const struct vault_reply *reply)
+{
+        uint64_t revoked;
+
+        k->life.in_flight = LIFE_WAIT;
+        if (k->state != KEEPER_UNCONFIRMED)
+                return;
+        k->life.current.verify_usec = USEC_NEVER;
+        if (reply->outcome != VAULT_OK || !json_u64(reply->data, "revocation_time", &revoked))
+                give_up_saved(k, "Vault did not confirm the certificate");
+        else if (revoked > 0)
+                give_up_saved(k, "the certificate was revoked");
+}
+
+static void ask_about_lease(struct keeper *k, const struct life_action *action)
+{
+        const struct lease *lease = life_find(&k->life, action->number);
+        cleanup_free char *path = NULL;
+        struct vault_request request;
+
+        if (k->state == KEEPER_UNCONFIRMED && k->life.kind == KIND_CERTIFICATE && action->step == LIFE_LOOK_UP &&
+            lease == &k->life.current)
+                path = keeper_certificate_path(&k->cfg->spec, k->unpublished->data);
+        if (path) {
+                vault_request_read(&request, path);
+                send_request(k, LINK_URGENT, &request, on_certificate);
+        } else if (action->step == LIFE_RENEW) {
+                vault_request_lease(&request, VAULT_LEASE_RENEW, lease->id);
+                send_request(k, LINK_RENEW, &request, renewed);
+        } else if (action->step == LIFE_LOOK_UP) {
+                vault_request_lease(&request, VAULT_LEASE_LOOKUP, lease->id);
+                send_request(k, lease->rejected ? LINK_DOUBT : LINK_LOOK_UP, &request, looked_up);
+        } else {
+                vault_request_lease(&request, VAULT_LEASE_REVOKE, lease->id);
+                send_request(k, LINK_REVOKE, &request, revoked);
+        }
+}
+
+/* --- new versions --- */
+
+static void mint_failed(struct keeper *k, const struct vault_reply *reply, const char *what)
+{
+        if (reply->turned_away)
+                life_on_mint_turned_away(&k->life, keeper_now(), reply->retry_after_usec);
+        else
+                life_on_mint_failed(&k->life, keeper_now(), reply->outcome, reply->retry_after_usec);
+        if (reply->outcome == VAULT_FORBIDDEN && k->asked_with != auth_token(k->all->ctx.auth))
+                k->life.mint_retry_usec = 0; /* The refusal of a replaced token says nothing about the path. */
+        report_failure(k, what, reply, k->life.mint_retry_usec);
+}
+
+/* What an answer made is ours, whether we can use it or not: it is revoked before the next try makes another. */
+static void discard_lease(struct keeper *k, const struct vault_reply *reply)
+{
+        const struct lease_grant grant = {.id = reply->lease_id ? reply->lease_id : "",
+                                          .token = k->asked_with,
+                                          .asked_usec = keeper_now().boot_usec, /* it lives no longer than from here */
+                                          .duration_usec = reply->lease_usec ? reply->lease_usec : UNKNOWN_LEASE_USEC};
+
+        if (*grant.id == '\0')
+                return;
+        log_warn("%s: Vault's response cannot be used; revoking the lease that it created", k->name);
+        life_discard(&k->life, keeper_now(), &grant);
+        keeper_save(k);
+}
+
+static void take_lifetime(struct keeper *k, const struct source_content *c)
+{
+        life_on_lifetime(&k->life, keeper_now(), c->ttl_usec,
+                         c->expires ? usec_add(c->grant.asked_usec, c->ttl_usec) : USEC_NEVER);
+}
+
+/* Steals envelope. Metadata is not content, so it makes no new version, but templates and /v1 readers see it. */
+static void take_metadata(struct keeper *k, struct secret *envelope)
+{
+        const struct secret *old = current_of(k)->envelope;
+
+        if (old && envelope ? secret_equal(old, envelope) : old == envelope) {
+                secret_free(envelope);
+        } else if (k->unpublished) {
+                secret_free(k->unpublished->envelope);
+                k->unpublished->envelope = envelope;
+        } else {
+                store_update_envelope(k->all->ctx.store, k->secret, envelope);
+                keeper_save(k);
+        }
+}
+
+/* Return: new: the response's warnings as JSON; NULL: none. */
+static char *warnings_of(const struct vault_reply *reply)
+{
+        size_t len = reply->warnings ? json_dumpb(reply->warnings, NULL, 0, JSON_COMPACT) : 0;
+        char *text = len > 0 ? mem_new(len + 1) : NULL;
+
+        if (text)
+                json_dumpb(reply->warnings, text, len, JSON_COMPACT);
+        return text;
+}
+
+static void begin_life(struct keeper *k, const struct source_content *c)
+{
+        struct instant now = keeper_now();
+        const struct token *maker;
+
+        if (c->kind == KIND_STATIC) {
+                life_on_read(&k->life, now, c->change_usec);
+                take_lifetime(k, c);
+                return;
+        }
+        life_on_content(&k->life, now, &c->grant);
+        maker = k->life.current.token;
+        if (maker && maker != auth_token(k->all->ctx.auth)) /* another came meanwhile, and did not see this lease */
+                life_wish(&k->life, LIFE_WHY_TOKEN, now.boot_usec);
+}
+
+static void take_content(struct keeper *k, const struct vault_reply *reply, const struct fetch_result *r)
+{
+        const struct source_content *c = &r->content;
+
+        (void)note_identity(k);
+        begin_life(k, c);
+        stage(k,
+              &(struct store_version){.data = c->data,
+                                      .envelope = c->envelope,
+                                      .request_id = mem_strdup(reply->request_id),
+                                      .warnings = warnings_of(reply),
+                                      .lease_usec = c->grant.duration_usec},
+              KEEPER_ACTIVE);
+        metric_inc(k->all->rotations, 1, k->name, life_why_text(k->why));
+        log_info("%s: version %llu (%s, %s)%s", k->name, (unsigned long long)k->life.current.number,
+                 secret_kind_text(c->kind), life_why_text(k->why),
+                 k->life.replaced_len > 0 ? "; the previous version will be revoked once its consumers have switched"
+                                          : "");
+        if (r->is_absent)
+                log_info("%s: the optional secret does not exist: %s", k->name, reply->error);
+        log_warnings(k, reply);
+}
+
+static void take_same(struct keeper *k, const struct source_content *c)
+{
+        life_on_same(&k->life, keeper_now(), c->change_usec);
+        take_lifetime(k, c);
+        secret_free(c->data);
+        take_metadata(k, c->envelope);
+        if (note_identity(k))
+                keeper_save(k);
+}
+
+static void on_unwanted(struct keeper *k, const struct vault_reply *reply)
+{
+        const struct lease_grant grant = {.id = reply->lease_id ? reply->lease_id : "",
+                                          .token = k->asked_with,
+                                          .asked_usec = reply->asked_usec,
+                                          .duration_usec = reply->lease_usec};
+
+        if (k->cfg)
+                log_info("%s: discarding a response that was requested before the configuration changed%s", k->name,
+                         *grant.id != '\0' ? ", and revoking its lease" : "");
+        life_on_unwanted(&k->life, keeper_now(), &grant);
+        keeper_save(k);
+}
+
+static void on_fetch_failed(struct keeper *k, const struct vault_reply *reply, const struct fetch_result *r)
+{
+        struct vault_reply explained = *reply;
+
+        explained.error = r->error;
+        discard_lease(k, reply);
+        if (r->made_token) {
+                log_warn("%s: the response contains a Vault token; revoking that token", k->name);
+                stray_tokens_revoke(&k->all->strays, reply->auth.token);
+        }
+        mint_failed(k, &explained, life_mints(&k->life) ? "requesting a new version" : "reading");
+        if (reply->deleted && fetch_is_wanted(&k->fetch, k->cfg) && k->cfg->remove_deleted &&
+            k->life.kind == KIND_STATIC && k->life.has_current)
+                k->life.current.gone = true;
+        if (r->has_detour)
+                fetch_detour(&k->fetch, &k->life.mint_retry_usec);
+}
+
+static void on_fetched(struct keeper *k, const struct vault_reply *reply)
+{
+        const struct fetch_secret subject = subject_of(k);
+        struct fetch_result r = fetch_on_response(&k->fetch, &subject, reply);
+
+        if (r.outcome == FETCH_CONTENT || r.outcome == FETCH_SAME) {
+                succeed(k);
+                k->kind_known = true;
+                set_kind(k, r.content.kind);
+        }
+        switch (r.outcome) {
+        case FETCH_AGAIN: life_on_mint_aborted(&k->life, keeper_now(), r.retry_usec); break;
+        case FETCH_CONTENT: take_content(k, reply, &r); break;
+        case FETCH_SAME: take_same(k, &r.content); break;
+        case FETCH_UNWANTED: on_unwanted(k, reply); break;
+        case FETCH_FAILED: on_fetch_failed(k, reply, &r); break;
+        case FETCH_UNUSABLE:
+                discard_lease(k, reply);
+                mint_failed(k, &(struct vault_reply){.outcome = VAULT_MALFORMED, .status = 200, .error = r.error},
+                            "processing Vault's response");
+                break;
+        }
+        mem_free(r.error);
+        if (k->life.kind == KIND_STATIC && !k->fetch.tries_config) /* Otherwise the settings are read next. */
+                count_refusal(k, reply);
+}
+
+/* Everything under a mount that has changed is of an unknown kind again, and what failed there is retried now. */
+static void on_mount_changed(struct keepers *all, const struct mount *mount)
+{
+        log_info("the mount at %s has changed; reading its secrets again", mount->path);
+        for (struct keeper *k = all->first; k; k = k->next) {
+                if (mount_of(k) != mount)
+                        continue;
+                k->kind_known = k->kind_known && k->life.kind != KIND_STATIC;
+                k->life.mint_retry_usec = 0;
+                loop_timer_in(k->timer, 0);
+        }
+}
+
+static void on_mount(struct keeper *k, const struct vault_reply *reply)
+{
+        const struct fetch_secret subject = subject_of(k);
+        struct fetch_result r = fetch_on_mount(&k->fetch, &subject, reply);
+
+        if (r.outcome == FETCH_FAILED)
+                mint_failed(k, reply, "looking up the mount");
+        else
+                life_on_mint_aborted(&k->life, keeper_now(), r.retry_usec);
+        if (r.changed)
+                on_mount_changed(k->all, r.changed);
+        for (struct keeper *other = r.ends_wait ? k->all->first : NULL; other; other = other->next) {
+                if (!fetch_wake(&other->fetch))
+                        continue;
+                other->life.mint_retry_usec = 0;
+                loop_timer_in(other->timer, 0);
+        }
+}
+
+/* Ends an attempt to fetch, however far it got. A failure for other parameters than the configured ones does not count. */
+static void end_fetch(struct keeper *k)
+{
+        if (!fetch_is_wanted(&k->fetch, k->cfg))
+                life_on_parameters(&k->life);
+        fetch_end(&k->fetch, &k->all->mounts);
+}
+
+/* The draw on the budget is saved before it is used, and an agent that cannot save does not mint (rule 10). */
+static bool may_mint(struct keeper *k, struct instant now)
+{
+        struct auth *auth = k->all->ctx.auth;
+
+        if ((life_mints(&k->life) || k->all->save_failing) && keeper_save(k) < 0) {
+                fail(k, "the state cannot be written; no new credentials are requested from Vault until it can");
+                life_on_mint_aborted(&k->life, now, now.boot_usec + UNSAVED_RETRY_USEC);
+                return false;
+        }
+        if (!auth_token(auth) || /* it ended this moment, and that is told soon */
+            (k->life.kind == KIND_DYNAMIC && k->life.has_current && auth_want_new(auth, k->life.current.first_usec))) {
+                life_on_mint_aborted(&k->life, now, now.boot_usec + NEW_TOKEN_WAIT_USEC);
+                return false;
+        }
+        return true;
+}
+
+static enum link_class class_of(const struct keeper *k)
+{
+        if (!k->life.has_current)
+                return LINK_URGENT;
+        return life_mints(&k->life) ? LINK_MINT : LINK_READ;
+}
+
+static void request_content(struct keeper *k, struct instant now)
+{
+        const struct fetch_secret subject = subject_of(k);
+        cleanup_free char *error = NULL;
+        struct vault_request request;
+
+        if (!fetch_is_wanted(&k->fetch, k->cfg)) { /* A reload came while the key was being generated. */
+                life_on_mint_aborted(&k->life, now, 0);
+        } else if (fetch_build(&k->fetch, &subject, &request, &error) <
+                   0) { /* It counts as refused, and costs no mint. */
+                mint_failed(k, &(struct vault_reply){.outcome = VAULT_REFUSED, .error = error}, "building the request");
+        } else if (!may_mint(k, now)) {
+                vault_request_done(&request);
+        } else {
+                if (life_mints(&k->life)) {
+                        request.once = true;
+                        metric_inc(k->all->mints, 1, k->name);
+                }
+                if (k->budget)
+                        k->budget->known = true;
+                send_request(k, class_of(k), &request, on_fetched);
+                return;
+        }
+        end_fetch(k);
+}
+
+static void on_key(struct keypair *key, void *arg)
+{
+        struct keeper *k = arg;
+
+        fetch_take_key(&k->fetch, key);
+        if (k->all->phase >= KEEPERS_FINISHING)
+                return;
+        request_content(k, keeper_now());
+        keeper_step(k);
+}
+
+static void begin_fetch(struct keeper *k, struct instant now, enum life_why why)
+{
+        const struct fetch_secret subject = subject_of(k);
+        struct vault_request request;
+
+        k->why = why;
+        switch (fetch_begin(&k->fetch, &subject)) {
+        case FETCH_WAIT:
+                life_on_mint_aborted(&k->life, now, now.boot_usec + MOUNT_WAIT_USEC);
+                end_fetch(k);
+                break;
+        case FETCH_LOOK_UP:
+                vault_request_mount(&request, k->fetch.spec->path);
+                send_request(k, class_of(k), &request, on_mount);
+                break;
+        case FETCH_MAKE_KEY:
+                if (!fetch_make_key(&k->fetch, k->all->keymaker, on_key, k))
+                        request_content(k, now);
+                break;
+        case FETCH_REQUEST: request_content(k, now); break;
+        }
+}
+
+/* --- responses --- */
+
+/* Passes a response to k->answered, and notes whether it confirms a withheld version. */
+static void apply_response(struct keeper *k, const struct vault_reply *reply)
+{
+        bool is_check = (k->life.in_flight == LIFE_RENEW || k->life.in_flight == LIFE_LOOK_UP) &&
+                        k->life.in_flight_number == k->life.current.number;
+
+        /* Only a token lookup can tell a forbidden path from a dead token (LEASES.md, rule 7). */
+        if (reply->outcome == VAULT_FORBIDDEN && k->asked_with && k->answered != on_mount)
+                auth_doubt(k->all->ctx.auth, k->asked_with);
+        if (reply->asked_usec == 0) { /* Vault became unreachable while the request was queued. */
+                life_on_unsent(&k->life, keeper_now());
+                fail(k, "the request could not be sent to Vault: %s", reply->error);
+                return;
+        }
+        k->answered(k, reply);
+        if (k->state != KEEPER_UNCONFIRMED || reply->outcome != VAULT_OK || k->life.current.gone ||
+            k->unpublished->made_for || is_foreign(k))
+                return;
+        /* A fetch that brought other content has replaced the withheld version by now. */
+        if (is_check || (k->answered == on_fetched && k->life.kind == KIND_STATIC && !k->error &&
+                         k->fetch.mount != FETCH_MOUNT_SUSPECT))
+                set_state(k, KEEPER_ACTIVE);
+}
+
+static void on_answer(const struct vault_reply *response, void *arg)
+{
+        struct keeper *k = arg;
+        struct vault_reply reply = *response;
+        bool is_fetch = k->answered == on_fetched;
+
+        k->call = NULL;
+        if (is_fetch && k->asked_with) /* From now on, the lease that it created counts by itself. */
+                k->asked_with->leases--;
+        if (is_fetch && k->fetch.spec->optional && reply.outcome == VAULT_NOT_FOUND)
+                reply.outcome = VAULT_OK;
+        apply_response(k, &reply);
+        if (is_fetch && k->life.in_flight_drew && reply.outcome != VAULT_OK)
+                keeper_save(k); /* A refunded mint must not be lost in a restart. */
+        if (k->fetch.spec)
+                end_fetch(k);
+        if (is_fetch && k->asked_with != auth_token(k->all->ctx.auth))
+                auth_tend(k->all->ctx.auth);
+        k->asked_with =
+                token_unref(k->asked_with); /* A replaced token must not stay in memory until the next request. */
+        keeper_step(k);
+        if (k->all->on_answer)
+                k->all->on_answer(k->all);
+}
+
+/* --- the step --- */
+
+static void lose(struct keeper *k, enum life_why why)
+{
+        bool is_denied = k->life.current.end_usec == 0 && is_foreign(k);
+        bool is_deleted = !is_denied && why == LIFE_WHY_GONE && k->life.kind == KIND_STATIC;
+        const char *reason = is_denied              ? "it was fetched by another identity"
+                             : is_deleted           ? "it was deleted at Vault"
+                             : why != LIFE_WHY_GONE ? "it has expired"
+                                                    : "Vault no longer knows its lease";
+        uint64_t number = k->life.current.number;
+        cleanup_free char *text =
+                k->error && why != LIFE_WHY_GONE ? mem_printf("%s; %s", reason, k->error) : mem_strdup(reason);
+
+        free_unpublished(k);
+        set_state(k, KEEPER_ACTIVE);
+        stop_serving(k, number, is_deleted ? LOSS_DELETED : LOSS_ENDED, text);
+        life_lost(&k->life, why);
+        store_forget_version(k->secret, number);
+        keeper_save(k);
+        auth_tend(k->all->ctx.auth);
+}
+
+static void drop(struct keeper *k, uint64_t number)
+{
+        life_dropped(&k->life, number);
+        keeper_save(k);
+        auth_tend(k->all->ctx.auth);
+}
+
+static void tell_wait(struct keeper *k, const struct life_action *action, struct instant now)
+{
+        if (action->budget && !k->said_budget) {
+                log_warn("%s: a new version is needed (%s), but the rate limit (mint_burst) of %s has been reached; "
+                         "next attempt in %.1f s",
+                         k->name, life_why_text(action->why), k->budget->path,
+                         (double)(action->at_usec - now.boot_usec) / 1e6);
+                metric_inc(k->all->budget_waits, 1, k->name);
+        }
+        k->said_budget = action->budget;
+}
+
+/* What waits is saved; what is on its way was saved with the mint. */
+static void save_wish(struct keeper *k)
+{
+        if (k->life.in_flight == LIFE_WAIT && k->secret && life_open_wish(&k->life) != k->saved_wish)
+                keeper_save(k);
+}
+
+static void wait_for(struct keeper *k, const struct life_action *action, struct instant now)
+{
+        publish_expiry(k);
+        save_wish(k);
+        tell_wait(k, action, now);
+        if (k->life.away)
+                vault_link_secret_urgent_at(k->all->ctx.link, life_urgent_usec(&k->life, now));
+        loop_timer_at(k->timer, is_unused(k) ? 0 : action->at_usec);
+}
+
+static void finish_if_done(struct keeper *k)
+{
+        if (k->cfg || k->state == KEEPER_FINISHED || k->life.replaced_len > 0 || k->life.in_flight != LIFE_WAIT)
+                return;
+        log_info("%s: removed, together with its leases", k->name);
+        if (k->state == KEEPER_LEAVING)
+                state_remove_secret(k->all->ctx.state, k->name);
+        set_state(k, KEEPER_FINISHED);
+        auth_tend(k->all->ctx.auth);
+}
+
+/* Return: is there more to do now? */
+static bool do_next(struct keeper *k)
+{
+        struct instant now = keeper_now();
+        struct life_action action;
+
+        /* Another secret's lookup may have revealed the mount since the last step, and with it the need for the budget. */
+        if (k->life.in_flight == LIFE_WAIT)
+                guess_kind(k);
+        keeper_follow_outputs(k);
+        k->life.config.lease_threshold = k->implicit ? k->all->config->lease_threshold : 0;
+        action = life_next(&k->life, now);
+        switch (action.step) {
+        case LIFE_WAIT: wait_for(k, &action, now); return false;
+        case LIFE_LOSE: lose(k, action.why); return true;
+        case LIFE_DROP: drop(k, action.number); return true;
+        case LIFE_STALE: life_stale(&k->life); return true;
+        default: break;
+        }
+        if (k->all->phase == KEEPERS_FINISHING) { /* nothing is asked any more, but what is served still ends */
+                loop_timer_at(k->timer, k->life.has_current ? lease_end_usec(&k->life.current, now) : USEC_NEVER);
+                return false;
+        }
+        if (auth_token(k->all->ctx.auth)) {
+                life_begin(&k->life, now, &action);
+                if (action.step == LIFE_MINT)
+                        begin_fetch(k, now, action.why);
+                else
+                        ask_about_lease(k, &action);
+                return true;
+        }
+        loop_timer_in(k->timer, USEC_PER_SEC); /* told soon; without one all would be forbidden */
+        return false;
+}
+
+void keeper_step(struct keeper *k)
+{
+        if (k->all->phase == KEEPERS_STOPPED || k->state == KEEPER_FINISHED || !publish(k))
+                return;
+        check_confirmable(k);
+        life_match(&k->life, keeper_is_outdated(k));
+        for (unsigned i = 0; i < STEPS_MAX; i++) {
+                finish_if_done(k);
+                if (k->state == KEEPER_FINISHED ||
+                    !do_next(k)) /* what the last step caused may have finished it, too */
+                        return;
+        }
+        loop_timer_in(k->timer, USEC_PER_SEC);
+}
+
+void keeper_leave(struct keeper *k)
+{
+        set_state(k, KEEPER_LEAVING);
+        if (k->all->phase == KEEPERS_STOPPED)
+                return;
+        keeper_save(k);
+        keeper_step(k);
+}
+
+static void on_due(void *arg)
+{
+        struct keeper *k = arg;
+
+        if (is_unused(k))
+                keeper_leave(k);
+        else
+                keeper_step(k);
+}
+
+/* --- loading the saved state --- */
+
+static void load_wish(struct keeper *k, const char *saved)
+{
+        static const enum life_why wishes[] = {LIFE_WHY_ROTATE, LIFE_WHY_SIGNAL, LIFE_WHY_REJECTED};
+
+        for (size_t i = 0; saved && i < array_len(wishes); i++)
+                if (strcmp(saved, life_why_text(wishes[i])) == 0)
+                        life_wish(&k->life, wishes[i], 0);
+        k->saved_wish = life_open_wish(&k->life);
+}
+
+static void load_replaced(struct keeper *k, const json_t *list)
+{
+        struct lease l;
+        json_t *item;
+        size_t i;
+
+        json_array_foreach (list, i, item)
+                if (keeper_record_lease(item, k->all->ctx.auth, &l) == 0)
+                        life_adopt_replaced(&k->life, keeper_now(), &l);
+}
+
+/* The saved current version: served at once, to its saved end. */
+static void load_current(struct keeper *k, const json_t *top)
+{
+        struct instant now = keeper_now();
+        struct store_version v;
+        struct lease l;
+
+        if (keeper_record_lease(json_object_get(top, "current"), k->all->ctx.auth, &l) < 0)
+                return;
+        if (!k->cfg) {
+                life_adopt_replaced(&k->life, now, &l);
+                return;
+        }
+        json_u64(top, "fetched_by", &k->fetched_by);
+        v = keeper_record_version(top, k->cfg);
+        if (!v.data) {
+                store_version_done(&v);
+                lease_end(&l);
+                return;
+        }
+        if (*l.id != '\0' && l.end_wall_usec == USEC_NEVER)
+                l.verify_usec = 0; /* is it still alive? Asked as soon as Vault allows */
+        json_u64(top, "ttl_usec", &k->life.ttl_usec);
+        life_adopt_current(&k->life, now, &l);
+        if (lease_end_usec(&k->life.current, now) <= now.boot_usec) { /* nobody gets it: the first step loses it */
+                store_version_done(&v);
+                return;
+        }
+        if (*l.id != '\0' && !l.token)
+                life_wish(&k->life, LIFE_WHY_TOKEN, now.boot_usec);
+        if (k->all->ctx.confirms_saved)
+                stage(k, &v, KEEPER_UNCONFIRMED);
+        else
+                publish_version(k, &v);
+}
+
+/* Rights that were changed while nobody was there are those of what is there from now on. */
+static void save_rights(struct keeper *k, const json_t *saved)
+{
+        const struct store_version *v = k->secret ? store_current(k->secret) : NULL;
+        struct rights *rights = v && !v->before ? rights_of(k->cfg) : NULL;
+        cleanup_json json_t *now = rights ? rights_save(rights) : NULL;
+
+        if (now && !json_equal(now, saved))
+                keeper_save(k);
+        rights_free(rights);
+}
+
+/* As it was saved, where that is still what is asked for. */
+static void load_kind(struct keeper *k, const json_t *top)
+{
+        cleanup_free char *wanted = k->cfg ? spec_identity(&k->cfg->spec) : NULL;
+        const char *identity = json_str(top, "identity");
+        uint64_t kind;
+
+        if (k->cfg && source_of(&k->cfg->spec)->asks_mount)
+                mounts_load(&k->all->mounts, json_object_get(top, "mount"), k->cfg->spec.path);
+        if (json_u64(top, "kind", &kind) && kind <= KIND_CERTIFICATE &&
+            (!k->cfg || (identity && strcmp(identity, wanted) == 0))) {
+                k->kind_known = k->cfg != NULL;
+                set_kind(k, (enum secret_kind)kind);
+        }
+        guess_kind(k);
+}
+
+/* A leftover secret is known by its state_key() until here. No implicit secret has a name that a block could have. */
+static void take_name(struct keeper *k, const char *saved)
+{
+        if (k->cfg)
+                return;
+        if (saved) {
+                mem_free(k->name);
+                k->name = mem_strdup(saved);
+        }
+        k->origin = parse_is_name(k->name, strlen(k->name)) ? ORIGIN_BLOCK : ORIGIN_IMPLICIT;
+}
+
+/* Return: 0; -ENOENT if nothing is saved. */
+static int load(struct keeper *k)
+{
+        cleanup_json json_t *top = NULL;
+        uint64_t last;
+        int r = state_load_secret(k->all->ctx.state, k->name, &top);
+
+        if (r < 0)
+                return r;
+        take_name(k, json_str(top, "name"));
+        load_kind(k, top);
+        if (json_u64(top, "last_number", &last))
+                k->life.last_number = last;
+        if (!k->cfg) /* it went with the name; where it is damaged the default stays */
+                json_u64(top, "grace_usec", &k->life.config.grace_usec);
+        if (k->budget)
+                mint_budget_load(k->budget, json_object_get(top, "bucket"));
+        load_replaced(k, json_object_get(top, "replaced"));
+        if (k->secret) /* before the current version is there: they are told apart by their order */
+                store_load_readers(k->secret, json_object_get(top, "readers"));
+        load_current(k, top);
+        load_wish(k, json_str(top, "wish"));
+        save_rights(k, json_object_get(top, "rights"));
+        return 0;
+}
+
+/* --- creation and configuration --- */
+
+static struct life_config life_config_of(const struct config_secret *cfg)
+{
+        const struct source *source;
+
+        if (!cfg)
+                return (struct life_config){.grace_usec = GONE_GRACE_USEC};
+        source = source_of(&cfg->spec);
+        return (struct life_config){.grace_usec = cfg->grace_usec,
+                                    .refresh_usec = cfg->refresh_usec,
+                                    .verify_usec = cfg->verify_usec,
+                                    .renew_at = cfg->renew_at,
+                                    .mints = source->creates && source->creates(&cfg->spec, NULL),
+                                    .writes = cfg->spec.parameters != NULL};
+}
+
+/* A keeper that left under this name may still exist for its leases, which the heir has just loaded. */
+static void take_over(const struct keeper *heir)
+{
+        for (struct keeper *k = heir->all->first; k; k = k->next)
+                if (k != heir && k->state == KEEPER_LEAVING && strcmp(k->name, heir->name) == 0)
+                        set_state(k, k->call && k->life.in_flight == LIFE_MINT ? KEEPER_SUPERSEDED : KEEPER_FINISHED);
+}
+
+static struct keeper *create(struct keepers *all, const char *name, const struct config_secret *cfg)
+{
+        const struct life_config config = life_config_of(cfg);
+        struct keeper *k = mem_new(sizeof(*k));
+
+        *k = (struct keeper){.all = all, .name = mem_strdup(name), .cfg = cfg, .next = all->first};
+        k->timer = loop_timer_new(all->ctx.loop, on_due, k);
+        life_init(&k->life, &config, cfg ? kind_by_mount(k) : KIND_DYNAMIC, NULL, clock_realtime_usec() / 1000 - 1);
+        need_budget(k);
+        k->life.away = !all->can_ask;
+        set_state(k, cfg ? KEEPER_ACTIVE : KEEPER_LEAVING);
+        if (cfg) {
+                k->origin = cfg->origin;
+                k->secret = store_add(all->ctx.store, cfg, k->life.kind, k->life.last_number + 1);
+                store_set_tag(k->secret, k);
+                all->nothing_valid++;
+        }
+        if (k->next)
+                k->next->prev = k;
+        all->first = k;
+        if (load(k) == 0 && all->phase != KEEPERS_LOADING)
+                take_over(k);
+        life_reconfigured(&k->life, keeper_now()); /* `verify` may have changed while the agent was stopped. */
+        return k;
+}
+
+struct keeper *keeper_new(struct keepers *all, const struct config_secret *cfg)
+{
+        return create(all, cfg->name, cfg);
+}
+
+struct keeper *keeper_new_implicit(struct keepers *all, struct config_secret *cfg)
+{
+        struct keeper *k = create(all, cfg->name, cfg);
+
+        k->implicit = cfg;
+        k->in_template = true;
+        return k;
+}
+
+struct keeper *keeper_new_leaving(struct keepers *all, const char *key)
+{
+        return create(all, key, NULL);
+}
+
+void keeper_free(struct keeper *k)
+{
+        *(k->prev ? &k->prev->next : &k->all->first) = k->next;
+        if (k->next)
+                k->next->prev = k->prev;
+        keeper_cancel(k);
+        token_unref(k->asked_with);
+        loop_timer_free(k->timer);
+        life_done(&k->life);
+        if (k->budget)
+                mint_budget_put(&k->all->budgets, k->budget);
+        free_unpublished(k);
+        free_implicit(k);
+        mem_free(k->name);
+        mem_free(k->error);
+        mem_free(k->revoke_error);
+        mem_free(k);
+}
+
+void keeper_set_config(struct keeper *k, const struct config_secret *cfg)
 {
         const struct config_secret *old = k->cfg;
         bool same = spec_same(&old->spec, &cfg->spec);
@@ -157,170 +1490,48 @@ bool keeper_set_config(struct keeper *k, const struct config_secret *cfg)
                 store_version_judge(k->unpublished, old, cfg);
         k->cfg = cfg;
         if (!same) {
-                k->source = source_of(&cfg->spec);
-                k->kind_known = k->rechecks_mount = k->tries_config = false;
+                k->kind_known = false;
+                fetch_on_parameters(&k->fetch);
                 life_on_parameters(&k->life);
         }
-        keeper_guess_kind(k);
+        guess_kind(k);
         store_set_config(k->all->ctx.store, k->secret, cfg); /* last: it tells the readers */
-        return !same || !rights_same(old, cfg);
+        if (!same ||
+            !rights_same(old, cfg)) /* After a restart, too, the agent must know who may have the old version. */
+                keeper_save(k);
+        keeper_step(k);
 }
 
-void keeper_drop_unpublished(struct keeper *k)
+void keeper_set_refresh(struct keeper *k, uint64_t refresh_usec)
 {
-        if (k->unpublished)
-                store_version_done(k->unpublished);
-        k->unpublished = mem_free(k->unpublished);
-        k->unconfirmed = false;
-}
-
-void keeper_mint_over(struct keeper *k)
-{
-        if (k->mint_holds_token)
-                k->asked_with->leases--;
-        k->mint_holds_token = false;
-}
-
-void keeper_give_up(struct keeper *k)
-{
-        vault_link_cancel(k->call);
-        k->call = NULL;
-        keeper_mint_over(k);
-        keymaker_cancel(k->key_job);
-        k->key_job = NULL;
-        if (k->leads_lookup) /* the question is open for the next one */
-                mounts_asked(&k->all->mounts, k->asked_about, false);
-        k->leads_lookup = false;
-        k->asked_about = mem_free(k->asked_about);
-}
-
-void keeper_free_wanted(struct keeper *k)
-{
-        if (!k->wanted)
-                return;
-        mem_free(k->wanted->name);
-        spec_done(&k->wanted->spec);
-        k->wanted = mem_free(k->wanted);
-}
-
-void keeper_free(struct keeper *k)
-{
-        *(k->prev ? &k->prev->next : &k->all->first) = k->next;
-        if (k->next)
-                k->next->prev = k->prev;
-        keeper_give_up(k);
-        token_unref(k->asked_with);
-        loop_timer_free(k->timer);
-        life_done(&k->life);
-        if (k->budget)
-                mint_budget_put(&k->all->budgets, k->budget);
-        keeper_drop_unpublished(k);
-        keeper_free_wanted(k);
-        keypair_free(k->key);
-        spec_free(k->asked_for);
-        mem_free(k->name);
-        mem_free(k->error);
-        mem_free(k->revoke_error);
-        mem_free(k);
-}
-
-void keeper_retire(struct keeper *k)
-{
-        loop_timer_cancel(k->timer);
-        keeper_give_up(k);
-        life_done(&k->life);
-        k->finished = true;
-        loop_timer_in(k->all->reaper, 0);
-}
-
-/* What a mint under way makes is in no state yet, and nobody else's: it is waited for, and revoked. */
-void keeper_hand_over(struct keeper *k)
-{
-        k->has_heir = true;
-        if (k->call && k->life.in_flight == LIFE_MINT)
-                life_done(&k->life);
-        else
-                keeper_retire(k);
-}
-
-void keeper_fail(struct keeper *k, const char *fmt, ...)
-{
-        char text[512];
-        va_list ap;
-        bool first;
-
-        va_start(ap, fmt);
-        vsnprintf(text, sizeof(text), fmt, ap);
-        va_end(ap);
-        first = !k->error;
-        mem_free(k->error);
-        k->error = mem_strdup(text);
-        if (first && k->secret)
-                store_tell_failing(k->all->ctx.store, k->secret);
-}
-
-void keeper_good(struct keeper *k)
-{
-        k->error = mem_free(k->error);
-        k->refreshed_usec = clock_realtime_usec();
-}
-
-const struct store_version *keeper_current(const struct keeper *k)
-{
-        const struct store_version *served = k->secret ? store_current(k->secret) : NULL;
-
-        if (!k->life.has_current || k->unpublished)
-                return k->life.has_current ? k->unpublished : NULL;
-        return served && served->number == k->life.current.number ? served : NULL;
-}
-
-bool keeper_is_outdated(const struct keeper *k)
-{
-        const struct store_version *v = keeper_current(k);
-
-        return v && v->before;
-}
-
-/* A removed block is revoked whoever holds it (rule 14). No implicit secret has a name that a block could have. */
-static void follow_holds(struct keeper *k, const struct lease *lease)
-{
-        bool held = *lease->id != '\0' && !k->has_heir && holds_of(k->all->ctx.store, k->name, lease->number) &&
-                    (k->cfg || !parse_is_name(k->name, strlen(k->name)));
-
-        if (held != lease->held)
-                life_hold(&k->life, keeper_now(), lease->number, held);
-}
-
-/* A block's own setting takes precedence over that of the templates. */
-static void follow_renew_at(struct keeper *k)
-{
-        float renew_at = k->cfg->renew_at > 0 ? k->cfg->renew_at : store_dependents(k->secret)->renew_at;
-
-        if (renew_at == k->life.config.renew_at)
-                return;
-        k->life.config.renew_at = renew_at;
+        k->implicit->refresh_usec = k->life.config.refresh_usec = refresh_usec;
         life_reconfigured(&k->life, keeper_now());
+        loop_timer_in(k->timer, 0);
 }
 
-void keeper_follow_outputs(struct keeper *k)
+void keeper_use_in_template(struct keeper *k)
 {
-        const struct store_dependents *dependents = k->wanted && k->secret ? store_dependents(k->secret) : NULL;
+        k->in_template = true;
+}
 
-        if (k->life.has_current)
-                follow_holds(k, &k->life.current);
-        for (size_t i = 0; i < k->life.replaced_len; i++)
-                follow_holds(k, &k->life.replaced[i]);
-        if (k->secret)
-                follow_renew_at(k);
-        k->life.retiring = dependents && TAILQ_EMPTY(&dependents->list);
-        if (!dependents || k->wanted->required == (dependents->required > 0))
+void keepers_adopt_certificate(struct store_secret *s, const struct store_found_certificate *found)
+{
+        struct keeper *k = store_tag(s);
+        bool has_begun = k->life.has_current || k->why != LIFE_WHY_NONE || k->life.wish != LIFE_WHY_NONE;
+        struct certificate_offer offer;
+        const char *why;
+
+        if (!k->all->is_cold || !k->implicit || has_begun || !spec_verb_is(&k->cfg->spec, "issue"))
                 return;
-        k->wanted->required = dependents->required > 0;
-        if (!k->wanted->required) /* The agent may be ready now. */
-                store_set_config(k->all->ctx.store, k->secret, k->wanted);
-}
-
-bool keeper_is_unused(const struct keeper *k)
-{
-        return k->life.retiring && !k->stopped && !(k->life.has_current && k->life.current.held);
+        keeper_follow_outputs(k);
+        why = keeper_certificate_offer(&k->cfg->spec, found, keeper_now(), k->life.config.renew_at, &offer);
+        if (why) {
+                log_info("%s: the certificate in %s is not adopted: %s", k->name, found->path, why);
+                return;
+        }
+        log_info("%s: adopting the certificate in %s once Vault has confirmed it", k->name, found->path);
+        k->kind_known = true;
+        set_kind(k, KIND_CERTIFICATE);
+        life_on_content(&k->life, offer.issued, &offer.grant);
+        stage(k, &(struct store_version){.data = offer.data}, KEEPER_UNCONFIRMED);
 }

@@ -1,15 +1,9 @@
-/*
- * agent/keeper/keeper_certificate.c: adopts the certificate that a template's destination already holds.
- *
- * It is withheld like a saved version until Vault has confirmed that the mount issued it and has not revoked it
- * (keeper_confirm.c).
- */
+/* agent/keeper/keeper_certificate.c: judges a certificate that was found in a template's destination or in the saved state. */
+#include "agent/keeper/keeper_certificate.h"
+
 #include <string.h>
 
-#include "agent/keeper/keeper.h"
-#include "agent/keeper/keeper_publish.h"
 #include "agent/pki/certificate_file.h"
-#include "common/log.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
@@ -35,62 +29,56 @@ static void mark_as_adopted(json_t *data)
         json_object_set_new(data, STORE_ADOPTED, json_pack("{s:b, s:b}", "issuer", has_issuer, "chain", has_chain));
 }
 
-static const char *why_unusable(const struct keeper *k, const struct certificate_facts *facts, struct instant issued)
+static const char *why_unusable(const struct certificate_offer *offer, struct instant now, float renew_at)
 {
-        const struct lease_grant grant = {.id = "", .not_after_usec = facts->not_after_usec};
-        uint64_t now_usec = keeper_now().wall_usec, due_usec;
         struct lease lease;
+        uint64_t due_usec;
 
-        lease_begin(&lease, issued, &grant, 0);
-        lease_set_renew_at(&lease, issued, k->life.config.renew_at);
+        lease_begin(&lease, offer->issued, &offer->grant, 0);
+        lease_set_renew_at(&lease, offer->issued, renew_at);
         due_usec = lease.replace_wall_usec;
         lease_end(&lease);
-        if (facts->not_before_usec > now_usec)
+        if (offer->issued.wall_usec > now.wall_usec)
                 return "it is not valid yet";
-        return due_usec <= now_usec ? "it is due for replacement" : NULL;
+        return due_usec <= now.wall_usec ? "it is due for replacement" : NULL;
 }
 
-static const char *adopt(struct keeper *k, const struct store_found_certificate *found)
+const char *keeper_certificate_offer(const struct spec *spec, const struct store_found_certificate *found,
+                                     struct instant now, float renew_at, struct certificate_offer *ret)
 {
-        const struct secret *request = k->cfg->spec.parameters;
+        const struct secret *request = spec->parameters;
         cleanup_json json_t *parameters = json_read(secret_bytes(request), secret_len(request), NULL, 0), *data = NULL;
-        struct lease_grant grant = {.id = ""};
-        struct store_version version = {0};
-        struct instant issued = keeper_now();
         struct certificate_facts facts;
         const char *why = certificate_from_file(secret_bytes(found->text), parameters, &data, &facts);
 
         if (why)
                 return why;
-        issued.wall_usec = facts.not_before_usec;
+        *ret = (struct certificate_offer){.grant = {.id = "", .not_after_usec = facts.not_after_usec}, .issued = now};
+        ret->issued.wall_usec = facts.not_before_usec;
         why = what_is_lacking(data, found);
         if (!why)
-                why = why_unusable(k, &facts, issued);
+                why = why_unusable(ret, now, renew_at);
         if (why)
                 return why;
         mark_as_adopted(data);
-        version.data = secret_new(4 * secret_len(found->text) + 1024); /* room for escapes, and for the issuer twice */
-        (void)json_write_secret(data, version.data);
-        grant.not_after_usec = facts.not_after_usec;
-        k->kind_known = true;
-        keeper_set_kind(k, KIND_CERTIFICATE);
-        life_on_content(&k->life, issued, &grant);
-        keeper_withhold(k, &version);
+        ret->data = secret_new(4 * secret_len(found->text) + 1024); /* room for escapes, and for the issuer twice */
+        (void)json_write_secret(data, ret->data);
         return NULL;
 }
 
-void keepers_adopt_certificate(struct store_secret *s, const struct store_found_certificate *found)
+char *keeper_certificate_path(const struct spec *spec, const struct secret *data)
 {
-        struct keeper *k = store_tag(s);
-        bool has_begun = k->life.has_current || k->why != LIFE_WHY_NONE || k->life.wish != LIFE_WHY_NONE;
-        const char *why;
+        static const char *const verbs[] = {"/issuer/", "/issue/", "/sign/", "/sign-verbatim"};
+        cleanup_json json_t *fields = json_read(secret_bytes(data), secret_len(data), NULL, 0);
+        const char *path = spec->path, *serial = json_str(fields, "serial_number");
 
-        if (!k->all->is_cold || !k->wanted || has_begun || !spec_verb_is(&k->cfg->spec, "issue"))
-                return;
-        keeper_follow_outputs(k);
-        why = adopt(k, found);
-        if (why)
-                log_info("%s: the certificate in %s is not adopted: %s", k->name, found->path, why);
-        else
-                log_info("%s: adopting the certificate in %s once Vault has confirmed it", k->name, found->path);
+        if (!serial || !json_str(fields, "certificate"))
+                return NULL;
+        for (size_t i = 0; i < array_len(verbs); i++) {
+                const char *verb = strstr(path, verbs[i]);
+
+                if (verb)
+                        return mem_printf("%.*s/cert/%s", (int)(verb - path), path, serial);
+        }
+        return NULL;
 }

@@ -4,17 +4,17 @@
 #include <string.h>
 
 #include "agent/keeper/keeper.h"
-#include "agent/keeper/keeper_adopt.h"
-#include "agent/keeper/keeper_publish.h"
-#include "agent/keeper/keeper_state.h"
-#include "agent/keeper/keeper_step.h"
-#include "agent/keeper/keepers_metrics.h"
 #include "agent/pki/keymaker.h"
 #include "agent/login/auth.h"
 #include "agent/rules/token.h"
 #include "agent/state/state.h"
+#include "common/digest.h"
 #include "common/mem.h"
 #include "common/name_map.h"
+
+#define NAME_HASH_LEN 8 /* hex digits: of the parameters, where several secrets have one path */
+#define GRACE_USEC    (30 * USEC_PER_SEC)
+#define BURST_LEAST   3
 
 static void on_reap(void *arg)
 {
@@ -23,7 +23,7 @@ static void on_reap(void *arg)
 
         for (struct keeper *k = all->first; k; k = next) {
                 next = k->next;
-                if (k->finished)
+                if (k->state == KEEPER_FINISHED)
                         keeper_free(k);
         }
 }
@@ -70,7 +70,7 @@ static void step_all(struct keepers *all)
 {
         for (int valid = 0; valid < 2; valid++)
                 for (struct keeper *k = all->first; k; k = k->next)
-                        if (k->life.has_current == valid && !k->finished)
+                        if (k->life.has_current == valid && k->state != KEEPER_FINISHED)
                                 loop_timer_in(k->timer, 0);
 }
 
@@ -83,7 +83,7 @@ void keepers_load(struct keepers *all, const struct config *config)
                 mem_free(saved[i]);
         all->config = config;
         for (size_t i = 0; i < config->secrets_len; i++)
-                keeper_adopt(all, config->secrets[i].name, &config->secrets[i]);
+                keeper_new(all, &config->secrets[i]);
 }
 
 /* Names that nobody wants any more. */
@@ -101,7 +101,7 @@ static void adopt_rest(struct keepers *all)
                 name_map_put(there, keys[len++] = state_key(k->name), k);
         for (size_t i = 0; saved[i]; i++) {
                 if (!name_map_get(there, saved[i]))
-                        keeper_adopt(all, saved[i], NULL);
+                        keeper_new_leaving(all, saved[i]);
                 mem_free(saved[i]);
         }
         mem_free(saved);
@@ -113,7 +113,7 @@ static void adopt_rest(struct keepers *all)
 void keepers_begin(struct keepers *all)
 {
         adopt_rest(all);
-        all->begun = true;
+        all->phase = KEEPERS_RUNNING;
         step_all(all); /* once all leases are known: a token of which none is held is revoked */
         vault_link_hurry(all->ctx.link, all->nothing_valid > 0);
 }
@@ -124,7 +124,7 @@ static struct name_map *keepers_by_name(const struct keepers *all, size_t expect
         struct name_map *map = name_map_new(expected);
 
         for (struct keeper *k = all->first; k; k = k->next)
-                if (!k->finished && !k->has_heir)
+                if (k->state < KEEPER_SUPERSEDED)
                         name_map_put(map, k->name, k);
         return map;
 }
@@ -144,23 +144,20 @@ void keepers_reconfigure(struct keepers *all, const struct config *config)
                 const struct config_secret *cfg = name_map_get(wanted, k->name);
 
                 next = k->next;
-                if (k->wanted && k->life.config.lease_threshold != config->lease_threshold)
+                if (k->implicit && k->life.config.lease_threshold != config->lease_threshold)
                         loop_timer_in(k->timer, 0);
-                if (!k->cfg || k->wanted) /* what is not wanted any more is told by who wanted it */
+                if (!k->cfg || k->implicit) /* what is not wanted any more is told by who wanted it */
                         continue;
-                if (cfg) {
-                        if (keeper_set_config(k, cfg)) /* another life of the agent must know, too, who may have it */
-                                keeper_save(k);
-                        keeper_step(k);
-                } else {
+                if (cfg)
+                        keeper_set_config(k, cfg);
+                else
                         keeper_leave(k);
-                }
         }
         there = keepers_by_name(all, config->secrets_len);
         for (size_t i = 0; i < config->secrets_len; i++) {
                 k = name_map_get(there, config->secrets[i].name);
                 if (!k || !k->cfg) /* new; or it was leaving and is back */
-                        keeper_step(keeper_adopt(all, config->secrets[i].name, &config->secrets[i]));
+                        keeper_step(keeper_new(all, &config->secrets[i]));
         }
         vault_link_hurry(all->ctx.link, all->nothing_valid > 0);
 }
@@ -178,7 +175,8 @@ static bool look_at_gate(struct keepers *all)
                 mounts_forget_hidden(&all->mounts);
         for (struct keeper *k = all->first; k; k = k->next) {
                 if (can_ask)
-                        life_on_vault_back(&k->life, now, k->unconfirmed ? 0 : vault_link_outage_usec(all->ctx.link));
+                        life_on_vault_back(&k->life, now,
+                                           k->state == KEEPER_UNCONFIRMED ? 0 : vault_link_outage_usec(all->ctx.link));
                 else
                         life_on_vault_away(&k->life);
         }
@@ -214,7 +212,7 @@ void keepers_on_token(struct keepers *all, struct token *t)
                 uint64_t end, spread;
 
                 k->life.no_look_ups = false;
-                if (t->is_new_identity) /* It has other permissions. keeper_confirm_step() replaces unleased values. */
+                if (t->is_new_identity) /* It has other permissions. The next step replaces unleased values. */
                         k->life.mint_retry_usec = 0;
                 if (!k->life.has_current || *c->id == '\0' || c->token == t)
                         continue;
@@ -259,15 +257,15 @@ void keepers_on_clock_step(struct keepers *all)
         step_all(all);
 }
 
-void keepers_stop(struct keepers *all, const char *reason)
+void keepers_stop(struct keepers *all)
 {
+        all->phase = KEEPERS_STOPPED;
         all->strays.on_answer = NULL; /* the wait of keepers_finish() is over */
         for (struct keeper *k = all->first; k; k = k->next) {
                 loop_timer_cancel(k->timer);
-                keeper_give_up(k);
-                k->stopped = true;
-                if (reason && k->secret)
-                        keeper_publish_loss(k, reason);
+                keeper_cancel(k);
+                if (k->secret)
+                        keeper_withdraw(k);
         }
 }
 
@@ -275,7 +273,7 @@ void keepers_leave(struct keepers *all)
 {
         for (struct keeper *k = all->first; k; k = k->next) {
                 if (k->secret)
-                        keeper_publish_removal(k);
+                        keeper_leave(k);
         }
 }
 
@@ -289,7 +287,7 @@ static bool is_unread(const struct keeper *k)
 bool keepers_is_outdated(const struct keepers *all)
 {
         for (const struct keeper *k = all->first; k; k = k->next)
-                if (k->cfg && (k->cfg->required || k->wanted) && (keeper_is_outdated(k) || is_unread(k)))
+                if (k->cfg && (k->cfg->required || k->implicit) && (keeper_is_outdated(k) || is_unread(k)))
                         return true;
         return false;
 }
@@ -336,7 +334,7 @@ void keepers_rejected(struct store_secret *s, bool denied, void *unused)
 static void wake(struct keeper *k)
 {
         keeper_follow_outputs(k);
-        if (k->all->begun && !k->finished)
+        if (k->all->phase != KEEPERS_LOADING && k->state != KEEPER_FINISHED)
                 loop_timer_in(k->timer, 0);
 }
 
@@ -346,7 +344,134 @@ void keepers_wake(struct keepers *all, const char *name)
 
         if (s)
                 wake(store_tag(s));
-        for (struct keeper *k = s || !all->begun ? NULL : all->first; k; k = k->next) /* It may be leaving. */
+        for (struct keeper *k = s || all->phase == KEEPERS_LOADING ? NULL : all->first; k;
+             k = k->next) /* It may be leaving. */
                 if (!k->cfg && strcmp(k->name, name) == 0)
                         wake(k);
+}
+
+bool keepers_await_confirmation(const struct keepers *all)
+{
+        for (const struct keeper *k = all->first; k; k = k->next)
+                if (k->state == KEEPER_UNCONFIRMED && !k->error && *vault_link_error(all->ctx.link) == '\0')
+                        return true;
+        return false;
+}
+
+void keepers_drop_refused(struct keepers *all, bool drop)
+{
+        all->drops_refused = drop;
+}
+
+/* --- implicit secrets, which only templates name --- */
+
+/* Return: the block for an identity; NULL. The index is built on first use, because 10,000 identities take two megabytes. */
+static struct store_secret *find_block(struct keepers *all, const char *identity)
+{
+        const struct config *config = all->config;
+        const char *name;
+
+        for (size_t i = all->blocks ? 0 : config->secrets_len; i-- > 0;) { /* Of equal blocks, the first counts. */
+                cleanup_free char *each = spec_identity(&config->secrets[i].spec);
+
+                all->blocks = all->blocks ? all->blocks : json_object();
+                json_object_set_new_nocheck(all->blocks, each, json_string(config->secrets[i].name));
+        }
+        name = json_str(all->blocks, identity);
+        return name ? store_find(all->ctx.store, name) : NULL;
+}
+
+/* Return: is a secret of that name there? *ret_same: the one that is made for spec, too; NULL */
+static bool is_taken(const struct keepers *all, const char *name, const struct spec *spec,
+                     struct store_secret **ret_same)
+{
+        struct store_secret *s = store_find(all->ctx.store, name);
+
+        *ret_same = s && spec_same(&store_config(s)->spec, spec) ? s : NULL;
+        return s != NULL;
+}
+
+/* new: its path; with a hash where that says not all of it, or could be a block's name. ret_same: as above */
+static char *name_of(const struct keepers *all, const struct spec *spec, const char *identity,
+                     struct store_secret **ret_same)
+{
+        char *path = mem_printf("%s%s", spec->path, spec->list ? "/" : ""), *name;
+        char hex[DIGEST_HEX_LEN + 1];
+
+        *ret_same = NULL;
+        if (!spec->parameters && !spec->optional && strchr(path, '/') &&
+            (!is_taken(all, path, spec, ret_same) || *ret_same))
+                return path;
+        digest_hex(identity, hex);
+        name = mem_printf("%s#%.*s", path, NAME_HASH_LEN, hex);
+        mem_free(path);
+        (void)is_taken(all, name, spec, ret_same);
+        return name;
+}
+
+/* All secrets of one path share a budget (rule 5): each of them gets its first version at once. */
+static unsigned burst_of(const struct keepers *all, const char *path)
+{
+        unsigned burst = BURST_LEAST;
+
+        for (const struct store_secret *s = store_next_at(all->ctx.store, path, NULL); s && burst < MINT_BURST_MAX;
+             s = store_next_at(all->ctx.store, path, s))
+                burst++;
+        return burst;
+}
+
+/* Steals name. */
+static struct config_secret *config_of(const struct keepers *all, const struct spec *spec, char *name)
+{
+        struct config_secret *cfg = mem_new(sizeof(*cfg));
+        struct spec *copy = spec_copy(spec);
+
+        *cfg = (struct config_secret){.name = name,
+                                      .origin = ORIGIN_IMPLICIT,
+                                      .spec = *copy,
+                                      .grace_usec = GRACE_USEC,
+                                      .refresh_usec = all->implicit_refresh_usec,
+                                      .verify_usec = USEC_NEVER,
+                                      .mint_burst = burst_of(all, spec->path)};
+        mem_free(copy);
+        return cfg;
+}
+
+struct store_secret *keepers_resolve(struct keepers *all, const struct spec *spec, struct store_secret **ret_successor)
+{
+        cleanup_free char *identity = spec_identity(spec), *name = NULL;
+        struct store_secret *block = find_block(all, identity), *implicit = NULL;
+        struct keeper *k;
+
+        if (block)
+                keeper_use_in_template(store_tag(block));
+        if (!block || !store_usable(block))
+                name = name_of(all, spec, identity, &implicit);
+        if (block && !(implicit && store_usable(implicit)))
+                return block;
+        *ret_successor = block;
+        if (implicit)
+                return implicit;
+        k = keeper_new_implicit(all, config_of(all, spec, mem_strdup(name)));
+        if (all->phase != KEEPERS_LOADING) /* Its first dependent wakes it. */
+                vault_link_hurry(all->ctx.link, all->nothing_valid > 0);
+        return k->secret;
+}
+
+void keepers_refresh_implicit(struct keepers *all, uint64_t refresh_usec)
+{
+        if (all->implicit_refresh_usec == refresh_usec)
+                return;
+        all->implicit_refresh_usec = refresh_usec;
+        for (struct keeper *k = all->first; k; k = k->next)
+                if (k->implicit)
+                        keeper_set_refresh(k, refresh_usec);
+}
+
+const char *keepers_trouble(const struct store_secret *s, unsigned *ret_tries)
+{
+        const struct keeper *k = store_tag(s);
+
+        *ret_tries = k->life.mint_backoff.failures;
+        return k->error;
 }

@@ -67,8 +67,7 @@ int keepers_finish(struct keepers *all, void (*done)(void *arg), void *arg);
 
 /* --- with on_stop = "revoke", in this order --- */
 
-void keepers_stop(struct keepers *all,
-                  const char *reason);   /* nothing is asked of Vault any more; readers are told why */
+void keepers_stop(struct keepers *all);  /* nothing is asked of Vault any more; readers are told why */
 void keepers_leave(struct keepers *all); /* no secret is in the store any more, and its outputs are gone */
 /* Each lease by itself that does not go with its token. done: once all were answered, at once where there is none. */
 void keepers_revoke_rest(struct keepers *all, void (*done)(void *arg), void *arg);

@@ -1,7 +1,6 @@
 /* agent/keeper/keepers_farewell.c: the end: what is being made is waited for; with on_stop = "revoke" each lease goes that does not with its token. */
 #include "agent/keeper/keeper.h"
 
-#include "agent/keeper/keeper_state.h"
 #include "agent/login/auth.h"
 #include "agent/rules/token.h"
 #include "agent/state/state.h"
@@ -31,43 +30,33 @@ static void take_back_queued(struct keepers *all)
         for (struct keeper *k = all->first; k; k = k->next) {
                 if (!k->call || k->life.in_flight != LIFE_WAIT)
                         continue;
-                keeper_give_up(k);
+                keeper_cancel(k);
                 if (k->life.in_flight_drew)
                         keeper_save(k);
         }
 }
 
-static void nobody(void *arg)
+static void on_answer(void *arg)
 {
-        (void)arg;
-}
+        struct keepers *all = arg;
 
-static void on_stray_answer(void *all)
-{
-        keepers_look_finished(all);
+        if (!all->on_answer || awaits_answer(all))
+                return;
+        all->on_answer = NULL;
+        all->on_finished(all->finished_arg);
 }
 
 int keepers_finish(struct keepers *all, void (*done)(void *arg), void *arg)
 {
-        int r;
-
         take_back_queued(all);
         vault_link_recheck(all->ctx.link); /* The last revocations must not fail because the probe had slowed down. */
-        stray_tokens_finish(&all->strays, on_stray_answer, all);
-        r = awaits_answer(all);
-        all->on_finished = r ? done : nobody;
+        stray_tokens_finish(&all->strays, on_answer, all);
+        if (all->phase != KEEPERS_STOPPED)
+                all->phase = KEEPERS_FINISHING;
+        all->on_answer = awaits_answer(all) ? on_answer : NULL;
+        all->on_finished = done;
         all->finished_arg = arg;
-        return r;
-}
-
-void keepers_look_finished(struct keepers *all)
-{
-        void (*done)(void *arg) = all->on_finished;
-
-        if (!done || awaits_answer(all))
-                return;
-        all->on_finished = nobody;
-        done(all->finished_arg);
+        return all->on_answer != NULL;
 }
 
 struct revocation { /* of one lease */
@@ -166,7 +155,7 @@ unsigned keepers_forget_revoked(struct keepers *all)
                 for (; i < f->len && f->items[i].keeper == k; i++)
                         left += f->items[i].token ? token_alive(f->items[i].token, keeper_now())
                                                   : !f->items[i].succeeded;
-                if (left == before && !k->has_heir)
+                if (left == before && k->state != KEEPER_SUPERSEDED)
                         state_remove_secret(all->ctx.state, k->name);
         }
         return left;

@@ -1,9 +1,9 @@
 /* agent/output/dependency.c: which target uses which secret, found from either side. */
 #include "agent/output/target.h"
 
+#include "agent/config/config.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 static void wake(const struct targets *all, const struct store_secret *s)
 {
@@ -78,10 +78,9 @@ void dependencies_restore(struct target *t)
 
         json_object_foreach (t->delivery.written, key, unused) {
                 cleanup_free char *name = snapshot_secret(key);
-                struct store_secret *s =
-                        parse_is_name(name, strlen(name)) ? store_find(t->group->all->ctx.store, name) : NULL;
+                struct store_secret *s = store_find(t->group->all->ctx.store, name);
 
-                if (s)
+                if (s && store_config(s)->origin == ORIGIN_BLOCK)
                         dependency_add(t, s)->is_in_file = true;
         }
 }

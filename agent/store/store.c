@@ -220,16 +220,16 @@ const struct store_mount *store_mount(const struct store_secret *s)
 
 bool store_is_deleted(const struct store_secret *s)
 {
-        return s->reason && strcmp(s->reason, STORE_DELETED) == 0;
+        return s->loss == LOSS_DELETED;
 }
 
 bool store_is_stopping(const struct store_secret *s)
 {
-        return s->reason && strcmp(s->reason, STORE_STOPPING) == 0;
+        return s->loss == LOSS_STOPPING;
 }
 
 /**
- * store_remove() - the secret left the configuration; tells STORE_LOST, with the reason STORE_REMOVED unless the agent is
+ * store_remove() - the secret left the configuration; tells STORE_LOST, with the reason "removed" unless the agent is
  *                  stopping anyway
  * @st: the store
  * @s:  dead when this returns
@@ -239,7 +239,7 @@ void store_remove(struct store *st, struct store_secret *s)
         store_version_done(&s->current);
         s->removed = true;
         if (!store_is_stopping(s))
-                set_reason(s, STORE_REMOVED);
+                set_reason(s, "removed");
         tell(st, s, STORE_LOST);
         index_remove(&st->by_name, s);
         index_remove(&st->by_path, s);
@@ -263,6 +263,7 @@ void store_publish(struct store *st, struct store_secret *s, struct store_versio
                 s->current.lease_id = mem_free(s->current.lease_id);
         s->last_number = s->current.number;
         s->reason = mem_free(s->reason);
+        s->loss = LOSS_ENDED;
         readers_publish(&s->readers, st->consumers, s->current.number, s->current.lease_id != NULL);
         tell(st, s, STORE_NEW);
 }
@@ -296,13 +297,15 @@ void store_update_envelope(struct store *st, struct store_secret *s, struct secr
  * store_lose() - the current version ended and none follows yet; tells STORE_LOST
  * @st:     the store
  * @s:      the secret; its data is wiped. Without a current version only the reason is noted
+ * @loss:   what the outputs act on
  * @reason: for people, copied
  */
-void store_lose(struct store *st, struct store_secret *s, const char *reason)
+void store_lose(struct store *st, struct store_secret *s, enum store_loss loss, const char *reason)
 {
         bool had = s->current.data != NULL;
 
         store_version_done(&s->current);
+        s->loss = loss;
         set_reason(s, reason);
         if (had || store_is_stopping(s))
                 tell(st, s, STORE_LOST);

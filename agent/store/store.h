@@ -51,9 +51,11 @@ void store_version_done(struct store_version *v); /* wipes and frees its members
 /* The configuration of its secret was `old` and is `cfg`: sets or forgets `before`. */
 void store_version_judge(struct store_version *v, const struct config_secret *old, const struct config_secret *cfg);
 
-#define STORE_REMOVED  "removed" /* store_reason() of a secret that left the configuration: its files are unlinked */
-#define STORE_STOPPING "agent stopping" /* to store_lose() with on_stop = "revoke": the files are unlinked too */
-#define STORE_DELETED  "it was deleted at Vault" /* to store_lose() with on_delete = "remove": the same */
+enum store_loss { /* Why a secret has no version. Its files are removed, except after LOSS_ENDED. */
+        LOSS_ENDED,    /* it expired or was revoked, or has not been fetched yet */
+        LOSS_DELETED,  /* it was deleted at Vault, and on_delete = "remove" */
+        LOSS_STOPPING, /* the agent shuts down and revokes it */
+};
 
 struct store_dependents { /* The outputs that use a secret; agent/output/dependency.c maintains them. */
         TAILQ_HEAD(dependency_list, dependency) list;
@@ -103,7 +105,7 @@ void store_update_end(struct store *st, struct store_secret *s, uint64_t end_boo
 /* Steals envelope. The version number stays. Tells STORE_METADATA. */
 void store_update_envelope(struct store *st, struct store_secret *s, struct secret *envelope);
 /* Copies reason, wipes the data. Tells STORE_LOST. */
-void store_lose(struct store *st, struct store_secret *s, const char *reason);
+void store_lose(struct store *st, struct store_secret *s, enum store_loss loss, const char *reason);
 void store_tell_failing(struct store *st, struct store_secret *s); /* STORE_FAILING */
 
 /* Readers of one version (rule 3). */

@@ -17,6 +17,7 @@ struct store_secret {
         struct store_dependents dependents;
         const struct store_mount *mount; /* one of the store's; NULL: not known */
         enum secret_kind kind;
+        enum store_loss loss : 8;
         bool removed;
 };
 

@@ -160,7 +160,7 @@ static void watch_prints_a_line_an_event(void **state)
         wait_for_text(w, &r, "\nlease {\"name\":\"db\",\"version\":7,");
         world_publish(w, "db", "{\"password\":\"p-2\"}", 60);
         wait_for_text(w, &r, "p-2\"}}\n");
-        store_lose(w->store, s, STORE_STOPPING);
+        store_lose(w->store, s, LOSS_STOPPING, "agent stopping");
         wait_for_text(w, &r, "lost {\"name\":\"db\",\"version\":8,\"reason\":\"agent stopping\"}\n");
         world_stop(w);
         finish(w, &r);

@@ -501,7 +501,7 @@ static void equal_content_restarts_nothing(void **state)
         add_db(w);
         BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", SERVICE);
         wait_for_text(w, &r, "user u1\n");
-        store_lose(w->store, store_find(w->store, "db"), "the lease has ended");
+        store_lose(w->store, store_find(w->store, "db"), LOSS_ENDED, "the lease has ended");
         wait_for_note(w, &r, "waiting for the next version");
         assert_no_timer(w);
         world_publish(w, "db", "{\"username\":\"u1\",\"password\":\"p2\"}", 60);

@@ -67,7 +67,7 @@ static void a_program_without_a_loop_waits_for_events(void **state)
         wait_for_text(w, &r, "secret db \np\u00e4 3306 (none) (none)\n");
         while (w->acked == 0)
                 world_turn(w);
-        store_lose(w->store, s, STORE_STOPPING);
+        store_lose(w->store, s, LOSS_STOPPING, "agent stopping");
         finish(w, &r);
         assert_int_equal(r.code, 0);
         assert_non_null(strstr(buf_text(&r.text[0]), "up  \n"));

@@ -219,7 +219,7 @@ static void the_file_stays_when_a_version_is_lost(void **state)
 
         start(w);
         publish(w, "{\"password\":\"p-1\"}");
-        store_lose(w->store, w->s, "Vault is sealed");
+        store_lose(w->store, w->s, LOSS_ENDED, "Vault is sealed");
         assert_true(exists(w, "db.json"));
 }
 
@@ -239,7 +239,7 @@ static void the_file_goes_where_stopping_revokes(void **state)
 
         start(w);
         publish(w, "{\"password\":\"p-1\"}");
-        store_lose(w->store, w->s, STORE_STOPPING);
+        store_lose(w->store, w->s, LOSS_STOPPING, "agent stopping");
         assert_false(exists(w, "db.json"));
 }
 
@@ -581,7 +581,7 @@ static void a_removed_file_is_forgotten(void **state)
 
         start_with_state(w);
         publish(w, "{}");
-        store_lose(w->store, w->s, STORE_DELETED);
+        store_lose(w->store, w->s, LOSS_DELETED, "it was deleted at Vault");
         put(w, "db.json", "theirs");
         restart_without_blocks(w);
         assert_content(w, "db.json", "theirs");
@@ -664,7 +664,7 @@ static void a_line_cut_short_spoils_no_other(void **state)
         put(w, "outputs.jsonl", "\n{\"format\":1,\"ke");
         publish(w, "{}");
         stop(w);
-        store_lose(w->store, w->s, "it has ended");
+        store_lose(w->store, w->s, LOSS_ENDED, "it has ended");
         start(w);
         assert_int_equal(remembered(w), 1);
         restart_without_blocks(w);

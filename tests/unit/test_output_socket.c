@@ -110,7 +110,7 @@ static void nothing_valid_is_503_with_the_reason(void **state)
         assert_header(before, "Retry-After", "1");
         assert_non_null(strstr(before, "not fetched yet"));
         world_publish(w, "db", DB_DATA, 60);
-        store_lose(w->store, s, "the lease has ended while Vault was sealed");
+        store_lose(w->store, s, LOSS_ENDED, "the lease has ended while Vault was sealed");
         after = client_get(w, "/agent/v1/secrets/db");
         assert_status(after, 503);
         assert_string_equal(answer_body(after),

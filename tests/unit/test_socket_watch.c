@@ -71,7 +71,7 @@ static void watch_tells_each_change(void **state)
         world_publish(w, "db", "{\"password\":\"p-2\"}", 60);
         client_receive(w, fd, &in, "\"data\":{\"password\":\"p-2\"}}\n\n");
         assert_null(strstr(in.data, "event: lease"));
-        store_lose(w->store, s, "the lease was \"revoked\"");
+        store_lose(w->store, s, LOSS_ENDED, "the lease was \"revoked\"");
         client_receive(
                 w, fd, &in,
                 "event: lost\ndata: {\"name\":\"db\",\"version\":8,\"reason\":\"the lease was \\\"revoked\\\"\"}");
@@ -327,7 +327,7 @@ static void streams_end_with_the_agent(void **state)
         poll_fd = client_connect(w);
         client_send(poll_fd, "GET /agent/v1/secrets/db?after=7&wait=60s&consumer=app2 HTTP/1.1\r\nHost: x\r\n\r\n");
         client_receive(w, fd, &in, "id: db:7\n");
-        store_lose(w->store, s, STORE_STOPPING);
+        store_lose(w->store, s, LOSS_STOPPING, "agent stopping");
         client_receive(w, fd, &in, "\"reason\":\"agent stopping\"}");
         store_remove(w->store, s); /* as the agent does when it revokes: nothing more is said of it */
         client_receive(w, fd, &in, "\r\n0\r\n\r\n");

@@ -85,7 +85,7 @@ static void versions_count_up_from_the_first(void **state)
         assert_string_equal(store_reason(s), "not fetched yet");
         assert_int_equal(publish(st, s, "l1"), 1764000000000);
         assert_int_equal(publish(st, s, "l2"), 1764000000001);
-        store_lose(st, s, "revoked");
+        store_lose(st, s, LOSS_ENDED, "revoked");
         assert_null(store_current(s));
         assert_string_equal(store_reason(s), "revoked");
         assert_int_equal(store_last_number(s), 1764000000001);
@@ -118,7 +118,7 @@ static void only_what_changes_is_told(void **state)
 
         (void)state;
         store_update_end(st, s, 5, true); /* nothing is there to end */
-        store_lose(st, s, "Vault is sealed");
+        store_lose(st, s, LOSS_ENDED, "Vault is sealed");
         assert_string_equal(store_reason(s), "Vault is sealed");
         publish(st, s, "l");
         store_update_end(st, s, 1000, false);
@@ -292,7 +292,7 @@ static void reject_is_for_who_has_the_current_version(void **state)
         store_give(st, s, 1000, "x");
         assert_int_equal(store_reject(st, s, 1000, "x", 1, true), 0);
         assert_int_equal(store_reject(st, s, 1000, "x", 1, false), 0);
-        store_lose(st, s, "gone");
+        store_lose(st, s, LOSS_ENDED, "gone");
         assert_int_equal(store_reject(st, s, 1000, "x", 1, true), 1);
         assert_int_equal(seen.rejected, 2);
         assert_int_equal(seen.denied, 1);

@@ -1,0 +1,330 @@
+/* agent/keeper/fetch.c: builds the request for a secret, and interprets the response (LEASES.md, rules 4, 11 and 12). */
+#include "agent/keeper/fetch.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "agent/config/config.h"
+#include "agent/pki/keymaker.h"
+#include "agent/pki/keypair.h"
+#include "agent/rules/token.h"
+#include "agent/store/store.h"
+#include "common/json/json_text.h"
+#include "common/mem.h"
+#include "common/secret.h"
+
+const struct mount *fetch_mount(const struct fetch *f, const struct mounts *mounts, const struct config_secret *cfg)
+{
+        const struct mount *mount;
+
+        if (!cfg || !source_of(&cfg->spec)->asks_mount)
+                return NULL;
+        mount = mounts_find(mounts, cfg->spec.path);
+        return !mount && f->hidden_epoch == mounts->epoch + 1 ? &mount_hidden : mount;
+}
+
+static const struct mount *mount_of(const struct fetch *f, const struct fetch_secret *s)
+{
+        return fetch_mount(f, s->mounts, s->cfg);
+}
+
+bool fetch_is_wanted(const struct fetch *f, const struct config_secret *cfg)
+{
+        return cfg && spec_same(&cfg->spec, f->spec);
+}
+
+/*
+ * On KV version 2, MOUNT/config may be the short form of a secret or the engine's own settings. Every read tries the secret
+ * first. Once the secret has been served the meaning is fixed, so that deleting it does not put the settings in its place.
+ */
+static bool is_ambiguous(const struct fetch *f, const struct fetch_secret *s)
+{
+        return spec_is_read(f->spec) && mount_is_kv2_config(mount_of(f, s), f->spec->path);
+}
+
+static bool serves_settings(const struct fetch *f, const struct fetch_secret *s)
+{
+        const struct store_version *v = s->current;
+
+        return is_ambiguous(f, s) && v && !v->before && !v->envelope &&
+               strstr(secret_bytes(v->data), "\"delete_version_after\":");
+}
+
+/* The mount that a source adapts the path and the response to. NULL: both are taken as they are. */
+static const struct mount *mount_for_source(const struct fetch *f, const struct fetch_secret *s)
+{
+        return f->tries_config && is_ambiguous(f, s) ? NULL : mount_of(f, s);
+}
+
+/* --- the request --- */
+
+enum fetch_step fetch_begin(struct fetch *f, const struct fetch_secret *s)
+{
+        const struct source *source = source_of(&s->cfg->spec);
+        enum mounts_turn turn;
+
+        f->spec = spec_copy(&s->cfg->spec);
+        if (source->asks_mount && f->mount == FETCH_MOUNT_SUSPECT)
+                return FETCH_LOOK_UP;
+        if (!source->asks_mount || mount_of(f, s))
+                return source->needs_key ? FETCH_MAKE_KEY : FETCH_REQUEST;
+        turn = mounts_ask(s->mounts, f->spec->path);
+        f->mount = turn == MOUNTS_WAIT    ? FETCH_MOUNT_AWAITED
+                   : turn == MOUNTS_FIRST ? FETCH_MOUNT_LEADING
+                                          : FETCH_MOUNT_SETTLED;
+        return turn == MOUNTS_WAIT ? FETCH_WAIT : FETCH_LOOK_UP;
+}
+
+bool fetch_make_key(struct fetch *f, struct keymaker *keymaker, void (*on_key)(struct keypair *key, void *arg),
+                    void *arg)
+{
+        enum key_type type = f->spec->certificate->key_type;
+
+        f->key_job = keymaker_ask(keymaker, type, on_key, arg);
+        if (!f->key_job)
+                (void)keypair_new(type, &f->key);
+        return f->key_job != NULL;
+}
+
+void fetch_take_key(struct fetch *f, struct keypair *key)
+{
+        f->key_job = NULL;
+        f->key = key;
+}
+
+int fetch_build(const struct fetch *f, const struct fetch_secret *s, struct vault_request *ret, char **ret_error)
+{
+        const struct source_question question = {.spec = f->spec, .key = f->key, .mount = mount_for_source(f, s)};
+        const struct source *source = source_of(f->spec);
+
+        if (f->key || !source->needs_key)
+                return source->build(&question, ret, ret_error);
+        *ret_error = mem_strdup("the private key cannot be generated");
+        return -ENOKEY;
+}
+
+void fetch_end(struct fetch *f, struct mounts *mounts)
+{
+        if (f->mount == FETCH_MOUNT_LEADING) { /* The next secret may ask. */
+                mounts_asked(mounts, f->spec->path, false);
+                f->mount = FETCH_MOUNT_SETTLED;
+        }
+        keymaker_cancel(f->key_job);
+        f->key_job = NULL;
+        f->key = keypair_free(f->key);
+        f->spec = spec_free(f->spec);
+}
+
+void fetch_detour(struct fetch *f, uint64_t *retry_usec)
+{
+        f->detour_usec = *retry_usec;
+        *retry_usec = 0;
+}
+
+bool fetch_wake(struct fetch *f)
+{
+        if (f->mount != FETCH_MOUNT_AWAITED)
+                return false;
+        f->mount = FETCH_MOUNT_SETTLED;
+        return true;
+}
+
+void fetch_on_parameters(struct fetch *f)
+{
+        f->tries_config = false;
+        if (f->mount == FETCH_MOUNT_SUSPECT)
+                f->mount = FETCH_MOUNT_SETTLED;
+}
+
+/* --- the response to a mount lookup --- */
+
+/* Any other response to a lookup, from Vault or from a proxy, is no reason not to read the secret. */
+static bool is_unanswered(const struct vault_reply *reply)
+{
+        return reply->outcome == VAULT_UNAVAILABLE || reply->outcome == VAULT_SEALED ||
+               reply->outcome == VAULT_THROTTLED || (reply->outcome == VAULT_UNREACHABLE && reply->status == 0);
+}
+
+/* Return: is the mount known now? A denied recheck keeps what was known. */
+static bool learn_mount(struct mounts *mounts, const char *path, const struct vault_reply *reply,
+                        const struct mount **ret_changed)
+{
+        cleanup_json json_t *before = mount_save(mounts_find(mounts, path)), *after = NULL;
+
+        if (reply->outcome != VAULT_OK ||
+            !mounts_learn(mounts, path, reply->mount_path, reply->mount_type, reply->kv_version))
+                return before != NULL;
+        after = mount_save(mounts_find(mounts, path));
+        if (before && !json_equal(before, after))
+                *ret_changed = mounts_find(mounts, path);
+        return true;
+}
+
+struct fetch_result fetch_on_mount(struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply)
+{
+        struct fetch_result r = {.outcome = FETCH_AGAIN, .ends_wait = f->mount == FETCH_MOUNT_LEADING};
+        bool is_wanted = fetch_is_wanted(f, s->cfg), is_denied;
+
+        if (is_unanswered(reply))
+                return (struct fetch_result){.outcome = FETCH_FAILED};
+        is_denied = !learn_mount(s->mounts, f->spec->path, reply, &r.changed);
+        if (f->mount == FETCH_MOUNT_SUSPECT && !f->tries_config && !r.changed)
+                r.retry_usec = f->detour_usec;
+        if (is_denied && is_wanted) /* only for this path: its neighbour may be on another mount */
+                f->hidden_epoch = s->mounts->epoch + 1;
+        if (r.ends_wait)
+                mounts_asked(s->mounts, f->spec->path, is_denied);
+        f->mount = is_wanted && r.retry_usec == 0 ? FETCH_MOUNT_FRESH : FETCH_MOUNT_SETTLED;
+        return r;
+}
+
+/* --- the response to the request --- */
+
+static bool has_same_content(const struct fetch *f, const struct fetch_secret *s, const struct secret *data)
+{
+        const struct source *source = source_of(f->spec);
+
+        return s->current && !s->current->before && source->same &&
+               source->same(mount_of(f, s), s->current->data, data);
+}
+
+/* The keeper passes on a 404 for an optional secret as a success. An empty list is such a 404 too. */
+static bool says_absent(const struct fetch *f, const struct vault_reply *reply)
+{
+        return f->spec->optional && reply->status == 404;
+}
+
+/* A mount that is known as something else has answered like KV version 2. Only Vault can say whether that is a stored copy. */
+static bool contradicts_mount(const struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply)
+{
+        const struct mount *mount = mount_of(f, s);
+
+        if (!mount || f->mount == FETCH_MOUNT_FRESH)
+                return false;
+        /* An optional secret may only seem absent, because its path was adapted to a mount that has changed since. */
+        if (says_absent(f, reply))
+                return mount->hidden || mounts_may_recheck(s->mounts, f->spec->path, clock_boottime_usec());
+        return !mount->hidden && mount->kv_version != 2 && reply->looks_kv2 && spec_is_read(f->spec) &&
+               *reply->lease_id == '\0' && !has_same_content(f, s, reply->data_text);
+}
+
+/* A lookup has more spellings than spec_gives_token() knows: below a namespace, or such as Vault redirects. */
+static bool tells_own_token(const struct fetch_secret *s, const json_t *data)
+{
+        const char *id = json_str(data, "id");
+
+        return s->token && json_object_get(data, "accessor") && id && strcmp(secret_bytes(s->token->value), id) == 0;
+}
+
+static struct fetch_result read_content(const struct fetch *f, const struct fetch_secret *s,
+                                        const struct vault_reply *reply)
+{
+        const struct source_answer answer = {
+                .name = s->name, .spec = f->spec, .reply = reply, .key = f->key, .mount = mount_for_source(f, s)};
+        struct fetch_result r = {.outcome = FETCH_UNUSABLE,
+                                 .content.grant = {.id = reply->lease_id, .token = s->token},
+                                 .is_absent = says_absent(f, reply)};
+
+        if (r.is_absent) {
+                r.content.kind = KIND_STATIC;
+                r.content.data = secret_new_from(SPEC_ABSENT, strlen(SPEC_ABSENT));
+        } else if (!reply->data || tells_own_token(s, reply->data)) {
+                r.error =
+                        mem_strdup(reply->data ? "the path returns a Vault token, and the agent never hands out tokens"
+                                               : "it has no data");
+                return r;
+        } else if (source_of(f->spec)->read(&answer, &r.content, &r.error) < 0) {
+                return r;
+        }
+        r.outcome =
+                r.content.kind == KIND_STATIC && has_same_content(f, s, r.content.data) ? FETCH_SAME : FETCH_CONTENT;
+        return r;
+}
+
+/* Return: new: the error, with the path or the setting that probably causes it. */
+static char *explain(const struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply)
+{
+        const struct mount *mount = mount_of(f, s);
+        const struct spec *spec = s->cfg ? &s->cfg->spec : NULL;
+        const char *rest = spec ? strchr(spec->path + s->cfg->namespace_len, '/') : NULL;
+
+        if (rest && reply->outcome == VAULT_NOT_FOUND && mount && mount->hidden && spec_is_read(spec) &&
+            !strstr(rest, "/data/") && !strstr(rest, "/metadata/")) /* Without the mount, data/ was not inserted. */
+                return mem_printf("%s; on KV version 2 the path is %.*s/data%s", reply->error, (int)(rest - spec->path),
+                                  spec->path, rest);
+        if (spec && spec->certificate && reply->outcome == VAULT_REFUSED &&
+            (strstr(reply->error, "requires keys of type") || strstr(reply->error, "-bit key")))
+                return mem_printf(
+                        "%s; key_type is \"%s\": set key_type in the certificate block to a type and size that the "
+                        "role accepts",
+                        reply->error, key_type_texts[spec->certificate->key_type]);
+        return mem_strdup(reply->error);
+}
+
+/* The response to a renewal repeats a token that it did not create. */
+static bool made_token(const struct fetch *f, const struct fetch_secret *s, const struct secret *token)
+{
+        struct json_text sent;
+
+        return token && !(s->token && secret_equal(token, s->token->value)) &&
+               !(spec_parameter(f->spec, "token", &sent) && json_text_is(sent, secret_bytes(token)));
+}
+
+/*
+ * A path that is absent may have been built on a wrong assumption: the mount has been replaced or has become KV version 2, or
+ * "config" meant the engine's settings. Return: true if that is to be checked now instead of after the back-off.
+ */
+static bool plan_detour(struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply)
+{
+        const struct mount *mount = mount_of(f, s);
+
+        if (!mount || mount->hidden)
+                return false;
+        f->tries_config = s->cfg->origin == ORIGIN_BLOCK && s->is_new && is_ambiguous(f, s);
+        if (f->mount != FETCH_MOUNT_FRESH && (reply->outcome == VAULT_NOT_FOUND || mount_is_static(mount)) &&
+            mounts_may_recheck(s->mounts, f->spec->path, clock_boottime_usec()))
+                f->mount = FETCH_MOUNT_SUSPECT;
+        return f->tries_config || f->mount == FETCH_MOUNT_SUSPECT;
+}
+
+static struct fetch_result on_success(struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply)
+{
+        struct fetch_result r = {.outcome = FETCH_AGAIN};
+
+        if (!fetch_is_wanted(f, s->cfg)) {
+                r.outcome = FETCH_UNWANTED;
+        } else if (contradicts_mount(f, s, reply)) {
+                f->mount = FETCH_MOUNT_SUSPECT;
+                f->detour_usec = 0;
+        } else {
+                r = read_content(f, s, reply);
+        }
+        f->tries_config = false;
+        return r;
+}
+
+static struct fetch_result on_failure(struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply)
+{
+        bool is_absent = reply->outcome == VAULT_NOT_FOUND || reply->outcome == VAULT_FORBIDDEN;
+        bool is_wanted = fetch_is_wanted(f, s->cfg), had_settings = is_wanted && serves_settings(f, s);
+        bool was_fallback = f->tries_config;
+
+        f->tries_config = is_absent && had_settings && !was_fallback;
+        if (f->tries_config) /* There is still no such secret, which is not an error. */
+                return (struct fetch_result){.outcome = FETCH_AGAIN};
+        if (is_absent && was_fallback && !had_settings) /* The error of the first attempt stands. */
+                return (struct fetch_result){.outcome = FETCH_AGAIN, .retry_usec = f->detour_usec};
+        return (struct fetch_result){.outcome = FETCH_FAILED,
+                                     .error = explain(f, s, reply),
+                                     .made_token = made_token(f, s, reply->auth.token),
+                                     .has_detour = is_absent && is_wanted && plan_detour(f, s, reply)};
+}
+
+struct fetch_result fetch_on_response(struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply)
+{
+        struct fetch_result r = reply->outcome == VAULT_OK ? on_success(f, s, reply) : on_failure(f, s, reply);
+
+        if (f->mount == FETCH_MOUNT_FRESH)
+                f->mount = FETCH_MOUNT_SETTLED;
+        return r;
+}

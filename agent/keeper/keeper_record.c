@@ -1,0 +1,157 @@
+/* agent/keeper/keeper_record.c: converts a keeper to the JSON of its state file, and parts of that back. */
+#include "agent/keeper/keeper_record.h"
+
+#include <errno.h>
+
+#include "agent/login/auth.h"
+#include "agent/rules/token.h"
+#include "agent/store/rights.h"
+#include "common/mem.h"
+#include "common/secret.h"
+
+/* "Never" and "no" are left out: that is what a missing member is read as. */
+static void set_time(json_t *obj, const char *key, uint64_t usec)
+{
+        if (usec != USEC_NEVER)
+                json_object_set_new(obj, key, json_integer((json_int_t)usec));
+}
+
+static void set_flag(json_t *obj, const char *key, bool flag)
+{
+        if (flag)
+                json_object_set_new(obj, key, json_true());
+}
+
+static uint64_t time_of(const json_t *obj, const char *key)
+{
+        uint64_t value;
+
+        return json_u64(obj, key, &value) ? value : USEC_NEVER;
+}
+
+static json_t *pack_lease(const struct lease *l)
+{
+        json_t *j =
+                json_pack("{s:I, s:s, s:I, s:I}", "number", (json_int_t)l->number, "id", l->id, "generation",
+                          (json_int_t)(l->token ? l->token->generation : 0), "first_usec", (json_int_t)l->first_usec);
+
+        set_flag(j, "movable", l->movable);
+        set_flag(j, "failing", l->failing);
+        set_flag(j, "acked", l->acked);
+        set_flag(j, "rejected", l->rejected);
+        set_flag(j, "revoke_refused", l->revoke_refused);
+        set_time(j, "issued_wall_usec", l->issued_wall_usec);
+        set_time(j, "end_usec", l->end_usec);
+        set_time(j, "late_usec", l->late_usec);
+        set_time(j, "end_wall_usec", l->end_wall_usec);
+        set_time(j, "replace_wall_usec", l->replace_wall_usec);
+        set_time(j, "renew_usec", l->renew_usec);
+        set_time(j, "verify_every_usec", l->verify_every_usec);
+        return j;
+}
+
+/* What a lease with a token that nobody knows any more is good for: it lives to its end, and is replaced soon. */
+int keeper_record_lease(const json_t *j, const struct auth *auth, struct lease *ret_lease)
+{
+        const char *id = json_str(j, "id");
+        struct lease l = {.revoke_usec = USEC_NEVER, .verify_usec = USEC_NEVER};
+        uint64_t generation = 0;
+
+        if (!id || !json_u64(j, "number", &l.number) || !json_u64(j, "first_usec", &l.first_usec) ||
+            !json_u64(j, "issued_wall_usec", &l.issued_wall_usec))
+                return -EBADMSG;
+        l.end_usec = time_of(j, "end_usec");
+        json_u64(j, "late_usec", &l.late_usec);
+        l.end_wall_usec = time_of(j, "end_wall_usec");
+        l.replace_wall_usec = time_of(j, "replace_wall_usec");
+        l.renew_usec = time_of(j, "renew_usec");
+        l.verify_every_usec = time_of(j, "verify_every_usec");
+        if (l.verify_every_usec == USEC_NEVER)
+                l.verify_every_usec = 0;
+        l.movable = json_flag(j, "movable");
+        l.failing = json_flag(j, "failing");
+        l.acked = json_flag(j, "acked");
+        l.rejected = json_flag(j, "rejected");
+        l.revoke_refused = json_flag(j, "revoke_refused");
+        l.backoff = (struct backoff){.base_usec = usec_min(10 * USEC_PER_SEC, l.first_usec / 50),
+                                     .cap_usec = usec_min(300 * USEC_PER_SEC, l.first_usec / 10)};
+        l.revoke_backoff = (struct backoff){.base_usec = USEC_PER_SEC, .cap_usec = 60 * USEC_PER_SEC};
+        l.id = lease_id_new(id);
+        if (*id != '\0' && json_u64(j, "generation", &generation))
+                l.token = token_ref(auth_find(auth, generation));
+        if (l.token)
+                l.token->leases++;
+        *ret_lease = l;
+        return 0;
+}
+
+static void set_text(json_t *obj, const char *key, const struct secret *text)
+{
+        if (text)
+                json_object_set_new(obj, key, json_stringn(secret_bytes(text), secret_len(text)));
+}
+
+/* "identity" and "rights" tell of what is there, not of what is configured: only so can they differ after a restart. */
+static void pack_version(const struct keeper *k, const struct store_version *v, json_t *top)
+{
+        struct rights *rights = v->before ? NULL : rights_of(k->cfg);
+        cleanup_free char *identity = spec_identity(v->made_for ? v->made_for : &k->cfg->spec);
+
+        json_object_set_new(top, "current", pack_lease(&k->life.current));
+        set_text(top, "data", v->data);
+        if (k->fetched_by != 0 && *k->life.current.id == '\0')
+                json_object_set_new(top, "fetched_by", json_integer((json_int_t)k->fetched_by));
+        json_object_set_new(top, "lease_usec", json_integer((json_int_t)v->lease_usec));
+        set_text(top, "envelope", v->envelope);
+        if (v->request_id)
+                json_object_set_new(top, "request_id", json_string(v->request_id));
+        if (v->warnings)
+                json_object_set_new(top, "warnings", json_string(v->warnings));
+        if (k->life.config.writes && k->life.ttl_usec > 0)
+                set_time(top, "ttl_usec", k->life.ttl_usec);
+        json_object_set_new(top, "rights", rights_save(v->before ? v->before : rights));
+        json_object_set_new(top, "identity", json_string(identity));
+        rights_free(rights);
+}
+
+json_t *keeper_record_pack(const struct keeper *k, const struct store_version *v, const struct mount *mount)
+{
+        json_t *replaced = json_array();
+        json_t *top = json_pack("{s:i, s:I, s:I, s:s, s:o, s:o*, s:o*, s:o*}", "kind", (int)k->life.kind, "last_number",
+                                (json_int_t)k->life.last_number, "grace_usec", (json_int_t)k->life.config.grace_usec,
+                                "wish", life_why_text(life_open_wish(&k->life)), "replaced", replaced, "bucket",
+                                k->budget ? mint_budget_save(k->budget) : NULL, "mount", mount_save(mount), "readers",
+                                k->secret ? store_save_readers(k->secret) : NULL);
+
+        json_object_set_new(top, "name", json_string(k->name));
+        for (size_t i = 0; i < k->life.replaced_len; i++)
+                json_array_append_new(replaced, pack_lease(&k->life.replaced[i]));
+        if (k->secret && v)
+                pack_version(k, v, top);
+        return top;
+}
+
+static struct secret *text_of(const json_t *obj, const char *key)
+{
+        const json_t *value = json_object_get(obj, key);
+
+        return json_is_string(value) ? secret_new_from(json_string_value(value), json_string_length(value)) : NULL;
+}
+
+/* If the configuration asks for something else now, the version says what it was made for, and for whom. */
+struct store_version keeper_record_version(const json_t *top, const struct config_secret *cfg)
+{
+        const char *identity = json_str(top, "identity");
+        struct store_version v = {.data = text_of(top, "data"),
+                                  .envelope = text_of(top, "envelope"),
+                                  .made_for = spec_parse(identity ? identity : ""),
+                                  .warnings = mem_strdup(json_str(top, "warnings")),
+                                  .request_id = mem_strdup(json_str(top, "request_id"))};
+
+        json_u64(top, "lease_usec", &v.lease_usec);
+        if (spec_same(&cfg->spec, v.made_for))
+                v.made_for = spec_free(v.made_for);
+        else
+                v.before = rights_load(json_object_get(top, "rights"));
+        return v;
+}
