@@ -16,6 +16,7 @@ struct token *token_new(uint64_t generation, struct secret *value, const char *a
         t->value = value;
         t->accessor = mem_strdup(accessor ? accessor : "");
         t->renew_usec = USEC_NEVER;
+        t->replace_usec = USEC_NEVER;
         return t;
 }
 
@@ -72,6 +73,8 @@ static void life_goes_on(struct token *t, struct instant now, uint64_t asked_use
 
                 t->end_usec = earliest;
                 plan_renewal(t, now);
+                if (t->replace_usec != USEC_NEVER)
+                        t->replace_usec = usec_min(t->replace_usec, t->renew_usec);
                 t->renew_usec = usec_min(t->renew_usec, planned_usec);
         } else if (ttl_usec > 0 && earliest > t->end_usec) {
                 t->end_usec = earliest;
@@ -89,6 +92,7 @@ void token_granted(struct token *t, struct instant now, uint64_t asked_usec, uin
                 return;
         }
         t->renewable = renewable && !is_batch;
+        t->replace_usec = USEC_NEVER;
         t->failing = false;
         t->last_start_usec = now.boot_usec;
         t->end_usec = ttl_usec == 0 ? USEC_NEVER : usec_add(asked_usec, ttl_usec);
@@ -98,18 +102,35 @@ void token_granted(struct token *t, struct instant now, uint64_t asked_usec, uin
         plan_renewal(t, now);
 }
 
-/* An answer below the longest life so far means that max_ttl caps it: its last life has begun. */
+/*
+ * A renewal for less than the TTL means either that max_ttl is near or that the role's TTL was lowered. A login is planned for the
+ * first case. An early renewal tells the two apart: if it moves the expiry, the shorter TTL is the new TTL and no login is needed.
+ * Renewals continue until a login succeeds.
+ */
 void token_renewed(struct token *t, struct instant now, uint64_t asked_usec, uint64_t ttl_usec, bool renewable)
 {
-        if (!renewable || ttl_usec < t->first_usec)
-                t->renewable = false;
+        bool was_short = t->replace_usec != USEC_NEVER;
+        bool is_extended = usec_add(asked_usec, ttl_usec) > usec_add(t->end_usec, SAME_END_USEC);
+
+        t->renewable = t->renewable && renewable;
         t->failing = false;
-        t->first_usec = usec_max(t->first_usec, ttl_usec);
         if (ttl_usec > 0) /* 0: less than a second is left */
                 t->end_usec = usec_add(asked_usec, ttl_usec);
-        t->last_start_usec = now.boot_usec;
         backoff_reset(&t->backoff);
         plan_renewal(t, now);
+        if (ttl_usec >= t->first_usec || (was_short && is_extended)) {
+                t->first_usec = ttl_usec;
+                t->last_start_usec = now.boot_usec;
+                t->replace_usec = USEC_NEVER;
+                set_backoff(t, ttl_usec);
+                return;
+        }
+        t->replace_usec = usec_min(t->replace_usec, t->renew_usec);
+        if (!was_short) {
+                t->last_start_usec = now.boot_usec;
+                t->renew_usec = usec_add(now.boot_usec, usec_sub(t->end_usec, now.boot_usec) / 3);
+        }
+        t->renew_usec = t->renewable ? usec_max(t->renew_usec, usec_add(now.boot_usec, USEC_PER_SEC)) : t->replace_usec;
 }
 
 uint64_t token_renew_failed(struct token *t, struct instant now, enum vault_outcome outcome, uint64_t retry_after_usec)
@@ -139,6 +160,9 @@ enum token_step token_next(const struct token *t, struct instant now, uint64_t *
         if (now.boot_usec >= t->renew_usec)
                 return t->renewable ? TOKEN_RENEW : TOKEN_LOGIN;
         *ret_at_usec = usec_min(t->renew_usec, t->end_usec);
+        if (now.boot_usec >= t->replace_usec)
+                return TOKEN_LOGIN;
+        *ret_at_usec = usec_min(*ret_at_usec, t->replace_usec);
         if (!t->failing)
                 return TOKEN_WAIT;
         tenth = usec_sub(t->end_usec, t->first_usec / 10);
@@ -160,6 +184,8 @@ uint64_t token_urgent_usec(const struct token *t)
 
 void token_vault_back(struct token *t, struct instant now, uint64_t outage_usec)
 {
+        if (t->replace_usec <= now.boot_usec)
+                t->replace_usec = outage_resume_usec(now, last_tenth_usec(t), outage_usec);
         if (t->end_usec == USEC_NEVER || (!t->failing && t->renew_usec > now.boot_usec))
                 return;
         t->renew_usec = outage_resume_usec(now, last_tenth_usec(t), outage_usec);
@@ -169,4 +195,9 @@ void token_vault_back(struct token *t, struct instant now, uint64_t outage_usec)
 bool token_alive(const struct token *t, struct instant now)
 {
         return !t->dead && now.boot_usec < t->end_usec;
+}
+
+bool token_is_extendable(const struct token *t)
+{
+        return t->renewable && t->replace_usec == USEC_NEVER;
 }

@@ -23,13 +23,14 @@ struct token {
         uint64_t end_usec;        /* CLOCK_BOOTTIME; USEC_NEVER: does not end */
         uint64_t last_start_usec; /* when the last life began: at login, or at the renewal that answered less */
         uint64_t renew_usec;      /* when to renew, or to log in anew where that is no use; USEC_NEVER: it does not end */
+        uint64_t replace_usec;    /* When to log in because a renewal was shorter than the TTL; otherwise USEC_NEVER. */
         bool renewable;           /* its end can still be moved */
         bool is_batch;
         bool dead;           /* Vault does not know it any more */
         bool unwanted;       /* of no use from the first: the next login waits until it was tried to revoke it */
         bool refused_lookup; /* lookup-self is forbidden to it: a 403 never judges it dead (rule 7) */
         bool failing;        /* the last renewal failed */
-        bool is_new_identity; /* It replaced a token of another role or user, so its permissions may differ. */
+        bool is_new_identity; /* Its permissions may differ: it has another role or user, or a relogin created it. */
         char fingerprint[DIGEST_HEX_LEN + 1]; /* The identity that logged in (auth_identity.h); "" if unknown. */
         struct backoff backoff;
         unsigned leases; /* leases held that it made */
@@ -54,5 +55,6 @@ void token_vault_back(struct token *t, struct instant now, uint64_t outage_usec)
 uint64_t token_urgent_usec(const struct token *t); /* From when it needs Vault urgently. Takes NULL: 0. */
 enum token_step token_next(const struct token *t, struct instant now, uint64_t *ret_at_usec); /* ret_at_usec: when to ask again */
 bool token_alive(const struct token *t, struct instant now);                                  /* may it still be shown to Vault? */
+bool token_is_extendable(const struct token *t); /* It is renewable, and nothing suggests that it has reached max_ttl. */
 
 #endif

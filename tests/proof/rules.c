@@ -162,6 +162,7 @@ static struct token *any_token(void)
         t->end_usec = any_usec();
         t->last_start_usec = any_usec();
         t->renew_usec = any_usec();
+        t->replace_usec = any_usec();
         t->renewable = any_flag();
         t->is_batch = any_flag();
         t->dead = any_flag();
@@ -176,13 +177,14 @@ static void use_token(void)
         struct token *t = any_token();
         uint64_t asked = any(0, CLOCK_MAX), ttl = any(0, ANSWER_MAX), at;
 
-        switch (any_int(0, 6)) {
+        switch (any_int(0, 7)) {
         case 0: token_granted(t, now, asked, ttl, any_flag(), any_flag()); break;
         case 1: token_renewed(t, now, asked, ttl, any_flag()); break;
         case 2: token_renew_failed(t, now, any_int(VAULT_UNREACHABLE, VAULT_MALFORMED), any_usec()); break;
         case 3: token_vault_back(t, now, any_usec()); break;
         case 4: token_next(t, now, &at); break;
         case 5: token_urgent_usec(any_maker(t)); break;
+        case 6: token_is_extendable(t); break;
         default: token_alive(t, now); break;
         }
 }

@@ -52,6 +52,9 @@ static void rule_6_last_life_is_not_used_up(void **state)
         struct token *t = granted(1000, true, false);
 
         token_renewed(t, at(650), at(650).boot_usec, 600 * S, true); /* max_ttl caps it */
+        assert_int_equal(next(t, 650 + 199), TOKEN_WAIT);
+        assert_int_equal(next(t, 650 + 200), TOKEN_RENEW);
+        token_renewed(t, at(850), at(850).boot_usec, 400 * S, true);
         assert_int_equal(next(t, 650 + 389), TOKEN_WAIT);
         assert_int_equal(next(t, 650 + 390), TOKEN_LOGIN);
         token_unref(t);
@@ -68,6 +71,7 @@ static void rule_6_look_up_of_a_last_life_starts_none(void **state)
         struct token *t = granted(1000, true, false);
 
         token_renewed(t, at(650), at(650).boot_usec, 600 * S, true);
+        token_renewed(t, at(850), at(850).boot_usec, 400 * S, true);
         token_granted(t, at(950), at(950).boot_usec, 300 * S, true,
                       false); /* a 403 somewhere: lookup-self says renewable, as ever */
         assert_int_equal(next(t, 650 + 389), TOKEN_WAIT);
@@ -223,8 +227,52 @@ static void rule_6_cap_is_noticed_though_the_first_life_was_short(void **state)
 
         token_renewed(t, at(6), at(6).boot_usec, 3600 * S, true);
         token_renewed(t, at(2400), at(2400).boot_usec, 2000 * S, true);
-        assert_false(t->renewable);
+        assert_false(token_is_extendable(t));
+        token_renewed(t, at(3067), at(3067).boot_usec, 1333 * S, true);
         assert_int_equal(next(t, 2400 + 1334), TOKEN_LOGIN);
+        token_unref(t);
+        (void)state;
+}
+
+static void rule_6_lowered_ttl_is_not_max_ttl(void **state)
+{
+        struct token *t = granted(1000, true, false);
+
+        token_renewed(t, at(650), at(650).boot_usec, 600 * S, true);
+        token_renewed(t, at(850), at(850).boot_usec, 600 * S, true);
+        assert_true(token_is_extendable(t));
+        assert_int_equal(next(t, 850 + 389), TOKEN_WAIT);
+        assert_int_equal(next(t, 850 + 390), TOKEN_RENEW);
+        token_renewed(t, at(1240), at(1240).boot_usec, 600 * S, true);
+        assert_true(token_is_extendable(t));
+        token_unref(t);
+        (void)state;
+}
+
+static void rule_6_renewals_at_max_ttl_are_few_and_do_not_delay_the_login(void **state)
+{
+        struct token *t = granted(1000, true, false);
+        unsigned renewals = 0;
+
+        for (uint64_t s = 650; s < 1250; s++) {
+                if (next(t, s) == TOKEN_RENEW) {
+                        token_renewed(t, at(s), at(s).boot_usec, (1250 - s) * S, true);
+                        renewals++;
+                }
+                assert_int_equal(next(t, s), s < 650 + 390 ? TOKEN_WAIT : TOKEN_LOGIN);
+        }
+        assert_in_range(renewals, 4, 8);
+        token_unref(t);
+        (void)state;
+}
+
+static void rule_6_overdue_login_at_max_ttl_is_spread_after_an_outage(void **state)
+{
+        struct token *t = granted(1000, true, false);
+
+        token_renewed(t, at(650), at(650).boot_usec, 900 * S, true);
+        token_vault_back(t, at(1300), 600 * S);
+        assert_int_equal(next(t, 1301), TOKEN_WAIT);
         token_unref(t);
         (void)state;
 }
@@ -245,6 +293,9 @@ int main(void)
                 cmocka_unit_test(rule_6_no_seconds_left_is_not_for_ever),
                 cmocka_unit_test(rule_6_root_does_not_end),
                 cmocka_unit_test(rule_6_cap_is_noticed_though_the_first_life_was_short),
+                cmocka_unit_test(rule_6_lowered_ttl_is_not_max_ttl),
+                cmocka_unit_test(rule_6_renewals_at_max_ttl_are_few_and_do_not_delay_the_login),
+                cmocka_unit_test(rule_6_overdue_login_at_max_ttl_is_spread_after_an_outage),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
