@@ -50,7 +50,7 @@ static void tell_output_trouble(const struct agent *a)
 static bool is_final(const struct agent *a)
 {
         return !keepers_is_outdated(a->keepers) && !keepers_await_confirmation(a->keepers) &&
-               (a->config->secrets_len > 0 || auth_token(a->auth));
+               !auth_is_relogging_in(a->auth) && (a->config->secrets_len > 0 || auth_token(a->auth));
 }
 
 static void on_look(void *arg)

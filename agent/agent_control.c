@@ -40,6 +40,37 @@ static int on_reload(json_t **ret_body, void *arg)
         return agent_reload(arg, ret_body);
 }
 
+static void on_relogin_result(const struct auth_relogin_result *result, void *arg)
+{
+        static const int statuses[] = {[AUTH_RELOGIN_OK] = 200,
+                                       [AUTH_RELOGIN_FAILED] = 502,
+                                       [AUTH_RELOGIN_TOO_SOON] = 429,
+                                       [AUTH_RELOGIN_IMPOSSIBLE] = 409,
+                                       [AUTH_RELOGIN_UNAVAILABLE] = 503};
+        struct store_relogin *request = arg;
+
+        request->done(request, statuses[result->outcome], result->error, result->retry_after_usec);
+}
+
+static void on_relogin(struct store_relogin *request, void *arg)
+{
+        struct agent *a = arg;
+        struct auth_relogin_result result = {.outcome = AUTH_RELOGIN_UNAVAILABLE,
+                                             .error = "the agent is shutting down"};
+
+        if (!a->ending)
+                result = auth_relogin(a->auth, on_relogin_result, request);
+        if (result.outcome != AUTH_RELOGIN_PENDING)
+                on_relogin_result(&result, request);
+}
+
+static void on_cancel_relogin(struct store_relogin *request, void *arg)
+{
+        struct agent *a = arg;
+
+        auth_relogin_cancel(a->auth, request);
+}
+
 /* Each of them makes the agent degraded while all secrets are still good. */
 static void tell_common_reasons(struct agent *a, struct health *h)
 {
@@ -172,6 +203,8 @@ void agent_control_set(struct agent *a)
                 .wake = on_wake,
                 .rotate = on_rotate,
                 .reload = on_reload,
+                .relogin = on_relogin,
+                .cancel_relogin = on_cancel_relogin,
                 .status = on_status,
                 .describe = on_describe,
                 .health = on_health,

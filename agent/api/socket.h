@@ -105,6 +105,7 @@ void socket_metrics(const struct socket_call *call);
 void socket_status(const struct socket_call *call);
 void socket_rotate(const struct socket_call *call);
 void socket_reload(const struct socket_call *call);
+void socket_relogin(const struct socket_call *call);
 void socket_quit(const struct socket_call *call);
 
 /* --- socket_explain.c --- */

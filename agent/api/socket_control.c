@@ -1,4 +1,4 @@
-/* agent/api/socket_control.c: the calls about the agent itself: health and metrics for all, status, rotate and reload for operators. */
+/* agent/api/socket_control.c: the calls about the agent itself: health and metrics for all, status, rotate, reload and relogin for operators. */
 #include "agent/api/socket.h"
 
 #include <inttypes.h>
@@ -142,6 +142,49 @@ void socket_reload(const struct socket_call *call)
                 return;
         status = control->reload(&body, arg);
         socket_reply_json(call, status, body ? body : json_object());
+}
+
+struct relogin {
+        struct store_relogin request; /* It must be the first field. */
+        struct socket_call call;
+};
+
+static void on_relogin_done(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec)
+{
+        cleanup_free struct relogin *r = (struct relogin *)request;
+
+        if (status == 429)
+                set_retry_after(&r->call, retry_after_usec);
+        if (error)
+                socket_reply_error(&r->call, status, "%s", error);
+        else
+                socket_reply_json(&r->call, status, json_object());
+}
+
+static void on_relogin_gone(struct http_request *req, void *arg)
+{
+        cleanup_free struct relogin *r = arg;
+        void *control_arg;
+        const struct store_control *control = control_of(&r->call, &control_arg);
+
+        (void)req;
+        control->cancel_relogin(&r->request, control_arg);
+}
+
+/* POST /agent/v1/relogin. The response is sent when the login has succeeded or failed. */
+void socket_relogin(const struct socket_call *call)
+{
+        void *arg;
+        const struct store_control *control = control_of(call, &arg);
+        struct relogin *r;
+
+        if (!is_operator(call, "relogin"))
+                return;
+        log_info("uid %u requested a new login", (unsigned)call->peer->uid);
+        r = mem_new(sizeof(*r));
+        *r = (struct relogin){.request.done = on_relogin_done, .call = *call};
+        http_request_on_gone(call->req, on_relogin_gone, r);
+        control->relogin(&r->request, arg);
 }
 
 /* POST /agent/v1/quit. As in Vault Agent, whoever can connect to a listener with enable_quit may stop the agent. */

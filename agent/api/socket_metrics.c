@@ -28,7 +28,7 @@ static const char *const endpoint_names[ENDPOINTS] = {
         [ENDPOINT_ACK] = "ack",         [ENDPOINT_REJECT] = "reject",   [ENDPOINT_HEALTH] = "health",
         [ENDPOINT_METRICS] = "metrics", [ENDPOINT_STATUS] = "status",   [ENDPOINT_ROTATE] = "rotate",
         [ENDPOINT_EXPLAIN] = "explain", [ENDPOINT_RELOAD] = "reload",   [ENDPOINT_VAULT] = "vault",
-        [ENDPOINT_QUIT] = "quit",       [ENDPOINT_NONE] = "none",
+        [ENDPOINT_QUIT] = "quit",       [ENDPOINT_RELOGIN] = "relogin", [ENDPOINT_NONE] = "none",
 };
 
 /* NULL: more codes than there is room for. */

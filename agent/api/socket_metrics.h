@@ -17,6 +17,7 @@ enum socket_endpoint { /* the label of leasekeeper_socket_requests_total */
                        ENDPOINT_EXPLAIN,
                        ENDPOINT_ROTATE,
                        ENDPOINT_RELOAD,
+                       ENDPOINT_RELOGIN,
                        ENDPOINT_QUIT,
                        ENDPOINT_VAULT,
                        ENDPOINT_NONE, /* no such path, or refused before it was known */

@@ -63,6 +63,7 @@ static const struct route unix_routes[] = {
         {"/agent/v1/rotate", ENDPOINT_ROTATE, "POST", socket_rotate},
         {"/agent/v1/rotate/*", ENDPOINT_ROTATE, "POST", socket_rotate},
         {"/agent/v1/reload", ENDPOINT_RELOAD, "POST", socket_reload},
+        {"/agent/v1/relogin", ENDPOINT_RELOGIN, "POST", socket_relogin},
 };
 
 static const struct route quit_route = {"/agent/v1/quit", ENDPOINT_QUIT, "POST", socket_quit};

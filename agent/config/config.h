@@ -48,6 +48,7 @@ struct config_auth {
         void *settings;   /* the method's own */
         uint64_t min_backoff_usec, max_backoff_usec; /* bound each wait between logins; 0: not given */
         bool exit_on_err;                            /* a login that fails while there is no token ends the agent */
+        bool retries_refusals;                       /* A one-shot run continues after refused logins, as in Vault Agent. */
 };
 /* A credential file: of the method's i-th key, borrowed. NULL: that key names none, or is not given */
 const char *config_auth_file(const struct config_auth *a, size_t i);

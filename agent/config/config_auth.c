@@ -296,6 +296,7 @@ static void take_waits(struct config_reader *r, const struct hcl_node *body, con
         a->min_backoff_usec = m->min_backoff_usec;
         a->max_backoff_usec = m->max_backoff_usec;
         a->exit_on_err = m->exit_on_err;
+        a->retries_refusals = r->compat && !m->exit_on_err;
         if (a->max_backoff_usec > 0 && a->min_backoff_usec > a->max_backoff_usec)
                 config_error(r, config_member(body, "min_backoff"),
                              "min_backoff is greater than max_backoff; swap them");

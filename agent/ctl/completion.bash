@@ -36,7 +36,7 @@ _leasekeeper() {
         exec:-on-change | exec:--on-change) words='restart ignore signal:HUP' ;;
         exec:-env | exec:--env | exec:-kill-after | exec:--kill-after) return ;;
         exec:--) words=$(compgen -c -- "$cur") ;;
-        :*) words='status explain get watch rotate reload health exec -socket --help --version' ;;
+        :*) words='status explain get watch rotate reload relogin health exec -socket --help --version' ;;
         status:*) words='-json' ;;
         explain:*) words="-user -pid $(_leasekeeper_secrets "${socket[@]}")" ;;
         get:get | watch:*) words=$(_leasekeeper_secrets "${socket[@]}") ;;

@@ -23,6 +23,7 @@ static const char usage[] =
         "  rotate [-no-wait] [NAME]  rotate secrets now and wait for the new versions; exits with 1 if some\n"
         "                            rotations are delayed (operators)\n"
         "  reload                    reload the agent's configuration (operators)\n"
+        "  relogin                   log in to Vault again, so that a role's new policies take effect (operators)\n"
         "  health                    print the agent's health; exits with 0 if every required secret can be served\n"
         "  exec [OPTION...] -- PROGRAM [ARGUMENT...]\n"
         "                            run PROGRAM with secrets in its environment, and restart it when they change\n"
@@ -99,6 +100,11 @@ static int run_reload(const char *socket, char *const *args)
         return *args ? ctl_misuse("reload takes no arguments, but got ", *args) : ctl_reload(socket);
 }
 
+static int run_relogin(const char *socket, char *const *args)
+{
+        return *args ? ctl_misuse("relogin takes no arguments, but got ", *args) : ctl_relogin(socket);
+}
+
 static int run_health(const char *socket, char *const *args)
 {
         return *args ? ctl_misuse("health takes no arguments, but got ", *args) : ctl_health(socket);
@@ -108,8 +114,9 @@ static const struct {
         const char *name;
         int (*run)(const char *socket, char *const *args);
 } commands[] = {
-        {"status", run_status}, {"explain", run_explain}, {"get", run_get},       {"watch", run_watch},
-        {"rotate", run_rotate}, {"reload", run_reload},   {"health", run_health}, {"exec", ctl_exec},
+        {"status", run_status},   {"explain", run_explain}, {"get", run_get},
+        {"watch", run_watch},     {"rotate", run_rotate},   {"reload", run_reload},
+        {"relogin", run_relogin}, {"health", run_health},   {"exec", ctl_exec},
 };
 
 static int run(const char *socket, char *const *args)

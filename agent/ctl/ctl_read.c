@@ -1,6 +1,7 @@
 /* agent/ctl/ctl_read.c: the commands get, watch, health and reload. */
 #include "agent/ctl/ctl.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -213,4 +214,24 @@ int ctl_reload(const char *socket)
         }
         ctl_reply_done(&r);
         return err;
+}
+
+int ctl_relogin(const char *socket)
+{
+        struct ctl_reply r;
+        int err = ctl_call(socket, "POST", "/agent/v1/relogin", &r), code = CTL_DONE;
+
+        if (err == -ETIMEDOUT)
+                return ctl_fail(
+                        "timed out waiting for the login, which may still succeed; check \"leasekeeper status\"");
+        if (err < 0)
+                return ctl_unreachable(socket, err);
+        if (r.status == 200)
+                ctl_print("logged in; the leases of the previous token are being replaced");
+        else
+                code = ctl_refused(&r);
+        if (r.status == 429 && r.retry_after)
+                ctl_note("the next login is possible in %s s", r.retry_after);
+        ctl_reply_done(&r);
+        return code;
 }

@@ -30,6 +30,12 @@
 #define TURNED_AWAY_USEC       (4 * USEC_PER_SEC)
 #define MISSING_USEC           (2 * USEC_PER_SEC)
 
+struct relogin_waiter {
+        struct relogin_waiter *next;
+        auth_relogin_fn fn;
+        void *arg;
+};
+
 struct auth {
         struct loop *loop;
         struct vault_link *link;
@@ -47,8 +53,12 @@ struct auth {
         bool is_warned;           /* that the certificate of the token ends */
         bool is_look_due;         /* at the credential files, once the login is over */
         bool is_other_login;      /* is configured since the last such look */
-        bool is_loaded;           /* auth_load() has run, so saving cannot overwrite what was not read. */
-        bool is_ending;           /* on_stop = "revoke" */
+        bool has_saved_token;     /* The current token is from an earlier run, and no login has been tried since. */
+        bool is_relogin_due;      /* Until the next login has ended, whatever its outcome. */
+        bool is_login_optional;   /* The login under way is only a relogin: the current token needs no replacement. */
+        struct relogin_waiter *waiters;
+        bool is_loaded; /* auth_load() has run, so saving cannot overwrite what was not read. */
+        bool is_ending; /* on_stop = "revoke" */
         char *error;
         struct metric *logins, *expiry;
 };
@@ -113,13 +123,29 @@ static void tell_refused_before(void *arg)
                 "Vault has already refused these credentials; provide new ones, or they will be tried again in %.0f s",
                 (double)(a->record.login_usec - now) / 1e6);
         log_warn("login to Vault (%s): %s", a->record.method->config.name, auth_error(a));
-        auth_queue_add(&a->told, AUTH_REFUSED, NULL, auth_error(a));
+        if (!a->record.config->retries_refusals)
+                auth_queue_add(&a->told, AUTH_REFUSED, NULL, auth_error(a));
+}
+
+/* error is NULL after a successful login. */
+static void answer_waiters(struct auth *a, enum auth_relogin outcome, const char *error)
+{
+        const struct auth_relogin_result result = {.outcome = outcome, .error = error};
+
+        while (a->waiters) {
+                struct relogin_waiter w = *a->waiters;
+
+                mem_free(a->waiters);
+                a->waiters = w.next;
+                w.fn(&result, w.arg);
+        }
 }
 
 struct auth *auth_free(struct auth *a)
 {
         if (!a)
                 return NULL;
+        answer_waiters(a, AUTH_RELOGIN_UNAVAILABLE, "the agent is shutting down");
         login_cancel(a->login);
         vault_link_cancel(a->token_call);
         auth_old_free(a->old);
@@ -151,7 +177,7 @@ static void install(struct auth *a, struct token *t)
 {
         struct instant now = auth_now();
 
-        t->is_new_identity = auth_record_is_superseded(&a->record);
+        t->is_new_identity = t->is_new_identity || auth_record_is_superseded(&a->record);
         if (a->record.token && token_alive(a->record.token, now))
                 auth_record_retire(&a->record, a->record.token);
         else
@@ -179,20 +205,30 @@ static uint64_t bounded(const struct config_auth *config, uint64_t wait_usec)
         return usec_max(wait_usec, config->min_backoff_usec);
 }
 
-/* is_final: a one-shot run gives up, because another try is unlikely to succeed. */
-static void try_again(struct auth *a, const char *outcome, uint64_t wait_usec, bool is_final)
+/*
+ * is_final: a one-shot run gives up, because another try is unlikely to succeed. A failed relogin is not repeated and leaves the
+ * agent healthy, but its wait applies to the next login, because Vault counts it towards a lockout.
+ */
+static void try_again(struct auth *a, const struct login_result *result, const char *outcome, uint64_t wait_usec,
+                      bool is_final)
 {
         struct auth_record *r = &a->record;
 
         wait_usec = bounded(r->config, wait_usec);
         r->login_usec = usec_add(clock_boottime_usec(), wait_usec);
         metric_inc(a->logins, 1, r->method->config.name, outcome);
-        log_warn("login to Vault (%s): %s; next try in %.1f s", r->method->config.name, auth_error(a),
-                 (double)wait_usec / 1e6);
         if (r->refusals > 0) /* a restart waits as long */
                 auth_record_save(r);
-        if (is_final || (r->config->exit_on_err && !auth_token(a)))
-                auth_queue_add(&a->told, AUTH_REFUSED, NULL, auth_error(a));
+        if (a->is_login_optional && auth_token(a)) {
+                log_warn("login to Vault (%s): %s; the current token stays in use", r->method->config.name,
+                         result->error);
+        } else {
+                set_error(a, "%s", result->error);
+                log_warn("login to Vault (%s): %s; next try in %.1f s", r->method->config.name, auth_error(a),
+                         (double)wait_usec / 1e6);
+                if (is_final || (r->config->exit_on_err && !auth_token(a)))
+                        auth_queue_add(&a->told, AUTH_REFUSED, NULL, auth_error(a));
+        }
         step(a);
 }
 
@@ -236,13 +272,24 @@ static uint64_t wait_for_credentials(struct auth *a)
  */
 static void login_refused(struct auth *a, const struct login_result *result)
 {
+        const struct auth_method *method = a->record.method;
         unsigned before = a->record.refusals++;
+        bool is_hopeless = method->has_lockout || !method->login || a->record.refusals >= REFUSALS_TO_GIVE_UP;
+        uint64_t wait_usec = usec_min(USEC_PER_SEC << usec_min(before, 6), REFUSED_RETRY_MAX_USEC);
 
-        if (a->record.method->has_lockout || result->is_misconfigured)
-                try_again(a, "refused", before == 0 ? REFUSED_FIRST_USEC : REFUSED_NEXT_USEC, true);
-        else
-                try_again(a, "refused", usec_min(USEC_PER_SEC << usec_min(before, 6), REFUSED_RETRY_MAX_USEC),
-                          !a->record.method->login || a->record.refusals >= REFUSALS_TO_GIVE_UP);
+        if (method->has_lockout || result->is_misconfigured)
+                wait_usec = before == 0 ? REFUSED_FIRST_USEC : REFUSED_NEXT_USEC;
+        try_again(a, result, "refused", wait_usec,
+                  result->is_misconfigured || (is_hopeless && !a->record.config->retries_refusals));
+}
+
+/* Any login satisfies a pending relogin. One that never reached Vault does not use up the saved token's only attempt. */
+static void end_relogin(struct auth *a, const struct login_result *result)
+{
+        if (result->end == LOGIN_OK)
+                a->record.candidate->is_new_identity = a->is_relogin_due;
+        a->has_saved_token = a->has_saved_token && result->turned_away;
+        a->is_relogin_due = false;
 }
 
 static void on_login(const struct login_result *result, void *arg)
@@ -250,22 +297,35 @@ static void on_login(const struct login_result *result, void *arg)
         struct auth *a = arg;
 
         a->login = NULL;
-        if (result->error)
-                set_error(a, "%s", result->error);
+        if (result->end != LOGIN_NOT_WANTED)
+                end_relogin(a, result);
         switch (result->end) {
         case LOGIN_OK: logged_in(a); break;
         case LOGIN_REFUSED: login_refused(a, result); break;
-        case LOGIN_NO_CREDENTIALS: try_again(a, "no_credentials", wait_for_credentials(a), false); break;
-        case LOGIN_NO_ANSWER: try_again(a, "no_answer", wait_for_answer(a, result), false); break;
-        case LOGIN_NOT_WANTED: step(a); break;
+        case LOGIN_NO_CREDENTIALS: try_again(a, result, "no_credentials", wait_for_credentials(a), false); break;
+        case LOGIN_NO_ANSWER: try_again(a, result, "no_answer", wait_for_answer(a, result), false); break;
+        case LOGIN_NOT_WANTED:
+                if (result->error)
+                        set_error(a, "%s", result->error);
+                step(a);
+                break;
         }
+        if (result->end != LOGIN_NOT_WANTED)
+                answer_waiters(a, result->end == LOGIN_OK ? AUTH_RELOGIN_OK : AUTH_RELOGIN_FAILED, result->error);
         if (a->is_look_due)
                 look_at_credentials(a);
 }
 
-static void log_in(struct auth *a)
+static void log_in(struct auth *a, bool is_optional)
 {
+        a->is_login_optional = is_optional;
         a->login = login_start(a->loop, a->link, &a->record, on_login, a);
+}
+
+static void unwrap(struct auth *a)
+{
+        a->is_login_optional = false;
+        a->login = login_unwrap(a->loop, a->link, &a->record, on_login, a);
 }
 
 /* --- the current token --- */
@@ -289,7 +349,7 @@ static void log_in_for_hidden(struct auth *a, struct instant now)
         if (now.boot_usec < a->record.login_usec || a->login)
                 return;
         a->record.hidden_login_usec = now.boot_usec;
-        log_in(a);
+        log_in(a, false);
 }
 
 static void on_renewed(const struct vault_reply *reply, void *arg)
@@ -417,12 +477,19 @@ static uint64_t settle_doubt(struct auth *a, uint64_t now_usec)
         return USEC_NEVER;
 }
 
-void auth_doubt(struct auth *a, struct token *t)
+bool auth_doubt(struct auth *a, struct token *t)
 {
         if (t != a->record.token)
-                return;
+                return false;
+        if (a->has_saved_token && a->record.method->login && !a->is_relogin_due) {
+                log_info(
+                        "Vault denied a request with the saved token; logging in once in case the role's policies have "
+                        "changed");
+                a->is_relogin_due = true;
+        }
         a->is_doubted = true;
         step(a);
+        return auth_is_relogging_in(a);
 }
 
 static void token_ended(struct auth *a)
@@ -483,6 +550,7 @@ static void step(struct auth *a)
         struct instant now = auth_now();
         enum token_step due = TOKEN_LOGIN;
         uint64_t at = USEC_NEVER;
+        bool is_needed;
 
         if (a->is_ending)
                 return;
@@ -495,15 +563,17 @@ static void step(struct auth *a)
         at = usec_min(at, settle_doubt(a, now.boot_usec));
         if (due == TOKEN_RENEW && !a->token_call && vault_link_is_open(a->link))
                 renew(a);
-        if ((is_outdated(a, now, &at) || due == TOKEN_LOGIN) && may_log_in(a)) {
+        is_needed = is_outdated(a, now, &at) || due == TOKEN_LOGIN;
+        /* A relogin waits for the lookup of the token: if the token is dead, its leases must be replaced at once. */
+        if ((is_needed || (a->is_relogin_due && !a->token_call)) && may_log_in(a)) {
                 if (now.boot_usec < r->login_usec)
                         at = usec_min(at, wait_for_login(a, now));
                 else
-                        log_in(a);
+                        log_in(a, !is_needed);
         }
         if (due != TOKEN_LOGIN && r->credentials.wrapping && !a->login && vault_link_is_open(a->link)) {
                 if (now.boot_usec >= r->login_usec)
-                        a->login = login_unwrap(a->loop, a->link, r, on_login, a);
+                        unwrap(a);
                 else
                         at = usec_min(at, r->login_usec);
         }
@@ -582,8 +652,8 @@ void auth_load(struct auth *a)
 
         auth_record_load(r);
         a->is_loaded = true;
-        (void)auth_identity_update(r);
-        auth_identity_migrate(r);
+        auth_identity_load(r);
+        a->has_saved_token = r->token != NULL;
         if (!r->method->has_lockout) { /* Only a lockout is a reason to go on waiting after a restart. */
                 r->refusals = 0;
                 r->login_usec = 0;
@@ -669,6 +739,7 @@ void auth_revoke_all(struct auth *a, void (*done)(void *arg), void *arg)
         a->login = NULL;
         a->token_call = NULL;
         auth_queue_drop(&a->told);
+        answer_waiters(a, AUTH_RELOGIN_UNAVAILABLE, "the agent is shutting down");
         auth_old_revoke_all(a->old, done, arg);
 }
 
@@ -682,13 +753,61 @@ bool auth_want_new(struct auth *a, uint64_t wanted_usec)
         struct instant now = auth_now();
         const struct token *t = a->record.token;
 
-        if (!auth_token(a) || t->renewable || t->end_usec == USEC_NEVER ||
+        if (!auth_token(a) || token_is_extendable(t) || t->end_usec == USEC_NEVER ||
             usec_add(now.boot_usec, wanted_usec) <= t->end_usec)
                 return false;
         if (now.boot_usec < t->last_start_usec + (t->end_usec - t->last_start_usec) / 2 ||
             now.boot_usec < a->record.login_usec)
                 return false;
         if (may_log_in(a))
-                log_in(a);
+                log_in(a, false);
         return a->login != NULL;
+}
+
+struct auth_relogin_result auth_relogin(struct auth *a, auth_relogin_fn fn, void *arg)
+{
+        struct auth_record *r = &a->record;
+        uint64_t now_usec = clock_boottime_usec();
+        struct relogin_waiter *w;
+
+        if (!r->method->login)
+                return (struct auth_relogin_result){
+                        .outcome = AUTH_RELOGIN_IMPOSSIBLE,
+                        .error = "the token_file method does not log in; put a new token in the file instead"};
+        if (a->is_ending || !vault_link_is_open(a->link))
+                return (struct auth_relogin_result){.outcome = AUTH_RELOGIN_UNAVAILABLE,
+                                                    .error = a->is_ending ? "the agent is shutting down"
+                                                                          : "Vault is unreachable or sealed"};
+        look_at_credentials(a);
+        if (r->method->has_lockout && r->refusals > 0 && now_usec < r->login_usec && !a->login)
+                return (struct auth_relogin_result){
+                        .outcome = AUTH_RELOGIN_TOO_SOON,
+                        .error = "Vault has refused these credentials, and further attempts could cause a lockout; "
+                                 "provide new ones, or try again later",
+                        .retry_after_usec = r->login_usec - now_usec};
+        w = mem_new(sizeof(*w));
+        *w = (struct relogin_waiter){.next = a->waiters, .fn = fn, .arg = arg};
+        a->waiters = w;
+        a->is_relogin_due = true;
+        r->login_usec = 0;
+        step(a);
+        return (struct auth_relogin_result){.outcome = AUTH_RELOGIN_PENDING};
+}
+
+bool auth_is_relogging_in(const struct auth *a)
+{
+        return a->is_relogin_due && vault_link_is_open(a->link) && clock_boottime_usec() >= a->record.login_usec;
+}
+
+void auth_relogin_cancel(struct auth *a, const void *arg)
+{
+        for (struct relogin_waiter **link = &a->waiters; *link; link = &(*link)->next) {
+                struct relogin_waiter *w = *link;
+
+                if (w->arg == arg) {
+                        *link = w->next;
+                        mem_free(w);
+                        return;
+                }
+        }
 }

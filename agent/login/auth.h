@@ -45,9 +45,10 @@ struct token *auth_token(const struct auth *a);                     /* borrowed;
 struct token *auth_find(const struct auth *a, uint64_t generation); /* borrowed; NULL: not known any more */
 /*
  * A request with this token was answered 403 (rule 7): asks lookup-self, once in 10 s for all who ask. Alive: a policy forbids that
- * path. Dead: one login, on_token_dead().
+ * path. Dead: one login, on_token_dead(). The first 403 of a token from an earlier run also causes one login, because the role's
+ * policies may have changed. Returns auth_is_relogging_in(): if true, the 403 need not count as a failed attempt.
  */
-void auth_doubt(struct auth *a, struct token *t);
+bool auth_doubt(struct auth *a, struct token *t);
 void auth_tend(struct auth *a);               /* leases went: old tokens without any are revoked */
 const char *auth_error(const struct auth *a); /* why there is no token, or why renewing it fails; "" */
 json_t *auth_status(const struct auth *a);    /* new: for status; no secret in it */
@@ -61,5 +62,31 @@ unsigned auth_unrevoked(const struct auth *a);
  * Return: is one under way, so that it is better to wait for its token?
  */
 bool auth_want_new(struct auth *a, uint64_t wanted_usec);
+
+enum auth_relogin {
+        AUTH_RELOGIN_PENDING,
+        AUTH_RELOGIN_OK,
+        AUTH_RELOGIN_FAILED,      /* The current token, if any, stays in use. */
+        AUTH_RELOGIN_TOO_SOON,    /* The wait after a refusal has not passed (LEASES.md, rule 8). */
+        AUTH_RELOGIN_IMPOSSIBLE,  /* The method has no login. */
+        AUTH_RELOGIN_UNAVAILABLE, /* Vault is unreachable, or the agent is shutting down. */
+};
+
+struct auth_relogin_result {
+        enum auth_relogin outcome;
+        const char *error; /* Borrowed; NULL with PENDING and OK. */
+        uint64_t retry_after_usec;
+};
+
+typedef void (*auth_relogin_fn)(const struct auth_relogin_result *result, void *arg);
+
+/*
+ * Logs in once, or joins the login that is under way. Only if the outcome is AUTH_RELOGIN_PENDING is fn called later with the
+ * result. Cancelling prevents that call, but not the login.
+ */
+struct auth_relogin_result auth_relogin(struct auth *a, auth_relogin_fn fn, void *arg);
+void auth_relogin_cancel(struct auth *a, const void *arg);
+/* A relogin is under way or about to start. Exiting now could use up a secret ID and lose the token that it bought. */
+bool auth_is_relogging_in(const struct auth *a);
 
 #endif

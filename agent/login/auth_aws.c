@@ -149,6 +149,14 @@ static const char *configured_role(const struct config_auth *config)
         return own->role;
 }
 
+static struct secret *principal(const struct config_auth *config, const struct auth_credentials *c)
+{
+        const struct aws *own = config->settings;
+
+        (void)c;
+        return aws_chain_principal(&own->keys);
+}
+
 const struct auth_method auth_aws = {
         .config = {.name = "aws",
                    .mount_path = "auth/aws",
@@ -158,6 +166,7 @@ const struct auth_method auth_aws = {
                    .check = check},
         .role = configured_role,
         .role_meta_key = "role",
+        .principal = principal,
         .read = read_nothing,
         .fetch = fetch_keys,
         .cancel_fetch = cancel_fetch,

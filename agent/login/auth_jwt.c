@@ -1,5 +1,6 @@
 /* agent/login/auth_jwt.c: a JWT from a file, of any issuer that Vault was told to trust (POST auth/jwt/login). */
 #include "agent/login/auth_method.h"
+#include "agent/login/jwt_claims.h"
 #include "common/mem.h"
 
 struct jwt {
@@ -56,6 +57,12 @@ static const char *configured_role(const struct config_auth *config)
         return own->role;
 }
 
+static struct secret *principal(const struct config_auth *config, const struct auth_credentials *c)
+{
+        (void)config;
+        return jwt_claims_principal(c->kept);
+}
+
 const struct auth_method auth_jwt = {
         .config = {.name = "jwt",
                    .mount_path = "auth/jwt",
@@ -64,6 +71,7 @@ const struct auth_method auth_jwt = {
                    .settings_size = sizeof(struct jwt)},
         .role = configured_role,
         .role_meta_key = "role",
+        .principal = principal,
         .read = read_jwt,
         .login = build_login,
         .reads_anew = reads_anew,

@@ -1,5 +1,6 @@
 /* agent/login/auth_kubernetes.c: the token of the pod's service account, which Vault has reviewed (POST auth/kubernetes/login). */
 #include "agent/login/auth_method.h"
+#include "agent/login/jwt_claims.h"
 #include "common/mem.h"
 
 struct kubernetes {
@@ -45,6 +46,12 @@ static const char *configured_role(const struct config_auth *config)
         return own->role;
 }
 
+static struct secret *principal(const struct config_auth *config, const struct auth_credentials *c)
+{
+        (void)config;
+        return jwt_claims_principal(c->kept);
+}
+
 const struct auth_method auth_kubernetes = {
         .config = {.name = "kubernetes",
                    .mount_path = "auth/kubernetes",
@@ -53,6 +60,7 @@ const struct auth_method auth_kubernetes = {
                    .settings_size = sizeof(struct kubernetes)},
         .role = configured_role,
         .role_meta_key = "role",
+        .principal = principal,
         .read = read_token,
         .login = build_login,
         .reads_anew = reads_anew,

@@ -31,6 +31,11 @@ struct auth_method {
         struct secret *(*subject)(const struct auth_credentials *c);
         /* Reads only the file that subject() needs, if the method has others. Optional; the default is read(). */
         void (*read_subject)(const struct config_auth *config, struct auth_credentials *c);
+        /*
+         * New: whom a JWT or the AWS credentials name, or NULL if that is unknown. Optional. Unlike the subject, it is remembered
+         * after the credentials are gone (auth_identity.h).
+         */
+        struct secret *(*principal)(const struct config_auth *config, const struct auth_credentials *c);
         /* Reads the credential files. 1: the credentials changed; 0: they did not; -errno: ret_error (new) names the file */
         int (*read)(const struct config_auth *config, struct auth_credentials *c, char **ret_error);
         /* Optional. Fetches credentials that are used for one login and never saved. config is not kept. */

@@ -25,11 +25,11 @@ static struct secret *get_secret(const json_t *obj, const char *key)
         return json_is_string(value) ? secret_new_from(json_string_value(value), json_string_length(value)) : NULL;
 }
 
-static void get_fingerprint(const json_t *obj, char ret_fingerprint[DIGEST_HEX_LEN + 1])
+static void get_digest(const json_t *obj, const char *key, char ret_digest[DIGEST_HEX_LEN + 1])
 {
-        const char *text = json_str(obj, "fingerprint");
+        const char *text = json_str(obj, key);
 
-        snprintf(ret_fingerprint, DIGEST_HEX_LEN + 1, "%s", text ? text : "");
+        snprintf(ret_digest, DIGEST_HEX_LEN + 1, "%s", text ? text : "");
 }
 
 static json_t *pack_token(const struct token *t)
@@ -42,6 +42,8 @@ static json_t *pack_token(const struct token *t)
                               t->renewable, "is_batch", t->is_batch, "refused_lookup", t->refused_lookup);
 
         json_object_set_new(j, "fingerprint", json_string(t->fingerprint));
+        if (t->replace_usec != USEC_NEVER)
+                json_object_set_new(j, "replace_usec", json_integer((json_int_t)t->replace_usec));
         set_secret(j, "value", t->value);
         set_secret(j, "identity", t->identity);
         return j;
@@ -66,9 +68,10 @@ static struct token *unpack_token(const json_t *j)
         }
         t = token_new(generation, value, json_str(j, "accessor"));
         t->identity = get_secret(j, "identity");
-        get_fingerprint(j, t->fingerprint);
+        get_digest(j, "fingerprint", t->fingerprint);
         t->end_usec = time_or_never(j, "end_usec");
         t->renew_usec = time_or_never(j, "renew_usec");
+        t->replace_usec = time_or_never(j, "replace_usec");
         json_u64(j, "first_usec", &t->first_usec);
         json_u64(j, "last_start_usec", &t->last_start_usec);
         t->renewable = json_flag(j, "renewable");
@@ -101,6 +104,8 @@ int auth_record_save(struct auth_record *r)
                         (json_int_t)r->login_usec, "hidden_login_usec", (json_int_t)r->hidden_login_usec, "from_file",
                         r->credentials.from_file);
         json_object_set_new(top, "fingerprint", json_string(r->fingerprint));
+        json_object_set_new(top, "principal", json_string(r->principal));
+        json_object_set_new(top, "inherited_principal", json_string(r->inherited_principal));
         set_secret(top, "kept", r->credentials.kept);
         set_secret(top, "wrapping", r->credentials.wrapping);
         set_secret(top, "seen", r->credentials.seen);
@@ -143,7 +148,10 @@ void auth_record_load(struct auth_record *r)
                 r->refusals = (unsigned)usec_min(value, 1000);
         json_u64(top, "login_usec", &r->login_usec);
         json_u64(top, "hidden_login_usec", &r->hidden_login_usec);
-        get_fingerprint(top, r->fingerprint);
+        get_digest(top, "fingerprint", r->fingerprint);
+        get_digest(top, "principal", r->principal);
+        get_digest(top, "inherited_principal", r->inherited_principal);
+        r->lacks_principal = !json_str(top, "principal");
         r->credentials.kept = get_secret(top, "kept");
         r->credentials.wrapping = get_secret(top, "wrapping");
         r->credentials.seen = get_secret(top, "seen");
@@ -264,7 +272,7 @@ json_t *auth_record_status(const struct auth_record *r, const char *error)
 
         if (r->token) {
                 json_object_set_new(j, "accessor", json_string(r->token->accessor));
-                json_object_set_new(j, "renewable", json_boolean(r->token->renewable));
+                json_object_set_new(j, "renewable", json_boolean(token_is_extendable(r->token)));
                 json_object_set_new(
                         j, "expires_at",
                         r->token->end_usec == USEC_NEVER

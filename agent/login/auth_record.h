@@ -24,6 +24,9 @@ struct auth_record {
         uint64_t last_generation;
 
         char fingerprint[DIGEST_HEX_LEN + 1]; /* The configured identity (auth_identity.h); "" if unknown. */
+        char principal[DIGEST_HEX_LEN + 1];   /* The digest of the last known principal; "" if there is none. */
+        char inherited_principal[DIGEST_HEX_LEN + 1]; /* The principal of a state that was saved without one, or "". */
+        bool lacks_principal;                         /* The state was saved by 0.4.0 or earlier. */
         struct auth_credentials credentials;
         unsigned refusals;          /* of these credentials, in a row (rule 8) */
         uint64_t login_usec;        /* not before (CLOCK_BOOTTIME) */

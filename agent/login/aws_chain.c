@@ -13,6 +13,7 @@
 #include "agent/login/aws_endpoint.h"
 #include "agent/login/aws_profile.h"
 #include "agent/login/aws_sign.h"
+#include "agent/login/jwt_claims.h"
 #include "agent/vault/vault_error.h"
 #include "common/buf.h"
 #include "common/clock.h"
@@ -148,11 +149,16 @@ static struct secret *secret_of_variable(const char *name, const char *old_name)
         return secret_of(aws_variable(aws_variable(name) ? name : old_name));
 }
 
+static struct aws_keys keys_of_environment(void)
+{
+        return (struct aws_keys){.id = secret_of_variable("AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY"),
+                                 .secret = secret_of_variable("AWS_SECRET_ACCESS_KEY", "AWS_SECRET_KEY"),
+                                 .session_token = secret_of(aws_variable("AWS_SESSION_TOKEN"))};
+}
+
 static void try_environment(struct aws_chain *c)
 {
-        c->keys = (struct aws_keys){.id = secret_of_variable("AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY"),
-                                    .secret = secret_of_variable("AWS_SECRET_ACCESS_KEY", "AWS_SECRET_KEY"),
-                                    .session_token = secret_of(aws_variable("AWS_SESSION_TOKEN"))};
+        c->keys = keys_of_environment();
         if (c->keys.id && c->keys.secret)
                 found(c);
         else
@@ -415,4 +421,59 @@ struct aws_chain *aws_chain_start(struct loop *loop, const struct aws_keys *conf
                                 .arg = arg};
         loop_defer(loop, try_source, c);
         return c;
+}
+
+/* --- the principal --- */
+
+static struct secret *local_key_id(void)
+{
+        const char *profile = aws_variable("AWS_PROFILE");
+        cleanup_free char *path = aws_profile_path(), *error = NULL;
+        struct aws_keys keys = keys_of_environment();
+        struct secret *id;
+
+        if (!keys.id || !keys.secret) {
+                aws_keys_done(&keys);
+                if (!path || aws_profile_read(path, profile ? profile : "default", &keys, &error) < 0)
+                        return NULL;
+        }
+        id = auth_secret_copy(keys.id);
+        aws_keys_done(&keys);
+        return id;
+}
+
+/* A JWT is reissued regularly, so only its issuer and subject count. Any other token counts as a whole. */
+static struct secret *principal_of(const char *name, const char *token_file, const char *token_text)
+{
+        cleanup_secret struct secret *token = NULL, *subject = NULL;
+        struct secret *principal = secret_new(FORM_MAX);
+
+        if (!token_file)
+                token = secret_of(token_text);
+        else if (credential_read(token_file, CREDENTIAL_TOKEN, &token, NULL) != 0)
+                return secret_free(principal);
+        subject = jwt_claims_principal(token);
+        (void)secret_append_str(principal, name);
+        (void)secret_append_str(principal, "\n");
+        if (token)
+                (void)secret_append_str(principal, secret_bytes(subject ? subject : token));
+        return principal;
+}
+
+struct secret *aws_chain_principal(const struct aws_keys *configured)
+{
+        const char *file = aws_variable("AWS_WEB_IDENTITY_TOKEN_FILE"), *role = aws_variable("AWS_ROLE_ARN");
+        const char *uri = aws_variable("AWS_CONTAINER_CREDENTIALS_FULL_URI");
+        struct secret *id = configured->id ? auth_secret_copy(configured->id) : local_key_id();
+
+        if (id)
+                return id;
+        if (file && role)
+                return principal_of(role, file, NULL);
+        if (!uri)
+                uri = aws_variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
+        if (uri)
+                return principal_of(uri, aws_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
+                                    aws_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN"));
+        return secret_new(0);
 }

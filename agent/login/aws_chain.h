@@ -8,6 +8,7 @@
 struct aws_chain;
 struct aws_keys;
 struct loop;
+struct secret;
 
 /*
  * Called once from the loop; the chain then frees itself. With keys, text names their source. If keys is NULL, text says what
@@ -22,5 +23,12 @@ typedef void (*aws_chain_fn)(const struct aws_keys *keys, const char *text, void
 struct aws_chain *aws_chain_start(struct loop *loop, const struct aws_keys *configured, const char *region,
                                   aws_chain_fn fn, void *arg);
 void aws_chain_cancel(struct aws_chain *chain); /* Takes NULL. */
+
+/*
+ * Returns a new text that changes with the principal of the first source that is set up: the access key ID; the role and the
+ * subject of a web identity; or the container endpoint and its authorization. It is empty for the instance's role, which belongs
+ * to the machine. Contacts nothing, so a saved token can be adopted while AWS is unreachable.
+ */
+struct secret *aws_chain_principal(const struct aws_keys *configured);
 
 #endif

@@ -213,8 +213,7 @@ static void log_in_with(struct login *l, const struct auth_credentials *c)
         cleanup_free char *error = NULL;
         struct vault_request request;
 
-        if (auth_identity_fingerprint(r, c, l->fingerprint))
-                memcpy(r->fingerprint, l->fingerprint, sizeof(l->fingerprint));
+        auth_identity_take(r, c, l->fingerprint);
         if (!r->method->login) { /* the token itself was read */
                 r->candidate =
                         token_new(++r->last_generation, secret_new_from(secret_bytes(kept), secret_len(kept)), "");

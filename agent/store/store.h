@@ -126,6 +126,12 @@ json_t *store_save_readers(const struct store_secret *s); /* new, for the state 
 void store_load_readers(struct store_secret *s, const json_t *saved);
 
 /* What happens below the seam, told to the one above. Set once, before an output starts. */
+/* An operator's request for a new login. The requester owns it. */
+struct store_relogin {
+        /* Called once, possibly before relogin() returns. HTTP status 200, 409, 429, 502 or 503; error is NULL with 200. */
+        void (*done)(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec);
+};
+
 struct store_control {
         /* A reader, named or not, was given the current version for the first time; called before it has it. */
         void (*given)(struct store_secret *s, void *arg);
@@ -135,6 +141,8 @@ struct store_control {
         /* name NULL: all. HTTP status 202, 404, 429, 503. */
         int (*rotate)(const char *name, json_t **ret_body, uint64_t *ret_retry_after_usec, void *arg);
         int (*reload)(json_t **ret_body, void *arg); /* HTTP status 200, 400, 503 */
+        void (*relogin)(struct store_relogin *request, void *arg);
+        void (*cancel_relogin)(struct store_relogin *request, void *arg); /* The login continues, but done() is not called. */
         json_t *(*status)(void *arg);                /* new: an object, not empty: all but the list of secrets */
         json_t *(*describe)(const struct store_secret *s, void *arg); /* new: its entry in that list */
         /* HTTP status 200, 503. ret_status: static, "ok". h: gets the reasons; NULL: nobody listens. */

@@ -323,3 +323,18 @@ def test_login_is_retried_and_each_login_fetches_new_credentials(agent, aws):
     aws.paths.clear()
     agent.start()
     assert "using the saved Vault token" in agent.log() and aws.paths == []
+
+
+def test_saved_token_is_not_used_by_another_principal(agent, aws):
+    for logins, source in enumerate(reversed(SOURCES), 1):
+        assert agent.provide(source).logs_in_as() == source
+        agent.logs_in_as()
+        assert len(aws.callers) == logins
+
+
+@pytest.mark.parametrize("source", ["environment", "web", "container"])
+def test_saved_token_is_not_used_with_other_credentials_of_the_same_source(agent, aws, source):
+    agent.provide(source).logs_in_as()
+    aws.web_token, aws.container_token = aws.web_token + "2", aws.container_token + "2"
+    agent.provide(source).logs_in_as()
+    assert len(aws.callers) == 2

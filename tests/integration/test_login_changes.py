@@ -22,12 +22,13 @@ def remove_fingerprints(agent):
     path = Path(agent.state, "tokens.json")
     state = json.loads(path.read_text())
     for record in (state["content"], *state["content"]["tokens"]):
-        record.pop("fingerprint", None)
+        for key in ("fingerprint", "principal", "inherited_principal"):
+            record.pop(key, None)
     path.write_text(json.dumps(state))
 
 
-def start_jwt_with_second_role(stand):
-    method, agent, made = make(stand, lasting(Jwt), Jwt.keep)
+def start_jwt_with_second_role(stand, keys=Jwt.keep):
+    method, agent, made = make(stand, lasting(Jwt), keys)
     stand.vault.write(
         f"auth/{method.mount}/role/second",
         {"role_type": "jwt", "user_claim": "sub", "bound_audiences": ["vault"], **method.token},
@@ -87,7 +88,7 @@ def test_new_role_at_reload_logs_in_again_but_a_new_jwt_does_not(stand):
 
 
 def test_token_saved_without_fingerprint_is_checked_against_its_metadata(stand):
-    method, agent, made = start_jwt_with_second_role(stand)
+    method, agent, made = start_jwt_with_second_role(stand, keys="")
     first, user = accessor(stand), user_of(stand)
     agent.stop()
     remove_fingerprints(agent)

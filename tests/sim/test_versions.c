@@ -804,7 +804,7 @@ static void rule_10_refused_mints_cost_no_budget_over_restarts(void **state)
                 world_run_for(2);
                 world_kill();
         }
-        assert_in_range(world_asked(DB), 6, 9);
+        assert_in_range(world_asked(DB), 11, 14); /* Each restart retries once with a new token. */
         world_at(DB)->status = 0;
         world_start();
         world_run_for(2);

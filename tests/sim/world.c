@@ -534,6 +534,11 @@ const struct store_version *world_served(const char *name)
         return s ? store_current(s) : NULL;
 }
 
+const struct store_control *world_control(void **ret_arg)
+{
+        return store_control(the_store, ret_arg);
+}
+
 int world_rotate(const char *name)
 {
         void *arg;

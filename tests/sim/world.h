@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct store_control;
 struct store_version;
 
 struct world_path {    /* what stands at one path of Vault */
@@ -15,6 +16,7 @@ struct world_path {    /* what stands at one path of Vault */
         int status;    /* 0: as a Vault in good health; -1: no answer; else this HTTP status */
         const char *error;
         bool unusable; /* it does what it is asked, and its answer is such that nobody can use it */
+        unsigned denied_tokens; /* The policies of that many first tokens do not allow the path. */
         double retry_after_s;
         double there_s, back_s; /* how long a request is on its way, and how long its answer */
         unsigned asked;
@@ -90,6 +92,7 @@ void world_run_for(double seconds);
 void world_signal(int signo);
 void world_kill(void);                                      /* kill -9 */
 void world_file(const char *name, const char *text);        /* writes a file in dir */
+const struct store_control *world_control(void **ret_arg); /* What the socket API calls. */
 int world_rotate(const char *name);                        /* as an operator does: the HTTP status */
 const struct store_version *world_served(const char *name); /* what the agent hands out; NULL: nothing valid */
 void world_reject(const char *name);                       /* as a consumer does whom the server refuses */

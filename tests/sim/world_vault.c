@@ -129,10 +129,22 @@ static const char *token_type(void)
         return world.token_batch ? "batch" : "service";
 }
 
+static struct answer issue_token(void)
+{
+        char name[16];
+
+        world.logins++;
+        snprintf(name, sizeof(name), "t%u", world_add_token());
+        return (struct answer){.status = 200,
+                               .body = json_pack("{s:{s:s, s:s, s:I, s:b, s:s, s:i}}", "auth", "client_token", name,
+                                                 "accessor", name, "lease_duration", (json_int_t)world.token_s,
+                                                 "renewable", !world.token_batch, "token_type", token_type(),
+                                                 "num_uses", (int)world.token_uses)};
+}
+
 static struct answer log_in(const json_t *body)
 {
         const char *role_id = json_str(body, "role_id"), *secret_id = json_str(body, "secret_id");
-        char name[16];
 
         if (!role_id || *role_id == '\0')
                 return refuse(500, "missing role_id");
@@ -143,13 +155,7 @@ static struct answer log_in(const json_t *body)
                 world.refused_logins++;
                 return refuse(400, "invalid role or secret ID");
         }
-        world.logins++;
-        snprintf(name, sizeof(name), "t%u", world_add_token());
-        return (struct answer){.status = 200,
-                               .body = json_pack("{s:{s:s, s:s, s:I, s:b, s:s, s:i}}", "auth", "client_token", name,
-                                                 "accessor", name, "lease_duration", (json_int_t)world.token_s,
-                                                 "renewable", !world.token_batch, "token_type", token_type(),
-                                                 "num_uses", (int)world.token_uses)};
+        return issue_token();
 }
 
 static struct answer token_call(const char *path, unsigned number)
@@ -306,9 +312,11 @@ static struct answer usual(struct http_call *c)
 
         if (strcmp(path, "auth/approle/login") == 0 || strcmp(path, "plugin/token") == 0)
                 return log_in(c->body);
+        if (strcmp(path, "auth/jwt/login") == 0 || strcmp(path, "auth/kubernetes/login") == 0)
+                return issue_token();
         if (strncmp(path, MOUNTS, strlen(MOUNTS)) == 0)
                 return mount_of(path + strlen(MOUNTS), c->token);
-        if (!use_token(c->token))
+        if (!use_token(c->token) || c->token <= world_at(path)->denied_tokens)
                 return refuse(403, "permission denied");
         if (strncmp(path, "auth/token/", strlen("auth/token/")) == 0)
                 return token_call(path, c->token);

@@ -69,6 +69,12 @@ static int on_rotate(const char *name, json_t **ret_body, uint64_t *ret_retry_af
         return w->rotate_status;
 }
 
+static void on_relogin(struct store_relogin *request, void *arg)
+{
+        (void)arg;
+        request->done(request, 200, NULL, 0);
+}
+
 static int on_reload(json_t **ret_body, void *arg)
 {
         struct world *w = arg;
@@ -120,6 +126,7 @@ static const struct store_control control = {
         .rejected = on_rejected,
         .rotate = on_rotate,
         .reload = on_reload,
+        .relogin = on_relogin,
         .status = on_status,
         .describe = on_describe,
         .health = on_health,

@@ -214,6 +214,59 @@ static void nothing_is_told_after_the_farewell(void **state)
         scene_free(s);
 }
 
+static bool has_credential(const struct scene *s, const char *text)
+{
+        return auth_contains_credential(s->auth, text, strlen(text));
+}
+
+static void load_again(struct scene *s)
+{
+        static const struct auth_events events = {on_token, on_dead, on_moved, on_refused};
+
+        auth_free(s->auth);
+        metrics_free(s->metrics);
+        s->metrics = metrics_new();
+        s->auth = auth_new(s->loop, s->link, s->state, &s->config, s->metrics, &events, s);
+        assert_int_equal(auth_save(s->auth), 0); /* It must not overwrite what has not been loaded. */
+        auth_load(s->auth);
+}
+
+static void replaced_batch_token_is_a_credential_until_it_expires(void **state)
+{
+        struct scene *s = scene_that_ends_soon();
+        cleanup_json json_t *saved = NULL;
+
+        assert_int_equal(state_load_tokens(s->state, &saved), 0);
+        json_array_insert_new(json_object_get(saved, "tokens"), 0,
+                              json_pack("{s:i, s:s, s:I, s:b}", "generation", 0, "value", "hvb.ReplacedBatchToken0123",
+                                        "end_usec", (json_int_t)(held_usec + 1), "is_batch", 1));
+        assert_int_equal(state_save_tokens(s->state, json_incref(saved)), 0);
+        load_again(s);
+        auth_tend(s->auth);
+        assert_null(auth_find(s->auth, 0));
+        assert_true(has_credential(s, "token: hvb.ReplacedBatchToken0123\n"));
+        held_usec++;
+        auth_tend(s->auth);
+        assert_false(has_credential(s, "token: hvb.ReplacedBatchToken0123\n"));
+        assert_true(has_credential(s, "hvs.x"));
+        held_usec = 0;
+        scene_free(s);
+        (void)state;
+}
+
+static void save_restores_a_deleted_record(void **state)
+{
+        struct scene *s = scene_new(600 * USEC_PER_SEC, 0);
+        cleanup_free char *path = mem_printf("%s/tokens.json", s->dir);
+
+        assert_int_equal(unlink(path), 0);
+        assert_int_equal(auth_save(s->auth), 0);
+        load_again(s);
+        assert_non_null(auth_token(s->auth));
+        scene_free(s);
+        (void)state;
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -221,6 +274,8 @@ int main(void)
                 cmocka_unit_test(start_tells_from_the_loop),
                 cmocka_unit_test(end_is_told_from_the_loop),
                 cmocka_unit_test(nothing_is_told_after_the_farewell),
+                cmocka_unit_test(replaced_batch_token_is_a_credential_until_it_expires),
+                cmocka_unit_test(save_restores_a_deleted_record),
         };
 
         json_setup();

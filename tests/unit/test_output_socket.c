@@ -249,6 +249,7 @@ static void operators_only(void **state)
         } calls[] = {{"GET", "/agent/v1/status"},
                      {"POST", "/agent/v1/rotate"},
                      {"POST", "/agent/v1/rotate/db"},
+                     {"POST", "/agent/v1/relogin"},
                      {"POST", "/agent/v1/reload"}};
 
         if (!can_change_user())

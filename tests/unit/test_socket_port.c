@@ -122,6 +122,7 @@ static void groups_units_and_operators_do_not(void **state)
         assert_ask(w, tcp_connect(ports.plain), "GET", "/agent/v1/status", "", 403);
         assert_ask(w, tcp_connect(ports.plain), "POST", "/agent/v1/rotate", "", 403);
         assert_ask(w, tcp_connect(ports.plain), "POST", "/agent/v1/reload", "", 403);
+        assert_ask(w, tcp_connect(ports.plain), "POST", "/agent/v1/relogin", "", 403);
         assert_ask(w, client_connect(w), "GET", "/agent/v1/status", "", 200);
 }
 

@@ -1,0 +1,348 @@
+/* tests/sim/test_relogin.c: when a valid token is replaced by a new login, and when it is not (LEASES.md, rules 6 to 8). */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "agent/config/config_flags.h"
+#include "agent/store/store.h"
+#include "common/mem.h"
+#include "tests/sim/world.h"
+
+#define LOGIN "auth/approle/login"
+
+struct relogin {
+        struct store_relogin request;
+        int status; /* 0 until the agent responds. */
+        uint64_t retry_after_usec;
+};
+
+static void on_done(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec)
+{
+        struct relogin *r = (struct relogin *)request;
+
+        assert_int_equal(r->status, 0);
+        assert_int_equal(error == NULL, status == 200);
+        r->status = status;
+        r->retry_after_usec = retry_after_usec;
+}
+
+static void request_relogin(struct relogin *r)
+{
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+
+        *r = (struct relogin){.request.done = on_done};
+        control->relogin(&r->request, arg);
+}
+
+static int relogin(void)
+{
+        struct relogin r;
+
+        request_relogin(&r);
+        world_run_for(2);
+        return r.status;
+}
+
+static bool is_healthy(void)
+{
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+        const char *status;
+
+        return control->health(NULL, &status, arg) == 200 && strcmp(status, "ok") == 0;
+}
+
+static void start(bool with_kv)
+{
+        cleanup_free char *kv = mem_printf("secret \"kv\" { path = \"kv/app\" file \"%s/kv\" { } }\n", world.dir);
+        cleanup_free char *blocks =
+                mem_printf("secret \"db\" { path = \"database/creds/notes\" file \"%s/db\" { } }\n%s", world.dir,
+                           with_kv ? kv : "");
+
+        if (world.running)
+                world_kill();
+        world_config(blocks);
+        world_start();
+        world_run_for(2);
+}
+
+static void denied_saved_token_is_replaced_and_its_lease_outlives_the_grace_period(void **state)
+{
+        world_at("kv/app")->denied_tokens = 1;
+        start(false);
+        start(true);
+        assert_non_null(world_served("kv"));
+        assert_int_equal(world.logins, 2);
+        assert_int_equal(world_live(), 2);
+        world_run_for(60);
+        assert_true(world.token[0].revoked);
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+static void one_shot_run_succeeds_with_the_new_token(void **state)
+{
+        world.exit_after_auth = true;
+        world_at("kv/app")->denied_tokens = 1;
+        start(false);
+        start(true);
+        assert_false(world.running);
+        assert_int_equal(world.exit_code, 0);
+        assert_int_equal(world.logins, 2);
+        (void)state;
+}
+
+static void one_shot_run_waits_for_the_token_of_its_relogin(void **state)
+{
+        cleanup_free char *blocks = mem_printf(
+                                  "secret \"db\" { path = \"database/creds/notes\" file \"%s/db\" { } }\n"
+                                  "secret \"kv\" { path = \"kv/app\" required = false file \"%s/kv\" { } }\n",
+                                  world.dir, world.dir),
+                          *saved = NULL;
+
+        world.exit_after_auth = true;
+        start(false);
+        world_at("kv/app")->denied_tokens = 1;
+        world_at(LOGIN)->back_s = 10;
+        world_config(blocks);
+        world_start();
+        world_run_for(30);
+        assert_false(world.running);
+        assert_int_equal(world.exit_code, 0);
+        saved = world_read("state/tokens.json");
+        assert_non_null(strstr(saved, "\"t2\""));
+        (void)state;
+}
+
+static void lasting_denial_costs_one_login_per_start(void **state)
+{
+        world_at("kv/app")->status = 403;
+        start(true);
+        world_run_for(2000);
+        assert_int_equal(world.logins, 1);
+        start(true);
+        world_run_for(2000);
+        assert_int_equal(world.logins, 2);
+        (void)state;
+}
+
+static void refused_login_keeps_the_saved_token_and_is_not_repeated(void **state)
+{
+        world_at("kv/app")->status = 403;
+        start(false);
+        world.secret_id = "the first one is used up";
+        start(true);
+        world_run_for(10000);
+        assert_int_equal(world.refused_logins, 1);
+        assert_int_equal(world.leases, 1);
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+static void restarts_do_not_cause_a_lockout(void **state)
+{
+        world_at("kv/app")->status = 403;
+        start(false);
+        world.secret_id = "the first one is used up";
+        for (unsigned i = 0; i < 40; i++) {
+                start(true);
+                world_run_for(18);
+        }
+        assert_int_equal(world.refused_logins, 2);
+        assert_non_null(world_served("db"));
+        (void)state;
+}
+
+static void refused_relogin_does_not_end_a_one_shot_run(void **state)
+{
+        start(false);
+        world.secret_id = "the first one is used up";
+        world.exit_after_auth = true;
+        world_at("kv/app")->status = 403;
+        start(true);
+        world_at("kv/app")->status = 0;
+        world_run_for(60);
+        assert_int_equal(world.refused_logins, 1);
+        assert_false(world.running);
+        assert_int_equal(world.exit_code, 0);
+        (void)state;
+}
+
+static void token_from_a_file_is_not_replaced(void **state)
+{
+        world.token_file = true;
+        world_add_token();
+        world_file("token", "t1");
+        world_at("kv/app")->status = 403;
+        start(false);
+        start(true);
+        assert_int_equal(relogin(), 409);
+        world_run_for(100);
+        assert_int_equal(world.leases, 1);
+        (void)state;
+}
+
+static void relogin_retries_a_denied_secret_at_once(void **state)
+{
+        world_at("kv/app")->denied_tokens = 1;
+        start(true);
+        world_run_for(1000);
+        assert_null(world_served("kv"));
+        assert_int_equal(relogin(), 200);
+        assert_non_null(world_served("kv"));
+        assert_int_equal(world_live(), 2);
+        (void)state;
+}
+
+static void refused_relogin_leaves_the_agent_healthy_and_waits_for_new_credentials(void **state)
+{
+        struct relogin r;
+
+        start(false);
+        world.secret_id = "fresh";
+        assert_int_equal(relogin(), 502);
+        assert_true(is_healthy());
+        request_relogin(&r);
+        assert_int_equal(r.status, 429);
+        assert_in_range(r.retry_after_usec, 55000000, 60000000);
+        world_run_for(2000);
+        assert_int_equal(world.refused_logins, 1);
+        world_file("secret-id", "fresh");
+        assert_int_equal(relogin(), 200);
+        (void)state;
+}
+
+static void concurrent_relogins_share_one_login_that_survives_a_cancellation(void **state)
+{
+        struct relogin first, second;
+        void *arg;
+        const struct store_control *control;
+
+        start(false);
+        world_at(LOGIN)->back_s = 3;
+        request_relogin(&first);
+        world_run_for(1);
+        request_relogin(&second);
+        control = world_control(&arg);
+        control->cancel_relogin(&first.request, arg);
+        world_run_for(10);
+        assert_int_equal(first.status, 0);
+        assert_int_equal(second.status, 200);
+        assert_int_equal(world.logins, 2);
+        (void)state;
+}
+
+static void relogin_fails_during_an_outage(void **state)
+{
+        start(false);
+        world.sealed = true;
+        assert_int_equal(relogin(), 502);
+        assert_int_equal(relogin(), 503);
+        world.sealed = false;
+        world_run_for(100);
+        assert_int_equal(world.logins, 1);
+        (void)state;
+}
+
+static void lowered_ttl_causes_no_login_even_across_restarts(void **state)
+{
+        start(false);
+        world.token_s = 1800;
+        for (unsigned i = 0; i < 20; i++) {
+                world_run_for(500);
+                start(false);
+        }
+        assert_int_equal(world_asked(LOGIN), 1);
+        assert_int_equal(world.leases, 1);
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+static void token_is_renewed_past_max_ttl_if_that_is_raised_while_logins_fail(void **state)
+{
+        world.token_max_s = 4000;
+        start(false);
+        world.secret_id = "the first one is used up";
+        world_run_to(3600);
+        assert_in_range(world.refused_logins, 1, 2);
+        world.token[0].max_end_s = 1e9;
+        world_run_to(20000);
+        assert_in_range(world.refused_logins, 1, 2);
+        assert_int_equal(world.leases, 1);
+        assert_true(is_healthy());
+        (void)state;
+}
+
+static void start_compatible_one_shot(const char *method_keys)
+{
+        cleanup_free char *text = mem_printf("vault { address = \"http://127.0.0.1:1\" }\n"
+                                             "auto_auth { method \"approle\" { %s config {\n"
+                                             "role_id_file_path = \"%s/role-id\"\n"
+                                             "secret_id_file_path = \"%s/secret-id\" } } }\n"
+                                             "state_dir = \"%s/state\"\n"
+                                             "secret \"db\" { path = \"database/creds/notes\" file \"%s/db\" { } }\n",
+                                             method_keys, world.dir, world.dir, world.dir, world.dir);
+
+        world.exit_after_auth = true;
+        world_file("agent.hcl", text);
+        config_flags_set(&(struct config_flags){.compat = true});
+        world_start();
+        config_flags_set(&(struct config_flags){0});
+}
+
+static void compatible_one_shot_run_retries_within_the_lockout_rules(void **state)
+{
+        world.secret_id = "another";
+        start_compatible_one_shot("");
+        world_run_to(100);
+        world_kill();
+        start_compatible_one_shot("");
+        world_run_to(900);
+        assert_true(world.running);
+        assert_int_equal(world.refused_logins, 2);
+        world.secret_id = "right";
+        world_run_to(970);
+        assert_false(world.running);
+        assert_int_equal(world.exit_code, 0);
+        (void)state;
+}
+
+static void compatible_one_shot_run_gives_up_with_exit_on_err(void **state)
+{
+        world.secret_id = "another";
+        start_compatible_one_shot("exit_on_err = true");
+        world_run_to(5);
+        assert_false(world.running);
+        assert_int_equal(world.exit_code, 1);
+        (void)state;
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup, world_teardown)
+        const struct CMUnitTest tests[] = {
+                TEST(denied_saved_token_is_replaced_and_its_lease_outlives_the_grace_period),
+                TEST(one_shot_run_succeeds_with_the_new_token),
+                TEST(one_shot_run_waits_for_the_token_of_its_relogin),
+                TEST(lasting_denial_costs_one_login_per_start),
+                TEST(refused_login_keeps_the_saved_token_and_is_not_repeated),
+                TEST(restarts_do_not_cause_a_lockout),
+                TEST(refused_relogin_does_not_end_a_one_shot_run),
+                TEST(token_from_a_file_is_not_replaced),
+                TEST(relogin_retries_a_denied_secret_at_once),
+                TEST(refused_relogin_leaves_the_agent_healthy_and_waits_for_new_credentials),
+                TEST(concurrent_relogins_share_one_login_that_survives_a_cancellation),
+                TEST(relogin_fails_during_an_outage),
+                TEST(lowered_ttl_causes_no_login_even_across_restarts),
+                TEST(token_is_renewed_past_max_ttl_if_that_is_raised_while_logins_fail),
+                TEST(compatible_one_shot_run_retries_within_the_lockout_rules),
+                TEST(compatible_one_shot_run_gives_up_with_exit_on_err),
+        };
+
+        return cmocka_run_group_tests(tests, NULL, NULL);
+}
