@@ -4,20 +4,18 @@
 #include <string.h>
 #include <sys/queue.h>
 
+#include "agent/api/reject_reason.h"
 #include "agent/output/output.h"
 #include "agent/store/policy.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
-#include "common/json/json_text.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
-#include "common/secret.h"
 #include "common/sys/unixsock.h"
 
 #define LISTS       1024 /* readers are found by their secret */
 #define READERS_MAX 64   /* of one list; more are told again */
-#define REASON_MAX  200
 #define DENIED_MAX  64
 #define DENIED_USEC (60 * USEC_PER_SEC)
 
@@ -176,25 +174,6 @@ void socket_audit_denied(struct socket_audit *a, const struct peer *peer, const 
         c->unsaid = 0;
 }
 
-/* A driver's error message may quote the connection string. It usually names the user, which is what an operator needs. */
-static bool quotes_secret(const char *reason, const struct secret *data)
-{
-        struct json_text object = {0}, name, value;
-        const char *pos = NULL;
-        char unused[1];
-
-        (void)json_text_read(secret_bytes(data), secret_len(data), &object, unused, 0);
-        while (json_text_next(object, &pos, &name, &value)) {
-                cleanup_secret struct secret *text = secret_new(value.len);
-
-                if (value.kind == JSON_TEXT_STRING && !json_text_is(name, "username") &&
-                    json_text_string(value, text) == 0 && secret_len(text) > 0 &&
-                    memmem(reason, strlen(reason), secret_bytes(text), secret_len(text)))
-                        return true;
-        }
-        return false;
-}
-
 void socket_audit_rejected(struct socket_audit *a, const struct peer *peer, const struct store_secret *s,
                            const char *consumer, const char *reason)
 {
@@ -204,11 +183,7 @@ void socket_audit_rejected(struct socket_audit *a, const struct peer *peer, cons
 
         if (!c)
                 return;
-        if (!reason)
-                reason = "-";
-        else if (strcmp(reason, "denied") != 0 && (!v || quotes_secret(reason, v->data)))
-                reason = "(withheld: it may contain the secret)";
-        shown = mem_strndup(reason, strnlen(reason, REASON_MAX));
+        shown = reason ? reject_reason_redact(reason, v ? v->data : NULL) : mem_strdup("-");
         log_fields(LOG_LEVEL_WARN, "rejected",
                    (const struct log_field[]){{"name", store_name(s), 0},
                                               {"version", NULL, store_last_number(s)},

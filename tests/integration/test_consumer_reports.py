@@ -44,13 +44,13 @@ def test_reason_is_logged_once_on_one_short_line(start):
     secret = agent.ask("GET", "secrets/db?consumer=app").json()
     assert reject(agent, secret["version"] + 1, "wrong version") == 409
     for _ in range(3):
-        assert reject(agent, secret["version"], f"no grant for {secret['data']['username']}\nsecond line" + "é" * 1000) == 202
+        assert reject(agent, secret["version"], f"no grant for {secret['data']['username']}\nsecond line" + " again" * 1000) == 202
     (line,) = rejections(agent)
     assert f"name=db version={secret['version']} " in line
     assert "consumer=app " in line
     assert f"no grant for {secret['data']['username']}" in line
     assert "second line" in line
-    assert line.count("é") < 100
+    assert 0 < line.count("again") < 40
 
 
 def test_reason_that_quotes_the_password_is_withheld(start):
@@ -60,3 +60,11 @@ def test_reason_that_quotes_the_password_is_withheld(start):
     (line,) = rejections(agent)
     assert "withheld" in line
     assert secret["data"]["password"] not in agent.log()
+
+
+def test_encoded_password_is_masked_in_the_reason(start):
+    agent = start()
+    secret = agent.ask("GET", "secrets/db?consumer=app").json()
+    assert reject(agent, secret["version"], "cannot connect with " + secret["data"]["password"].encode().hex()) == 202
+    (line,) = rejections(agent)
+    assert 'reason="cannot connect with *"' in line
