@@ -165,6 +165,8 @@ int main(int argc, char **argv)
         harden_launcher();
         harden_signals(); /* before the runner is forked, so that it ignores them too */
         code = command_line_parse(argc, argv, &cl);
+        if (!cl.flags.compat) /* Vault Agent lets other users read the output of the exec program. */
+                runner_keep_output_private();
         if (code == 0) {
                 /* Before the rest of hardening too, which a program that it runs could not take back. */
                 struct runner *runner = cl.command == COMMAND_RUN ? runner_new() : NULL;

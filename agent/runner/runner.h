@@ -49,6 +49,8 @@ struct runner_end {
 
 typedef void (*runner_fn)(const struct runner_end *end, void *arg);
 
+/* Makes the helper create stdout_path and stderr_path with mode 0600 instead of 0644. Call it before runner_new(). */
+void runner_keep_output_private(void);
 /* New. Forks the helper: call it first in main(). Where that fails, runner_trouble() says so, and each run ends with -EPIPE. */
 struct runner *runner_new(void);
 void runner_attach(struct runner *r, struct loop *loop); /* before the first runner_run(); borrows loop until runner_free(). Takes NULL */

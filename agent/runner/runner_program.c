@@ -58,9 +58,16 @@ static int set_descriptors(int output_fd)
         return 0;
 }
 
+static mode_t output_mode = 0644;
+
+void runner_keep_output_private(void)
+{
+        output_mode = 0600;
+}
+
 static int redirect(const char *path, int target_fd)
 {
-        int fd = path ? open(path, O_WRONLY | O_CREAT | O_APPEND | O_NOCTTY | O_CLOEXEC, 0644) : target_fd;
+        int fd = path ? open(path, O_WRONLY | O_CREAT | O_APPEND | O_NOCTTY | O_CLOEXEC, output_mode) : target_fd;
 
         return fd < 0 ? fd : dup2(fd, target_fd);
 }
