@@ -82,12 +82,15 @@ static bool strike_template_secrets(const struct render_config *c, json_t *paths
         return computes;
 }
 
-/* Every required block is saved, every required template has been written, and nothing else is saved. */
-static bool has_the_same_secrets(const struct config *c, json_t *saved)
+/*
+ * Every saved secret belongs to a block, or to a template that has been written, so adopting the state revokes no lease of another
+ * configuration. Secrets may have been added since, but then at least one saved secret must show whose state it is.
+ */
+static bool uses_all_saved_secrets(const struct config *c, json_t *saved)
 {
         const struct renders_config *templates = config_part(c, &render_part);
         cleanup_json json_t *paths = json_object();
-        bool computes = false;
+        bool computes = false, has_additions = false, is_empty = json_object_size(saved) == 0;
         const char *name;
         json_t *identity;
 
@@ -97,8 +100,9 @@ static bool has_the_same_secrets(const struct config *c, json_t *saved)
                 bool same = spec && spec->path && strcmp(spec->path, c->secrets[i].spec.path) == 0;
 
                 spec_free(spec);
-                if (!same && (text || c->secrets[i].required))
+                if (text && !same)
                         return false;
+                has_additions = has_additions || (!text && c->secrets[i].required);
                 json_object_del(saved, c->secrets[i].name);
         }
         json_object_foreach (saved, name, identity) {
@@ -114,10 +118,11 @@ static bool has_the_same_secrets(const struct config *c, json_t *saved)
                 const struct render_config *t = &templates->items[i];
 
                 if (t->required && !t->is_variable && !t->is_overruled && access(t->destination, F_OK) < 0)
-                        return false;
-                computes = strike_template_secrets(t, paths) || computes;
+                        has_additions = true;
+                else
+                        computes = strike_template_secrets(t, paths) || computes;
         }
-        return computes || json_object_size(paths) == 0;
+        return (computes || json_object_size(paths) == 0) && !(has_additions && is_empty);
 }
 
 /* No two configurations write the same file, so a recorded file decides, even if the secrets were edited since. */
@@ -128,7 +133,7 @@ static bool belongs_to(const struct config *c, json_t *inventory)
         if (json_object_size(files) > 0)
                 return writes_one_of(c, files);
         return !has_other_role_id(c, json_str(inventory, "role")) &&
-               has_the_same_secrets(c, json_object_get(inventory, "secrets"));
+               uses_all_saved_secrets(c, json_object_get(inventory, "secrets"));
 }
 
 /* --- opening --- */

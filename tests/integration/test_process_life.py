@@ -115,6 +115,18 @@ def test_old_default_state_without_recorded_files_is_matched_by_its_secrets(new_
     assert (owner.state.exists(), vault.model.counts["login"]) == (False, 2)
 
 
+@pytest.mark.parametrize("addition", [DB.replace("db", "more").replace("agent.sock", "more.sock"), template("database/creds/more")],
+                         ids=["secret", "template"])
+def test_old_default_state_is_adopted_although_the_upgrade_adds_a_secret(agent, vault, addition):
+    assert agent.configure(DB).start().stop() == 0
+    tokens = agent.state / "tokens.json"
+    saved = json.loads(tokens.read_text())
+    del saved["content"]["fingerprint"]  # as 0.2.0 wrote it
+    tokens.write_text(json.dumps(saved))
+    agent.configure(DB + addition, state_dir=False).start({"RUNTIME_DIRECTORY": str(agent.dir)})
+    assert (agent.state.exists(), logins_and_leases(vault)) == (False, (1, 2))
+
+
 def test_state_of_this_release_at_the_old_default_is_never_adopted(new_agent, vault):
     """The packaged unit still uses that directory."""
     unit, other = new_agent(), new_agent()
