@@ -55,6 +55,9 @@ static const char *find_stranger(const struct http_request *req)
                 return "X-Forwarded-...";
         if (site && strcasecmp(site, "none") != 0) /* none: a person typed the address */
                 return "Sec-Fetch-Site";
+        if (!host &&
+            strcmp(http_request_path(req), "/agent/v1/quit") == 0) /* hand-written HTTP/1.0; browsers send one */
+                return NULL;
         return host && socket_port_is_local(host) ? NULL : "a Host header that is not a loopback name or address";
 }
 

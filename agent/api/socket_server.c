@@ -221,10 +221,20 @@ static char *refusal(const struct http_conn *conn, int status, const char *detai
         return socket_error_body(detail);
 }
 
+/* Jobs without curl stop their sidecar with echo and nc. That request reads no secret. */
+static const char *hand_written(const struct http_conn *conn, void *arg)
+{
+        const struct socket_port *port = http_conn_data(conn);
+
+        (void)arg;
+        return port && port->allows_quit ? "POST /agent/v1/quit " : NULL;
+}
+
 static const struct http_handler unix_handler = {
         .on_request = on_unix_request,
         .refusal = refusal,
         .rank = rank,
+        .hand_written = hand_written,
 };
 
 static const struct http_handler metrics_handler = {

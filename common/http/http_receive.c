@@ -109,18 +109,53 @@ static void end_strings(char *bytes, const struct http_head *h)
         }
 }
 
+static bool is_hand_written(const struct http_conn *c)
+{
+        const struct http_server *s = c->server;
+        const char *start = s->handler.hand_written ? s->handler.hand_written(c, s->arg) : NULL;
+
+        return start && c->in.end - c->in.start >= strlen(start) &&
+               memcmp(c->in.bytes + c->in.start, start, strlen(start)) == 0;
+}
+
+/* Turns each bare LF of the head into CR LF, so that the parser needs no lenient mode. The head begins with a method. */
+static void add_carriage_returns(struct http_conn *c)
+{
+        for (size_t at = c->scan_pos; at < c->in.end - c->in.start && at < c->server->limits.head_max; at++) {
+                char *head = c->in.bytes + c->in.start;
+
+                if (head[at] != '\n')
+                        continue;
+                if (head[at - 1] != '\r') {
+                        if (!make_room(c))
+                                return;
+                        head = c->in.bytes + c->in.start;
+                        memmove(head + at + 1, head + at, c->in.end - c->in.start - at);
+                        head[at++] = '\r';
+                        c->in.end++;
+                }
+                if (head[at - 2] == '\n')
+                        return;
+        }
+}
+
 static enum http_scan read_head(struct http_conn *c, struct http_fault *fault)
 {
         const struct http_limits *l = &c->server->limits;
         struct http_request *r = &c->request;
+        bool is_by_hand = is_hand_written(c);
         enum http_scan got;
 
+        if (is_by_hand)
+                add_carriage_returns(c);
         got = http_scan_head(c->in.bytes + c->in.start, c->in.end - c->in.start, l->target_max, l->head_max,
                              &c->scan_pos, &r->head_len, fault);
         if (got != HTTP_SCAN_WHOLE)
                 return got;
         if (!http_parse_head(c->in.bytes + c->in.start, r->head_len, &r->head, fault))
                 return HTTP_SCAN_REFUSED;
+        if (is_by_hand)
+                r->head.keep_alive = false;
         if (r->head.target.len > l->target_max) {
                 *fault = (struct http_fault){414, "the request target is too long"};
                 return HTTP_SCAN_REFUSED;
