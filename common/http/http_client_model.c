@@ -9,6 +9,7 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <stdbool.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 
@@ -16,6 +17,7 @@
 #include "common/http/http_client.h"
 #include "common/http/http_client_options.h"
 #include "common/http/http_client_trust.h"
+#include "common/http/http_proxy.h"
 #include "common/mem.h"
 #include "common/secret.h"
 #include "common/text_encoding.h"
@@ -51,19 +53,32 @@ static void crypto_free(void *ptr, const char *file, int line)
 }
 
 /* OpenSSL takes allocators only before its own first allocation. */
-int http_client_setup(void)
+static int set_up_libraries(void)
 {
-        static bool done;
-
-        if (done)
-                return 0;
         if (!CRYPTO_set_mem_functions(crypto_malloc, crypto_realloc, crypto_free))
                 return -EALREADY;
         if (curl_global_init_mem(CURL_GLOBAL_DEFAULT, wipe_malloc, wipe_free, wipe_realloc, wipe_strdup, wipe_calloc) !=
             CURLE_OK)
                 return -EIO;
-        done = true;
         return 0;
+}
+
+/* If libcurl sees SSLKEYLOGFILE while it starts, it writes the keys of every connection there. Programs still inherit the variable. */
+int http_client_setup(void)
+{
+        static bool done;
+        cleanup_free char *key_log = NULL;
+        int r;
+
+        if (done)
+                return 0;
+        key_log = mem_strdup(getenv("SSLKEYLOGFILE"));
+        (void)unsetenv("SSLKEYLOGFILE");
+        r = set_up_libraries();
+        if (key_log)
+                (void)setenv("SSLKEYLOGFILE", key_log, 1);
+        done = r == 0;
+        return r;
 }
 
 static char *check_file(const char *what, const char *path, const char *wanted)
@@ -304,7 +319,7 @@ static CURLcode set_model(struct http_client_model *m, const struct http_client_
         const struct text_option texts[] = {
                 {CURLOPT_UNIX_SOCKET_PATH, m->socket_path},
                 {CURLOPT_USERAGENT, "leasekeeper/" LEASEKEEPER_VERSION},
-                {CURLOPT_PROXY, config->proxy ? config->proxy : ""},
+                {CURLOPT_PROXY, ""},
                 {CURLOPT_NOPROXY, ""}, /* else NO_PROXY of the environment would count */
                 {CURLOPT_SSLCERT, config->client_cert},
                 {CURLOPT_SSLKEY, config->client_key},
@@ -323,6 +338,21 @@ static CURLcode set_model(struct http_client_model *m, const struct http_client_
         if (code == CURLE_OK)
                 code = curl_easy_setopt(m->easy, CURLOPT_SOCKOPTFUNCTION, on_curl_connect);
         return code;
+}
+
+/* libcurl quotes a proxy URL that it cannot use, so the credentials go in an option of their own. Returns NULL or a static message. */
+static const char *set_proxy(CURL *easy, const char *text)
+{
+        struct http_proxy proxy;
+        const char *error = http_proxy_parse(text, &proxy);
+        cleanup_free char *url = error ? NULL : mem_printf("%s://%s", proxy.scheme, proxy.endpoint);
+
+        if (url && (curl_easy_setopt(easy, CURLOPT_PROXY, url) != CURLE_OK ||
+                    (proxy.credentials &&
+                     curl_easy_setopt(easy, CURLOPT_PROXYUSERPWD, secret_bytes(proxy.credentials)) != CURLE_OK)))
+                error = "libcurl refuses the proxy URL";
+        http_proxy_done(&proxy);
+        return error;
 }
 
 char *http_client_model_make(struct http_client_model *m, const struct http_client_config *config)
@@ -345,7 +375,7 @@ char *http_client_model_make(struct http_client_model *m, const struct http_clie
         m->easy = curl_easy_init();
         if (!m->easy || set_model(m, config) != CURLE_OK || (config->headers && !set_headers(m, config->headers)))
                 return mem_printf("%s: %s cannot be set up as needed", config->address, curl_version());
-        return NULL;
+        return config->proxy && !m->socket_path ? mem_strdup(set_proxy(m->easy, config->proxy)) : NULL;
 }
 
 void http_client_model_done(struct http_client_model *m)
