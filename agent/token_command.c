@@ -16,23 +16,26 @@
 #include "common/mem.h"
 #include "common/sys/unixsock.h"
 
-#define INJECTOR_HOME "/home/vault"
-#define REPLY_MSEC    60000 /* The agent first stops the exec program, which may take 30 s by default. */
+#define REPLY_MSEC 60000 /* The agent first stops the exec program, which may take 30 s by default. */
 
 /* Returns the connection, or -1 after printing why there is none. */
 static int connect_to_agent(void)
 {
+        static const char *const injected[] = {"/home/vault" CONFIG_REVOKE_SOCKET,
+                                               "/home/openbao" CONFIG_REVOKE_SOCKET};
         const char *home = getenv("HOME");
         cleanup_free char *path = mem_printf("%s" CONFIG_REVOKE_SOCKET, home ? home : "");
         int fd = -1, r = unixsock_connect(path, &fd);
 
-        /* A container whose user has no passwd entry gets HOME=/. */
-        if (r == 0 ||
-            (r == -ENOENT && config_is_in_pod() && unixsock_connect(INJECTOR_HOME CONFIG_REVOKE_SOCKET, &fd) == 0))
+        if (r == 0)
                 return fd;
+        /* A container whose user has no passwd entry gets HOME=/. */
+        for (size_t i = 0; r == -ENOENT && config_is_in_pod() && i < array_len(injected); i++)
+                if (unixsock_connect(injected[i], &fd) == 0)
+                        return fd;
         fprintf(stderr,
                 "leasekeeperd: cannot reach the agent at %s: %s; it must be running as `vault agent`, with a sink at "
-                "$HOME/.vault-token\n",
+                "$HOME/.vault-token or $HOME/.openbao-token\n",
                 path, strerror(-r));
         return -1;
 }

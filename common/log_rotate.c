@@ -28,15 +28,27 @@ static bool is_archive(const char *name, const struct archive_name *a)
         return strspn(name, "0123456789") == STAMP_DIGITS && strcmp(name + STAMP_DIGITS, a->extension) == 0;
 }
 
-static void prune(const char *dir, const struct archive_name *a, int keep)
+static struct archive_name name_archives(const char *path)
 {
-        struct dirent **entries = NULL;
-        char path[PATH_MAX];
+        const char *name = strrchr(path, '/') + 1, *dot = strrchr(name, '.');
 
+        return (struct archive_name){name, dot ? dot : ".log", dot ? (size_t)(dot - name) : strlen(name)};
+}
+
+void log_prune(const char *path, int max_files)
+{
+        const struct archive_name a = name_archives(path);
+        struct dirent **entries = NULL;
+        char dir[PATH_MAX], archive[PATH_MAX];
+        int keep = max_files;
+
+        if (max_files == 0)
+                return;
+        snprintf(dir, sizeof(dir), "%.*s", (int)(a.stem - path), path);
         for (int i = scandir(dir, &entries, NULL, alphasort); i-- > 0;) {
-                if (is_archive(entries[i]->d_name, a) && keep-- <= 0 &&
-                    snprintf(path, sizeof(path), "%s%s", dir, entries[i]->d_name) < (int)sizeof(path))
-                        (void)unlink(path);
+                if (is_archive(entries[i]->d_name, &a) && keep-- <= 0 &&
+                    snprintf(archive, sizeof(archive), "%s%s", dir, entries[i]->d_name) < (int)sizeof(archive))
+                        (void)unlink(archive);
                 free(entries[i]);
         }
         free((void *)entries);
@@ -44,17 +56,14 @@ static void prune(const char *dir, const struct archive_name *a, int keep)
 
 int log_rotate(const char *path, int max_files)
 {
-        const char *name = strrchr(path, '/') + 1, *dot = strrchr(name, '.');
-        const struct archive_name a = {name, dot ? dot : ".log", dot ? (size_t)(dot - name) : strlen(name)};
-        char dir[PATH_MAX], archive[PATH_MAX];
+        const struct archive_name a = name_archives(path);
+        char archive[PATH_MAX];
 
-        snprintf(dir, sizeof(dir), "%.*s", (int)(name - path), path);
-        if (snprintf(archive, sizeof(archive), "%s%.*s-%0*" PRIu64 "%s", dir, (int)a.stem_len, a.stem, STAMP_DIGITS,
-                     clock_realtime_usec() * 1000, a.extension) >= (int)sizeof(archive))
+        if (snprintf(archive, sizeof(archive), "%.*s-%0*" PRIu64 "%s", (int)(a.stem + a.stem_len - path), path,
+                     STAMP_DIGITS, clock_realtime_usec() * 1000, a.extension) >= (int)sizeof(archive))
                 return -ENAMETOOLONG;
         if (rename(path, archive) < 0)
                 return -errno;
-        if (max_files != 0)
-                prune(dir, &a, max_files);
+        log_prune(path, max_files);
         return 0;
 }

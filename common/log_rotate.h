@@ -7,5 +7,6 @@
  * (0 keeps all, -1 none). Returns 0 or -errno. It never logs, because the log's lock is held.
  */
 int log_rotate(const char *path, int max_files);
+void log_prune(const char *path, int max_files); /* Only deletes the archives. */
 
 #endif

@@ -61,7 +61,13 @@ static void read_header(struct config_reader *r, const struct hcl_node *value, v
 {
         struct listener_block *block = field;
 
-        config_read_bool(r, value, &block->l.wants_header);
+        /* The key restricts access, so a bad value that does not stop the start must not turn it off. */
+        if (!r->is_lenient) {
+                config_read_bool(r, value, &block->l.wants_header);
+        } else if (!value->text || !config_parse_bool(value->text, &block->l.wants_header)) {
+                config_warn(r, value, "\"%s\" is neither true nor false, and counts as true; correct it", value->key);
+                block->l.wants_header = true;
+        }
         block->require_header = value;
 }
 

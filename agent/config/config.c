@@ -175,6 +175,14 @@ static int by_bytes(const struct dirent **a, const struct dirent **b)
         return strcmp((*a)->d_name, (*b)->d_name);
 }
 
+static void refuse_directory(struct config_reader *r, const char *path, const char *why)
+{
+        cleanup_free char *where = mem_printf("%s:1", path);
+
+        config_error_at(r, where, "%s; put a configuration file there, or specify another directory", why);
+}
+
+/* A directory may be empty, as one for drop-ins often is. */
 static void add_path(struct config_reader *r, struct files *files, const char *path)
 {
         struct dirent **entries = NULL;
@@ -186,12 +194,8 @@ static void add_path(struct config_reader *r, struct files *files, const char *p
                 return;
         }
         len = scandir(path, &entries, is_config_file, by_bytes);
-        if (len <= 0) {
-                cleanup_free char *where = mem_printf("%s:1", path);
-
-                config_error_at(r, where, "%s; put a configuration file there, or specify another directory",
-                                len < 0 ? strerror(errno) : "no *.hcl or *.json file in this directory");
-        }
+        if (len < 0)
+                refuse_directory(r, path, strerror(errno));
         for (int i = 0; i < len; i++) {
                 cleanup_free char *file = mem_printf("%s%s%s", path, ends_in(path, "/") ? "" : "/", entries[i]->d_name);
 
@@ -332,6 +336,8 @@ struct config *config_load(const char *const *paths, size_t paths_len, enum conf
                 add_path(&r, &files, paths[i]);
         if (paths_len == 0)
                 config_error_at(&r, "-config:1", "no configuration was specified; add -config PATH");
+        else if (files.len == 0 && !has_errors(&findings))
+                refuse_directory(&r, paths[0], "no *.hcl or *.json file in this directory");
         if (!has_errors(&findings))
                 read_files(&r, &files);
         for (size_t i = 0; i < files.len; i++)

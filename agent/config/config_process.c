@@ -8,6 +8,7 @@
 
 #include "common/fs/fs.h"
 #include "common/log.h"
+#include "common/log_rotate.h"
 #include "common/mem.h"
 #include "common/parse.h"
 
@@ -160,5 +161,7 @@ int config_set_up_log(const struct config_process *process)
         r = log_to_file(process->log_file);
         if (r < 0)
                 log_error("opening log_file %s failed: %s", process->log_file, strerror(-r));
+        else if (process->log_file)
+                log_prune(process->log_file, process->log_rotation.max_files);
         return r;
 }

@@ -1,7 +1,6 @@
 /* agent/config/config_read.c: nodes of the tree into checked values by table; the findings on the way. */
 #include "agent/config/config_read.h"
 
-#include <ctype.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -37,10 +36,13 @@ static void add_line(struct config_reader *r, bool is_warning, char *line)
 __attribute__((format(printf, 4, 0))) static void add_finding(struct config_reader *r, bool is_warning,
                                                               const char *where, const char *fmt, va_list args)
 {
+        bool is_demoted = !is_warning && r->is_lenient;
         char text[1024];
 
         vsnprintf(text, sizeof(text), fmt, args);
-        add_line(r, is_warning, mem_printf("%s: %s", where, r->findings->len == FINDINGS_MAX ? too_many : text));
+        add_line(r, is_warning || is_demoted,
+                 mem_printf("%s: %s%s", where, r->findings->len == FINDINGS_MAX ? too_many : text,
+                            is_demoted ? " (until then, the setting is ignored)" : ""));
 }
 
 /* An unknown key or a bad value may look correct on the screen. */
@@ -172,24 +174,77 @@ static bool is_tls_setting(const struct config_key *key)
                 strncmp(key->name, "client_", 7) == 0);
 }
 
-/* Returns the key that was probably meant, or NULL. Other programs' names for the CA file are too far off for parse_nearest(). */
-static const char *suggest_key(const struct config_reader *r, const struct config_schema *schema, const char *key)
+/*
+ * Without one of these keys, more users could read a secret, or a template or program could do more. The aliases are parts of other
+ * programs' names for the same setting, which are too far off for parse_nearest().
+ */
+static const struct restriction {
+        const char *key, *aliases[5];
+} restrictions[] = {
+        {"perms", {"perm", "mode", "chmod", "umask"}},
+        {"user", {"user", "owner", "uid", "run_as"}},
+        {"group", {"group", "gid"}},
+        {"uid", {NULL}},
+        {"gid", {NULL}},
+        {"sandbox_path", {"sandbox", "chroot"}},
+        {"function_denylist", {"deny", "denied", "blacklist", "blocklist"}},
+        {"function_blacklist", {NULL}},
+        {"socket_mode", {"perm", "mode"}},
+        {"socket_user", {"user", "owner"}},
+        {"socket_group", {"group"}},
+        {"role", {NULL}},
+        {"allowed_hosts", {"allow_host", "allowed_host"}},
+        {"require_request_header", {"require_header"}},
+        {"secret_id_response_wrapping_path", {"wrapping_path"}},
+        {"state_dir", {NULL}},
+        {"ca_cert", {"ca_file", "cafile", "ca_cert", "cacert"}},
+};
+
+static bool is_restriction(const char *key)
 {
-        static const char *const ca_names[] = {"ca_file", "cafile", "ca_cert", "cacert"};
-        cleanup_free char *word = mem_strdup(key);
+        for (size_t i = 0; i < array_len(restrictions); i++)
+                if (strcmp(key, restrictions[i].key) == 0)
+                        return true;
+        return false;
+}
+
+static bool resembles(const char *word, const struct restriction *restriction)
+{
+        for (const char *const *alias = restriction->aliases; *alias; alias++)
+                if (strcasestr(word, *alias))
+                        return true;
+        return parse_nearest(word, &restriction->key, 1) != NULL;
+}
+
+/* Returns the key that was probably meant, or NULL. */
+static const char *suggest_key(const struct config_reader *r, const struct config_schema *schema, const char *word)
+{
         const char *names[KEYS_MAX], *near;
         size_t len = 0;
 
-        for (char *p = word; r->compat && *p; p++)
-                *p = (char)tolower((unsigned char)*p);
         for (size_t i = 0; i < schema->len && i < KEYS_MAX; i++)
                 if (strcmp(schema->keys[i].name, "*") != 0)
                         names[len++] = schema->keys[i].name;
         near = parse_nearest(word, names, len);
-        for (size_t i = 0; !near && i < array_len(ca_names) && find_key(r, schema, "ca_cert"); i++)
-                if (strstr(word, ca_names[i]))
-                        near = "ca_cert";
+        for (size_t i = 0; !near && i < array_len(restrictions); i++)
+                if (resembles(word, &restrictions[i]) && find_key(r, schema, restrictions[i].key))
+                        near = restrictions[i].key;
         return near;
+}
+
+/*
+ * Vault Agent refuses every unknown key in the blocks of templates and programs. There, a restriction also counts if it belongs to
+ * another block, like "user" in a template's exec block.
+ */
+static bool is_misplaced_restriction(const char *word, const char *title)
+{
+        if (!title ||
+            (strcmp(title, "template") != 0 && strcmp(title, "env_template") != 0 && strcmp(title, "exec") != 0))
+                return false;
+        for (size_t i = 0; i < array_len(restrictions); i++)
+                if (resembles(word, &restrictions[i]))
+                        return true;
+        return false;
 }
 
 static void unknown_key(struct config_reader *r, const struct hcl_node *item, const struct config_schema *schema,
@@ -197,8 +252,9 @@ static void unknown_key(struct config_reader *r, const struct hcl_node *item, co
 {
         bool is_refused = r->findings->len > FINDINGS_MAX; /* Nothing more is reported, and suggestions are costly. */
         const char *near = is_refused ? NULL : suggest_key(r, schema, item->key);
-        bool is_tolerated = find_key(r, schema, "*") ||
-                            (r->compat && !r->in_own_block && !(near && is_tls_setting(find_key(r, schema, near))));
+        bool is_harmless = !(near && (is_restriction(near) || is_tls_setting(find_key(r, schema, near)))) &&
+                           !is_misplaced_restriction(item->key, title);
+        bool is_tolerated = find_key(r, schema, "*") || (r->compat && !r->in_own_block && is_harmless);
 
         if (is_tolerated)
                 note_key(&r->findings->ignored, item->key);
@@ -207,6 +263,67 @@ static void unknown_key(struct config_reader *r, const struct hcl_node *item, co
                                       title ? " in " : "", title ? title : "", is_tolerated ? " is ignored" : "",
                                       near ? "did you mean \"" : "remove it (leasekeeperd.hcl(5) lists the keys)",
                                       near ? near : "", near ? "\"?" : "");
+}
+
+/* A release that had no use for these keys started with any value, and with any number of them. An upgrade must start too. */
+static bool was_ignored(const char *key, const char *title)
+{
+        static const struct {
+                const char *block, *keys[9]; /* block: the start of its title; "" at the top level */
+        } ignored[] = {
+                {"",
+                 {"exit_after_auth", "pid_file", "log_level", "log_format", "log_file", "log_rotate_bytes",
+                  "log_rotate_duration", "log_rotate_max_files"}},
+                {"vault", {"retry"}},
+                {"retry", {"num_retries"}},
+                {"method", {"min_backoff", "max_backoff", "exit_on_err"}},
+                {"listener",
+                 {"agent_api", "require_request_header", "tls_cert_file", "tls_key_file", "tls_client_ca_file"}},
+                {"agent_api", {"enable_quit"}},
+                {"template_config", {"lease_renewal_threshold", "renew_at", "cpu_limit"}},
+        };
+
+        for (size_t i = 0; i < array_len(ignored); i++) {
+                const char *block = ignored[i].block;
+
+                if (title ? !*block || strncmp(title, block, strlen(block)) != 0 : *block)
+                        continue;
+                for (const char *const *name = ignored[i].keys; *name; name++)
+                        if (strcmp(key, *name) == 0)
+                                return true;
+        }
+        return false;
+}
+
+static bool appears_again(const struct hcl_node *body, size_t index)
+{
+        for (size_t i = index + 1; i < body->items_len; i++)
+                if (strcmp(body->items[i]->key, body->items[index]->key) == 0)
+                        return true;
+        return false;
+}
+
+static void read_member(struct config_reader *r, const struct hcl_node *item, const struct config_key *key,
+                        const char *title, bool was_seen, void *target)
+{
+        const char *in = title ? " in " : "", *block = title ? title : "";
+
+        switch (key->class_) {
+        case CONFIG_KEY_IGNORED:
+                if (!was_seen)
+                        config_warn(r, item, "\"%s\"%s%.100s is ignored: %s", key->name, in, block, key->why);
+                break;
+        case CONFIG_KEY_LATER:
+                config_error(r, item, "\"%s\"%s%.100s is not supported yet; remove it", key->name, in, block);
+                break;
+        case CONFIG_KEY_BUILT:
+                if (was_seen)
+                        config_error(r, item, "\"%s\"%s%.100s appears twice; keep one of them", key->name, in, block);
+                else
+                        key->read(r, item, (char *)target + key->offset);
+                break;
+        case CONFIG_KEY_REPEATS: key->read(r, item, (char *)target + key->offset); break;
+        }
 }
 
 /**
@@ -220,13 +337,13 @@ static void unknown_key(struct config_reader *r, const struct hcl_node *item, co
 void config_read_members(struct config_reader *r, const struct hcl_node *body, const struct config_schema *schema,
                          const char *title, void *target)
 {
-        bool seen[KEYS_MAX] = {false}, was_in_own_block = r->in_own_block;
+        bool seen[KEYS_MAX] = {false}, was_in_own_block = r->in_own_block, was_lenient = r->is_lenient;
 
         config_fold_keys(r, body, schema);
         for (size_t i = 0; i < body->items_len; i++) {
                 const struct hcl_node *item = body->items[i];
                 const struct config_key *key = find_key(r, schema, item->key);
-                bool *was_seen;
+                bool is_once_ignored = key && was_ignored(key->name, title);
 
                 if (!key) {
                         unknown_key(r, item, schema, title);
@@ -235,33 +352,23 @@ void config_read_members(struct config_reader *r, const struct hcl_node *body, c
                 if (r->compat && !r->in_own_block && item->type == HCL_STRING && !*item->text &&
                     key->read != config_read_string)
                         continue; /* Vault Agent reads "" as the default, whatever the type. */
-                was_seen = &seen[key - schema->keys];
+                if (is_once_ignored && key->class_ == CONFIG_KEY_BUILT && appears_again(body, i)) {
+                        config_warn(r, item,
+                                    "\"%s\" appears again below, and only the last value counts; remove this one",
+                                    key->name);
+                        continue;
+                }
                 if (key->class_ == CONFIG_KEY_IGNORED)
                         note_key(&r->findings->ignored, key->name);
                 else if (!title)
                         note_key(&r->findings->used, key->name);
                 r->in_own_block = was_in_own_block || is_own_block(key->name);
-                switch (key->class_) {
-                case CONFIG_KEY_IGNORED:
-                        if (!*was_seen)
-                                config_warn(r, item, "\"%s\"%s%.100s is ignored: %s", key->name, title ? " in " : "",
-                                            title ? title : "", key->why);
-                        break;
-                case CONFIG_KEY_LATER:
-                        config_error(r, item, "\"%s\"%s%.100s is not supported yet; remove it", key->name,
-                                     title ? " in " : "", title ? title : "");
-                        break;
-                case CONFIG_KEY_BUILT:
-                        if (*was_seen)
-                                config_error(r, item, "\"%s\"%s%.100s appears twice; keep one of them", key->name,
-                                             title ? " in " : "", title ? title : "");
-                        else
-                                key->read(r, item, (char *)target + key->offset);
-                        break;
-                case CONFIG_KEY_REPEATS: key->read(r, item, (char *)target + key->offset); break;
-                }
+                /* Compatibility mode is newer than these keys, and Vault Agent refuses a bad value too. */
+                r->is_lenient = is_once_ignored && !r->compat;
+                read_member(r, item, key, title, seen[key - schema->keys], target);
                 r->in_own_block = was_in_own_block;
-                *was_seen = true;
+                r->is_lenient = was_lenient;
+                seen[key - schema->keys] = true;
         }
 }
 

@@ -35,6 +35,7 @@ struct config_reader {
         enum config_depth depth;
         bool compat;                  /* compatibility mode: Vault Agent's conventions apply */
         bool in_own_block;            /* a block that Vault Agent does not have is being read, so unknown keys are errors */
+        bool is_lenient;              /* the key being read was ignored by an earlier release, so errors are warnings */
         const char *const *paths;     /* of the configuration, as given; borrowed */
         size_t paths_len;
         const char *top;              /* "FILE:1", for what is missing altogether; borrowed */
@@ -157,6 +158,7 @@ void config_read_log_rotation(struct config_reader *r, const struct hcl_node *va
 const char *config_parse_rotation(enum config_flag flag, const char *text, struct log_rotation *ret);
 void config_apply_flags(struct config_reader *r);       /* those about the process; config_variable() covers the others */
 void config_find_token_users(struct config_reader *r, const struct hcl_node *root); /* sinks, cache and api_proxy */
+bool config_is_injected(void); /* the injector of Vault or OpenBao started this container */
 void config_check_process(struct config_reader *r);
 void config_read_secret(struct config_reader *r, const struct hcl_node *value, void *config);
 void config_read_certificate(struct config_reader *r, const struct hcl_node *value, void *config);

@@ -78,12 +78,12 @@ static bool is_private_volume(const char *dir)
 /*
  * Returns a new path in a volume that the application does not mount, or NULL. The persistent cache is shared by the injector's
  * init container and its sidecar, which so adopts the leases. The home directory, known by the sink in it, belongs to one
- * container; only the injector, which sets VAULT_CONFIG, is known to keep it from the application.
+ * container; only the injector, which sets VAULT_CONFIG or BAO_CONFIG, is known to keep it from the application.
  */
 static char *state_dir_in_pod(struct config_reader *r)
 {
         const char *socket_path = r->config->process.revoke_socket;
-        cleanup_free char *home = socket_path && getenv("VAULT_CONFIG") ? config_folder_of(socket_path) : NULL;
+        cleanup_free char *home = socket_path && config_is_injected() ? config_folder_of(socket_path) : NULL;
 
         if (r->persist_dir && is_private_volume(r->persist_dir))
                 return mem_printf("%s/leasekeeper", r->persist_dir);

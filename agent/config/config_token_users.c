@@ -10,8 +10,6 @@
 
 #include "common/mem.h"
 
-#define HELPER_FILE "/.vault-token" /* Where the vault command looks for its token, below $HOME. */
-
 /* Calls fn for each member named key, at any depth: HCL and JSON nest labels and lists differently. */
 /* NOLINTNEXTLINE(misc-no-recursion): HCL_DEPTH_MAX bounds it. */
 static void visit(struct config_reader *r, const struct hcl_node *node, const char *key, config_read_fn fn)
@@ -32,6 +30,17 @@ static char *path_of(const struct hcl_node *value)
         return value->type == HCL_STRING && *value->text ? mem_strdup(value->text) : NULL;
 }
 
+bool config_is_injected(void)
+{
+        return getenv("VAULT_CONFIG") || getenv("BAO_CONFIG");
+}
+
+/* The vault command looks for its token in ~/.vault-token. OpenBao's injector names that sink differently. */
+static bool is_helper_name(const char *name)
+{
+        return strcmp(name, ".vault-token") == 0 || strcmp(name, ".openbao-token") == 0;
+}
+
 static void on_sink_path(struct config_reader *r, const struct hcl_node *value, void *unused)
 {
         cleanup_free char *path = path_of(value);
@@ -43,10 +52,10 @@ static void on_sink_path(struct config_reader *r, const struct hcl_node *value, 
         if (!r->compat || !path)
                 return;
         config_make_absolute(&path);
-        is_helper_file = !p->revoke_socket && strcmp(strrchr(path, '/'), HELPER_FILE) == 0;
+        is_helper_file = !p->revoke_socket && is_helper_name(strrchr(path, '/') + 1);
         if (is_helper_file)
                 p->revoke_socket = mem_printf("%.*s" CONFIG_REVOKE_SOCKET, (int)(strrchr(path, '/') - path), path);
-        if (is_helper_file && getenv("VAULT_CONFIG")) /* The injector adds this sink for the agent's own container. */
+        if (is_helper_file && config_is_injected()) /* The injector adds this sink for the agent's own container. */
                 return;
         r->shared_sinks = (char **)mem_resize((void *)r->shared_sinks, r->shared_sinks_len + 1, sizeof(char *));
         r->shared_sinks[r->shared_sinks_len++] = mem_strdup(path);

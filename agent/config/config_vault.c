@@ -12,6 +12,7 @@
 #include "common/http/host_name.h"
 #include "common/http/http_client.h"
 #include "common/http/http_client_trust.h"
+#include "common/http/http_proxy.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/utf8.h"
@@ -153,6 +154,22 @@ static void apply_rate(struct config_reader *r)
         v->rate_burst = colon ? burst : 2 * rate;
 }
 
+/* As in Vault's client, 0 means the default. */
+static void apply_timeout(struct config_reader *r)
+{
+        const char *full, *value = config_variable("CLIENT_TIMEOUT", &full);
+        uint64_t usec = 0;
+
+        if (value && parse_duration(value, &usec) < 0) {
+                config_error_at(r, CONFIG_ENVIRONMENT, "%s is not a duration; write it like 60s", full);
+        } else if (usec > 0 && usec < USEC_PER_SEC) {
+                config_warn_at(r, CONFIG_ENVIRONMENT, "%s is below the minimum and counts as 1s; raise it", full);
+                r->config->vault.timeout_usec = USEC_PER_SEC;
+        } else if (usec > 0) {
+                r->config->vault.timeout_usec = usec;
+        }
+}
+
 static void warn_of_ignored(struct config_reader *r)
 {
         static const char *const proxies[] = {"https_proxy", "HTTPS_PROXY", "http_proxy",       "HTTP_PROXY",
@@ -194,9 +211,7 @@ void config_apply_environment(struct config_reader *r)
         value = config_variable("SKIP_VERIFY", &full);
         if (value && !config_parse_bool(value, &v->skip_verify))
                 config_error_at(r, CONFIG_ENVIRONMENT, "%s is neither true nor false; correct it", full);
-        value = config_variable("CLIENT_TIMEOUT", &full);
-        if (value && (parse_duration(value, &v->timeout_usec) < 0 || v->timeout_usec < USEC_PER_SEC))
-                config_error_at(r, CONFIG_ENVIRONMENT, "%s must be a duration of at least 1s; write it like 60s", full);
+        apply_timeout(r);
         apply_rate(r);
         warn_of_ignored(r);
         config_check_environment(r);
@@ -372,6 +387,22 @@ static void choose_proxy(struct config_reader *r)
                                         address);
 }
 
+static void check_proxy(struct config_reader *r)
+{
+        struct config_vault *v = &r->config->vault;
+        struct http_proxy proxy;
+        const char *error = http_proxy_parse(v->proxy, &proxy);
+
+        if (error && strncmp(v->address, "unix://", strlen("unix://")) != 0)
+                config_error_at(r, CONFIG_ENVIRONMENT, "%s; correct VAULT_PROXY_ADDR or the other proxy variables",
+                                error);
+        if (!error && r->compat) {
+                mem_free(v->proxy);
+                v->proxy = http_proxy_url_as_go(&proxy);
+        }
+        http_proxy_done(&proxy);
+}
+
 /**
  * config_check_vault() - checks how Vault is reached
  * @r: the configuration, read, with the environment applied; collects findings
@@ -386,6 +417,8 @@ void config_check_vault(struct config_reader *r)
         check_addresses(r);
         if (r->compat && !v->proxy)
                 choose_proxy(r);
+        if (v->proxy)
+                check_proxy(r);
         if (v->skip_verify)
                 config_warn_at(r, verify_where,
                                "tls_skip_verify lets anyone on the network path impersonate Vault; set ca_cert to "

@@ -118,6 +118,12 @@ static void read_perms(struct config_reader *r, const struct hcl_node *value, vo
         if (!r->compat || value->type != HCL_NUMBER || *value->text == '0' ||
             parse_u64(value->text, strlen(value->text), 07777, &mode) < 0) {
                 config_read_mode(r, value, field);
+                if (r->compat && *(mode_t *)field == 0) {
+                        *(mode_t *)field = MODE_UNSET;
+                        config_warn(r, value,
+                                    "a perms of 0 means the existing file's mode or 0644, as in Vault Agent; write "
+                                    "\"0400\" for a private file");
+                }
                 return;
         }
         *(mode_t *)field = mode & 0777;

@@ -14,13 +14,13 @@ struct secret;
 struct http_client_config {     /* strings borrowed until http_client_new() returns */
         const char *address;    /* "https://127.0.0.1:8200": scheme, host, port; a path is put before each request's. Or "unix:///run/vault.sock" */
         const char *ca_cert;    /* file, PEM; NULL: the system's. Read again for each new connection */
-        const char *ca_path;    /* A directory of PEM files with any names, read like ca_cert; NULL. */
+        const char *ca_path;    /* A directory of PEM files with any names, or one file; read like ca_cert. NULL. */
         const char *ca_pem;     /* PEM text; NULL. All of ca_cert, ca_path and ca_pem are trusted, and then no other CA. */
         const char *system_ca_file, *system_ca_dirs; /* Replace the system's bundle and directory ("a:b"); NULL. */
         const struct secret *headers; /* Lines "Name: value\n" that are sent with every request; NULL. */
         const char *client_cert, *client_key; /* files; NULL. Changed ones need a new client: living connections keep the old identity */
         const char *server_name; /* TLS name to expect instead of the host's; NULL */
-        const char *proxy;      /* NULL: none, whatever the environment says */
+        const char *proxy;      /* A URL, whose user and password appear in no error text. NULL: none, whatever the environment says */
         bool skip_verify;
         uint64_t timeout_usec;  /* a whole call, its wait for a free connection included; 0: 60 s */
         unsigned conns_max;     /* to the server at once; 0: 4. Calls beyond wait their turn */

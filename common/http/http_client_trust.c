@@ -119,6 +119,18 @@ bool http_trust_is_unlistable(const char *dir)
         return dir && stat(dir, &st) == 0 && S_ISDIR(st.st_mode) && eaccess(dir, R_OK) < 0 && eaccess(dir, X_OK) == 0;
 }
 
+/* As in Go, the path may name a single file. Beside another source it is optional, because Vault Agent does not even read it then. */
+static void add_ca_path(const struct http_trust *t, struct sources *all)
+{
+        enum source_kind kind = t->file || t->pem ? SOURCE_OPTIONAL : SOURCE_REQUIRED;
+        struct stat st;
+
+        if (stat(t->dir, &st) == 0 && S_ISREG(st.st_mode))
+                add_file(all, "CA file", t->dir, kind);
+        else
+                add_directory(all, "CA directory", t->dir, kind, 0);
+}
+
 static void read_sources(const struct http_trust *t, struct sources *ret)
 {
         cleanup_free char *dirs = mem_strdup(t->system_dirs);
@@ -130,7 +142,7 @@ static void read_sources(const struct http_trust *t, struct sources *ret)
                 add_source(ret, mem_strdup("CA certificate text"), secret_new_from(t->pem, strlen(t->pem)), NULL,
                            SOURCE_REQUIRED);
         if (t->dir)
-                add_directory(ret, "CA directory", t->dir, SOURCE_REQUIRED, 0);
+                add_ca_path(t, ret);
         if (t->system_file)
                 add_file(ret, "SSL_CERT_FILE", t->system_file, SOURCE_OPTIONAL);
         for (const char *dir = strsep(&rest, ":"); dir; dir = strsep(&rest, ":"))

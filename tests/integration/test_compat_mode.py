@@ -1,5 +1,6 @@
 """`vault agent`: the conventions of compatibility mode, and that they do not apply without the word."""
 
+import base64
 import http.client
 import json
 import os
@@ -75,6 +76,16 @@ def test_unknown_key_is_a_warning(agent, old, new):
     ("vault {", 'vault {\n tls_ca_file = "/x"', "ca_cert"),
     ("vault {", 'vault {\n tls_servername = "x"', "tls_server_name"),
     ("vault {", 'vault {\n client_crt = "/x"', "client_cert"),
+    ("destination", 'perm = "0600"\n destination', "perms"),
+    ("destination", 'file_mode = "0600"\n destination', "perms"),
+    ("destination", 'Owner = "root"\n destination', "user"),
+    ("destination", 'gruop = "root"\n destination', "group"),
+    ("destination", 'sandbox = "/x"\n destination', "sandbox_path"),
+    ("destination", 'function_deny_list = ["file"]\n destination', "function_denylist"),
+    ("template {", 'listener "unix" { address = "@/s" mode = "0600" }\n template {', "socket_mode"),
+    ("template {", 'listener "tcp" { roles = "metrics_only" }\n template {', "role"),
+    ("template {", 'listener "tcp" { require_request_headers = true }\n template {', "require_request_header"),
+    ("template {", 'exec { command = ["true"] uid = 1 }\n template {', "user"),
     ("template {", 'secret "s" { path = "kv/s" allow { user = "root" unti = "a.service" } }\n template {', "unit"),
     ("destination", 'on_change { command = ["true"] timeot = "1s" }\n destination', "timeout"),
 ])
@@ -85,13 +96,45 @@ def test_unknown_key_that_affects_security_is_an_error(agent, old, new, advice):
 
 @pytest.mark.parametrize(("old", "new"), [
     ("vault {", 'vault {\n tls_skip_verify = ""'),
-    ("vault {", "vault {\n retry { num_retries = -5 }"),
-    ('method "approle" {', 'method "approle" {\n min_backoff = ""'),
     ("/out", "/secret-id"),
     ("template {", 'listener "unix" { address = "@/s" socket_mode = 660 }\n template {'),
 ])
 def test_value_that_vault_agent_accepts_is_accepted(agent, old, new):
     assert_only_compat_accepts(agent.edit(old, new))
+
+
+@pytest.mark.parametrize(("text", "key"), [
+    ('template { destination = "@/out" contents = "a" exec { command = ["true"] user = "nobody" } }', "user"),
+    ('env_template "A" { contents = "a" sandbox_path = "/x" }\nexec { command = ["true"] }', "sandbox_path"),
+])
+def test_restriction_in_the_wrong_block_is_an_error(agent, text, key):
+    result = agent.configure(text).check()
+    assert result.returncode == 1 and f'unknown key "{key}"' in result.stdout, result.stdout
+
+
+@pytest.mark.parametrize(("old", "new"), [
+    ("vault {", "vault {\n retry { num_retries = -5 }"),
+    ('method "approle" {', 'method "approle" {\n min_backoff = ""'),
+])
+def test_value_that_only_vault_agent_understands_is_otherwise_ignored(agent, old, new):
+    result = agent.edit(old, new).check()
+    assert result.returncode == 0 and "Ignored: nothing" in result.stdout, result.stdout
+    agent.words = []
+    result = agent.check()
+    assert result.returncode == 0 and "the setting is ignored" in result.stdout, result.stdout
+
+
+def test_last_of_a_repeated_setting_counts_and_a_bad_value_is_an_error(agent):
+    assert agent.configure(TEMPLATE + "exit_after_auth = false\nexit_after_auth = true").run() == 0
+    assert agent.edit("= true", '= "yes"').check().returncode == 1
+
+
+def test_zero_perms_mean_the_default_only_in_compatibility_mode(agent):
+    agent.edit("destination", 'perms = "0000"\n destination')
+    for words, mode in ((["agent"], 0o644), ([], 0)):
+        agent.words = words
+        assert agent.run("-exit-after-auth") == 0 and (agent.dir / "out").stat().st_mode & 0o777 == mode
+        (agent.dir / "out").unlink()
 
 
 def test_signal_name_may_be_in_lower_case(agent):
@@ -150,6 +193,32 @@ def test_proxy_variable_counts(agent, vault):
     assert "is ignored" not in agent.log()
 
 
+def test_proxy_gets_its_credentials_and_the_log_does_not(agent, vault):
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        proxy.settimeout(30)
+        agent.launch(env={"VAULT_PROXY_ADDR": f"http://ann@corp:Pa55%2F%2541@127.0.0.1:{proxy.getsockname()[1]}\n"})
+        with proxy.accept()[0] as connection, connection.makefile() as request:
+            head = list(iter(request.readline, "\n"))
+    assert f"Proxy-Authorization: Basic {base64.b64encode(b'ann@corp:Pa55/%41').decode()}\n" in head
+    agent.wait_log("failed")
+    assert "Pa55" not in agent.log()
+    result = agent.check(env={"VAULT_PROXY_ADDR": "http://ann:Pa55"})
+    assert result.returncode == 1 and "the proxy URL is not of the form" in result.stdout and "Pa55" not in result.stdout
+
+
+def test_socks5_proxy_resolves_the_name(agent, vault):
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        proxy.settimeout(30)
+        agent.edit("127.0.0.1", "localhost").launch(env={"VAULT_PROXY_ADDR": f"socks5://ann:pw@127.0.0.1:{proxy.getsockname()[1]}"})
+        with proxy.accept()[0] as connection:
+            connection.settimeout(30)
+            connection.recv(99)
+            connection.sendall(b"\5\2")
+            assert connection.recv(99) == b"\1\3ann\2pw"
+            connection.sendall(b"\1\0")
+            assert b"localhost" in connection.recv(99)
+
+
 # --- sinks, proxies and listeners ---
 
 
@@ -200,6 +269,29 @@ def test_quit_works_only_on_the_listener_that_enables_it(agent, vault, words):
     assert agent.wait() == 0
 
 
+def send_by_hand(port, *pieces):
+    with socket.create_connection(("127.0.0.1", port), 30) as connection, connection.makefile("rb") as response:
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        for piece in pieces:
+            connection.sendall(piece)
+        return response.read()
+
+
+@pytest.mark.parametrize("quit_request", [b"POST /agent/v1/quit HTTP/1.1\nHost: localhost\r\n\n", b"POST /agent/v1/quit HTTP/1.0\n\n"])
+def test_only_the_quit_request_may_have_bare_line_feeds(agent, quit_request):
+    port, other = servers.free_port(), servers.free_port()
+    agent.configure(TEMPLATE + f'listener "tcp" {{ address = "127.0.0.1:{port}" agent_api {{ enable_quit = true }} }}\n'
+                    f'listener "tcp" {{ address = "127.0.0.1:{other}" }}').start()
+    assert send_by_hand(other, quit_request).startswith(b"HTTP/1.1 400 ")
+    assert send_by_hand(port, b"GET /agent/v1/secrets HTTP/1.1\nHost: localhost\n\n").startswith(b"HTTP/1.1 400 ")
+    # The added carriage returns outgrow the first buffer. The connection ends with this request, although it is refused.
+    from_a_page = b"POST /agent/v1/quit HTTP/1.1\nHost: localhost\nOrigin: x\n" + (b"A: " + b"a" * 35 + b"\n") * 51 + b"\n"
+    response = send_by_hand(port, from_a_page + b"GET /agent/v1/health HTTP/1.1\r\nHost: localhost\r\n\r\n")
+    assert response.startswith(b"HTTP/1.1 403 ") and response.count(b"HTTP/1.1 ") == 1
+    assert send_by_hand(port, *(bytes([byte]) for byte in quit_request)).startswith(b"HTTP/1.1 200 ")
+    assert agent.wait() == 0
+
+
 # --- vault token revoke -self ---
 
 
@@ -215,6 +307,12 @@ def test_token_revoke_makes_the_agent_revoke_and_exit(agent, vault, env):
     assert not vault.model.tokens and not vault.model.leases
     assert agent.wait() == 0
     assert not path.exists() and os.listdir(agent.state) == ["lock"]
+
+
+def test_token_revoke_knows_the_sink_of_openbaos_injector(agent, vault):
+    agent.configure_as_injector(agent.dir, state_dir=str(agent.state)).edit(".vault-token", ".openbao-token").start()
+    assert agent.command("token", "revoke", "-self").returncode == 0
+    assert not vault.model.leases and agent.wait() == 0
 
 
 def test_token_revoke_reports_a_failed_revocation(agent, vault):
@@ -274,9 +372,10 @@ def test_init_container_hands_over_through_the_persistent_cache(agent, vault, vo
 
 
 @pytest.mark.root
-def test_injected_sidecar_keeps_its_leases_in_its_home_across_a_restart(agent, vault, volume):
-    agent.configure_as_injector(volume).start(env=INJECTED).stop()
-    agent.start(env=INJECTED)
+@pytest.mark.parametrize(("name", "env"), [(".vault-token", INJECTED), (".openbao-token", {**POD, "BAO_CONFIG": "e30="})])
+def test_injected_sidecar_keeps_its_leases_in_its_home_across_a_restart(agent, vault, volume, name, env):
+    agent.configure_as_injector(volume).edit(".vault-token", name).start(env=env).stop()
+    agent.start(env=env)
     assert counts(vault) == (1, 1) and saved_tokens(agent) == ["volume/.leasekeeper/tokens.json"]
 
 

@@ -9,6 +9,7 @@ import subprocess
 
 import pytest
 from compat_agent import TEMPLATE, CompatAgent
+from plain_agent import TOP
 from vault import FakeVault
 
 SOCKET = 'listener "unix" { address = "@/agent.sock" }\n'
@@ -63,7 +64,7 @@ def test_false_flags_override_the_file(agent):
 @pytest.mark.parametrize("flags", [["-ca-cert=/none"], ["-ca-path=/none"], ["-address=nonsense"],
                                    ["-client-cert=/none", "-client-key=/none"]])
 def test_error_in_a_flag_is_located_on_the_command_line(agent, flags):
-    result = agent.check(*flags)
+    result = agent.edit("ca_cert", "# ca_cert").check(*flags)
     assert result.returncode == 1 and "command line:1: " in result.stdout
 
 
@@ -93,7 +94,59 @@ def test_exec_output_is_appended_to_its_files(agent):
     assert "/none/stderr: No such file or directory" in agent.log() and agent.read("stdout").count("out-") == 1
 
 
+@pytest.mark.parametrize(("words", "mode"), [([], 0o600), (["agent"], 0o644)])
+def test_exec_output_is_private_outside_compatibility_mode(agent, words, mode):
+    agent.configure('env_template "A" { contents = "a" }\nexec { command = ["true"] child_process_stdout = "@/stdout" }').words = words
+    agent.prefix += ["/bin/sh", "-c", 'umask 022; exec "$@"', "sh"]
+    assert agent.run() == 0 and (agent.dir / "stdout").stat().st_mode & 0o777 == mode
+
+
+def test_packaged_umask_applies_to_commands_and_not_to_the_agent(agent):
+    (umask,) = re.findall(r"^UMask=(\d+)$", (TOP / "systemd" / "leasekeeperd.service.in").read_text(), re.MULTILINE)
+    agent.configure(TEMPLATE + 'log_file = "@/agent.log"').edit("destination", 'command = "echo >@/bundle"\n destination')
+    agent.prefix += ["/bin/sh", "-c", f'umask {umask}; exec "$@"', "sh"]
+    assert agent.run("-exit-after-auth") == 0 and (agent.dir / "bundle").stat().st_mode & 0o777 == 0o644
+    assert {path.stat().st_mode & 0o077 for path in [agent.dir / "agent.log", agent.state, *agent.state.iterdir()]} == {0}
+
+
+def test_empty_directory_is_an_error_only_without_any_file(agent):
+    (agent.dir / "conf.d").mkdir()
+    assert agent.check("-config=conf.d").returncode == 0
+    result = agent.command("-config=conf.d", "-check")
+    assert result.returncode == 1 and "no *.hcl or *.json file" in result.stdout
+
+
+@pytest.mark.parametrize("timeout", ["0", "500ms"])
+def test_combine_logs_and_a_short_timeout_are_accepted(agent, timeout):
+    assert agent.check("-combine-logs", env={"VAULT_CLIENT_TIMEOUT": timeout}).returncode == 0
+
+
+def test_ca_path_may_name_a_file(agent):
+    assert agent.edit("ca_cert", "ca_path").run("-exit-after-auth") == 0
+
+
+@pytest.mark.parametrize("name", ["role-id", "missing"])
+def test_unusable_ca_path_beside_ca_cert_is_skipped(agent, name):
+    assert agent.edit("ca_cert", f'ca_path = "@/{name}"\n ca_cert').run("-exit-after-auth") == 0
+    assert "skipping CA " in agent.log()
+
+
+def test_tls_keys_are_not_logged_but_programs_inherit_the_variable(agent):
+    agent.edit("destination", 'command = "echo $SSLKEYLOGFILE >@/inherited"\n destination')
+    assert agent.run("-exit-after-auth", env={"SSLKEYLOGFILE": f"{agent.dir}/keys"}) == 0
+    assert (agent.read("keys"), agent.read("inherited")) == ("", f"{agent.dir}/keys\n")
+
+
 # --- the log ---
+
+
+def test_old_archives_are_deleted_at_the_start(agent):
+    old = [agent.dir / f"agent-170000000000000000{number}.log" for number in range(4)]
+    for path in old:
+        path.touch()
+    assert agent.run(f"-log-file={agent.dir}/agent.log", "-exit-after-auth") == 0 and archives(agent) == old
+    assert agent.run(f"-log-file={agent.dir}/agent.log", "-log-rotate-max-files=2", "-exit-after-auth") == 0
+    assert archives(agent) == old[2:]
 
 
 def test_log_is_rotated_by_size_and_only_its_own_archives_are_deleted(agent):

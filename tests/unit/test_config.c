@@ -413,9 +413,9 @@ static void a_broken_environment_is_a_finding(void **state)
         static const struct {
                 const char *name, *value;
         } cases[] = {
-                {"VAULT_ADDR", "127.0.0.1:8200"}, {"VAULT_SKIP_VERIFY", "perhaps"}, {"VAULT_CLIENT_TIMEOUT", "0"},
-                {"VAULT_RATE_LIMIT", "ten"},      {"VAULT_RATE_LIMIT", "10:"},      {"VAULT_RATE_LIMIT", "10:0"},
-                {"VAULT_CLIENT_KEY", "/etc/key"}, {"VAULT_NAMESPACE", "\xff"},
+                {"VAULT_ADDR", "127.0.0.1:8200"},    {"VAULT_SKIP_VERIFY", "perhaps"}, {"VAULT_CLIENT_TIMEOUT", "soon"},
+                {"VAULT_PROXY_ADDR", "ftp://proxy"}, {"VAULT_RATE_LIMIT", "ten"},      {"VAULT_RATE_LIMIT", "10:"},
+                {"VAULT_RATE_LIMIT", "10:0"},        {"VAULT_CLIENT_KEY", "/etc/key"}, {"VAULT_NAMESPACE", "\xff"},
         };
 
         (void)state;
@@ -730,7 +730,8 @@ static void files_for_tls_are_what_they_should_be(void **state)
         refuses(s, "@/state", "vault {\n ca_cert = \"@/text\" }", "agent.hcl:4: CA file ");
         refuses(s, "@/state", "vault {\n ca_cert = \"@/nothing\" }",
                 "No such file or directory; correct vault.ca_cert");
-        refuses(s, "@/state", "vault { ca_path = \"@/text\" }", "is not a directory; correct vault.ca_path");
+        refuses(s, "@/state", "vault { ca_path = \"@/text\" }", "text: contains no PEM certificate");
+        refuses(s, "@/state", "vault { ca_path = \"@/nothing\" }", "No such file or directory; correct vault.ca_path");
         refuses(s, "@/state", "vault { client_cert = \"@/text\" client_key = \"@/cert\" }", "client certificate ");
         refuses(s, "@/state", "vault { client_cert = \"@/cert\" client_key = \"@/cert\" }", "cannot be parsed");
         refuses(s, "@/state", "vault { ca_cert = \"@/cert\" }", "the certificate at line 1 has no END line");
