@@ -51,6 +51,7 @@ def one_shot_command_fails(f: Fixture) -> None:
 def one_shot_login_refused_at_first(f: Fixture) -> None:
     """Vault cannot verify the credential yet when an init container starts."""
     f.jwt()
+    f.method("jwt", {"role": "job", "path": "@/jwt"}, mount_path=f"auth/{f.name}", max_backoff="2s")
     f.configure(template(f.put("a", "one")))
     f.relay.fail(403, "permission denied", "/login")
     f.start("-exit-after-auth")
@@ -451,6 +452,17 @@ def role_changed_then_restart(f: Fixture) -> None:
     f.start()
     f.tick(4)
     f.expect("follows the role", f.read() == "second", False)
+
+
+@case
+def secret_id_destroyed_then_restart(f: Fixture) -> None:
+    """A restart is how an operator replaces a secret ID that was used up, without waiting for the render interval."""
+    app = App(f, SecretId(f), ticks=False)
+    app.start()
+    f.stop()
+    app.revoke_and_delete()
+    f.start()
+    app.expect_replaced()
 
 
 @case
