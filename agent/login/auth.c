@@ -477,10 +477,10 @@ static uint64_t settle_doubt(struct auth *a, uint64_t now_usec)
         return USEC_NEVER;
 }
 
-bool auth_doubt(struct auth *a, struct token *t)
+void auth_doubt(struct auth *a, struct token *t)
 {
         if (t != a->record.token)
-                return false;
+                return;
         if (a->has_saved_token && a->record.method->login && !a->is_relogin_due) {
                 log_info(
                         "Vault denied a request with the saved token; logging in once in case the role's policies have "
@@ -489,7 +489,6 @@ bool auth_doubt(struct auth *a, struct token *t)
         }
         a->is_doubted = true;
         step(a);
-        return auth_is_relogging_in(a);
 }
 
 static void token_ended(struct auth *a)

@@ -46,9 +46,9 @@ struct token *auth_find(const struct auth *a, uint64_t generation); /* borrowed;
 /*
  * A request with this token was answered 403 (rule 7): asks lookup-self, once in 10 s for all who ask. Alive: a policy forbids that
  * path. Dead: one login, on_token_dead(). The first 403 of a token from an earlier run also causes one login, because the role's
- * policies may have changed. Returns auth_is_relogging_in(): if true, the 403 need not count as a failed attempt.
+ * policies may have changed.
  */
-bool auth_doubt(struct auth *a, struct token *t);
+void auth_doubt(struct auth *a, struct token *t);
 void auth_tend(struct auth *a);               /* leases went: old tokens without any are revoked */
 const char *auth_error(const struct auth *a); /* why there is no token, or why renewing it fails; "" */
 json_t *auth_status(const struct auth *a);    /* new: for status; no secret in it */

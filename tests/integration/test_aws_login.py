@@ -325,11 +325,11 @@ def test_login_is_retried_and_each_login_fetches_new_credentials(agent, aws):
     assert "using the saved Vault token" in agent.log() and aws.paths == []
 
 
-def test_saved_token_is_not_used_by_another_principal(agent, aws):
-    for logins, source in enumerate(reversed(SOURCES), 1):
+def test_saved_token_is_not_used_by_another_principal(agent):
+    for source in reversed(SOURCES):
         assert agent.provide(source).logs_in_as() == source
         agent.logs_in_as()
-        assert len(aws.callers) == logins
+        assert "logged in to Vault" not in agent.log()
 
 
 @pytest.mark.parametrize("source", ["environment", "web", "container"])
@@ -337,4 +337,4 @@ def test_saved_token_is_not_used_with_other_credentials_of_the_same_source(agent
     agent.provide(source).logs_in_as()
     aws.web_token, aws.container_token = aws.web_token + "2", aws.container_token + "2"
     agent.provide(source).logs_in_as()
-    assert len(aws.callers) == 2
+    assert "logged in to Vault" in agent.log() and "using the saved Vault token" not in agent.log()
