@@ -29,40 +29,33 @@ struct value function_to_upper(struct run *r, struct value *a, size_t len)
         return each_rune(r, a[0].text, unicode_upper);
 }
 
-/* Between two letters these are part of a word: o'neil, a.b; and an underscore is, anywhere. */
-static bool joins(uint32_t c)
-{
-        return c == '\'' || c == '.' || c == ':' || c == 0xB7 || c == 0x2018 || c == 0x2019 || c == 0x2024 ||
-               c == 0x2027;
-}
-
-/* The first letter of each word; the others stay as they are. */
+/* Changes only the first cased letter of each word, as cases.Title of golang.org/x/text does with NoLower. */
 struct value function_to_title(struct run *r, struct value *a, size_t len)
 {
+        enum unicode_word previous = UNICODE_WORD_BREAK;
         struct text t = a[0].text;
         struct build b = {.run = r};
-        bool inside = false, joined = false;
+        bool inside = false;
         size_t size;
         uint32_t c;
 
         (void)len;
         for (size_t i = 0; i < t.len; i += size) {
-                bool letter;
+                enum unicode_word role;
 
                 size = unicode_next(t.p + i, t.len - i, &c);
-                letter = unicode_is_letter(c);
-                if (letter && !inside)
-                        build_rune(&b, unicode_title(c));
-                else
+                role = unicode_word_role(c);
+                if (role != UNICODE_WORD_CASED || inside)
                         build_add(&b, t.p + i, size);
-                if (letter)
+                else if (unicode_long_title(c))
+                        build_str(&b, unicode_long_title(c));
+                else
+                        build_rune(&b, unicode_title(c));
+                if (role == UNICODE_WORD_CASED)
                         inside = true;
-                else if (joins(c) && inside && !joined) {
-                        joined = true;
-                        continue;
-                } else if (!unicode_is_digit(c) && c != '_')
+                else if (role == UNICODE_WORD_BREAK || (role == UNICODE_WORD_MIDDLE && previous == role))
                         inside = false;
-                joined = false;
+                previous = role;
         }
         return value_text(build_done(&b));
 }
