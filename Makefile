@@ -19,7 +19,7 @@ HARD  := -fstack-protector-strong -fstack-clash-protection $(BRANCH) -fPIE $(if 
 OPT   ?= $(if $(SAN),-O1 -fno-omit-frame-pointer,-O2)
 SANF  := $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all)
 PKGS_COMMON := libevent libevent_pthreads libsystemd jansson openssl
-PKGS_AGENT  := $(PKGS_COMMON) libcurl libpcre2-8
+PKGS_AGENT  := $(PKGS_COMMON) libcurl
 PKGS_APP    := $(PKGS_COMMON) mysqlclient
 PKGS_ALL    := $(PKGS_AGENT) mysqlclient
 CPPFLAGS += -I. -D_GNU_SOURCE -DLEASEKEEPER_VERSION='"$(VERSION)"'

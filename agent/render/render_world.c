@@ -228,7 +228,8 @@ int render_pass_run(struct render_pass *p, struct secret **ret_output, char **re
                                              .address = template_address,
                                              .write = write_file};
         const struct template_options options = {.error_on_missing_key = p->cfg->missing_key_is_error,
-                                                 .cpu_limit_msec = p->cfg->cpu_limit_msec};
+                                                 .cpu_limit_msec = p->cfg->cpu_limit_msec,
+                                                 .identity = p->cfg->destination};
 
         struct template_findings none;
         struct template *t = render_parse(p->cfg, &none);

@@ -3,13 +3,15 @@
 #include <errno.h>
 #include <ifaddrs.h>
 #include <net/if.h>
-#define PCRE2_CODE_UNIT_WIDTH 8
-#include <pcre2.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "agent/template/arena.h"
+#include "agent/template/regex.h"
 #include "agent/template/template.h"
 #include "common/mem.h"
+
+#define PATTERN_MEMORY_MAX ((size_t)4 * 1024 * 1024) /* This also bounds the time, because interface names are short. */
 
 struct block { /* of addresses */
         const char *address;
@@ -95,24 +97,8 @@ static bool is_better(const struct found *a, const struct found *b)
         return a->bits < b->bits;
 }
 
-/* The DFA matcher does not backtrack, so a short name is matched quickly by any pattern. Return: 1, 0 or -E2BIG. */
-static int match_name(const pcre2_code *pattern, const char *name)
-{
-        pcre2_match_data *data = pcre2_match_data_create(1, NULL);
-        int workspace[4096], found;
-
-        if (!data)
-                mem_exhausted();
-        found = pcre2_dfa_match(pattern, (PCRE2_SPTR)name, strlen(name), 0, PCRE2_DFA_SHORTEST, data, NULL, workspace,
-                                array_len(workspace));
-        pcre2_match_data_free(data);
-        if (found == PCRE2_ERROR_NOMATCH)
-                return 0;
-        return found < 0 ? -E2BIG : 1;
-}
-
 /* pattern: of the interface's name; NULL: any interface with a private or public address. */
-static int find_best(const pcre2_code *pattern, bool private, struct found *best)
+static int find_best(struct regex *pattern, bool private, struct found *best)
 {
         char default_name[IF_NAMESIZE];
         struct ifaddrs *all;
@@ -127,7 +113,7 @@ static int find_best(const pcre2_code *pattern, bool private, struct found *best
                 if (!a->ifa_addr || (a->ifa_addr->sa_family != AF_INET && a->ifa_addr->sa_family != AF_INET6) ||
                     is_in(a->ifa_addr, local, array_len(local)))
                         continue;
-                r = pattern ? match_name(pattern, a->ifa_name)
+                r = pattern ? regex_search(pattern, (struct text){a->ifa_name, strlen(a->ifa_name)}, 0)
                             : (a->ifa_flags & IFF_UP) && is_in(a->ifa_addr, special, array_len(special)) == private;
                 if (r <= 0)
                         continue;
@@ -146,19 +132,23 @@ int template_address(void *context, const char *function, const char *argument, 
 {
         bool by_name = strcmp(function, "GetInterfaceIP") == 0, private = strcmp(function, "GetPrivateIP") == 0;
         struct found best = {.text = ""};
-        pcre2_code *pattern = NULL;
-        PCRE2_SIZE offset;
+        struct regex_limits limits = {.arena = NULL};
+        struct regex *pattern = NULL;
+        struct regex_error unused;
         int r = 0;
 
         (void)context;
         if ((!by_name && !private && strcmp(function, "GetPublicIP") != 0) || by_name != (argument[0] != '\0'))
                 return -EINVAL;
-        if (by_name)
-                pattern = pcre2_compile((PCRE2_SPTR)argument, PCRE2_ZERO_TERMINATED, 0, &r, &offset, NULL);
-        if (by_name && !pattern)
-                return r == PCRE2_ERROR_PATTERN_TOO_LARGE ? -E2BIG : -EBADMSG;
-        r = find_best(pattern, private, &best);
-        pcre2_code_free(pattern);
+        if (by_name) {
+                limits.arena = arena_new(4096, PATTERN_MEMORY_MAX);
+                r = regex_compile(&limits, (struct text){argument, strlen(argument)}, false, &pattern, &unused);
+        }
+        if (r == 0)
+                r = find_best(pattern, private, &best);
+        else if (r == -ENOMEM)
+                r = -E2BIG;
+        arena_free(limits.arena);
         if (r < 0)
                 return r;
         return snprintf(ret_text, text_cap, "%s", best.text) < (int)text_cap ? 0 : -EMSGSIZE;

@@ -15,9 +15,10 @@ struct call { /* what a function, a method or a member is given */
         struct node *const *args;
         uint32_t len;
         const struct value *piped; /* the last argument, from the command before; NULL: none */
+        const struct value *self;  /* the value whose method is called; NULL: none */
 };
 
-static const struct call no_call = {NULL, 0, NULL};
+static const struct call no_call = {NULL, 0, NULL, NULL};
 
 static enum flow walk(struct run *r, struct value dot, const struct node *n);
 static struct value eval_pipe(struct run *r, struct value dot, const struct node *pipe);
@@ -97,10 +98,13 @@ static struct value number_method(struct run *r, struct value v, struct text nam
 static struct value member(struct run *r, struct value dot, const struct node *at, struct value of, struct text name,
                            struct call c)
 {
-        const struct function *method = of.type == VALUE_SCRATCH ? function_scratch_method(name) : NULL;
+        const struct function *method = of.type == VALUE_SCRATCH ? function_scratch_method(name)
+                                        : of.type == VALUE_TIME  ? function_time_method(name)
+                                                                 : NULL;
         const struct value *found;
 
         r->at = at;
+        c.self = &of;
         if (method)
                 return eval_call(r, dot, at, method, c);
         if (of.type == VALUE_NUMBER && (text_is(name, "String") || text_is(name, "Int64") || text_is(name, "Float64")))
@@ -197,6 +201,8 @@ static struct value fit(struct run *r, const struct function *f, char type, stru
         } wanted[] = {{'s', VALUE_STRING, "a string"},
                       {'i', VALUE_INT, "an integer (int)"},
                       {'b', VALUE_BOOL, "true or false"},
+                      {'f', VALUE_FLOAT, "a floating-point number"},
+                      {'t', VALUE_TIME, "a date, as from sprig_toDate"},
                       {'m', VALUE_MAP, "a map"},
                       {'l', VALUE_STRINGS, "a list of strings ([]string)"},
                       {'L', VALUE_LIST, "a list ([]interface {})"}};
@@ -204,7 +210,7 @@ static struct value fit(struct run *r, const struct function *f, char type, stru
 
         if (type == 'a' || type == 'v')
                 return v;
-        if (v.type == VALUE_NONE && type != 's' && type != 'i' && type != 'b')
+        if (v.type == VALUE_NONE && (type == 'm' || type == 'l' || type == 'L'))
                 return nothing_as(r, type);
         for (size_t i = 0; i < array_len(wanted); i++) {
                 if (wanted[i].letter != type || wanted[i].type == v.type)
@@ -224,6 +230,8 @@ static struct value eval_arg(struct run *r, struct value dot, const struct funct
 
         if (n->kind == NODE_NUMBER && type == 'i' && n->number->is_int)
                 return value_int(n->number->i);
+        if (n->kind == NODE_NUMBER && type == 'f' && n->number->is_float)
+                return value_float(n->number->f);
         v = eval_operand(r, dot, n, no_call);
         r->at = n;
         return fit(r, f, type, v);
@@ -284,7 +292,9 @@ static struct value eval_call(struct run *r, struct value dot, const struct node
                 made = eval_logic(r, dot, f, c);
         } else {
                 args = run_take(r, (len + 1) * sizeof(*args));
-                hold(r, &held, args, len);
+                if (c.self)
+                        args[len] = *c.self;
+                hold(r, &held, args, len + 1);
                 for (uint32_t i = 0; i < c.len; i++)
                         args[i] = eval_arg(r, dot, f, parameter(f, i), c.args[i]);
                 r->at = at;
@@ -302,7 +312,7 @@ static struct value eval_call(struct run *r, struct value dot, const struct node
 
 static struct value eval_command(struct run *r, struct value dot, const struct node *n, const struct value *piped)
 {
-        struct call c = {n->items + 1, n->len - 1, piped};
+        struct call c = {n->items + 1, n->len - 1, piped, NULL};
 
         if (n->items[0]->kind == NODE_FUNCTION)
                 return eval_call(r, dot, n, n->items[0]->function, c);

@@ -50,6 +50,7 @@ int template_execute(const struct template *t, const struct template_world *worl
         r->world = world;
         r->error_on_missing_key = options && options->error_on_missing_key;
         r->cpu_limit_msec = options && options->cpu_limit_msec > 0 ? options->cpu_limit_msec : RUN_CPU_MSEC;
+        r->identity = options ? options->identity : NULL;
         r->arena = arena_new(FIRST_BLOCK, RUN_MEMORY_MAX);
         r->last_write = &r->writes;
         r->execute = eval_template;

@@ -107,6 +107,8 @@ static const struct {
         {"plugin", "templates cannot run programs; write the program's input with writeToFile, and run it as the template's command"},
         {"call", "function values are not supported; call the function by name"},
         {"spew_*", "it is for debugging; use toJSONPretty"},
+        {"sprig_now", "Vault Agent does not have it either; use timestamp, and sprig_toDate if you need a date"},
+        {"sprig_date*", "Vault Agent does not have it either; use a date's Format method, or sprig_mustDateModify"},
         {"sprig_*", "TEMPLATES.md lists the supported Sprig functions"},
         {"nomad*", "Nomad is not supported; keep the value in a secret, or in the environment"},
         {"caLeaf", "Consul is not supported; use pkiCert"},
@@ -131,8 +133,9 @@ static const struct {
 /* clang-format on */
 
 static const struct function_table own_functions = {functions, array_len(functions)};
-static const struct function_table *const tables[] = {&own_functions, &sprig_text_functions,
-                                                      &sprig_collection_functions};
+static const struct function_table *const tables[] = {
+        &own_functions,        &sprig_text_functions, &sprig_collection_functions,
+        &sprig_math_functions, &sprig_date_functions, &sprig_url_functions};
 
 const struct function *function_find(struct text name)
 {
@@ -180,10 +183,21 @@ static bool is_built_in(const struct function *f)
         return at->call != function_secret;
 }
 
+/* Return: the function whose access f also gives, or f's own name. Denying that function denies f. */
+static const char *base_name(const struct function *f)
+{
+        if (f->call == function_optional_secret)
+                return "secret";
+        if (f->call == function_env_or_default || f->call == function_must_env)
+                return "env";
+        return f->name;
+}
+
 /* As in Vault Agent, a glob leaves Go's built-in functions alone: "*" does not deny eq or printf. */
 bool function_is_denied_by(const struct function *f, const char *entry)
 {
-        return strcmp(entry, f->name) == 0 || (fnmatch(entry, f->name, 0) == 0 && !is_built_in(f));
+        return strcmp(entry, f->name) == 0 ||
+               (!is_built_in(f) && (fnmatch(entry, f->name, 0) == 0 || fnmatch(entry, base_name(f), 0) == 0));
 }
 
 bool function_matches_unsupported(const char *entry)

@@ -7,7 +7,7 @@
 
 /*
  * parameters: one letter each, as Go would type them: s string, i int, b bool, a anything, l []string, L []interface{}, m map of anything,
- * v a value as it is (of Go's own functions; nothing counts as nothing). A star behind the last: any number of those, or none.
+ * f float64, t time.Time, v a value as it is (of Go's own functions; nothing counts as nothing). A star behind the last: any number of those, or none.
  * A caller finds args checked against it.
  */
 struct function {
@@ -67,6 +67,7 @@ struct value function_split_exactly(struct run *r, struct text t, struct text se
 
 FUNCTION(function_regex_match);
 FUNCTION(function_regex_replace_all);
+FUNCTION(function_sprig_regex_match);
 FUNCTION(function_sprig_regex_replace_all);
 FUNCTION(function_sprig_regex_replace_all_literal);
 FUNCTION(function_sprig_regex_find);
@@ -127,5 +128,7 @@ FUNCTION(function_execute_template);
 
 /* The methods of `scratch`: NULL where there is none of that name. */
 const struct function *function_scratch_method(struct text name);
+/* The methods of a date, likewise. Each finds its date after its arguments, in a[len]. */
+const struct function *function_time_method(struct text name);
 
 #endif

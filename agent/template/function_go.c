@@ -75,6 +75,8 @@ static bool equal(struct run *r, struct value a, struct value b)
         }
         if (value_is_nil(a) || value_is_nil(b))
                 return value_is_nil(a) == value_is_nil(b);
+        if (a.type == VALUE_TIME || b.type == VALUE_TIME)
+                run_fail(r, "dates cannot be compared this way; use their methods Equal, Before and After");
         run_fail(r, "lists and maps cannot be compared; compare their len or their toJSON output");
 }
 

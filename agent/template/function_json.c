@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "agent/template/function.h"
+#include "agent/template/go_time.h"
 #include "agent/template/number.h"
 #include "agent/template/unicode.h"
 
@@ -107,6 +108,15 @@ static void write_float(struct json *j, double f)
         number_write_json(&j->b, f);
 }
 
+static void write_time(struct json *j, const struct go_time *t)
+{
+        int year = go_time_fields(t).tm_year + 1900;
+
+        if (year < 0 || year > 9999 || t->offset_sec / 86400 != 0)
+                run_fail(j->b.run, "JSON cannot represent the year or the zone of this date");
+        go_time_format(&j->b, t, TEXT("\"2006-01-02T15:04:05.999999999Z07:00\""));
+}
+
 static void write_value(struct json *j, struct value v)
 {
         static const struct value_entry none[1];
@@ -129,6 +139,7 @@ static void write_value(struct json *j, struct value v)
         case VALUE_STRINGS: write_members(j, NULL, v.list->items, v.list->len); break;
         case VALUE_MAP:
         case VALUE_STRING_MAP: write_members(j, v.map->len ? v.map->entries : none, NULL, v.map->len); break;
+        case VALUE_TIME: write_time(j, v.time); break;
         case VALUE_RECORD: write_members(j, v.record->members, NULL, v.record->len); break;
         default: run_fail(j->b.run, "this value cannot be encoded as JSON");
         }

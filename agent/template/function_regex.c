@@ -1,152 +1,70 @@
-/*
- * agent/template/function_regex.c: regular expressions with the semantics of Go's regexp package, matched by PCRE2.
- *
- * PCRE2 allocates from the execution's arena. Its memory therefore counts against the limit and is wiped, and nothing has to
- * be freed when the execution fails.
- */
-#define PCRE2_CODE_UNIT_WIDTH 8
-#include <pcre2.h>
+/* agent/template/function_regex.c: the template functions that search for regular expressions and replace their matches. */
 #include <string.h>
 
-#include "agent/template/arena.h"
 #include "agent/template/function.h"
 #include "agent/template/number.h"
-#include "agent/template/regex_syntax.h"
+#include "agent/template/regex.h"
 #include "agent/template/unicode.h"
-#include "common/secret.h"
-#include "common/utf8.h"
-
-#define MATCH_LIMIT 10000000 /* backtracking points for one starting position */
 
 /* The successive matches of one pattern in one string. */
 struct search {
         struct run *run;
-        pcre2_code *code;
-        pcre2_match_context *context;
-        pcre2_match_data *data;
-        struct value names;
-        struct text original;
-        struct text subject; /* the original, with U+FFFD for each byte that is not UTF-8, which is how Go reads it */
-        uint32_t *offsets;   /* for each offset in subject, that in original; NULL if they are the same */
-        size_t next;         /* where to search in subject */
-        size_t last_end;     /* of the previous match in subject; SIZE_MAX: none */
+        struct regex *regex;
+        struct text subject;
+        size_t next;     /* where to search */
+        size_t last_end; /* of the previous match; SIZE_MAX: none */
 };
 
-static void *allocate(size_t size, void *arena)
+static bool is_late(void *run)
 {
-        return arena_take(arena, size);
+        return run_is_late(run);
 }
 
-static void release(void *memory, void *arena)
+/* Return: 0, or -EBADMSG if Go refuses the pattern too. Fails the run if a limit is reached. */
+static int try_search(struct run *r, struct text pattern, struct text subject, bool with_groups, struct search *ret,
+                      struct regex_error *ret_error)
 {
-        (void)memory;
-        (void)arena;
-}
+        const struct regex_limits limits = {.arena = r->arena, .is_late = is_late, .context = r};
+        int got;
 
-/* The match limit restarts at each position and does not count characters, so only the clock bounds a search. */
-static int on_callout(pcre2_callout_block *block, void *run)
-{
-        (void)block;
-        return run_is_late(run) ? PCRE2_ERROR_CALLOUT : 0;
-}
-
-/* PCRE2 leaves parts of the pattern on the stack, and before 10.41 also parts of the subject. */
-__attribute__((noinline)) static void wipe_stack(void)
-{
-        char stack[48 * 1024];
-
-        secret_wipe(stack, sizeof(stack));
-}
-
-static void *check_memory(struct run *r, void *allocated)
-{
-        if (!allocated)
+        *ret = (struct search){.run = r, .subject = subject.len ? subject : TEXT(""), .last_end = SIZE_MAX};
+        got = regex_compile(&limits, pattern, with_groups, &ret->regex, ret_error);
+        run_check_time(r);
+        if (got == -ENOMEM)
                 run_fail_bound(r, "the template needs more than %zu MiB of memory", RUN_MEMORY_MAX >> 20);
-        return allocated;
+        if (got < 0 && got != -EBADMSG)
+                run_fail_bound(r, "the regular expression is too large: %s", ret_error->why);
+        return got;
 }
 
-static void compile(struct search *s, struct text pattern)
+static struct search search_begin(struct run *r, struct text pattern, struct text subject, bool with_groups)
 {
-        struct run *r = s->run;
-        struct text translated = regex_translate(r, pattern, &s->names);
-        pcre2_general_context *memory = check_memory(r, pcre2_general_context_create(allocate, release, r->arena));
-        pcre2_compile_context *context = check_memory(r, pcre2_compile_context_create(memory));
-        PCRE2_UCHAR message[128];
-        PCRE2_SIZE offset;
-        int error;
+        struct regex_error error;
+        struct search s;
 
-        pcre2_set_newline(context, PCRE2_NEWLINE_LF);
-        s->code = pcre2_compile((PCRE2_SPTR)translated.p, translated.len,
-                                PCRE2_UTF | PCRE2_DOLLAR_ENDONLY | PCRE2_ALT_CIRCUMFLEX | PCRE2_AUTO_CALLOUT, &error,
-                                &offset, context);
-        wipe_stack();
-        if (!s->code) {
-                pcre2_get_error_message(error, message, sizeof(message));
-                run_fail(r, "invalid regular expression: %s", (const char *)message);
-        }
-        s->data = check_memory(r, pcre2_match_data_create_from_pattern(s->code, memory));
-        s->context = check_memory(r, pcre2_match_context_create(memory));
-        pcre2_set_match_limit(s->context, MATCH_LIMIT);
-        pcre2_set_callout(s->context, on_callout, r);
-}
-
-static void repair_subject(struct search *s)
-{
-        struct build b = {.run = s->run};
-        struct text t = s->original;
-        uint32_t c;
-
-        for (size_t i = 0; i < t.len;) {
-                i += unicode_next(t.p + i, t.len - i, &c);
-                build_rune(&b, c);
-        }
-        s->subject = build_done(&b);
-        s->offsets = run_take(s->run, (b.len + 1) * sizeof(*s->offsets));
-        for (size_t i = 0, at = 0; i < t.len;) {
-                run_check_time_at(s->run, i);
-                i += unicode_next(t.p + i, t.len - i, &c);
-                at += unicode_next(b.p + at, b.len - at, &c);
-                s->offsets[at] = (uint32_t)i;
-        }
-}
-
-static struct search search_begin(struct run *r, struct text pattern, struct text subject)
-{
-        struct search s = {.run = r, .original = subject.len ? subject : TEXT(""), .last_end = SIZE_MAX};
-
-        compile(&s, pattern);
-        s.subject = s.original;
-        if (!utf8_is_valid(s.subject.p, s.subject.len))
-                repair_subject(&s);
+        if (try_search(r, pattern, subject, with_groups, &s, &error) < 0)
+                run_fail(r, "invalid regular expression at byte %zu: %s", error.offset + 1, error.why);
         return s;
-}
-
-static bool match(struct search *s)
-{
-        int found = pcre2_match(s->code, (PCRE2_SPTR)s->subject.p, s->subject.len, s->next, PCRE2_NO_UTF_CHECK, s->data,
-                                s->context);
-
-        if (PCRE2_MINOR < 41)
-                wipe_stack();
-        run_step(s->run, 1);
-        if (found < 0 && found != PCRE2_ERROR_NOMATCH)
-                run_fail_bound(s->run, "the regular expression needs too much %s for this string; simplify it",
-                               found == PCRE2_ERROR_MATCHLIMIT ? "backtracking" : "memory");
-        return found >= 0;
 }
 
 /* As in Go, an empty match directly after another match does not count. */
 static bool search_next(struct search *s)
 {
-        while (s->next <= s->subject.len && match(s)) {
-                const PCRE2_SIZE *found = pcre2_get_ovector_pointer(s->data);
-                bool counts = found[1] != s->last_end;
+        while (s->next <= s->subject.len) {
+                bool is_found = regex_search(s->regex, s->subject, s->next) > 0, counts;
+                struct text whole;
                 uint32_t c;
 
-                s->next = s->last_end = found[1];
-                if (found[0] == found[1] && s->next == s->subject.len)
+                run_step(s->run, 1); /* This also fails the run if the search was cut short. */
+                if (!is_found)
+                        return false;
+                whole = regex_group(s->regex, 0);
+                s->next = (size_t)(whole.p - s->subject.p) + whole.len;
+                counts = s->next != s->last_end;
+                s->last_end = s->next;
+                if (whole.len == 0 && s->next == s->subject.len)
                         s->next++;
-                else if (found[0] == found[1])
+                else if (whole.len == 0)
                         s->next += unicode_next(s->subject.p + s->next, s->subject.len - s->next, &c);
                 if (counts)
                         return true;
@@ -154,30 +72,14 @@ static bool search_next(struct search *s)
         return false;
 }
 
-/* Return: a part of the original string; its p is NULL if there is no such group, or if the group took no part in the match. */
-static struct text group(const struct search *s, uint64_t number)
-{
-        const PCRE2_SIZE *found = pcre2_get_ovector_pointer(s->data);
-        size_t from, to;
-
-        if (number > s->names.list->len || found[2 * number] == PCRE2_UNSET)
-                return (struct text){NULL, 0};
-        from = s->offsets ? s->offsets[found[2 * number]] : found[2 * number];
-        to = s->offsets ? s->offsets[found[2 * number + 1]] : found[2 * number + 1];
-        return (struct text){s->original.p + from, to - from};
-}
-
 static struct text named_group(const struct search *s, struct text name)
 {
         uint64_t number;
 
         if ((name.p[0] != '0' || name.len == 1) && name.len < 10 && number_read_uint(name, 10, &number) == 0)
-                return group(s, number);
-        run_step(s->run, s->names.list->len / 4 + 1);
-        for (size_t i = 0; i < s->names.list->len; i++)
-                if (text_compare(s->names.list->items[i].text, name) == 0 && group(s, i + 1).p)
-                        return group(s, i + 1);
-        return (struct text){NULL, 0};
+                return regex_group(s->regex, number);
+        run_step(s->run, 1);
+        return regex_named_group(s->regex, name);
 }
 
 /* Parses "$name" or "${name}". The name is as long as possible, so $1x is ${1x}. Return: the bytes used; 0 if it is neither. */
@@ -220,12 +122,12 @@ static void expand(const struct search *s, struct build *b, struct text t)
 
 static struct value replace_all(struct run *r, struct text pattern, struct text subject, struct text by, bool expands)
 {
-        struct search s = search_begin(r, pattern, subject);
-        const char *rest = s.original.p;
+        struct search s = search_begin(r, pattern, subject, expands && text_find(by, TEXT("$")));
+        const char *rest = s.subject.p;
         struct build b = {.run = r};
 
         while (search_next(&s)) {
-                struct text whole = group(&s, 0);
+                struct text whole = regex_group(s.regex, 0);
 
                 build_add(&b, rest, (size_t)(whole.p - rest));
                 if (expands)
@@ -234,16 +136,26 @@ static struct value replace_all(struct run *r, struct text pattern, struct text 
                         build_text(&b, by);
                 rest = whole.p + whole.len;
         }
-        build_add(&b, rest, (size_t)(s.original.p + s.original.len - rest));
+        build_add(&b, rest, (size_t)(s.subject.p + s.subject.len - rest));
         return value_text(build_done(&b));
 }
 
 struct value function_regex_match(struct run *r, struct value *a, size_t len)
 {
-        struct search s = search_begin(r, a[0].text, a[1].text);
+        struct search s = search_begin(r, a[0].text, a[1].text, false);
 
         (void)len;
         return value_bool(search_next(&s));
+}
+
+/* Sprig's regexMatch ignores the error of an invalid pattern. */
+struct value function_sprig_regex_match(struct run *r, struct value *a, size_t len)
+{
+        struct regex_error unused;
+        struct search s;
+
+        (void)len;
+        return value_bool(try_search(r, a[0].text, a[1].text, false, &s, &unused) == 0 && search_next(&s));
 }
 
 struct value function_regex_replace_all(struct run *r, struct value *a, size_t len)
@@ -267,21 +179,21 @@ struct value function_sprig_regex_replace_all_literal(struct run *r, struct valu
 
 struct value function_sprig_regex_find(struct run *r, struct value *a, size_t len)
 {
-        struct search s = search_begin(r, a[0].text, a[1].text);
+        struct search s = search_begin(r, a[0].text, a[1].text, false);
 
         (void)len;
-        return value_text(search_next(&s) ? group(&s, 0) : TEXT(""));
+        return value_text(search_next(&s) ? regex_group(s.regex, 0) : TEXT(""));
 }
 
 /* pattern string count; a negative count means all */
 struct value function_sprig_regex_find_all(struct run *r, struct value *a, size_t len)
 {
-        struct search s = search_begin(r, a[0].text, a[1].text);
+        struct search s = search_begin(r, a[0].text, a[1].text, false);
         struct value found = value_list(r, VALUE_STRINGS, 0);
 
         (void)len;
         while ((int64_t)found.list->len != a[2].i && search_next(&s))
-                value_append(r, found, value_text(group(&s, 0)));
+                value_append(r, found, value_text(regex_group(s.regex, 0)));
         found.list->is_nil = found.list->len == 0;
         return found;
 }

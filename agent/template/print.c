@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "agent/template/go_time.h"
 #include "agent/template/number.h"
 #include "agent/template/unicode.h"
 
@@ -378,6 +379,11 @@ static void print_value(struct build *b, struct print_options *f, struct value v
         case VALUE_FLOAT: print_float(b, f, v, verb); break;
         case VALUE_STRING:
         case VALUE_NUMBER: print_string(b, f, v, verb); break;
+        case VALUE_TIME:
+                if (f->go_syntax || (verb != 'v' && verb != 's' && verb != 'q'))
+                        run_fail(b->run, "a date can be printed only with %%v, %%s or %%q; use its Format method");
+                print_string(b, f, value_text(go_time_string(b->run, v.time)), verb);
+                break;
         case VALUE_COUNT:
         case VALUE_SCRATCH: bad_verb(b, f, (struct value){.type = VALUE_NIL}, verb); break; /* an address, to Go */
         default: print_members(b, f, v, verb, depth);

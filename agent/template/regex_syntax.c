@@ -1,338 +1,631 @@
-/*
- * agent/template/regex_syntax.c: translates a regular expression from Go's syntax (RE2) to PCRE2's.
- *
- * Every element is parsed and written anew, so none of PCRE2's extensions can get through. Errors give an offset and never
- * quote the pattern, which may have been built from a secret.
- */
+/* agent/template/regex_syntax.c: parses a regular expression into a tree. It accepts what Go's regexp/syntax accepts. */
 #include "agent/template/regex_syntax.h"
 
-#include <ctype.h>
+#include <errno.h>
+#include <setjmp.h>
+#include <stdlib.h>
 #include <string.h>
 
-#include "agent/template/unicode.h"
-#include "common/utf8.h"
+#include "agent/template/arena.h"
+#include "common/mem.h"
 
-#define REPEAT_MAX        1000 /* as in Go */
-#define REGEX_PATTERN_MAX ((size_t)64 * 1024)
+#define PATTERN_MAX ((size_t)64 * 1024)
+#define HEIGHT_MAX  256
+#define PROGRAM_MAX 250000
+#define COPIES_MAX  1000 /* Go's limit; the others are stricter than Go's */
 
-struct translator {
-        struct run *run;
+enum flag {
+        FOLD_CASE = 1 << 0,
+        MULTI_LINE = 1 << 1,
+        DOT_ALL = 1 << 2,
+        LAZY = 1 << 3
+}; /* in the order of FLAG_LETTERS */
+
+#define FLAG_LETTERS "imsU"
+
+struct parser {
+        const struct regex_limits *limits;
         struct text pattern;
-        size_t at, start; /* the next byte, and the first byte of the current element */
-        struct build out;
-        struct value names;
-        unsigned depth;
-        enum { AFTER_NOTHING, AFTER_OPERAND, AFTER_REPETITION } after;
+        size_t at;
+        size_t start; /* of the current element, for errors */
+        unsigned flags, depth;
+        struct regex_tree *tree;
+        struct regex_name **next_name;
+        jmp_buf escape;
+        int code;
+        struct regex_error *error;
 };
 
-_Noreturn static void refuse(const struct translator *t, const char *why)
+_Noreturn static void leave(struct parser *p, int code, const char *why)
 {
-        run_fail(t->run, "invalid regular expression at byte %zu: %s", t->start + 1, why);
+        p->code = code;
+        *p->error = (struct regex_error){why, p->start};
+        longjmp(p->escape, 1);
 }
 
-/* Return: the byte so far ahead; 0 past the end. */
-static unsigned char peek(const struct translator *t, size_t ahead)
+_Noreturn static void refuse(struct parser *p, const char *why)
 {
-        return t->at + ahead < t->pattern.len ? (unsigned char)t->pattern.p[t->at + ahead] : 0;
+        leave(p, -EBADMSG, why);
 }
 
-static bool next_is_one_of(const struct translator *t, const char *set)
+static void *grow(struct parser *p, void *old, size_t old_size, size_t size)
 {
-        return peek(t, 0) != 0 && strchr(set, peek(t, 0));
+        void *grown = arena_grow(p->limits->arena, old, old_size, size);
+
+        if (!grown)
+                leave(p, -ENOMEM, "it needs too much memory");
+        if (p->limits->is_late && p->limits->is_late(p->limits->context))
+                leave(p, -ETIME, "it takes too long to compile");
+        return grown;
 }
 
-static bool take(struct translator *t, const char *text)
+/* --- reading --- */
+
+/* Return: the byte that is `ahead` bytes away, or -1 past the end. */
+static int peek(const struct parser *p, size_t ahead)
+{
+        return p->at + ahead < p->pattern.len ? (unsigned char)p->pattern.p[p->at + ahead] : -1;
+}
+
+static bool accept(struct parser *p, const char *text)
 {
         size_t len = strlen(text);
 
-        if (len > t->pattern.len - t->at || memcmp(t->pattern.p + t->at, text, len) != 0)
+        if (len > p->pattern.len - p->at || memcmp(p->pattern.p + p->at, text, len) != 0)
                 return false;
-        t->at += len;
+        p->at += len;
         return true;
 }
 
-static uint32_t take_character(struct translator *t)
+/* Reads up to and including `end`. Return: false, and nothing is read, if `end` does not follow. */
+static bool read_until(struct parser *p, struct text end, struct text *ret)
 {
-        uint32_t c = 0;
+        struct text rest = {p->pattern.p + p->at, p->pattern.len - p->at};
+        const char *found = text_find(rest, end);
 
-        if (t->at == t->pattern.len)
-                refuse(t, "it is not complete");
-        t->at += unicode_next(t->pattern.p + t->at, t->pattern.len - t->at, &c);
-        return c;
-}
-
-/* Letters, digits and underscores. */
-static struct text take_word(struct translator *t)
-{
-        size_t from = t->at;
-
-        while (isalnum(peek(t, 0)) || peek(t, 0) == '_')
-                t->at++;
-        return (struct text){t->pattern.p + from, t->at - from};
-}
-
-static void copy_from(struct translator *t, size_t from)
-{
-        build_add(&t->out, t->pattern.p + from, t->at - from);
-}
-
-static void write_literal(struct translator *t, uint32_t c)
-{
-        if (c < 128 && !isalnum((int)c))
-                build_char(&t->out, '\\');
-        build_rune(&t->out, c);
-}
-
-/* --- escapes --- */
-
-static uint32_t take_hex(struct translator *t)
-{
-        bool has_braces = take(t, "{");
-        unsigned digits = 0;
-        uint32_t c = 0;
-
-        for (; isxdigit(peek(t, 0)) && (has_braces || digits < 2) && c <= 0x10FFFF; digits++, t->at++)
-                c = c * 16 + (uint32_t)(isdigit(peek(t, 0)) ? peek(t, 0) - '0' : tolower(peek(t, 0)) - 'a' + 10);
-        if (c > 0x10FFFF || (has_braces ? digits == 0 || !take(t, "}") : digits != 2))
-                refuse(t, "\\x needs two hexadecimal digits, or a code point in braces");
-        return c;
-}
-
-static uint32_t take_octal(struct translator *t, uint32_t first)
-{
-        uint32_t c = first - '0';
-
-        if (c > 7 || (c > 0 && !next_is_one_of(t, "01234567")))
-                refuse(t, "backreferences are not supported");
-        for (int i = 0; i < 2 && next_is_one_of(t, "01234567"); i++)
-                c = c * 8 + take_character(t) - '0';
-        return c;
-}
-
-/* One character, written as itself or as an escape. */
-static uint32_t take_literal(struct translator *t)
-{
-        static const char letters[] = "afnrtv", controls[] = "\a\f\n\r\t\v";
-        uint32_t c = take_character(t);
-
-        if (c != '\\')
-                return c;
-        c = take_character(t);
-        if (c < 128 && !isalnum((int)c))
-                return c;
-        if (c >= '0' && c <= '9')
-                return take_octal(t, c);
-        if (c == 'x')
-                return take_hex(t);
-        if (c >= 128 || !strchr(letters, (int)c))
-                refuse(t, "unknown escape sequence");
-        return (uint32_t)controls[strchr(letters, (int)c) - letters];
-}
-
-/* \d, \p{Greek} and the like, as members of a bracket expression. Go's \s lacks the vertical tab. Return: was there one? */
-static bool translate_class_escape(struct translator *t, bool in_brackets)
-{
-        size_t from = t->at;
-
-        if (take(t, "\\s")) {
-                build_str(&t->out, in_brackets ? "\\t\\n\\f\\r\\ " : "[\\t\\n\\f\\r ]");
-        } else if (take(t, "\\S")) {
-                build_str(&t->out, in_brackets ? "\\S\\x0b" : "[^\\t\\n\\f\\r ]");
-        } else if (take(t, "\\d") || take(t, "\\D") || take(t, "\\w") || take(t, "\\W")) {
-                copy_from(t, from);
-        } else if (take(t, "\\p") || take(t, "\\P")) {
-                if (take(t, "{")) {
-                        (void)take(t, "^");
-                        if (take_word(t).len == 0 || !take(t, "}"))
-                                refuse(t, "invalid Unicode class");
-                } else {
-                        (void)take_character(t);
-                }
-                copy_from(t, from);
-        }
-        return t->at > from;
-}
-
-/* --- bracket expressions --- */
-
-static bool translate_posix_class(struct translator *t)
-{
-        size_t from = t->at;
-
-        if (!take(t, "[:"))
+        if (!found)
                 return false;
-        (void)take(t, "^");
-        if (take_word(t).len == 0 || !take(t, ":]")) {
-                t->at = from;
-                return false;
-        }
-        copy_from(t, from);
+        *ret = (struct text){rest.p, (size_t)(found - rest.p)};
+        p->at += ret->len + end.len;
         return true;
 }
 
-static void translate_brackets(struct translator *t)
+static uint32_t read_character(struct parser *p)
 {
-        build_str(&t->out, take(t, "^") ? "[^" : "[");
-        do {
-                if (t->at == t->pattern.len)
-                        refuse(t, "a \"[\" is not closed");
-                if (translate_posix_class(t) || translate_class_escape(t, true))
-                        continue;
-                write_literal(t, take_literal(t));
-                if (peek(t, 1) != ']' && take(t, "-")) {
-                        build_char(&t->out, '-');
-                        write_literal(t, take_literal(t));
-                }
-        } while (!take(t, "]"));
-        build_char(&t->out, ']');
+        uint32_t c = 0;
+        size_t size = unicode_next(p->pattern.p + p->at, p->pattern.len - p->at, &c);
+
+        if (size == 0)
+                refuse(p, "it is not complete");
+        if (c == UNICODE_BAD && size == 1)
+                refuse(p, "it is not valid UTF-8");
+        p->at += size;
+        return c;
 }
 
-/* --- groups --- */
-
-/* (?flags) or (?flags: after the question mark. */
-static void translate_flags(struct translator *t)
+/* Return: the position of c in `letters`, or -1. */
+static int index_of(const char *letters, int c)
 {
-        while (next_is_one_of(t, "imsU"))
-                t->at++;
-        if (take(t, "-") && !next_is_one_of(t, "imsU"))
-                refuse(t, "a flag must follow \"-\"");
-        while (next_is_one_of(t, "imsU"))
-                t->at++;
-        if (take(t, ":"))
-                t->depth++;
-        else if (!take(t, ")"))
-                refuse(t, "unsupported group or flag; the flags are i, m, s and U");
-        copy_from(t, t->start);
+        const char *found = c > 0 && c < 128 ? strchr(letters, c) : NULL;
+
+        return found ? (int)(found - letters) : -1;
 }
 
-static void translate_group(struct translator *t)
+bool regex_is_word_byte(unsigned char c)
 {
-        struct text name = TEXT("");
+        return (c >= '0' && c <= '9') || ((c | 32) >= 'a' && (c | 32) <= 'z') || c == '_';
+}
 
-        if (take(t, "?=") || take(t, "?!") || take(t, "?<=") || take(t, "?<!"))
-                refuse(t, "lookahead and lookbehind are not supported");
-        if (take(t, "?P<") || take(t, "?<")) {
-                name = take_word(t);
-                if (name.len == 0 || !take(t, ">"))
-                        refuse(t, "invalid group name");
-        } else if (take(t, "?")) {
-                translate_flags(t);
+/* Reads at most `most` digits. A value above UNICODE_MAX stops growing. Return: the number of digits. */
+static size_t read_digits(struct parser *p, int base, size_t most, uint32_t *ret)
+{
+        size_t len = 0;
+
+        for (*ret = 0; len < most; len++, p->at++) {
+                int c = peek(p, 0), digit = index_of("0123456789abcdef", c >= 'A' && c <= 'F' ? c + 32 : c);
+
+                if (digit < 0 || digit >= base)
+                        break;
+                if (*ret <= UNICODE_MAX)
+                        *ret = *ret * (uint32_t)base + (uint32_t)digit;
+        }
+        return len;
+}
+
+/* Reads one character, which may be written as an escape sequence. */
+static uint32_t read_literal(struct parser *p)
+{
+        uint32_t c;
+        int control;
+
+        if (!accept(p, "\\"))
+                return read_character(p);
+        if (accept(p, "x")) {
+                if (accept(p, "{") ? read_digits(p, 16, SIZE_MAX, &c) == 0 || c > UNICODE_MAX || !accept(p, "}")
+                                   : read_digits(p, 16, 2, &c) != 2)
+                        refuse(p, "\\x needs two hexadecimal digits, or a code point in braces");
+                return c;
+        }
+        if (peek(p, 0) >= '0' && peek(p, 0) <= '9') {
+                bool is_zero = peek(p, 0) == '0';
+
+                if (read_digits(p, 8, 3, &c) < 2 && !is_zero)
+                        refuse(p, "backreferences are not supported");
+                return c;
+        }
+        c = read_character(p);
+        control = index_of("afnrtv", (int)c);
+        if (control >= 0)
+                return (uint32_t) "\a\f\n\r\t\v"[control];
+        if (c >= 128 || (c != '_' && regex_is_word_byte((unsigned char)c)))
+                refuse(p, "unknown escape sequence");
+        return c;
+}
+
+/* --- sets of characters --- */
+
+static void set_add(struct parser *p, struct regex_set *s, uint32_t first, uint32_t last)
+{
+        if (s->len > 0 && first >= s->ranges[s->len - 1].first && first <= s->ranges[s->len - 1].last + 1) {
+                if (last > s->ranges[s->len - 1].last)
+                        s->ranges[s->len - 1].last = last;
                 return;
         }
-        value_append(t->run, t->names, value_text(name));
-        t->depth++;
-        build_char(&t->out, '(');
+        if (s->len == s->room) {
+                size_t room = s->room ? s->room * 2 : 2;
+
+                s->ranges = grow(p, s->ranges, s->room * sizeof(*s->ranges), room * sizeof(*s->ranges));
+                s->room = room;
+        }
+        s->ranges[s->len++] = (struct unicode_range){first, last};
 }
 
-/* --- repetitions --- */
-
-/* Return: the number, capped above REPEAT_MAX; -1 if there is none. */
-static int take_count(struct translator *t)
+/* Adds a range and, if `folds`, the other cases of its characters. */
+static void set_add_cases(struct parser *p, struct regex_set *s, uint32_t first, uint32_t last, bool folds)
 {
-        int count = 0;
-
-        if (!isdigit(peek(t, 0)) || (peek(t, 0) == '0' && isdigit(peek(t, 1))))
-                return -1;
-        for (; isdigit(peek(t, 0)); t->at++)
-                count = count > REPEAT_MAX ? count : count * 10 + peek(t, 0) - '0';
-        return count;
+        set_add(p, s, first, last);
+        if (!folds)
+                return;
+        for (uint32_t c = unicode_next_cased(first); c <= last; c = unicode_next_cased(c + 1))
+                for (uint32_t other = unicode_fold(c); other != c; other = unicode_fold(other))
+                        if (other < first || other > last)
+                                set_add(p, s, other, other);
 }
 
-/* A brace that does not begin {n}, {n,} or {n,m} is an ordinary character. */
-static bool take_repetition(struct translator *t)
+static int compare_ranges(const void *a, const void *b)
 {
-        int least, most;
+        const struct unicode_range *x = a, *y = b;
 
-        if (take(t, "*") || take(t, "+") || take(t, "?"))
-                return true;
-        if (!take(t, "{"))
+        return (x->first > y->first) - (x->first < y->first);
+}
+
+/* Sorts and merges the ranges. Both passes work in place, because neither writes past the range that it has just read. */
+static void set_finish(struct parser *p, struct regex_set *s, bool is_negated)
+{
+        size_t len = s->len;
+        uint32_t next = 0;
+
+        if (len > 1)
+                qsort(s->ranges, len, sizeof(*s->ranges), compare_ranges);
+        s->len = 0;
+        for (size_t i = 0; i < len; i++)
+                set_add(p, s, s->ranges[i].first, s->ranges[i].last);
+        if (!is_negated)
+                return;
+        len = s->len;
+        s->len = 0;
+        for (size_t i = 0; i < len; i++) {
+                struct unicode_range range = s->ranges[i];
+
+                if (range.first > next)
+                        set_add(p, s, next, range.first - 1);
+                next = range.last + 1;
+        }
+        if (next <= UNICODE_MAX)
+                set_add(p, s, next, UNICODE_MAX);
+}
+
+static void set_add_set(struct parser *p, struct regex_set *s, struct regex_set *other, bool is_negated)
+{
+        set_finish(p, other, is_negated);
+        for (size_t i = 0; i < other->len; i++)
+                set_add(p, s, other->ranges[i].first, other->ranges[i].last);
+}
+
+/* bounds: the first and the last character of each range. Cases are added before the class is negated. */
+static void add_ascii_class(struct parser *p, struct regex_set *s, struct text bounds, bool is_negated)
+{
+        struct regex_set class = {.len = 0};
+
+        for (size_t i = 0; i < bounds.len; i += 2)
+                set_add_cases(p, &class, (uint32_t)bounds.p[i], (uint32_t)bounds.p[i + 1], p->flags & FOLD_CASE);
+        set_add_set(p, s, &class, is_negated);
+}
+
+/* Reads a class such as [:alpha:], if one follows. */
+static bool read_posix_class(struct parser *p, struct regex_set *s)
+{
+        static const struct {
+                char name[7], bounds[9];
+        } classes[] = {{"alnum", "09AZaz"}, {"alpha", "AZaz"},   {"ascii", "\0\177"},  {"blank", "\t\t  "},
+                       {"digit", "09"},     {"graph", "!~"},     {"lower", "az"},      {"cntrl", "\0\037\177\177"},
+                       {"print", " ~"},     {"space", "\t\r  "}, {"word", "09AZ__az"}, {"punct", "!/:@[`{~"},
+                       {"upper", "AZ"},     {"xdigit", "09AFaf"}};
+        size_t before = p->at;
+        struct text name;
+        bool is_negated;
+
+        if (!accept(p, "[:"))
                 return false;
-        most = least = take_count(t);
-        if (take(t, ",") && peek(t, 0) != '}')
-                most = take_count(t);
-        if (least < 0 || most < 0 || !take(t, "}")) {
-                t->at = t->start;
+        is_negated = accept(p, "^");
+        if (!read_until(p, TEXT(":]"), &name)) {
+                p->at = before;
                 return false;
         }
-        if (most > REPEAT_MAX || least > most)
-                refuse(t, "repeat counts must ascend and be at most 1000");
+        for (size_t i = 0; i < array_len(classes); i++) {
+                if (text_is(name, classes[i].name)) {
+                        add_ascii_class(p, s, (struct text){classes[i].bounds, 1 + strlen(classes[i].bounds + 1)},
+                                        is_negated);
+                        return true;
+                }
+        }
+        refuse(p, "unknown character class");
+}
+
+/* Reads the name after \p, in which case, spaces, hyphens and underscores do not count. Return: whether it begins with "^". */
+static bool read_class_name(struct parser *p, char *ret_name, size_t cap)
+{
+        struct text name = {p->pattern.p + p->at, 1};
+        bool is_negated = accept(p, "{^");
+        size_t len = 0;
+
+        if (!is_negated && !accept(p, "{"))
+                (void)read_character(p);
+        else if (!read_until(p, TEXT("}"), &name))
+                refuse(p, "a \"{\" is not closed");
+        for (size_t i = 0; i < name.len; i++) {
+                unsigned char c = (unsigned char)name.p[i];
+
+                if (index_of(" -_", c) >= 0)
+                        continue;
+                if (!regex_is_word_byte(c) || len + 1 == cap)
+                        refuse(p, "unknown Unicode class");
+                ret_name[len++] = (char)unicode_lower(c);
+        }
+        ret_name[len] = '\0';
+        return is_negated;
+}
+
+static void read_unicode_class(struct parser *p, struct regex_set *s, bool is_negated)
+{
+        char name[32];
+        bool is_inverted = read_class_name(p, name, sizeof(name)), is_assigned = strcmp(name, "assigned") == 0;
+        const struct unicode_class *class = unicode_class_find(is_assigned ? "cn" : name);
+        struct regex_set members = {.len = 0};
+        struct unicode_range range;
+
+        if (strcmp(name, "any") == 0)
+                set_add(p, &members, 0, UNICODE_MAX);
+        else if (strcmp(name, "ascii") == 0)
+                set_add_cases(p, &members, 0, 127, p->flags & FOLD_CASE);
+        else if (!class)
+                refuse(p, "unknown Unicode class");
+        for (size_t cursor = 0; class && unicode_class_next(class, &cursor, &range);)
+                set_add_cases(p, &members, range.first, range.last,
+                              (p->flags & FOLD_CASE) && unicode_class_folds(class));
+        set_add_set(p, s, &members, (is_negated != is_inverted) != is_assigned);
+}
+
+/* Reads a class such as \d or \pL, if one follows. */
+static bool read_escaped_class(struct parser *p, struct regex_set *s)
+{
+        static const char *const bounds[] = {"09", "\t\n\f\r  ", "09AZ__az"};
+        int i = peek(p, 0) == '\\' ? index_of("dDsSwWpP", peek(p, 1)) : -1;
+
+        if (i < 0)
+                return false;
+        p->at += 2;
+        if (i / 2 < (int)array_len(bounds))
+                add_ascii_class(p, s, (struct text){bounds[i / 2], strlen(bounds[i / 2])}, i % 2);
+        else
+                read_unicode_class(p, s, i % 2);
         return true;
 }
 
-static void translate_repetition(struct translator *t)
+/* Reads what follows "[". Return: whether the set is negated. */
+static bool read_brackets(struct parser *p, struct regex_set *s)
 {
-        if (t->after != AFTER_OPERAND)
-                refuse(t, t->after == AFTER_NOTHING ? "there is nothing to repeat"
-                                                    : "a repetition cannot be repeated without parentheses");
-        (void)take(t, "?");
-        copy_from(t, t->start);
-        t->after = AFTER_REPETITION;
+        bool is_negated = accept(p, "^");
+
+        do {
+                uint32_t first, last;
+
+                if (peek(p, 0) < 0)
+                        refuse(p, "a \"[\" is not closed");
+                if (read_posix_class(p, s) || read_escaped_class(p, s))
+                        continue;
+                first = last = read_literal(p);
+                if (peek(p, 1) >= 0 && peek(p, 1) != ']' && accept(p, "-"))
+                        last = read_literal(p);
+                if (last < first)
+                        refuse(p, "a range of characters must ascend");
+                set_add_cases(p, s, first, last, p->flags & FOLD_CASE);
+        } while (!accept(p, "]"));
+        return is_negated;
 }
 
-/* --- the pattern --- */
+/* --- the tree --- */
 
-static void translate_quoted(struct translator *t)
+static struct regex_node *node_new(struct parser *p, enum regex_kind kind)
 {
-        while (t->at < t->pattern.len && !take(t, "\\E")) {
-                write_literal(t, take_character(t));
-                t->after = AFTER_OPERAND;
+        struct regex_node *n = grow(p, NULL, 0, sizeof(*n));
+
+        n->kind = kind;
+        n->is_nullable = kind != REGEX_SET && kind != REGEX_CHOICE;
+        n->size = kind == REGEX_GROUP ? 2 : 1;
+        n->height = n->copies = 1;
+        return n;
+}
+
+static void append(struct regex_node *parent, struct regex_node *child)
+{
+        child->previous = parent->last;
+        parent->last = child;
+}
+
+/* Computes a node's properties from those of its children. Return: the node, or its only child if the node adds nothing. */
+static struct regex_node *node_finish(struct parser *p, struct regex_node *n)
+{
+        uint32_t count = n->max == REGEX_UNBOUNDED ? n->min : n->max;
+        uint64_t size = n->size;
+
+        if ((n->kind == REGEX_SEQUENCE || n->kind == REGEX_CHOICE) && n->last && !n->last->previous)
+                return n->last;
+        for (const struct regex_node *child = n->last; child; child = child->previous) {
+                size += child->size + (n->kind == REGEX_CHOICE);
+                n->height = child->height >= n->height ? child->height + 1 : n->height;
+                n->copies = child->copies > n->copies ? child->copies : n->copies;
+                if (child->is_nullable == (n->kind == REGEX_CHOICE))
+                        n->is_nullable = child->is_nullable;
+        }
+        if (n->kind == REGEX_REPEAT) {
+                size = size * (count > 0 ? count : 1) + 1;
+                n->copies = n->max == 0 ? 1 : n->copies * (count > 0 ? count : 1);
+                n->is_nullable = n->is_nullable || n->min == 0;
+        }
+        if (n->copies > COPIES_MAX)
+                refuse(p, "nested repeat counts multiply to more than 1000");
+        if (n->height > HEIGHT_MAX)
+                leave(p, -E2BIG, "it is nested deeper than 256 levels");
+        if (size > PROGRAM_MAX)
+                leave(p, -E2BIG, "its repetitions expand to more than 250000 elements");
+        n->size = (uint32_t)size;
+        return n;
+}
+
+static struct regex_node *literal(struct parser *p, uint32_t c)
+{
+        struct regex_node *n = node_new(p, REGEX_SET);
+
+        set_add_cases(p, &n->set, c, c, p->flags & FOLD_CASE);
+        set_finish(p, &n->set, false);
+        return n;
+}
+
+static bool read_count(struct parser *p, uint32_t *ret)
+{
+        bool is_zero = peek(p, 0) == '0';
+        size_t len = read_digits(p, 10, SIZE_MAX, ret);
+
+        return is_zero ? len == 1 : len > 0;
+}
+
+/* Reads a repetition operator, if one follows. A "{" that does not begin one is an ordinary character. */
+static bool read_operator(struct parser *p, uint32_t *ret_min, uint32_t *ret_max)
+{
+        int c = peek(p, 0);
+        size_t before = p->at;
+
+        if (index_of("*+?", c) >= 0) {
+                p->at++;
+                *ret_min = c == '+';
+                *ret_max = c == '?' ? 1 : REGEX_UNBOUNDED;
+                return true;
+        }
+        if (accept(p, "{") && read_count(p, ret_min)) {
+                *ret_max = peek(p, 0) == ',' ? REGEX_UNBOUNDED : *ret_min;
+                if (accept(p, ",}") || ((!accept(p, ",") || read_count(p, ret_max)) && accept(p, "}")))
+                        return true;
+        }
+        p->at = before;
+        return false;
+}
+
+/* Applies a repetition to the last element of a sequence. */
+static void repeat_last(struct parser *p, struct regex_node *sequence, uint32_t min, uint32_t max)
+{
+        struct regex_node *n = node_new(p, REGEX_REPEAT), *child = sequence->last;
+
+        if (min > COPIES_MAX || min > max || (max > COPIES_MAX && max != REGEX_UNBOUNDED))
+                refuse(p, "repeat counts must ascend and be at most 1000");
+        if (!child)
+                refuse(p, "there is nothing to repeat");
+        n->min = min;
+        n->max = max;
+        n->is_lazy = accept(p, "?") != ((p->flags & LAZY) != 0);
+        sequence->last = child->previous;
+        append(n, child);
+        append(sequence, node_finish(p, n));
+}
+
+/* Reads the flags after "(?". Return: true if they begin a group, false if they apply to the rest of the enclosing group. */
+static bool read_flags(struct parser *p)
+{
+        bool clears = false;
+
+        for (;;) {
+                int c = (int)read_character(p), flag = index_of(FLAG_LETTERS, c);
+
+                if (c == ':' || c == ')')
+                        return c == ':';
+                if (flag >= 0)
+                        p->flags = clears ? p->flags & ~(1U << flag) : p->flags | 1U << flag;
+                else if (c != '-' || clears)
+                        refuse(p, "unsupported group or flag; the flags are i, m, s and U");
+                else if (index_of(FLAG_LETTERS, peek(p, 0)) < 0)
+                        refuse(p, "a flag must follow \"-\"");
+                else
+                        clears = true;
         }
 }
 
-/* Go can repeat an assertion, and PCRE2 only a group that holds one. */
-static void translate_assertion(struct translator *t)
+static void read_group_name(struct parser *p)
 {
-        bool is_repeated = next_is_one_of(t, "*+?{");
+        struct regex_name *entry = grow(p, NULL, 0, sizeof(*entry));
 
-        build_str(&t->out, is_repeated ? "(?:" : "");
-        copy_from(t, t->start);
-        build_str(&t->out, is_repeated ? ")" : "");
+        entry->name.p = p->pattern.p + p->at;
+        for (; peek(p, 0) >= 0 && regex_is_word_byte((unsigned char)peek(p, 0)); p->at++)
+                entry->name.len++;
+        if (entry->name.len == 0 || !accept(p, ">"))
+                refuse(p, "invalid group name");
+        entry->number = p->tree->groups + 1;
+        *p->next_name = entry;
+        p->next_name = &entry->next;
 }
 
-static void translate_operand(struct translator *t)
+static struct regex_node *read_choice(struct parser *p);
+
+/* Reads what follows "(". Return: NULL if it only sets flags. */
+static struct regex_node *read_group(struct parser *p)
 {
-        if (take(t, ")")) {
-                if (t->depth-- == 0)
-                        refuse(t, "a \")\" has no \"(\"");
-                copy_from(t, t->start);
-        } else if (take(t, ".")) {
-                copy_from(t, t->start);
-        } else if (take(t, "[")) {
-                translate_brackets(t);
-        } else if (take(t, "^") || take(t, "$") || take(t, "\\A") || take(t, "\\z") || take(t, "\\b") ||
-                   take(t, "\\B")) {
-                translate_assertion(t);
-        } else if (!translate_class_escape(t, false)) {
-                write_literal(t, take_literal(t));
+        struct regex_node *group = node_new(p, REGEX_GROUP);
+        unsigned outer_flags = p->flags;
+        size_t start = p->start;
+
+        if (accept(p, "?=") || accept(p, "?!") || accept(p, "?<=") || accept(p, "?<!"))
+                refuse(p, "lookahead and lookbehind are not supported");
+        if (accept(p, "?P<") || accept(p, "?<"))
+                read_group_name(p);
+        else if (accept(p, "?"))
+                group->kind = REGEX_SEQUENCE;
+        if (group->kind == REGEX_GROUP)
+                group->number = ++p->tree->groups;
+        else if (!read_flags(p))
+                return NULL;
+        if (++p->depth > HEIGHT_MAX)
+                leave(p, -E2BIG, "it is nested deeper than 256 levels");
+        append(group, read_choice(p));
+        p->start = start;
+        if (!accept(p, ")"))
+                refuse(p, "a \"(\" is not closed");
+        p->depth--;
+        p->flags = outer_flags;
+        return node_finish(p, group);
+}
+
+/* Return: the enum regex_condition of an assertion that follows, or 0. */
+static uint32_t read_assertion(struct parser *p)
+{
+        if (accept(p, "^"))
+                return p->flags & MULTI_LINE ? REGEX_LINE_START : REGEX_TEXT_START;
+        if (accept(p, "$"))
+                return p->flags & MULTI_LINE ? REGEX_LINE_END : REGEX_TEXT_END;
+        if (accept(p, "\\A"))
+                return REGEX_TEXT_START;
+        if (accept(p, "\\z"))
+                return REGEX_TEXT_END;
+        if (accept(p, "\\b"))
+                return REGEX_BOUNDARY;
+        return accept(p, "\\B") ? REGEX_NO_BOUNDARY : 0;
+}
+
+/* Return: NULL if the element only sets flags. */
+static struct regex_node *read_element(struct parser *p)
+{
+        uint32_t condition = read_assertion(p);
+        struct regex_set set = {.len = 0};
+        bool is_negated = false;
+        struct regex_node *n;
+
+        if (condition) {
+                n = node_new(p, REGEX_ASSERT);
+                n->number = condition;
+                return n;
         }
-        t->after = AFTER_OPERAND;
+        if (accept(p, "("))
+                return read_group(p);
+        if (accept(p, "[")) {
+                is_negated = read_brackets(p, &set);
+        } else if (accept(p, ".")) {
+                is_negated = true;
+                if (!(p->flags & DOT_ALL))
+                        set_add(p, &set, '\n', '\n');
+        } else if (!read_escaped_class(p, &set)) {
+                return literal(p, read_literal(p));
+        }
+        set_finish(p, &set, is_negated);
+        n = node_new(p, REGEX_SET);
+        n->set = set;
+        return n;
 }
 
-struct text regex_translate(struct run *r, struct text pattern, struct value *ret_names)
+static struct regex_node *read_sequence(struct parser *p)
 {
-        struct translator t = {.run = r, .pattern = pattern, .out = {.run = r}};
+        struct regex_node *sequence = node_new(p, REGEX_SEQUENCE), *element;
+        bool follows_operator = false;
 
-        if (pattern.len > REGEX_PATTERN_MAX)
-                run_fail_bound(r, "the regular expression is longer than %zu KiB", REGEX_PATTERN_MAX >> 10);
-        if (!utf8_is_valid(pattern.p, pattern.len))
-                run_fail(r, "the regular expression is not valid UTF-8");
-        *ret_names = t.names = value_list(r, VALUE_STRINGS, 0);
-        for (; t.at < pattern.len; t.start = t.at) {
-                if (take_repetition(&t)) {
-                        translate_repetition(&t);
-                } else if (take(&t, "\\Q")) {
-                        translate_quoted(&t);
-                } else if (take(&t, "|")) {
-                        copy_from(&t, t.start);
-                        t.after = AFTER_NOTHING;
-                } else if (take(&t, "(")) {
-                        translate_group(&t);
-                        t.after = AFTER_NOTHING;
+        while (peek(p, 0) >= 0 && peek(p, 0) != '|' && peek(p, 0) != ')') {
+                uint32_t min, max;
+                bool is_operator;
+
+                p->start = p->at;
+                is_operator = read_operator(p, &min, &max);
+                if (is_operator && follows_operator)
+                        refuse(p, "a repetition cannot be repeated without parentheses");
+                follows_operator = is_operator;
+                if (is_operator) {
+                        repeat_last(p, sequence, min, max);
+                } else if (accept(p, "\\Q")) {
+                        while (peek(p, 0) >= 0 && !accept(p, "\\E"))
+                                append(sequence, literal(p, read_character(p)));
                 } else {
-                        translate_operand(&t);
+                        element = read_element(p);
+                        if (element)
+                                append(sequence, element);
                 }
         }
-        if (t.depth > 0)
-                run_fail(r, "invalid regular expression: a \"(\" is not closed");
-        return build_done(&t.out);
+        return node_finish(p, sequence);
+}
+
+static struct regex_node *read_choice(struct parser *p)
+{
+        struct regex_node *choice = node_new(p, REGEX_CHOICE);
+
+        do
+                append(choice, read_sequence(p));
+        while (accept(p, "|"));
+        return node_finish(p, choice);
+}
+
+static int parse(struct parser *p)
+{
+        if (setjmp(p->escape) != 0)
+                return p->code;
+        if (p->pattern.len > PATTERN_MAX)
+                leave(p, -E2BIG, "it is longer than 64 KiB");
+        p->tree->root = read_choice(p);
+        p->start = p->at;
+        if (peek(p, 0) >= 0)
+                refuse(p, "a \")\" has no \"(\"");
+        return 0;
+}
+
+int regex_parse(const struct regex_limits *limits, struct text pattern, struct regex_tree *ret,
+                struct regex_error *ret_error)
+{
+        struct parser p = {
+                .limits = limits, .pattern = pattern, .tree = ret, .next_name = &ret->names, .error = ret_error};
+
+        *ret = (struct regex_tree){.root = NULL};
+        return parse(&p);
 }

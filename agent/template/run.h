@@ -68,6 +68,8 @@ struct run {
         struct value_map asked; /* what this pass asked for, and the answers */
         struct run_write *writes, **last_write;
         struct value_map scratch;
+        struct value_map draws; /* for each call of sprig_randInt, the index of its last random number */
+        const char *identity;   /* as in struct template_options */
         jmp_buf escape;
         int code;
         char *error;

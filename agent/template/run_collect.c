@@ -32,6 +32,7 @@ static void mark(struct marker *m, struct value v)
         switch (v.type) {
         case VALUE_STRING:
         case VALUE_NUMBER: arena_mark(m->run->arena, v.text.p); return;
+        case VALUE_TIME: arena_mark(m->run->arena, v.time); return;
         case VALUE_LIST:
         case VALUE_STRINGS:
                 if (!first_visit(m, &v.list->collection))
@@ -94,6 +95,7 @@ static void mark_roots(struct marker *m)
                 mark_values(m, h->values, h->len);
         mark_entries(m, r->asked.entries, r->asked.len);
         mark_entries(m, r->scratch.entries, r->scratch.len);
+        mark_entries(m, r->draws.entries, r->draws.len);
         for (const struct run_write *w = r->writes; w; w = w->next) {
                 const void *parts[] = {w, w->what.path, w->what.user, w->what.group, w->what.bytes};
 

@@ -1,6 +1,7 @@
 /* agent/template/sprig_collection.c: Sprig's functions for lists and dictionaries. */
 #include <string.h>
 
+#include "agent/template/go_time.h"
 #include "agent/template/sprig.h"
 #include "common/mem.h"
 
@@ -41,6 +42,7 @@ static bool is_equal(struct run *r, struct value x, struct value y, unsigned dep
                         equal = text_compare(x.map->entries[i].key, y.map->entries[i].key) == 0 &&
                                 is_equal(r, x.map->entries[i].value, y.map->entries[i].value, depth + 1);
                 return equal;
+        case VALUE_TIME: return go_time_is_same(x.time, y.time);
         case VALUE_RECORD: return x.record == y.record;
         default: return x.type != VALUE_COUNT;
         }

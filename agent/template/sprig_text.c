@@ -194,16 +194,20 @@ static struct value to_string(struct run *r, struct value *a, size_t len)
         return value_text(sprig_string(r, a[0]));
 }
 
-/* Sprig's conversions to integers give 0 for what is not a number. */
-static struct value ascii_to_int(struct run *r, struct value *a, size_t len)
+int64_t sprig_atoi(struct text t)
 {
         int64_t i;
-        int got = number_read_int(a[0].text, 10, &i);
+        int got = number_read_int(t, 10, &i);
 
-        (void)r, (void)len;
         if (got == -ERANGE)
-                return value_int(a[0].text.p[0] == '-' ? INT64_MIN : INT64_MAX);
-        return value_int(got < 0 ? 0 : i);
+                return t.p[0] == '-' ? INT64_MIN : INT64_MAX;
+        return got < 0 ? 0 : i;
+}
+
+static struct value ascii_to_int(struct run *r, struct value *a, size_t len)
+{
+        (void)r, (void)len;
+        return value_int(sprig_atoi(a[0].text));
 }
 
 /* Accepts Go's base prefixes, and a fraction of zeros as in "5.00". */
@@ -219,20 +223,25 @@ static int64_t parse_integer(struct text t)
         return number_read_int(t, 0, &i) < 0 ? 0 : i;
 }
 
-static struct value to_int64(struct run *r, struct value *a, size_t len)
+int64_t sprig_int64(struct value v)
 {
-        (void)r, (void)len;
-        switch (a[0].type) {
-        case VALUE_BOOL: return value_int64(a[0].flag);
+        switch (v.type) {
+        case VALUE_BOOL: return v.flag;
         case VALUE_INT:
         case VALUE_INT64:
         case VALUE_UINT8:
-        case VALUE_UINT64: return value_int64(a[0].i);
-        case VALUE_FLOAT: return value_int64(a[0].f > -0x1p63 && a[0].f < 0x1p63 ? (int64_t)a[0].f : INT64_MIN);
+        case VALUE_UINT64: return v.i;
+        case VALUE_FLOAT: return v.f > -0x1p63 && v.f < 0x1p63 ? (int64_t)v.f : INT64_MIN;
         case VALUE_STRING:
-        case VALUE_NUMBER: return value_int64(parse_integer(a[0].text));
-        default: return value_int64(0);
+        case VALUE_NUMBER: return parse_integer(v.text);
+        default: return 0;
         }
+}
+
+static struct value to_int64(struct run *r, struct value *a, size_t len)
+{
+        (void)r, (void)len;
+        return value_int64(sprig_int64(a[0]));
 }
 
 static struct value to_int(struct run *r, struct value *a, size_t len)
@@ -325,7 +334,8 @@ static const struct function functions[] = {
         {"sprig_trunc", "is", truncate_string},
         {"sprig_split", "ss", split},
         {"sprig_splitList", "ss", split_list},
-        {"sprig_regexMatch", "ss", function_regex_match},
+        {"sprig_regexMatch", "ss", function_sprig_regex_match},
+        {"sprig_mustRegexMatch", "ss", function_regex_match},
         {"sprig_regexFind", "ss", function_sprig_regex_find},
         {"sprig_regexFindAll", "ssi", function_sprig_regex_find_all},
         {"sprig_regexReplaceAll", "sss", function_sprig_regex_replace_all},

@@ -124,6 +124,7 @@ int template_address(void *context, const char *function, const char *argument, 
 struct template_options {
         bool error_on_missing_key;
         uint32_t cpu_limit_msec; /* 0: the default */
+        const char *identity;    /* Executions with the same identity draw the same random numbers. May be NULL. */
 };
 
 #define TEMPLATE_INCOMPLETE 1

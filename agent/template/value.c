@@ -200,7 +200,8 @@ bool value_truth(struct value v)
         case VALUE_FLOAT: return v.f != 0;
         case VALUE_RECORD:
         case VALUE_COUNT:
-        case VALUE_SCRATCH: return true;
+        case VALUE_SCRATCH:
+        case VALUE_TIME: return true;
         default: return value_len(v) > 0;
         }
 }
@@ -256,6 +257,7 @@ const char *value_type_name(struct value v)
                 [VALUE_STRING_MAP] = "map[string]string",
                 [VALUE_COUNT] = "<-chan int64",
                 [VALUE_SCRATCH] = "*template.Scratch",
+                [VALUE_TIME] = "time.Time",
         };
 
         return v.type == VALUE_RECORD ? v.record->type : names[v.type];

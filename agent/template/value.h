@@ -8,6 +8,7 @@
 
 #include "agent/template/text.h"
 
+struct go_time;
 struct run;
 
 enum value_type {
@@ -29,6 +30,7 @@ enum value_type {
         VALUE_RECORD,     /* members that are given: a secret, a certificate */
         VALUE_COUNT,      /* what `loop` gives */
         VALUE_SCRATCH,
+        VALUE_TIME, /* a date, as from sprig_toDate */
 };
 
 struct value {
@@ -42,6 +44,7 @@ struct value {
                 struct value_list *list;
                 struct value_map *map;
                 const struct value_record *record;
+                const struct go_time *time;
                 struct {
                         int64_t from, to;
                 } count;

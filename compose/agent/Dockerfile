@@ -6,7 +6,7 @@ ARG BASE_IMAGE=debian:bookworm-slim
 FROM ${BASE_IMAGE} AS build
 RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
         gcc make pkg-config libc6-dev libevent-dev libcurl4-openssl-dev libjansson-dev libssl-dev libsystemd-dev \
-        libpcre2-dev libmariadb-dev libmariadb-dev-compat >/dev/null
+        libmariadb-dev libmariadb-dev-compat >/dev/null
 # Warnings from another compiler must not fail the build. The programs are stripped, so they need no debug information.
 ENV WERROR="" OPT="-O2 -g0"
 WORKDIR /src
@@ -19,7 +19,7 @@ RUN make -j2 BUILD=/out /out/leasekeeperd /out/leasekeeper && strip /out/leaseke
 FROM ${BASE_IMAGE} AS debian
 # The user vault and the directories below /vault are those of HashiCorp's image. Our default user can write there too.
 RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
-        libevent-2.1-7 libevent-pthreads-2.1-7 libcurl4 libjansson4 libssl3 libsystemd0 libpcre2-8-0 \
+        libevent-2.1-7 libevent-pthreads-2.1-7 libcurl4 libjansson4 libssl3 libsystemd0 \
         busybox ca-certificates procps tzdata >/dev/null && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/log/apt /var/log/dpkg.log && \
     groupadd -g 64013 leasekeeper && useradd -u 64013 -g 64013 -d / -s /usr/sbin/nologin leasekeeper && \

@@ -5,7 +5,7 @@ ARG BASE_IMAGE=debian:bookworm-slim
 FROM ${BASE_IMAGE} AS build
 RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
         gcc make pkg-config libc6-dev libevent-dev libcurl4-openssl-dev libjansson-dev libssl-dev libsystemd-dev \
-        libpcre2-dev libmariadb-dev libmariadb-dev-compat >/dev/null
+        libmariadb-dev libmariadb-dev-compat >/dev/null
 # Warnings from another compiler must not fail the build. The programs are stripped, so they need no debug information.
 ENV WERROR="" OPT="-O2 -g0"
 WORKDIR /src

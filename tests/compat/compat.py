@@ -1,12 +1,15 @@
 """`make compat`: each template case and each configuration by Leasekeeper and by a reference agent, side by side.
 
 The reference is `bao agent`, or `vault agent` with VAULT=vault. DB selects the database.
-Words are names of cases or files, with * and ?; none: all.
+Words are names of cases or files, with * and ?; none: all. The case "generated" compares generated calls with Go and Sprig.
+COMPAT_SEED selects other calls.
 """
 
 import fnmatch
 import os
+import subprocess
 import sys
+import tempfile
 
 import cases
 import configs
@@ -31,6 +34,21 @@ def compare_configs(which):
         for line in ours + theirs:
             print("    " + line.replace("\n", "\n    "))
     return failed
+
+
+def compare_generated(which):
+    """Return: 1 if a template function gives another result than Go's, or 0."""
+    if not which:
+        return 0
+    with tempfile.NamedTemporaryFile(suffix=".json") as file:
+        subprocess.run(["go", "run", ".", "cases", os.environ.get("COMPAT_SEED", "1"), "60000"], stdout=file, check=True,
+                       cwd=os.path.join(cases.HERE, "go"))
+        run = subprocess.run([os.path.join(cases.TOP, "tests", "unit", "run.sh"), "test_template_functions"], check=False,
+                             env={**os.environ, "FUNCTION_CASES": file.name}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    print(f"{'generated':34} leasekeeperd: {'differs from Go' if run.returncode else 'as Go'}")
+    if run.returncode:
+        print(run.stdout.decode(errors="replace")[-20000:])
+    return int(run.returncode != 0)
 
 
 def main(words):
@@ -58,7 +76,9 @@ def main(words):
             print("    " + line.replace("\n", "\n    "))
     files = chosen(configs.names(), words)
     failed += compare_configs(files)
-    print(f"{len(which) + len(files) - failed} passed, {failed} failed")
+    generated = chosen(["generated"], words)
+    failed += compare_generated(generated)
+    print(f"{len(which) + len(files) + len(generated) - failed} passed, {failed} failed")
     return 1 if failed else 0
 
 

@@ -1,22 +1,18 @@
 /*
- * tests/fuzz/fuzz_regex.c: regular expressions in templates, from the translation of Go's syntax to the matches.
- * The input is a pattern, a line break, and the string to search. Results are not compared with Go's.
+ * tests/fuzz/fuzz_regex.c: regular expressions in templates, from parsing to the matches.
+ * The input is a pattern, a line break, and the string to search. `make compat` compares results with Go's.
  */
-#define PCRE2_CODE_UNIT_WIDTH 8
 #include <errno.h>
-#include <pcre2.h>
 #include <string.h>
 
 #include "agent/template/arena.h"
 #include "agent/template/function.h"
-#include "agent/template/regex_syntax.h"
 #include "common/mem.h"
 #include "common/utf8.h"
 #include "tests/fuzz/fuzz.h"
 
-#define VALUE      "tHeVaLuE" /* Patterns in the corpus contain this, and no error may quote it. */
-#define CPU_MSEC   50         /* A check that reaches a limit is abandoned, so a slow machine cannot fail it. */
-#define GROWTH_MAX 6          /* "\S" has the longest translation. */
+#define VALUE    "tHeVaLuE" /* Patterns in the corpus contain this, and no error may quote it. */
+#define CPU_MSEC 50         /* A check that reaches a limit is abandoned, so a slow machine cannot fail it. */
 
 typedef void (*check_fn)(struct run *r, struct text pattern, struct text subject);
 
@@ -47,39 +43,6 @@ static struct text replace(struct run *r, struct text pattern, struct text by, s
         struct value arguments[] = {value_text(pattern), value_text(by), value_text(subject)};
 
         return function_regex_replace_all(r, arguments, 3).text;
-}
-
-static uint32_t pattern_info(const pcre2_code *code, uint32_t what)
-{
-        uint32_t value = 0;
-
-        must(pcre2_pattern_info(code, what, &value) == 0);
-        return value;
-}
-
-/* The list of names bounds the index into PCRE2's offsets, so both must count the same groups. */
-static void check_translation(struct run *r, struct text pattern, struct text subject)
-{
-        struct value names;
-        struct text translated = regex_translate(r, pattern, &names);
-        PCRE2_SIZE offset;
-        pcre2_code *code;
-        int error;
-
-        (void)subject;
-        must(translated.len <= GROWTH_MAX * pattern.len && utf8_is_valid(translated.p, translated.len));
-        code = pcre2_compile((PCRE2_SPTR)translated.p, translated.len, PCRE2_UTF, &error, &offset, NULL);
-        if (!code) {
-                /* PCRE2 checks names, ranges and sizes. The structure was the translator's to check. */
-                must(error != PCRE2_ERROR_MISSING_CLOSING_PARENTHESIS && error != PCRE2_ERROR_MISSING_SQUARE_BRACKET);
-                must(error != PCRE2_ERROR_UNMATCHED_CLOSING_PARENTHESIS && error != PCRE2_ERROR_QUANTIFIER_INVALID);
-                must(error != PCRE2_ERROR_END_BACKSLASH && error != PCRE2_ERROR_UNKNOWN_ESCAPE);
-                return;
-        }
-        must(pattern_info(code, PCRE2_INFO_CAPTURECOUNT) == names.list->len);
-        must(pattern_info(code, PCRE2_INFO_NAMECOUNT) == 0 && pattern_info(code, PCRE2_INFO_BACKREFMAX) == 0);
-        must(pattern_info(code, PCRE2_INFO_MAXLOOKBEHIND) <= 1 && pattern_info(code, PCRE2_INFO_HASBACKSLASHC) == 0);
-        pcre2_code_free(code);
 }
 
 /* The functions agree with each other, and their matches are parts of the string, in order and without overlap. */
@@ -164,10 +127,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                 must(template != NULL);
                 template_findings_done(&findings);
         }
-        if (run_check(check_translation, pattern, subject) == 0 && run_check(check_matches, pattern, subject) == 0)
+        if (run_check(check_matches, pattern, subject) == 0)
                 (void)run_check(check_enclosing_group, pattern, subject);
-        /* PCRE2 refuses a pattern that compiles to more than 64 KiB. */
-        if (pattern.len <= 1024 && utf8_is_valid(pattern.p, pattern.len))
+        if (utf8_is_valid(pattern.p, pattern.len))
                 must(run_check(check_quoting, pattern, subject) != -EINVAL);
         return 0;
 }

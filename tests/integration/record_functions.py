@@ -29,7 +29,7 @@ def render(scratch: servers.Scratch, server: servers.OpenBao, expressions: list[
     config = {"vault": {"address": server.address, "ca_cert": server.ca_file}, "auto_auth": {"method": [login]}, "template": templates}
     (directory / "agent.json").write_text(json.dumps(config, ensure_ascii=False))
     agent = servers.Process("vault agent", [servers.bao_program(), "agent", "-config", str(directory / "agent.json")],
-                            str(directory / "log"), {"HOME": str(directory)})
+                            str(directory / "log"), {"HOME": str(directory), "TZ": "UTC"})
     try:
         agent.wait_for("the last template", (directory / str(len(expressions))).exists)
     finally:

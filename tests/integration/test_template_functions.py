@@ -91,6 +91,19 @@ def test_file_follows_a_kubernetes_volume_an_open_writer_and_a_deletion(agent):
     wait_for_output(agent, "3")
 
 
+# --- sprig_randInt ---
+
+
+def test_a_random_argument_issues_one_certificate_for_each_template(agent, vault):
+    contents = ("{{ $n := sprig_randInt 0 9000000000000000000 }}"
+                "{{ (secret `pki/issue/web` (printf `common_name=n%d.test` $n)).Data.serial_number }}")
+    other = f'template {{ contents = "{contents}" destination = "@/other" perms = "0600" }}'
+    before = set(vault.read("pki/certs?list=true")["data"]["keys"])
+    assert configure(agent, contents, top=other).run("-exit-after-auth") == 0, agent.log()
+    assert agent.read("out") != agent.read("other")
+    assert set(vault.read("pki/certs?list=true")["data"]["keys"]) - before == {agent.read("out"), agent.read("other")}
+
+
 # --- optionalSecret ---
 
 FAST = 'template_config { static_secret_render_interval = "1s" }'

@@ -42,10 +42,10 @@ assemble() {
         host=/usr/lib/x86_64-linux-gnu old=$top/bullseye/usr
         mkdir -p "$deps/include" "$deps/lib/pkgconfig"
         ln -s "$top/curl-headers/include/curl" "$top/tools/include/openssl" "$old"/include/* /usr/include/event2 \
-                /usr/include/pcre2.h /usr/include/cmocka.h "$deps/include/"
+                /usr/include/cmocka.h "$deps/include/"
         ln -s "$top"/tools/lib/libcurl.so* "$top"/tools/lib/libssl.so* "$top"/tools/lib/libcrypto.so* \
                 "$old"/lib/*/libjansson.so* "$old"/lib/*/libsystemd.so* \
-                $host/libevent.so $host/libevent_pthreads.so $host/libpcre2-8.so $host/libmariadb.so $host/libcmocka.so "$deps/lib/"
+                $host/libevent.so $host/libevent_pthreads.so $host/libmariadb.so $host/libcmocka.so "$deps/lib/"
         while IFS=: read -r name libs cflags; do
                 printf 'Name: %s\nDescription:\nVersion: 0\nLibs: %s\nCflags: -isystem %s %s\n' "$name" \
                         "-L$deps/lib -Wl,-rpath,$deps/lib,--allow-shlib-undefined $libs" "$deps/include" "$cflags" \
@@ -57,7 +57,6 @@ libsystemd:-lsystemd
 jansson:-ljansson
 openssl:-lssl -lcrypto
 libcurl:-lcurl
-libpcre2-8:-lpcre2-8
 mysqlclient:-lmariadb:-I/usr/include/mariadb
 cmocka:-lcmocka
 EOT

@@ -9,7 +9,7 @@ set -eu
 cd "$(dirname "$0")/../.."
 
 BUILD_PACKAGES="gcc make pkg-config libc6-dev libevent-dev libcurl4-openssl-dev libjansson-dev libssl-dev libsystemd-dev
-        libpcre2-dev default-libmysqlclient-dev"
+        default-libmysqlclient-dev"
 SERVER_PACKAGES="ca-certificates mariadb-server-core mariadb-client-core openssl python3 python3-venv python3-pymysql util-linux
         procps"
 TEST_PACKAGES="git curl libcmocka-dev python3-pytest python3-pytest-xdist python3-sqlalchemy openssh-client libwrap0 python3-botocore
