@@ -492,13 +492,13 @@ static bool fields_of(const struct reading *in, struct tm *ret)
                (in->day == UNSET || ret->tm_mday == in->day);
 }
 
-/* Looks for the host's zone of that name, in each season around the given time. */
+/* Looks for the host's zone of that name, at the given time, half a year from it, and in January and July 2025. */
 static bool find_local_offset(struct text name, int64_t sec, int *ret_offset_sec)
 {
-        static const int days[] = {0, -91, 91, -182, 182};
+        const int64_t times[] = {sec, sec - 182 * INT64_C(86400), sec + 182 * INT64_C(86400), 1735689600, 1751328000};
 
-        for (size_t i = 0; i < array_len(days); i++) {
-                struct go_time probe = {.sec = sec + days[i] * INT64_C(86400), .is_local = true};
+        for (size_t i = 0; i < array_len(times); i++) {
+                struct go_time probe = {.sec = times[i], .is_local = true};
 
                 go_time_update_zone(&probe);
                 if (text_is(name, probe.zone)) {

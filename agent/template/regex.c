@@ -41,8 +41,8 @@ struct regex {
         const struct regex_name *names;
         struct instruction *program; /* Instruction 0 is the only OP_MATCH. */
         uint32_t len, sets, start;
-        size_t slots; /* two offsets for each recorded group */
-        bool has_assertions;
+        size_t slots;        /* two offsets for each recorded group */
+        unsigned conditions; /* all that the program asserts */
         bool can_start[256]; /* Can a match that is not at the start of the string begin with this byte? */
 
         struct text subject;
@@ -52,6 +52,8 @@ struct regex {
         struct pending *stack;
         uint64_t step;
         size_t work;
+        uint64_t changed;   /* the last step that changed the paths */
+        uint64_t idle[128]; /* for each ASCII character, the last step in which it left the paths unchanged */
 };
 
 /* --- compiling, from the end of the pattern to its start, so that each instruction's successor is known --- */
@@ -109,7 +111,7 @@ static uint32_t compile(struct regex *re, const struct regex_node *n, uint32_t n
                 re->program[entry].set = &n->set;
                 re->sets++;
                 break;
-        case REGEX_ASSERT: re->has_assertions = true; return emit(re, OP_ASSERT, next, n->number);
+        case REGEX_ASSERT: re->conditions |= n->number; return emit(re, OP_ASSERT, next, n->number);
         case REGEX_GROUP:
                 entry = compile(re, n->last, emit(re, OP_SAVE, next, 2 * n->number + 1));
                 return emit(re, OP_SAVE, entry, 2 * n->number);
@@ -177,7 +179,7 @@ static unsigned conditions_at(const struct regex *re, size_t offset)
         unsigned char before = offset > 0 ? (unsigned char)re->subject.p[offset - 1] : '\n';
         unsigned char after = offset < re->subject.len ? (unsigned char)re->subject.p[offset] : '\n';
 
-        if (!re->has_assertions)
+        if (re->conditions == 0)
                 return 0;
         return (offset == 0 ? REGEX_TEXT_START : 0) | (offset == re->subject.len ? REGEX_TEXT_END : 0) |
                (before == '\n' ? REGEX_LINE_START : 0) | (after == '\n' ? REGEX_LINE_END : 0) |
@@ -235,15 +237,37 @@ static size_t skip_to_start(const struct regex *re, size_t offset)
         return offset;
 }
 
+/*
+ * Skips characters that have left the current paths unchanged before, as most do inside [a-z]+ or .*. This is several times faster
+ * on long strings. It is valid only where no assertion can hold, so not at the ends of the string, nor with \b or (?m).
+ */
+static size_t skip_idle(struct regex *re, size_t here, size_t offset, bool is_unchanged)
+{
+        const unsigned char *bytes = (const unsigned char *)re->subject.p;
+
+        if (!is_unchanged || here == 0 || offset >= re->subject.len) {
+                re->changed = re->step;
+                return offset;
+        }
+        if (bytes[here] < 128)
+                re->idle[bytes[here]] = re->step;
+        while (offset + 1 < re->subject.len && bytes[offset] < 128 && re->idle[bytes[offset]] > re->changed)
+                offset++;
+        return offset;
+}
+
 int regex_search(struct regex *re, struct text subject, size_t from)
 {
         struct paths *now = &re->paths[0], *next = &re->paths[1], *old;
-        bool is_found = false;
+        bool is_found = false, may_skip = (re->conditions & ~(unsigned)(REGEX_TEXT_START | REGEX_TEXT_END)) == 0;
 
         re->subject = subject;
         now->len = 0;
         for (size_t offset = from; offset <= subject.len && (now->len > 0 || !is_found);) {
-                if (now->len == 0) {
+                size_t len = now->len, here;
+                bool was_found = is_found;
+
+                if (len == 0) {
                         offset = skip_to_start(re, offset);
                         re->step++;
                 }
@@ -251,7 +275,12 @@ int regex_search(struct regex *re, struct text subject, size_t from)
                         re->fresh[0] = (uint32_t)offset;
                         follow(re, now, re->start, re->fresh, offset, conditions_at(re, offset));
                 }
+                here = offset;
                 is_found = advance(re, now, next, &offset) || is_found;
+                offset = skip_idle(
+                        re, here, offset,
+                        may_skip && len > 0 && next->len == len && is_found == was_found &&
+                                memcmp(now->words, next->words, len * (re->slots + 1) * sizeof(*now->words)) == 0);
                 old = now;
                 now = next;
                 next = old;

@@ -178,7 +178,7 @@ RUNAWAY = {
     "one call of trim": (doubled("a", 20) + doubled("b", 20, "$y") + '{{ trim (print $y "a") $x }}', "trim: the template takes too"),
     "one call of printf": (doubled("%[", 22) + "{{ printf $x }}", "printf: the template takes too long"),
     "one call of eq": (doubled("a", 23) + '{{ eq (print $x "a")' + " $x" * 100000 + " }}", "eq: the template takes too long"),
-    "interface pattern": ('{{ sockaddr "GetInterfaceIP `((a{255}){255}){255}`" }}', "too many groups and repetitions"),
+    "interface pattern": ('{{ sockaddr "GetInterfaceIP `(' + ".?" * 100 + '){1000}`" }}', "too many groups and repetitions"),
     "string": (doubled("a", 64), "48 MiB"),
     "output": ('{{ range loop 1000 }}{{ printf "%999999s" "" }}{{ end }}', "48 MiB"),
     "memory": ('{{ range loop 1000 }}{{ scratch.Set (print .) (printf "%999999s" "") }}{{ end }}', "128 MiB of memory"),

@@ -140,6 +140,7 @@ static void patterns_that_make_a_backtracking_matcher_slow_are_answered(void **s
         assert_result("regexMatch `^(a+)+$` (print (sprig_repeat 50 `a`) `b`)", 0, "false");
         assert_result("regexMatch `[a-z]+[0-9]` (sprig_repeat 100000 `a`)", 0, "false");
         assert_result("regexReplaceAll `^(a|b)*$` `<$1>` (sprig_repeat 100000 `ab`)", 0, "<b>");
+        assert_result("regexMatch `^[a-z]+$` (sprig_repeat 200000 (sprig_repeat 50 `ab`))", 0, "true");
 }
 
 static void ago_counts_from_the_clock_of_the_world(void **state)
@@ -227,8 +228,7 @@ static void runaway_calls_hit_a_limit(void **state)
                 "sprig_repeat 9000000000000000000 `aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa`",
                 "sprig_indent 9000000000000000000 ``",
                 "sprig_seq 9000000000000000000",
-                "sprig_mulf 1e300 1e300 1e300 1e300 1e300 1e300 1e300 1e300 1e300 1e300 1e300 1e300 1e300 1e300 1e300 "
-                "1e300 1e300",
+                "$n := 1e300 }}{{ sprig_mulf $n $n $n $n $n $n $n $n $n $n $n $n $n $n $n $n $n",
                 "sprig_until 9000000000000000000",
                 "sprig_uniq (sprig_until 100000)",
                 "$m := sprig_dict }}{{ sprig_set $m `m` $m",

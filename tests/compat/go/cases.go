@@ -61,7 +61,9 @@ func pattern(depth int, atoms string) string {
 
 func regexCall() string {
 	re, subject := pattern(2+random.Intn(5), fewAtoms), several(7, `a a b b c ␣`)
-	switch random.Intn(4) {
+	switch random.Intn(5) {
+	case 2:
+		subject = several(6, `aaaaa ababab bbbb c ␣ é`)
 	case 0:
 		re = pattern(1+random.Intn(4), manyAtoms)
 		subject = several(9, "a b A B k K \u212a s ſ é É ß ẞ σ ς Σ 漢 、 1 - . ] _ ␣ \ufffd \xff \xc3 ÿ") + several(1, "∅ a")
