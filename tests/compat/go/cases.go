@@ -150,7 +150,7 @@ func dateCall() string {
 	if random.Intn(3) == 0 {
 		return fmt.Sprintf("%s.Format %q", date, layout())
 	}
-	return date + pick(`∅ ∅ ∅ ␣|␣sprig_unixEpoch ␣|␣sprig_toJson ␣|␣sprig_quote .UTC .Local .Unix .UnixMilli .UnixNano .Year .YearDay
+	return date + pick(`∅ ∅ ∅ ␣|␣sprig_unixEpoch ␣|␣toJSON ␣|␣sprig_quote .UTC .Local .Unix .UnixMilli .UnixNano .Year .YearDay
 		.Day .Hour .Minute .Second .IsZero .String .AddDate␣1␣-14␣31`)
 }
 
@@ -207,6 +207,7 @@ func writeCases(out io.Writer, seed, count int) {
 	for name, function := range sprig.HermeticTxtFuncMap() {
 		functions["sprig_"+name] = function
 	}
+	functions["toJSON"] = functions["sprig_mustToJson"]
 	var calls []string
 	for range count / 10 {
 		calls = append(calls, arithmeticCall(), dateCall(), urlCall())
