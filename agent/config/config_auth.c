@@ -238,9 +238,7 @@ static const struct {
         const char *name, *instead;
 } refused[] = {
         {"alicloud", "use approle, or cert"},
-        {"azure", "use jwt with the managed identity's token in a file"},
         {"cf", "use cert with the files that CF_INSTANCE_CERT and CF_INSTANCE_KEY name"},
-        {"gcp", "use jwt with the instance's identity token in a file"},
         {"kerberos", "use ldap, or cert"},
         {"oci", "use approle, or cert"},
 };

@@ -80,15 +80,7 @@ static void check(struct config_reader *r, const struct hcl_node *at, const void
         check_key(r, at, "session_token", own->keys.session_token);
 }
 
-static int read_nothing(const struct config_auth *config, struct auth_credentials *c, char **ret_error)
-{
-        (void)config;
-        (void)c;
-        (void)ret_error;
-        return 0;
-}
-
-struct auth_fetch {
+struct aws_fetch {
         struct aws_chain *chain;
         auth_fetched_fn fn;
         void *arg;
@@ -96,7 +88,7 @@ struct auth_fetch {
 
 static void on_keys(const struct aws_keys *keys, const char *text, void *arg)
 {
-        cleanup_free struct auth_fetch *fetch = arg;
+        cleanup_free struct aws_fetch *fetch = arg;
         cleanup_free char *error = NULL;
 
         if (keys) {
@@ -111,15 +103,15 @@ static void on_keys(const struct aws_keys *keys, const char *text, void *arg)
 static struct auth_fetch *fetch_keys(struct loop *loop, const struct config_auth *config, auth_fetched_fn fn, void *arg)
 {
         const struct aws *own = config->settings;
-        struct auth_fetch *fetch = mem_new(sizeof(*fetch));
+        struct aws_fetch *fetch = mem_new(sizeof(*fetch));
 
-        *fetch = (struct auth_fetch){aws_chain_start(loop, &own->keys, region_of(own), on_keys, fetch), fn, arg};
-        return fetch;
+        *fetch = (struct aws_fetch){aws_chain_start(loop, &own->keys, region_of(own), on_keys, fetch), fn, arg};
+        return (struct auth_fetch *)fetch;
 }
 
 static void cancel_fetch(struct auth_fetch *fetch)
 {
-        aws_chain_cancel(fetch->chain);
+        aws_chain_cancel(((struct aws_fetch *)fetch)->chain);
         mem_free(fetch);
 }
 
@@ -167,7 +159,7 @@ const struct auth_method auth_aws = {
         .role = configured_role,
         .role_meta_key = "role",
         .principal = principal,
-        .read = read_nothing,
+        .read = auth_read_nothing,
         .fetch = fetch_keys,
         .cancel_fetch = cancel_fetch,
         .login = build_login,

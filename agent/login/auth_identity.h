@@ -3,7 +3,8 @@
  *
  * An identity is the role or user in the configuration together with the subject of the credentials: the role-id, the
  * token in a token file, or the names in a client certificate. It also includes the principal: the issuer and subject
- * of a JWT, or the source of AWS credentials (aws_chain.h). While a JWT file is absent, the last known principal counts.
+ * of a JWT, or the source of cloud credentials (aws_chain.h, azure_token.h, gcp_token.h).
+ * While a JWT file is absent, the last known principal counts.
  * A secret-id or a password only proves an identity and is not part of it. The address, namespace, method and mount are
  * checked for the whole state (state.h).
  */

@@ -32,7 +32,7 @@ struct auth_method {
         /* Reads only the file that subject() needs, if the method has others. Optional; the default is read(). */
         void (*read_subject)(const struct config_auth *config, struct auth_credentials *c);
         /*
-         * New: whom a JWT or the AWS credentials name, or NULL if that is unknown. Optional. Unlike the subject, it is remembered
+         * New: whom a JWT or the cloud credentials name, or NULL if that is unknown. Optional. Unlike the subject, it is remembered
          * after the credentials are gone (auth_identity.h).
          */
         struct secret *(*principal)(const struct config_auth *config, const struct auth_credentials *c);
@@ -56,12 +56,16 @@ struct auth_method {
 };
 
 const struct auth_method *auth_method_of(const struct config_auth *config);
+/* The read() of a method that fetches its credentials. */
+int auth_read_nothing(const struct config_auth *config, struct auth_credentials *c, char **ret_error);
 
 /* All methods, in the order in which messages name them. */
 #define AUTH_METHODS(METHOD) \
         METHOD(approle) \
         METHOD(aws) \
+        METHOD(azure) \
         METHOD(cert) \
+        METHOD(gcp) \
         METHOD(jwt) \
         METHOD(kubernetes) \
         METHOD(userpass) \

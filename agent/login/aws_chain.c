@@ -7,13 +7,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "agent/config/config_environment.h"
 #include "agent/config/credential.h"
 #include "agent/login/auth_credentials.h"
 #include "agent/login/aws_endpoint.h"
 #include "agent/login/aws_profile.h"
 #include "agent/login/aws_sign.h"
-#include "agent/login/jwt_claims.h"
 #include "agent/vault/vault_error.h"
 #include "common/buf.h"
 #include "common/clock.h"
@@ -25,11 +23,7 @@
 #include "common/parse.h"
 #include "common/secret.h"
 
-#define METADATA_TIMEOUT_USEC (5 * USEC_PER_SEC)
-#define STS_TIMEOUT_USEC      (20 * USEC_PER_SEC)
-#define VALUE_MAX             ((size_t)16 << 10)
-#define FORM_MAX              ((size_t)1 << 20)
-#define ROLES_PATH            "/latest/meta-data/iam/security-credentials/"
+#define ROLES_PATH "/latest/meta-data/iam/security-credentials/"
 
 enum source { CONFIGURATION, ENVIRONMENT, PROFILE, WEB_IDENTITY, CONTAINER, INSTANCE, SOURCES };
 
@@ -46,7 +40,7 @@ struct aws_chain {
         char *region;
         enum source source;
         struct aws_keys keys;
-        struct aws_endpoint endpoint;
+        struct cloud_endpoint endpoint;
         struct http_client *client;
         struct secret *token; /* What the current source is shown: a web identity, authorization or IMDSv2 token. */
         struct buf tried, broken;
@@ -61,7 +55,7 @@ static void close_source(struct aws_chain *c)
 {
         c->client = http_client_free(c->client);
         c->token = secret_free(c->token);
-        aws_endpoint_done(&c->endpoint);
+        cloud_endpoint_done(&c->endpoint);
 }
 
 void aws_chain_cancel(struct aws_chain *c)
@@ -116,25 +110,13 @@ __attribute__((format(printf, 3, 4))) static void give_up(struct aws_chain *c, e
         loop_defer(c->loop, c->source == SOURCES ? report : try_source, c);
 }
 
-static struct secret *secret_of(const char *text)
-{
-        return text && *text ? secret_new_from(text, strlen(text)) : NULL;
-}
-
-/* The values become parts of HTTP headers. */
-static bool is_well_formed(const struct secret *s)
-{
-        return !s || (secret_len(s) <= VALUE_MAX && strlen(secret_bytes(s)) == secret_len(s) &&
-                      parse_is_printable(secret_bytes(s)));
-}
-
 /* The current source has filled c->keys. */
 static void found(struct aws_chain *c)
 {
         if (!c->keys.id || !c->keys.secret) {
                 give_up(c, BROKEN, "the %s is missing", c->keys.id ? "secret access key" : "access key ID");
-        } else if (!is_well_formed(c->keys.id) || !is_well_formed(c->keys.secret) ||
-                   !is_well_formed(c->keys.session_token)) {
+        } else if (!cloud_is_well_formed(c->keys.id) || !cloud_is_well_formed(c->keys.secret) ||
+                   !cloud_is_well_formed(c->keys.session_token)) {
                 give_up(c, BROKEN, "a key or token is longer than 16 KiB, or has a space or an unprintable character");
         } else {
                 close_source(c);
@@ -146,14 +128,14 @@ static void found(struct aws_chain *c)
 
 static struct secret *secret_of_variable(const char *name, const char *old_name)
 {
-        return secret_of(aws_variable(aws_variable(name) ? name : old_name));
+        return cloud_secret_of(cloud_variable(cloud_variable(name) ? name : old_name));
 }
 
 static struct aws_keys keys_of_environment(void)
 {
         return (struct aws_keys){.id = secret_of_variable("AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY"),
                                  .secret = secret_of_variable("AWS_SECRET_ACCESS_KEY", "AWS_SECRET_KEY"),
-                                 .session_token = secret_of(aws_variable("AWS_SESSION_TOKEN"))};
+                                 .session_token = cloud_secret_of(cloud_variable("AWS_SESSION_TOKEN"))};
 }
 
 static void try_environment(struct aws_chain *c)
@@ -168,8 +150,8 @@ static void try_environment(struct aws_chain *c)
 
 static void try_profile(struct aws_chain *c)
 {
-        const char *profile = aws_variable("AWS_PROFILE");
-        bool is_chosen = profile || aws_variable("AWS_SHARED_CREDENTIALS_FILE");
+        const char *profile = cloud_variable("AWS_PROFILE");
+        bool is_chosen = profile || cloud_variable("AWS_SHARED_CREDENTIALS_FILE");
         cleanup_free char *path = aws_profile_path(), *error = NULL;
         int r;
 
@@ -199,18 +181,10 @@ static bool read_token(struct aws_chain *c, const char *path)
 
 static bool open_client(struct aws_chain *c)
 {
-        struct http_client_config config = {.address = c->endpoint.origin,
-                                            .proxy = c->endpoint.proxy,
-                                            .timeout_usec = c->source == WEB_IDENTITY ? STS_TIMEOUT_USEC
-                                                                                      : METADATA_TIMEOUT_USEC};
+        uint64_t timeout_usec = c->source == WEB_IDENTITY ? CLOUD_API_TIMEOUT_USEC : CLOUD_METADATA_TIMEOUT_USEC;
         cleanup_free char *error = NULL;
 
-        if (strncmp(config.address, "https:", 6) == 0) {
-                config_environment_trust(&config);
-                config.ca_pem = NULL; /* Vault's CA does not vouch for AWS. */
-                config.ca_cert = aws_variable("AWS_CA_BUNDLE");
-        }
-        c->client = http_client_new(c->loop, &config, &error);
+        c->client = cloud_client_new(c->loop, &c->endpoint, cloud_variable("AWS_CA_BUNDLE"), timeout_usec, &error);
         if (!c->client)
                 give_up(c, BROKEN, "%s", error);
         return c->client != NULL;
@@ -260,36 +234,24 @@ static void on_assumed_role(const struct http_client_reply *reply, void *arg)
         }
 }
 
-static void add_field(struct secret *form, const char *name, const char *value)
-{
-        (void)secret_append_str(form, name);
-        for (const unsigned char *p = (const unsigned char *)value; *p; p++) {
-                char text[4] = {(char)*p};
-
-                if (!isalnum(*p) && !strchr("-._~", *p))
-                        snprintf(text, sizeof(text), "%%%02X", *p);
-                (void)secret_append_str(form, text);
-        }
-}
-
 static void assume_role(struct aws_chain *c, const char *role)
 {
         static const char *const headers[] = {"Content-Type: application/x-www-form-urlencoded; charset=utf-8", NULL};
-        const char *session = aws_variable("AWS_ROLE_SESSION_NAME");
+        const char *session = cloud_variable("AWS_ROLE_SESSION_NAME");
         cleanup_free char *unique = mem_printf("leasekeeper-%llu", (unsigned long long)clock_realtime_usec());
-        cleanup_secret struct secret *form = secret_new(FORM_MAX);
+        cleanup_secret struct secret *form = secret_new(CLOUD_FORM_MAX);
         const struct http_client_request request = {
                 .method = "POST", .path = c->endpoint.path, .headers = headers, .body = form};
 
-        add_field(form, "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=", role);
-        add_field(form, "&RoleSessionName=", session ? session : unique);
-        add_field(form, "&WebIdentityToken=", secret_bytes(c->token));
+        cloud_form_add(form, "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=", role);
+        cloud_form_add(form, "&RoleSessionName=", session ? session : unique);
+        cloud_form_add(form, "&WebIdentityToken=", secret_bytes(c->token));
         http_client_send(c->client, &request, on_assumed_role, c);
 }
 
 static void try_web_identity(struct aws_chain *c)
 {
-        const char *file = aws_variable("AWS_WEB_IDENTITY_TOKEN_FILE"), *role = aws_variable("AWS_ROLE_ARN");
+        const char *file = cloud_variable("AWS_WEB_IDENTITY_TOKEN_FILE"), *role = cloud_variable("AWS_ROLE_ARN");
         cleanup_free char *error = NULL;
 
         if (!file || !role)
@@ -318,9 +280,9 @@ static void on_document(const struct http_client_reply *reply, void *arg)
                 give_up(c, BROKEN, "%s reports %s", c->endpoint.origin,
                         parse_is_name(code, strlen(code)) ? code : "an error");
         } else {
-                c->keys = (struct aws_keys){.id = secret_of(json_str(document, "AccessKeyId")),
-                                            .secret = secret_of(json_str(document, "SecretAccessKey")),
-                                            .session_token = secret_of(json_str(document, "Token"))};
+                c->keys = (struct aws_keys){.id = cloud_secret_of(json_str(document, "AccessKeyId")),
+                                            .secret = cloud_secret_of(json_str(document, "SecretAccessKey")),
+                                            .session_token = cloud_secret_of(json_str(document, "Token"))};
                 found(c);
         }
 }
@@ -336,7 +298,7 @@ static void get(struct aws_chain *c, const char *path, http_reply_fn fn)
 
 static void try_container(struct aws_chain *c)
 {
-        const char *file = aws_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
+        const char *file = cloud_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
         cleanup_free char *error = NULL;
         int r = aws_endpoint_container(&c->endpoint, &error);
 
@@ -349,7 +311,7 @@ static void try_container(struct aws_chain *c)
                 return;
         }
         if (!file)
-                c->token = secret_of(aws_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN"));
+                c->token = cloud_secret_of(cloud_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN"));
         if ((!file || read_token(c, file)) && open_client(c))
                 get(c, c->endpoint.path, on_document);
 }
@@ -427,7 +389,7 @@ struct aws_chain *aws_chain_start(struct loop *loop, const struct aws_keys *conf
 
 static struct secret *local_key_id(void)
 {
-        const char *profile = aws_variable("AWS_PROFILE");
+        const char *profile = cloud_variable("AWS_PROFILE");
         cleanup_free char *path = aws_profile_path(), *error = NULL;
         struct aws_keys keys = keys_of_environment();
         struct secret *id;
@@ -442,38 +404,20 @@ static struct secret *local_key_id(void)
         return id;
 }
 
-/* A JWT is reissued regularly, so only its issuer and subject count. Any other token counts as a whole. */
-static struct secret *principal_of(const char *name, const char *token_file, const char *token_text)
-{
-        cleanup_secret struct secret *token = NULL, *subject = NULL;
-        struct secret *principal = secret_new(FORM_MAX);
-
-        if (!token_file)
-                token = secret_of(token_text);
-        else if (credential_read(token_file, CREDENTIAL_TOKEN, &token, NULL) != 0)
-                return secret_free(principal);
-        subject = jwt_claims_principal(token);
-        (void)secret_append_str(principal, name);
-        (void)secret_append_str(principal, "\n");
-        if (token)
-                (void)secret_append_str(principal, secret_bytes(subject ? subject : token));
-        return principal;
-}
-
 struct secret *aws_chain_principal(const struct aws_keys *configured)
 {
-        const char *file = aws_variable("AWS_WEB_IDENTITY_TOKEN_FILE"), *role = aws_variable("AWS_ROLE_ARN");
-        const char *uri = aws_variable("AWS_CONTAINER_CREDENTIALS_FULL_URI");
+        const char *file = cloud_variable("AWS_WEB_IDENTITY_TOKEN_FILE"), *role = cloud_variable("AWS_ROLE_ARN");
+        const char *uri = cloud_variable("AWS_CONTAINER_CREDENTIALS_FULL_URI");
         struct secret *id = configured->id ? auth_secret_copy(configured->id) : local_key_id();
 
         if (id)
                 return id;
         if (file && role)
-                return principal_of(role, file, NULL);
+                return cloud_principal(role, file, NULL);
         if (!uri)
-                uri = aws_variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
+                uri = cloud_variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
         if (uri)
-                return principal_of(uri, aws_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
-                                    aws_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN"));
+                return cloud_principal(uri, cloud_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
+                                       cloud_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN"));
         return secret_new(0);
 }

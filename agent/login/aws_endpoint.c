@@ -3,14 +3,12 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "agent/config/config_environment.h"
 #include "agent/login/aws_sign.h"
 #include "common/mem.h"
-#include "common/parse.h"
 
 #define ECS_HOST      "169.254.170.2"
 #define EKS_HOST      "169.254.170.23"
@@ -18,26 +16,12 @@
 #define IMDS_URL      "http://169.254.169.254"
 #define IMDS_URL_IPV6 "http://[fd00:ec2::254]"
 
-void aws_endpoint_done(struct aws_endpoint *endpoint)
-{
-        mem_free(endpoint->origin);
-        mem_free(endpoint->path);
-        *endpoint = (struct aws_endpoint){0};
-}
-
-const char *aws_variable(const char *name)
-{
-        const char *value = getenv(name);
-
-        return value && *value ? value : NULL;
-}
-
 const char *aws_environment_region(const char *fallback)
 {
-        const char *region = aws_variable("AWS_REGION");
+        const char *region = cloud_variable("AWS_REGION");
 
         if (!region)
-                region = aws_variable("AWS_DEFAULT_REGION");
+                region = cloud_variable("AWS_DEFAULT_REGION");
         return region ? region : fallback;
 }
 
@@ -51,44 +35,29 @@ bool aws_is_region(const char *text)
 
 static bool has_value(const char *name, const char *value)
 {
-        const char *actual = aws_variable(name);
+        const char *actual = cloud_variable(name);
 
         return actual && strcasecmp(actual, value) == 0;
 }
 
-static int split_url(const char *variable, const char *url, struct aws_endpoint *ret, char **ret_error)
+static int find_sts(const char *default_region, struct cloud_endpoint *ret, char **ret_error)
 {
-        size_t scheme_len = strncmp(url, "https://", 8) == 0 ? 8 : strncmp(url, "http://", 7) == 0 ? 7 : 0;
-        size_t len = scheme_len + strcspn(url + scheme_len, "/?");
-
-        if (scheme_len == 0 || len == scheme_len || !parse_is_printable(url) || strchr(url, '#') ||
-            memchr(url, '@', len)) {
-                *ret_error = mem_printf("%s is not a URL of the form http[s]://HOST[:PORT][/PATH]", variable);
-                return -EINVAL;
-        }
-        *ret = (struct aws_endpoint){.origin = mem_strndup(url, len),
-                                     .path = mem_printf("%s%s", url[len] == '/' ? "" : "/", url + len)};
-        return 1;
-}
-
-static int find_sts(const char *default_region, struct aws_endpoint *ret, char **ret_error)
-{
-        const char *variable = aws_variable("AWS_ENDPOINT_URL_STS") ? "AWS_ENDPOINT_URL_STS" : "AWS_ENDPOINT_URL";
+        const char *variable = cloud_variable("AWS_ENDPOINT_URL_STS") ? "AWS_ENDPOINT_URL_STS" : "AWS_ENDPOINT_URL";
         const char *region = aws_environment_region(default_region);
         cleanup_free char *host = NULL;
 
-        if (aws_variable(variable))
-                return split_url(variable, aws_variable(variable), ret, ret_error);
+        if (cloud_variable(variable))
+                return cloud_endpoint_parse(variable, cloud_variable(variable), ret, ret_error);
         if (!aws_is_region(region)) {
                 *ret_error = mem_strdup("AWS_REGION or AWS_DEFAULT_REGION is not a region name such as eu-west-1");
                 return -EINVAL;
         }
         host = aws_sts_host(region);
-        *ret = (struct aws_endpoint){.origin = mem_printf("https://%s", host), .path = mem_strdup("/")};
+        *ret = (struct cloud_endpoint){.origin = mem_printf("https://%s", host), .path = mem_strdup("/")};
         return 1;
 }
 
-int aws_endpoint_sts(const char *default_region, struct aws_endpoint *ret, char **ret_error)
+int aws_endpoint_sts(const char *default_region, struct cloud_endpoint *ret, char **ret_error)
 {
         int r = find_sts(default_region, ret, ret_error);
 
@@ -111,18 +80,18 @@ static bool is_container_host(const char *authority)
         return inet_pton(AF_INET, host, &address) == 1 && ntohl(address.s_addr) >> 24 == IN_LOOPBACKNET;
 }
 
-int aws_endpoint_container(struct aws_endpoint *ret, char **ret_error)
+int aws_endpoint_container(struct cloud_endpoint *ret, char **ret_error)
 {
         static const char full[] = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
         static const char relative[] = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
-        const char *path = aws_variable(relative);
+        const char *path = cloud_variable(relative);
 
-        if (aws_variable(full)) {
-                if (split_url(full, aws_variable(full), ret, ret_error) < 0)
+        if (cloud_variable(full)) {
+                if (cloud_endpoint_parse(full, cloud_variable(full), ret, ret_error) < 0)
                         return -EINVAL;
                 if (strncmp(ret->origin, "https:", 6) == 0 || is_container_host(ret->origin + strlen("http://")))
                         return 1;
-                aws_endpoint_done(ret);
+                cloud_endpoint_done(ret);
                 *ret_error = mem_printf("%s must use https, a loopback address, or the ECS or EKS address", full);
                 return -EINVAL;
         }
@@ -132,22 +101,22 @@ int aws_endpoint_container(struct aws_endpoint *ret, char **ret_error)
                 *ret_error = mem_printf("%s does not begin with a slash", relative);
                 return -EINVAL;
         }
-        *ret = (struct aws_endpoint){.origin = mem_strdup("http://" ECS_HOST), .path = mem_strdup(path)};
+        *ret = (struct cloud_endpoint){.origin = mem_strdup("http://" ECS_HOST), .path = mem_strdup(path)};
         return 1;
 }
 
-int aws_endpoint_instance(struct aws_endpoint *ret, char **ret_error)
+int aws_endpoint_instance(struct cloud_endpoint *ret, char **ret_error)
 {
         static const char endpoint[] = "AWS_EC2_METADATA_SERVICE_ENDPOINT";
         static const char mode[] = "AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE";
 
         if (has_value("AWS_EC2_METADATA_DISABLED", "true"))
                 return 0;
-        if (aws_variable(endpoint))
-                return split_url(endpoint, aws_variable(endpoint), ret, ret_error);
-        if (aws_variable(mode) && !has_value(mode, "IPv4") && !has_value(mode, "IPv6")) {
+        if (cloud_variable(endpoint))
+                return cloud_endpoint_parse(endpoint, cloud_variable(endpoint), ret, ret_error);
+        if (cloud_variable(mode) && !has_value(mode, "IPv4") && !has_value(mode, "IPv6")) {
                 *ret_error = mem_printf("%s must be IPv4 or IPv6", mode);
                 return -EINVAL;
         }
-        return split_url(endpoint, has_value(mode, "IPv6") ? IMDS_URL_IPV6 : IMDS_URL, ret, ret_error);
+        return cloud_endpoint_parse(endpoint, has_value(mode, "IPv6") ? IMDS_URL_IPV6 : IMDS_URL, ret, ret_error);
 }

@@ -12,7 +12,7 @@ BUILD_PACKAGES="gcc make pkg-config libc6-dev libevent-dev libcurl4-openssl-dev 
         default-libmysqlclient-dev"
 SERVER_PACKAGES="ca-certificates mariadb-server-core mariadb-client-core openssl python3 python3-venv python3-pymysql util-linux
         procps"
-TEST_PACKAGES="git curl libcmocka-dev python3-pytest python3-pytest-xdist python3-sqlalchemy openssh-client libwrap0 python3-botocore
+TEST_PACKAGES="git curl libcmocka-dev python3-pytest python3-pytest-xdist python3-sqlalchemy openssh-client libwrap0 python3-botocore python3-cryptography
         python3-mysqldb"
 CI_PACKAGES="clang libclang-rt-dev clang-format clang-tidy shellcheck chromium chromium-driver slowhttptest galera-4"
 BAO_DIR=build/openbao

@@ -126,7 +126,7 @@ static void profile_is_read_or_its_problem_is_named(void **state)
         }
 }
 
-static int sts(struct aws_endpoint *ret, char **ret_error)
+static int sts(struct cloud_endpoint *ret, char **ret_error)
 {
         return aws_endpoint_sts("us-east-1", ret, ret_error);
 }
@@ -141,7 +141,7 @@ static int sts(struct aws_endpoint *ret, char **ret_error)
 static void environment_selects_the_endpoint(void **state)
 {
         static const struct {
-                int (*find)(struct aws_endpoint *ret, char **ret_error);
+                int (*find)(struct cloud_endpoint *ret, char **ret_error);
                 const char *name, *value, *expected;
         } cases[] = {
                 {aws_endpoint_instance, MODE, "", "http://169.254.169.254 /"},
@@ -168,21 +168,21 @@ static void environment_selects_the_endpoint(void **state)
 
         (void)state;
         for (size_t i = 0; i < array_len(cases); i++) {
-                struct aws_endpoint endpoint = {0};
+                struct cloud_endpoint endpoint = {0};
                 cleanup_free char *actual = NULL;
 
                 setenv(cases[i].name, cases[i].value, 1);
                 if (cases[i].find(&endpoint, &actual) == 1)
                         actual = mem_printf("%s %s", endpoint.origin, endpoint.path);
                 assert_string_equal(actual ? actual : "none", cases[i].expected);
-                aws_endpoint_done(&endpoint);
+                cloud_endpoint_done(&endpoint);
                 unsetenv(cases[i].name);
         }
 }
 
 static void only_sts_uses_a_proxy(void **state)
 {
-        struct aws_endpoint endpoint;
+        struct cloud_endpoint endpoint;
         char *error = NULL;
 
         (void)state;
@@ -193,13 +193,13 @@ static void only_sts_uses_a_proxy(void **state)
         unsetenv("no_proxy");
         assert_int_equal(sts(&endpoint, &error), 1);
         assert_string_equal(endpoint.proxy, "http://127.0.0.1:2");
-        aws_endpoint_done(&endpoint);
+        cloud_endpoint_done(&endpoint);
         assert_int_equal(aws_endpoint_container(&endpoint, &error), 1);
         assert_null(endpoint.proxy);
-        aws_endpoint_done(&endpoint);
+        cloud_endpoint_done(&endpoint);
         assert_int_equal(aws_endpoint_instance(&endpoint, &error), 1);
         assert_null(endpoint.proxy);
-        aws_endpoint_done(&endpoint);
+        cloud_endpoint_done(&endpoint);
         unsetenv(RELATIVE);
 }
 
