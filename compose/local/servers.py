@@ -100,7 +100,7 @@ class Scratch:
             fcntl.flock(lock, fcntl.LOCK_EX)
             if not os.path.exists(seed):
                 install()
-                os.rename(directory, seed)
+                subprocess.run(["mv", directory, seed], check=True)  # The two may be on different file systems.
         subprocess.run(["cp", "-a", "--sparse=always", seed, directory], check=True)
 
     def _can_run(self, path, uid):
