@@ -19,6 +19,7 @@
 #include "agent/client/vault_link.h"
 #include "common/clock.h"
 #include "common/loop/clock_step.h"
+#include "common/fs/log_file.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/loop/loop_signal.h"
@@ -176,7 +177,7 @@ static void on_hup(void *arg)
         if (a->ending)
                 return;
         sdnotify_reloading();
-        log_reopen();
+        log_file_reopen();
         if (agent_reload(a, &body) == 200 && a->config->rotate_on_hup)
                 rotate_all(a);
         if (a->ready)
@@ -223,6 +224,7 @@ static int open_parts(struct agent *a)
 
         if (r < 0)
                 return r;
+        state_on_trouble(a->state, agent_on_unsaved, a);
         a->link = vault_link_new(a->loop, &a->config->vault, a->metrics, &error);
         if (!a->link) {
                 log_error("%s", error);
@@ -239,6 +241,7 @@ static int open_parts(struct agent *a)
                                                            .store = a->store,
                                                            .state = a->state,
                                                            .metrics = a->metrics,
+                                                           .is_one_shot = a->options.exit_after_auth,
                                                            .confirms_saved = confirms_saved});
         agent_configure_keepers(a);
         auth_load(a->auth);
@@ -301,6 +304,7 @@ static void run(struct agent *a)
 
         clock = clock_step_new(a->loop, on_clock_step, a);
         a->look_timer = loop_timer_new(a->loop, on_look, a);
+        a->saving.timer = loop_timer_new(a->loop, agent_save, a);
         a->extend_timer = loop_timer_new(a->loop, on_extend, a);
         if (open_parts(a) == 0 && start_outputs(a) == 0) {
                 watchdog = watchdog_new(a->loop);
@@ -315,6 +319,7 @@ static void run(struct agent *a)
         clock_step_free(clock);
         loop_timer_free(a->end_timer);
         loop_timer_free(a->look_timer);
+        loop_timer_free(a->saving.timer);
         loop_timer_free(a->extend_timer);
         watchdog_free(watchdog);
         agent_revoke_close(revoke);

@@ -3,6 +3,7 @@
 
 #include "agent/agent_parts.h"
 #include "agent/login/auth.h"
+#include "agent/login/entrance.h"
 #include "agent/config/config.h"
 #include "agent/keeper/keepers.h"
 #include "agent/output/output.h"
@@ -78,6 +79,8 @@ static void tell_common_reasons(struct agent *a, struct health *h)
                 health_of_agent(h, "Vault", "it cannot be asked", vault_link_error(a->link));
         if (*auth_error(a->auth))
                 health_of_agent(h, "login", "failing", auth_error(a->auth));
+        if (a->saving.error)
+                health_of_agent(h, "state", "cannot be written", "cannot be written; the agent continues from memory");
         if (a->reload.error)
                 health_of_agent(h, "reload refused", "operators can see the cause", a->reload.error);
         if (a->options.runner && runner_trouble(a->options.runner))
@@ -188,6 +191,13 @@ static void on_refresh_implicit(uint64_t refresh_usec, void *arg)
         keepers_refresh_implicit(a->keepers, refresh_usec);
 }
 
+static bool on_refuses(const void *bytes, size_t len, void *arg)
+{
+        const struct agent *a = arg;
+
+        return entrance_refuses(a->auth, &a->config->auth, bytes, len);
+}
+
 static void on_give_up(const char *why, void *arg)
 {
         log_error("giving up: %s", why);
@@ -212,6 +222,10 @@ void agent_control_set(struct agent *a)
                 .adopt_certificate = keepers_adopt_certificate,
                 .refresh_implicit = on_refresh_implicit,
                 .trouble = keepers_trouble,
+                .leases = keepers_leases,
+                .reread = keepers_reread,
+                .refuses = on_refuses,
+                .unsaved = agent_on_unsaved,
                 .give_up = on_give_up,
         };
 

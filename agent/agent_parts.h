@@ -17,6 +17,12 @@ struct agent_reload { /* agent_reload.c */
         json_t *restart_due;                     /* lines: what the last one could not change; NULL */
 };
 
+struct agent_saving { /* agent_save.c */
+        struct loop_timer *timer;
+        int error;    /* -errno while something is only in memory */
+        bool is_lost; /* the directory is new, and everything is to be saved again */
+};
+
 struct agent {
         struct agent_options options;
         struct config *config;
@@ -36,6 +42,7 @@ struct agent {
         bool revoke_requested; /* by `token revoke -self`, which overrides on_stop */
         bool has_revoked_all;
         struct agent_reload reload;
+        struct agent_saving saving;
         int exit_code, program_code; /* of the program of exec, or for which it was ended; 0: it says nothing */
 };
 
@@ -51,6 +58,10 @@ void agent_control_set(struct agent *a); /* answers what comes from below the se
 /* --- agent_revoke.c --- */
 struct revoke_socket *agent_revoke_listen(struct agent *a); /* new; NULL if there is no such socket */
 void agent_revoke_close(struct revoke_socket *s);           /* reports the outcome to a waiting command; takes NULL */
+
+/* --- agent_save.c --- */
+void agent_on_unsaved(int trouble, void *agent); /* as state_fn */
+void agent_save(void *agent);                    /* writes what the state directory lacks, if it can */
 
 /* --- agent_state.c --- */
 int agent_open_state(struct agent *a); /* sets a->state; -errno, logged */

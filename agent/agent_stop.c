@@ -72,6 +72,8 @@ static void revoke_all(struct agent *a)
 {
         if (a->config->keep_if_connected || a->revoke_requested)
                 keepers_stop(a->keepers);
+        state_on_trouble(a->state, NULL, NULL); /* What is being revoked must not be saved again. */
+        loop_timer_cancel(a->saving.timer);
         keepers_leave(a->keepers);
         next_step_in(a, on_revoked, REVOKE_WAIT_USEC);
         keepers_revoke_rest(a->keepers, on_leases_revoked, a);
@@ -123,6 +125,7 @@ static void on_mints_saved(void *arg)
 /* Nothing new is requested; done(a) is called when the leases that are being issued are saved. */
 static void finish_mints(struct agent *a, loop_fn done)
 {
+        agent_save(a);
         if (keepers_finish(a->keepers, done, a) == 0)
                 done(a);
         else

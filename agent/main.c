@@ -1,6 +1,5 @@
 /* agent/main.c: runs the command that the command line names. */
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -80,17 +79,6 @@ static int print_policy(const struct command_line *cl)
         return written ? 0 : 1;
 }
 
-/* For a file that was made for the agent in a folder that is closed to it, like /run. */
-static bool write_in_place(const char *path, const char *text, size_t len)
-{
-        int fd = open(path, O_WRONLY | O_TRUNC | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-        bool written = fd >= 0 && write(fd, text, len) == (ssize_t)len;
-
-        if (fd >= 0)
-                close(fd);
-        return written;
-}
-
 static int write_pid_file(const char *path)
 {
         const struct fs_owner owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = 0644};
@@ -98,10 +86,12 @@ static int write_pid_file(const char *path)
         int len = snprintf(text, sizeof(text), "%d\n", (int)getpid()),
             err = path ? fs_write_whole(path, text, (size_t)len, &owner) : 0;
 
-        if (err == -EACCES && write_in_place(path, text, (size_t)len))
+        /* The file may have been made for the agent in a directory that is closed to it, like /run. */
+        if (fs_forbids_rename(err) &&
+            fs_overwrite(path, text, (size_t)len, &(struct fs_owner){(uid_t)-1, (gid_t)-1, FS_MODE_LEAVE}) == 0)
                 return 0;
         if (err < 0)
-                log_error("writing pid_file %s failed: %s", path, strerror(-err));
+                log_error("writing pid_file %s failed: %s", path, fs_strerror(err));
         return err;
 }
 
@@ -123,8 +113,10 @@ static int start(const struct command_line *cl, struct runner *runner)
         struct config *config = config_load(cl->paths, cl->paths_len, CONFIG_FULL, &findings);
         cleanup_free char *pid_file = NULL;
         int code = findings.in_template ? 2 : 1;
-        bool ready = config && config_set_up_log(&config->process) == 0 && has_random_numbers();
+        bool ready;
 
+        fs_reserve(config ? config->state_dir : NULL);
+        ready = config && config_set_up_log(&config->process) == 0 && has_random_numbers();
         config_findings_log(&findings);
         config_findings_done(&findings);
         if (!ready || write_pid_file(config->process.pid_file) < 0) {
@@ -137,7 +129,7 @@ static int start(const struct command_line *cl, struct runner *runner)
         log_info("leasekeeperd " LEASEKEEPER_VERSION " starts");
         code = agent_run(&options, config);
         if (pid_file)
-                (void)unlink(pid_file);
+                (void)fs_remove_file(pid_file);
         return code;
 }
 

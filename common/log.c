@@ -3,12 +3,10 @@
 
 #include "common/buf.h"
 #include "common/clock.h"
-#include "common/log_rotate.h"
 #include "common/mem.h"
 #include "common/utf8.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <pthread.h>
@@ -40,12 +38,8 @@ static struct {
         bool json, journal;
         pthread_mutex_t lock;
         uint64_t lost;
-        char *file; /* NULL: none */
-        int file_fd;
-        struct log_rotation rotation;
-        uint64_t file_since_usec; /* When the file was first opened or last rotated. */
-        bool rotation_failed;
-} sink = {.program = "", .level = LOG_LEVEL_INFO, .lock = PTHREAD_MUTEX_INITIALIZER, .file_fd = -1};
+        int (*copy)(const char *line, size_t len); /* NULL: none */
+} sink = {.program = "", .level = LOG_LEVEL_INFO, .lock = PTHREAD_MUTEX_INITIALIZER};
 
 int log_level_parse(const char *text, enum log_level *ret_level)
 {
@@ -236,89 +230,24 @@ static bool stderr_is_ready(int wait_msec)
         return n != 0;
 }
 
-static int open_file(const char *path)
-{
-        return open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, 0600);
-}
-
-static bool is_rotation_due(void)
-{
-        const struct log_rotation *limit = &sink.rotation;
-        struct stat st;
-
-        if ((!limit->bytes && !limit->usec) || fstat(sink.file_fd, &st) < 0 || !S_ISREG(st.st_mode) || st.st_size == 0)
-                return false;
-        return (limit->bytes && (uint64_t)st.st_size >= limit->bytes) ||
-               (limit->usec && clock_boottime_usec() - sink.file_since_usec >= limit->usec);
-}
-
-/* If it fails, the old file stays in use and gets one warning. */
-static void rotate_file(void)
-{
-        int r = log_rotate(sink.file, sink.rotation.max_files);
-        int fd = r == 0 || r == -ENOENT ? open_file(sink.file) : -1;
-
-        if (fd >= 0) {
-                close(sink.file_fd);
-                sink.file_fd = fd;
-                sink.file_since_usec = clock_boottime_usec();
-        } else if (!sink.rotation_failed) {
-                struct line report;
-                char text[160];
-
-                snprintf(text, sizeof(text), "rotating the log file failed: %s", strerror(r < 0 ? -r : errno));
-                compose(&report, LOG_LEVEL_WARN, text, strlen(text), false);
-                (void)!write(sink.file_fd, report.text, report.len);
-        }
-        sink.rotation_failed = fd < 0;
-}
-
-/* A disk that is full loses lines of the file alone. */
 static void write_to_file(const struct line *l)
 {
-        if (sink.file_fd < 0)
+        int r = sink.copy ? sink.copy(l->text, l->len) : 0;
+        struct line report;
+        char text[160];
+
+        if (r == 0)
                 return;
-        if (is_rotation_due())
-                rotate_file();
-        (void)!write(sink.file_fd, l->text, l->len);
+        snprintf(text, sizeof(text), "rotating the log file failed: %s", strerror(-r));
+        compose(&report, LOG_LEVEL_WARN, text, strlen(text), false);
+        (void)sink.copy(report.text, report.len);
 }
 
-void log_set_rotation(const struct log_rotation *rotation)
+void log_set_copy(int (*copy)(const char *line, size_t len))
 {
         pthread_mutex_lock(&sink.lock);
-        sink.rotation = *rotation;
+        sink.copy = copy;
         pthread_mutex_unlock(&sink.lock);
-}
-
-int log_to_file(const char *path)
-{
-        int fd = path ? open_file(path) : -1;
-        int err = path && fd < 0 ? -errno : 0;
-        char *copy = mem_strdup(path);
-
-        if (err < 0) {
-                mem_free(copy);
-                return err;
-        }
-        pthread_mutex_lock(&sink.lock);
-        if (sink.file_fd >= 0)
-                close(sink.file_fd);
-        else
-                sink.file_since_usec = clock_boottime_usec();
-        mem_free(sink.file);
-        sink.file = copy;
-        sink.file_fd = fd;
-        pthread_mutex_unlock(&sink.lock);
-        return 0;
-}
-
-void log_reopen(void)
-{
-        cleanup_free char *path = mem_strdup(sink.file);
-        int err = path ? log_to_file(path) : 0;
-
-        if (err < 0)
-                log_error("opening the log file %s failed: %s; still writing to the old file", path, strerror(-err));
 }
 
 static void write_line(const struct line *l)

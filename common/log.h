@@ -24,10 +24,8 @@ int log_level_parse(const char *text, enum log_level *ret_level);
 int log_format_parse(const char *text, bool *ret_json); /* "standard" or "json", in any case; -EINVAL */
 /* Before there is a second thread, and again to change the level. program: copied, for the JSON form. Without it: text, INFO. */
 void log_setup(const char *program, enum log_level level, bool json);
-/* Each line goes there, too; made with mode 0600. path: copied; NULL: nowhere. -errno: it goes on as before. */
-int log_to_file(const char *path);
-void log_set_rotation(const struct log_rotation *rotation); /* The path of log_to_file() must be absolute. */
-void log_reopen(void); /* the file was moved away */
+/* Each line also goes to copy, which must not log. It returns 0, or the -errno with which rotating its file has failed. */
+void log_set_copy(int (*copy)(const char *line, size_t len));
 bool log_enabled(enum log_level level);
 /* One line, without a newline in fmt; control characters are escaped, 4 KiB at most. From any thread, not from a signal handler; errno
  * stays as it was. */

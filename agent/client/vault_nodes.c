@@ -178,6 +178,7 @@ static bool is_write(enum vault_op op, const struct vault_reply *reply)
         case VAULT_TOKEN_RENEW:
         case VAULT_TOKEN_REVOKE:
         case VAULT_WRITE:
+        case VAULT_WRITE_BARE:
         case VAULT_PUT:
         case VAULT_ISSUE:
         case VAULT_LEASE_RENEW:

@@ -253,8 +253,9 @@ static struct config *config_new(void)
         c->vault.rate_limit = 100;
         c->vault.rate_burst = 200;
         c->vault.tries = 12;
-        c->rotate_on_hup = !config_flags()->compat;
-        if (config_flags()->compat)
+        c->compat = config_flags()->compat;
+        c->rotate_on_hup = !c->compat;
+        if (c->compat)
                 c->process.log_rotation.usec = COMPAT_LOG_USEC;
         config_parts_new(c);
         return c;
@@ -294,9 +295,9 @@ static void read_files(struct config_reader *r, const struct files *files)
         mem_free(root.items);
         mem_free(r->memory_folder);
         mem_free(r->persist_dir);
-        for (size_t i = 0; i < r->shared_sinks_len; i++)
-                mem_free(r->shared_sinks[i]);
-        mem_free((void *)r->shared_sinks);
+        for (size_t i = 0; i < r->outputs_len; i++)
+                mem_free(r->outputs[i]);
+        mem_free((void *)r->outputs);
         mem_free(r->auth_where);
         mem_free(r->method_namespace);
         mem_free(r->state_dir_where);

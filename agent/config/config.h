@@ -141,6 +141,7 @@ struct config {
         bool revoke_on_stop; /* on_stop = "revoke" or "auto" */
         bool keep_if_connected; /* on_stop = "auto" */
         bool rotate_on_hup;  /* on_hup = "rotate" (the default, except in compatibility mode) */
+        bool compat;         /* compatibility mode */
         bool expects_proxy;  /* programs may expect a listener to forward requests, as Vault Agent's does */
         char *state_dir;     /* NULL: the state is kept in memory only */
         char *old_state_dir; /* the default before 0.3.0, if it is to be checked for this configuration's state; or NULL */

@@ -31,6 +31,8 @@ struct config_method {
         const char *mount_path; /* the default */
         const struct config_setting *settings;
         size_t settings_len, settings_size; /* size: of the struct that they are read into */
+        /* Prefixes of the environment entries that hold or locate its credentials, ending in NULL. May be NULL. */
+        const char *const *variables;
         /* What the table cannot say; NULL: nothing. at: the config block */
         void (*check)(struct config_reader *r, const struct hcl_node *at, const void *settings);
         /* What it has in common with the vault block, once that is read; NULL: nothing */

@@ -29,6 +29,7 @@ static void read_format(struct config_reader *r, const struct hcl_node *value, v
         {"perms", CONFIG_KEY_BUILT, config_read_mode, AT(mode), NULL},                                                 \
                 {"user", CONFIG_KEY_BUILT, config_read_user, AT(uid), NULL},                                           \
                 {"group", CONFIG_KEY_BUILT, config_read_group, AT(gid), NULL},                                         \
+                {"restore", CONFIG_KEY_BUILT, config_read_bool, AT(restore), NULL},                                    \
         {                                                                                                              \
                 "allow_disk", CONFIG_KEY_BUILT, config_read_bool, AT(allow_disk), NULL                                 \
         }
@@ -38,6 +39,7 @@ static const struct config_schema directory_schema = {directory_keys, array_len(
 static const struct config_key file_keys[] = {
         COMMON_KEYS,
         {"format", CONFIG_KEY_BUILT, read_format, AT(format), NULL},
+        {"in_place", CONFIG_KEY_BUILT, config_read_bool, AT(in_place), NULL},
         {"field", CONFIG_KEY_BUILT, config_read_string, AT(field), NULL},
         {"password_file", CONFIG_KEY_BUILT, config_read_string, AT(password_file), NULL},
 };
@@ -168,7 +170,8 @@ static void read_output(struct config_reader *r, const char *label, const struct
                                                                   : &format_json,
                                   .uid = (uid_t)-1,
                                   .gid = (gid_t)-1,
-                                  .mode = MODE_UNSET};
+                                  .mode = MODE_UNSET,
+                                  .restore = true};
         const char *word = is_directory ? "directory" : "file";
         cleanup_free char *title = NULL;
 

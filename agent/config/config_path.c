@@ -115,6 +115,12 @@ void config_claim(struct config_reader *r, enum config_claim_kind kind, const ch
         r->claims_len++;
 }
 
+void config_note_output(struct config_reader *r, const char *path)
+{
+        r->outputs = mem_resize(r->outputs, r->outputs_len + 1, sizeof(*r->outputs));
+        r->outputs[r->outputs_len++] = mem_strdup(path);
+}
+
 void config_check_claims(struct config_reader *r)
 {
         const struct config_claim *folder = NULL;

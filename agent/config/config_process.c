@@ -7,8 +7,7 @@
 #include <unistd.h>
 
 #include "common/fs/fs.h"
-#include "common/log.h"
-#include "common/log_rotate.h"
+#include "common/fs/log_file.h"
 #include "common/mem.h"
 #include "common/parse.h"
 
@@ -157,11 +156,8 @@ int config_set_up_log(const struct config_process *process)
         int r;
 
         log_setup("leasekeeperd", (enum log_level)process->log_level, process->log_json);
-        log_set_rotation(&process->log_rotation);
-        r = log_to_file(process->log_file);
+        r = log_file_open(process->log_file, &process->log_rotation);
         if (r < 0)
-                log_error("opening log_file %s failed: %s", process->log_file, strerror(-r));
-        else if (process->log_file)
-                log_prune(process->log_file, process->log_rotation.max_files);
+                log_error("opening log_file %s failed: %s", process->log_file, fs_strerror(r));
         return r;
 }

@@ -50,8 +50,8 @@ struct config_reader {
         bool has_sink, has_listener;  /* likewise; a listener counts even if it stays closed */
         bool is_state_in_volume;      /* state_dir was chosen among the volumes of a pod */
         char *persist_dir;            /* the path of cache.persist; NULL: none */
-        char **shared_sinks; /* The paths of the sinks that the application is meant to read. */
-        size_t shared_sinks_len;
+        char **outputs;               /* of config_note_output() */
+        size_t outputs_len;
         struct config_ids users, groups;
         struct config_claim *claims;
         size_t claims_len;
@@ -143,6 +143,8 @@ bool config_check_path(struct config_reader *r, const char *where, const char *w
 void config_make_absolute(char **path);
 bool config_lies_in(const char *path, const char *folder); /* a folder does not lie in itself */
 char *config_folder_of(const char *path);                  /* new; path is absolute */
+/* Notes an output that is not claimed, and that the application is meant to read. path NULL: it is computed, and may be anywhere. */
+void config_note_output(struct config_reader *r, const char *path);
 /* Each block tells which paths it takes for itself. All but kind is borrowed until the configuration is checked; path may be NULL. */
 void config_claim(struct config_reader *r, enum config_claim_kind kind, const char *path, const char *what,
                   const char *where);

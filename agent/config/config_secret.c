@@ -266,6 +266,7 @@ static void read_secret_body(struct config_reader *r, const char *label, const s
         const char *word = is_certificate ? "certificate" : "secret";
         struct config *c = r->config;
         cleanup_free char *title = NULL;
+        bool is_token;
 
         if (!label) {
                 config_error(r, body, "the %s has no name; write %s \"NAME\" { ... }", word, word);
@@ -285,18 +286,20 @@ static void read_secret_body(struct config_reader *r, const char *label, const s
                 s->spec.certificate = mem_new(sizeof(reading.certificate));
                 *s->spec.certificate = reading.certificate;
         }
+        s->has_refresh = config_member(body, "refresh") != body;
         check_durations(r, body, title, s);
         if (!s->spec.path)
                 config_error(r, body, "%s has no path; add path = \"%s\"", title,
                              is_certificate ? "pki/sign/ROLE" : "database/creds/ROLE");
         else if (check_api_path(r, config_member(body, "path"), title, "path", s->spec.path) && is_certificate)
                 check_certificate(r, body, title, s);
-        else if (spec_gives_token(&s->spec))
+        is_token = s->spec.path && spec_gives_token(&s->spec);
+        enter_namespace(r, body, title, &reading);
+        if (s->spec.path && !is_certificate && (is_token || spec_gives_token(&s->spec)))
                 config_error(r, config_member(body, "path"),
                              "%s: path \"%.100s\" returns a Vault token, and the agent never hands out tokens; "
                              "configure the secrets that the program needs instead",
                              title, s->spec.path);
-        enter_namespace(r, body, title, &reading);
         if ((c->secrets_len & (c->secrets_len - 1)) == 0) /* a power of two, or none: full */
                 c->secrets = mem_resize(c->secrets, c->secrets_len ? c->secrets_len * 2 : 1, sizeof(*c->secrets));
         c->secrets[c->secrets_len++] = *s;

@@ -187,57 +187,38 @@ static void check_on_machine(struct config_reader *r, const char *where)
                                dir, (unsigned)st.st_uid);
 }
 
-/* Return: new. The resolved path of the nearest ancestor that exists, or of path itself. */
-static char *nearest_existing(const char *path)
+/* Return: the file system that holds path, or will hold it. A second mount of a volume has the same one. */
+static dev_t volume_of(const char *path)
 {
-        cleanup_free char *at = mem_strdup(path), *real = realpath(at, NULL);
+        cleanup_free char *at = mem_strdup(path);
+        struct stat st = {0};
 
-        while (!real && strcmp(at, "/") != 0) {
+        config_make_absolute(&at);
+        while (stat(at, &st) < 0 && strcmp(at, "/") != 0) {
                 char *above = config_folder_of(at);
 
                 mem_free(at);
                 at = above;
-                real = realpath(at, NULL);
         }
-        return mem_strdup(real ? real : at);
+        return st.st_dev;
 }
 
-/* Return: new. The mount point of the file system that holds path, or will hold it. */
-static char *mount_point_of(const char *path)
-{
-        char *at = nearest_existing(path);
-
-        while (strcmp(at, "/") != 0) {
-                cleanup_free char *above = config_folder_of(at);
-                struct stat inner, outer;
-
-                if (stat(at, &inner) < 0 || stat(above, &outer) < 0 || inner.st_dev != outer.st_dev)
-                        break;
-                at[strlen(above)] = '\0';
-        }
-        return at;
-}
-
-/* A volume that receives a template's file or a sink is shared with the application, whatever it is called. */
+/* A volume that receives any output or a sink is shared with the application, whatever it is called. */
 static bool has_output_in(const struct config_reader *r, const char *dir)
 {
         const struct config_process *p = &r->config->process;
-        cleanup_free char *volume = mount_point_of(dir);
+        dev_t volume = volume_of(dir);
 
         for (size_t i = 0; i < r->claims_len; i++) {
                 const struct config_claim *claim = &r->claims[i];
-                cleanup_free char *output_volume = mount_point_of(claim->path);
 
                 if (claim->kind != CLAIM_INPUT && claim->path != p->pid_file && claim->path != p->log_file &&
-                    (config_lies_in(claim->path, dir) || strcmp(output_volume, volume) == 0))
+                    (config_lies_in(claim->path, dir) || volume_of(claim->path) == volume))
                         return true;
         }
-        for (size_t i = 0; i < r->shared_sinks_len; i++) {
-                cleanup_free char *sink_volume = mount_point_of(r->shared_sinks[i]);
-
-                if (strcmp(sink_volume, volume) == 0)
+        for (size_t i = 0; i < r->outputs_len; i++)
+                if (!r->outputs[i] || volume_of(r->outputs[i]) == volume)
                         return true;
-        }
         return false;
 }
 
@@ -249,7 +230,8 @@ void config_drop_shared_state_dir(struct config_reader *r)
         if (!volume || !has_output_in(r, volume))
                 return;
         config_warn_at(r, r->top,
-                       "the volume of %.200s also holds files for the application, so the token and leases are not "
+                       "the volume of %.200s also holds files for the application, or writeToFile has a computed path, "
+                       "so the token and leases are not "
                        "saved there; set "
                        "state_dir to a memory-backed emptyDir that only the agent mounts",
                        volume);

@@ -57,8 +57,7 @@ static void on_sink_path(struct config_reader *r, const struct hcl_node *value, 
                 p->revoke_socket = mem_printf("%.*s" CONFIG_REVOKE_SOCKET, (int)(strrchr(path, '/') - path), path);
         if (is_helper_file && config_is_injected()) /* The injector adds this sink for the agent's own container. */
                 return;
-        r->shared_sinks = (char **)mem_resize((void *)r->shared_sinks, r->shared_sinks_len + 1, sizeof(char *));
-        r->shared_sinks[r->shared_sinks_len++] = mem_strdup(path);
+        config_note_output(r, path);
 }
 
 static void on_sink(struct config_reader *r, const struct hcl_node *value, void *unused)

@@ -5,13 +5,18 @@
 #include <string.h>
 
 #include "agent/config/config.h"
+#include "agent/login/entrance.h"
 #include "agent/pki/keymaker.h"
 #include "agent/pki/keypair.h"
 #include "agent/rules/token.h"
 #include "agent/store/store.h"
+#include "common/buf.h"
 #include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
+
+#define QUOTED_LEAST 4 /* A shorter parameter value cannot be told from the words of a message. */
+#define QUOTED_PART  8 /* This much of a longer one counts as a quotation, which may be truncated or escaped. */
 
 const struct mount *fetch_mount(const struct fetch *f, const struct mounts *mounts, const struct config_secret *cfg)
 {
@@ -94,7 +99,12 @@ void fetch_take_key(struct fetch *f, struct keypair *key)
 
 int fetch_build(const struct fetch *f, const struct fetch_secret *s, struct vault_request *ret, char **ret_error)
 {
-        const struct source_question question = {.spec = f->spec, .key = f->key, .mount = mount_for_source(f, s)};
+        /* An empty 204 may come from a proxy, so it must not replace data. A block without data would be useless. */
+        bool has_data = s->current && !s->current->before && s->current->request_id;
+        const struct source_question question = {.spec = f->spec,
+                                                 .key = f->key,
+                                                 .mount = mount_for_source(f, s),
+                                                 .may_be_empty = s->cfg->origin == ORIGIN_IMPLICIT && !has_data};
         const struct source *source = source_of(f->spec);
 
         if (f->key || !source->needs_key)
@@ -208,12 +218,53 @@ static bool contradicts_mount(const struct fetch *f, const struct fetch_secret *
                *reply->lease_id == '\0' && !has_same_content(f, s, reply->data_text);
 }
 
-/* A lookup has more spellings than spec_gives_token() knows: below a namespace, or such as Vault redirects. */
-static bool tells_own_token(const struct fetch_secret *s, const json_t *data)
+/* A token that is too short to be searched for, such as "root", is still recognised in the response to a lookup. */
+static bool reveals_token(const struct fetch_secret *s, const struct vault_reply *reply)
 {
-        const char *id = json_str(data, "id");
+        const char *id = json_str(reply->data, "id");
 
-        return s->token && json_object_get(data, "accessor") && id && strcmp(secret_bytes(s->token->value), id) == 0;
+        return entrance_refuses_json(s->auth, reply->data_text) ||
+               entrance_refuses(s->auth, NULL, reply->lease_id, strlen(reply->lease_id)) ||
+               (s->token && json_object_get(reply->data, "accessor") && id &&
+                strcmp(secret_bytes(s->token->value), id) == 0);
+}
+
+/* Return: the length of the quotation of a parameter's value at the start of text; 0 if there is none. */
+static size_t quoted_len(const char *text, const char *value)
+{
+        size_t len = 0, value_len = strlen(value);
+
+        while (text[len] && memmem(value, value_len, text, len + 1))
+                len++;
+        return len >= QUOTED_PART || (len == value_len && len >= QUOTED_LEAST) ? len : 0;
+}
+
+char *fetch_redact(const struct fetch *f, const struct auth *auth, const char *message)
+{
+        const struct secret *sent = f->spec ? f->spec->parameters : NULL;
+        cleanup_json json_t *parameters = sent ? json_read(secret_bytes(sent), secret_len(sent), NULL, 0) : NULL;
+        struct buf text = BUF_INIT;
+
+        if (entrance_refuses(auth, NULL, message, strlen(message)))
+                return mem_strdup("(a message that contains the agent's token)");
+        while (*message) {
+                const char *key, *quoted = NULL;
+                size_t longest = 1;
+                json_t *value;
+
+                json_object_foreach (parameters, key, value) {
+                        size_t len = json_is_string(value) ? quoted_len(message, json_string_value(value)) : 0;
+
+                        quoted = len > longest ? key : quoted;
+                        longest = len > longest ? len : longest;
+                }
+                if (quoted)
+                        buf_printf(&text, "<%s>", quoted);
+                else
+                        buf_printf(&text, "%c", *message);
+                message += longest;
+        }
+        return buf_take(&text);
 }
 
 static struct fetch_result read_content(const struct fetch *f, const struct fetch_secret *s,
@@ -228,10 +279,8 @@ static struct fetch_result read_content(const struct fetch *f, const struct fetc
         if (r.is_absent) {
                 r.content.kind = KIND_STATIC;
                 r.content.data = secret_new_from(SPEC_ABSENT, strlen(SPEC_ABSENT));
-        } else if (!reply->data || tells_own_token(s, reply->data)) {
-                r.error =
-                        mem_strdup(reply->data ? "the path returns a Vault token, and the agent never hands out tokens"
-                                               : "it has no data");
+        } else if (!reply->data || reveals_token(s, reply)) {
+                r.error = mem_strdup(reply->data ? "it " ENTRANCE_REFUSAL : "it has no data");
                 return r;
         } else if (source_of(f->spec)->read(&answer, &r.content, &r.error) < 0) {
                 return r;
@@ -258,7 +307,7 @@ static char *explain(const struct fetch *f, const struct fetch_secret *s, const 
                         "%s; key_type is \"%s\": set key_type in the certificate block to a type and size that the "
                         "role accepts",
                         reply->error, key_type_texts[spec->certificate->key_type]);
-        return mem_strdup(reply->error);
+        return fetch_redact(f, s->auth, reply->error);
 }
 
 /* The response to a renewal repeats a token that it did not create. */

@@ -8,6 +8,7 @@
 #include "agent/keeper/mounts.h"
 #include "agent/keeper/source.h"
 
+struct auth;
 struct config_secret;
 struct key_job;
 struct keymaker;
@@ -36,6 +37,7 @@ struct fetch_secret { /* What a fetch needs to know of its secret. All is borrow
         const struct config_secret *cfg;     /* NULL: the secret is leaving */
         const struct store_version *current; /* NULL: there is none */
         struct token *token;                 /* that the request was sent with */
+        const struct auth *auth;
         struct mounts *mounts;
         bool is_new; /* Vault has never returned it */
 };
@@ -79,6 +81,8 @@ void fetch_take_key(struct fetch *f, struct keypair *key); /* steals key; NULL: 
 int fetch_build(const struct fetch *f, const struct fetch_secret *s, struct vault_request *ret, char **ret_error);
 struct fetch_result fetch_on_mount(struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply);
 struct fetch_result fetch_on_response(struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply);
+/* Return: new: an error or warning of Vault without the parameter values that it quotes, which may be secrets. */
+char *fetch_redact(const struct fetch *f, const struct auth *auth, const char *message);
 void fetch_end(struct fetch *f, struct mounts *mounts); /* ends the attempt, however far it got */
 
 void fetch_detour(struct fetch *f, uint64_t *retry_usec); /* Postpones the back-off, so that another assumption is tried now. */

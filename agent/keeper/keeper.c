@@ -12,6 +12,7 @@
 #include "agent/keeper/keeper_certificate.h"
 #include "agent/keeper/keeper_record.h"
 #include "agent/login/auth.h"
+#include "agent/login/entrance.h"
 #include "agent/rules/token.h"
 #include "agent/state/state.h"
 #include "agent/store/holds.h"
@@ -25,8 +26,8 @@
 #define GONE_GRACE_USEC     (30 * USEC_PER_SEC) /* the default, if the state does not tell what was configured */
 #define TIMEOUT_LEAST_USEC  (2 * USEC_PER_SEC)
 #define UNKNOWN_LEASE_USEC  (86400 * USEC_PER_SEC) /* how long to try to revoke a lease of unknown duration */
-#define UNSAVED_RETRY_USEC  (5 * USEC_PER_SEC)
-#define SAVE_RETRY_USEC     USEC_PER_SEC
+#define VERIFY_WAIT_USEC    (2 * USEC_PER_SEC)     /* for Vault to say whether a saved certificate is revoked */
+#define REREAD_USEC         USEC_PER_SEC
 #define NEW_TOKEN_WAIT_USEC (2 * USEC_PER_SEC)
 #define MOUNT_WAIT_USEC     (5 * USEC_PER_SEC) /* for another secret's lookup, whose response ends the wait */
 #define STEPS_MAX           16                 /* of one secret at once; more would be an endless loop */
@@ -53,6 +54,11 @@ static bool has_lease(const struct keeper *k)
         return *k->life.current.id != '\0';
 }
 
+static bool is_adopting(const struct keeper *k)
+{
+        return k->state == KEEPER_ADOPTING || k->state == KEEPER_ADOPTING_CHAIN;
+}
+
 /* The content of life.current, whether it is published or not. NULL: there is none. */
 static const struct store_version *current_of(const struct keeper *k)
 {
@@ -76,6 +82,7 @@ static struct fetch_secret subject_of(const struct keeper *k)
                                      .cfg = k->cfg,
                                      .current = current_of(k),
                                      .token = k->asked_with,
+                                     .auth = k->all->ctx.auth,
                                      .mounts = &k->all->mounts,
                                      .is_new = !k->life.has_current && k->refreshed_usec == 0};
 }
@@ -197,9 +204,14 @@ static void set_state(struct keeper *k, enum keeper_state state)
                 k->cfg = NULL;
                 free_implicit(k);
         }
+        k->all->leaving += (state == KEEPER_LEAVING) - (k->state == KEEPER_LEAVING);
         k->state = state;
         switch (state) {
-        case KEEPER_ACTIVE: break;
+        case KEEPER_ACTIVE:
+        case KEEPER_SUPERSEDED: break;
+        case KEEPER_UNVERIFIED:
+        case KEEPER_ADOPTING:
+        case KEEPER_ADOPTING_CHAIN: k->life.current.verify_usec = 0; break;
         case KEEPER_UNCONFIRMED:
                 if (k->life.kind == KIND_STATIC)
                         k->life.refresh_usec = 0;
@@ -211,7 +223,6 @@ static void set_state(struct keeper *k, enum keeper_state state)
                 keeper_follow_outputs(k);
                 retire_current(k);
                 break;
-        case KEEPER_SUPERSEDED: life_done(&k->life); break;
         case KEEPER_FINISHED:
                 loop_timer_cancel(k->timer);
                 keeper_cancel(k);
@@ -234,25 +245,16 @@ static void forget_versions(const struct keeper *k)
         store_keep_versions(k->secret, held, len);
 }
 
-int keeper_save(struct keeper *k)
+void keeper_save(struct keeper *k)
 {
-        int r;
-
         if (k->state >= KEEPER_SUPERSEDED)
-                return 0;
+                return;
         if (k->secret)
                 forget_versions(k);
-        r = state_save_secret(k->all->ctx.state, k->name, keeper_record_pack(k, current_of(k), mount_of(k)));
-        if (r < 0 && !k->all->save_failing)
-                log_error("%s: the state cannot be written: %s; no new credentials are requested until it can; free "
-                          "some space in state_dir",
-                          k->name, strerror(-r));
-        if (r == 0 && k->all->save_failing)
-                log_info("the state can be written again");
-        if (r == 0)
-                k->saved_wish = life_open_wish(&k->life);
-        k->all->save_failing = r < 0;
-        return r;
+        /* A certificate from a file is not saved before Vault has vouched for it. A failure is reported by the state itself. */
+        (void)state_save_secret(k->all->ctx.state, k->name,
+                                keeper_record_pack(k, is_adopting(k) ? NULL : current_of(k), mount_of(k)));
+        k->saved_wish = life_open_wish(&k->life);
 }
 
 /* --- the kind of secret, and its budget --- */
@@ -408,22 +410,6 @@ void keeper_withdraw(struct keeper *k)
         publish_loss(k, LOSS_STOPPING, "agent stopping");
 }
 
-static void stop_serving(struct keeper *k, uint64_t number, enum store_loss loss, const char *why)
-{
-        log_warn("%s: version %llu is no longer served: %s", k->name, (unsigned long long)number, why);
-        publish_loss(k, loss, why);
-}
-
-static uint64_t end_of_served(const struct keeper *k, struct instant now)
-{
-        const struct store_version *v = store_current(k->secret);
-        const struct lease *lease = v ? life_find(&k->life, v->number) : NULL;
-
-        if (lease)
-                return lease->gone ? 0 : lease_end_usec(lease, now);
-        return v ? usec_min(v->end_boot_usec, instant_wall_to_boot(now, v->end_wall_usec)) : USEC_NEVER;
-}
-
 /* Files and templates count as readers without a name. */
 static void expect_outputs(struct keeper *k)
 {
@@ -431,36 +417,32 @@ static void expect_outputs(struct keeper *k)
                 store_expect_reader(k->secret, k->life.current.number, *k->life.current.id != '\0');
 }
 
-/*
- * Saved, then published (rule 10). While it cannot be saved nothing else happens to this secret, but that what is served meanwhile may
- * end. Return: false: it is to be tried again.
- */
-static bool publish(struct keeper *k)
+/* Return: CLOCK_BOOTTIME: when the staged version may be published. */
+static uint64_t publish_usec(const struct keeper *k)
+{
+        if (!k->unpublished || keeper_is_withheld(k))
+                return USEC_NEVER;
+        return k->state == KEEPER_UNVERIFIED ? k->unpublished_usec + VERIFY_WAIT_USEC : 0;
+}
+
+/* Saves the staged version and then publishes it, so that a restart finds what its readers have. */
+static void publish(struct keeper *k)
 {
         struct instant now = keeper_now();
         struct store_version v;
-        uint64_t end;
 
-        if (!k->unpublished || k->state == KEEPER_UNCONFIRMED)
-                return true;
+        if (publish_usec(k) > now.boot_usec)
+                return;
         expect_outputs(k);
-        if (keeper_save(k) < 0) {
-                end = end_of_served(k, now);
-                if (end <= now.boot_usec)
-                        stop_serving(k, store_current(k->secret)->number, LOSS_ENDED,
-                                     "it has expired, and its replacement cannot be saved");
-                loop_timer_at(k->timer, usec_min(now.boot_usec + SAVE_RETRY_USEC, usec_max(end, now.boot_usec + 1)));
-                return false;
-        }
+        keeper_save(k);
         if (k->life.current.gone || lease_end_usec(&k->life.current, now) <= now.boot_usec) {
                 free_unpublished(k);
-                return true;
+                return;
         }
-        life_put_off(&k->life, now.boot_usec - k->unpublished_usec); /* nobody could leave the old one until now */
-        v = *k->unpublished; /* who is told of it makes the state be saved again: with what is published by then */
+        life_put_off(&k->life, now.boot_usec - k->unpublished_usec); /* Nobody could switch to it until now. */
+        v = *k->unpublished; /* Its readers save the state again, which must then have the published version. */
         k->unpublished = mem_free(k->unpublished);
         publish_version(k, &v);
-        return true;
 }
 
 /*
@@ -520,6 +502,16 @@ static void give_up_saved(struct keeper *k, const char *why)
         set_state(k, KEEPER_ACTIVE);
 }
 
+/* Only a full renewal makes a saved lease as good as a new one. Any other may be nearly over, or good for a single use. */
+static const char *why_lease_is_unfit(const struct keeper *k)
+{
+        if (k->all->ctx.is_one_shot && k->all->config->compat)
+                return "each one-shot run of `leasekeeperd agent` gets a lease of its own";
+        if (!k->life.current.movable)
+                return "its lease cannot be renewed";
+        return k->life.no_look_ups && k->life.current.failing ? "its lease cannot be looked up" : NULL;
+}
+
 static const char *why_unconfirmable(const struct keeper *k)
 {
         const struct token *token = auth_token(k->all->ctx.auth);
@@ -532,9 +524,7 @@ static const char *why_unconfirmable(const struct keeper *k)
         if (has_lease(k) && token && token != k->life.current.token)
                 return "its lease belongs to an earlier token";
         if (has_lease(k) && k->life.kind != KIND_CERTIFICATE)
-                return k->life.no_look_ups && (!k->life.current.movable || k->life.current.failing)
-                               ? "its lease cannot be looked up"
-                               : NULL;
+                return why_lease_is_unfit(k);
         if (k->life.kind == KIND_STATIC)
                 return NULL;
         path = keeper_certificate_path(&k->cfg->spec, k->unpublished->data);
@@ -548,12 +538,12 @@ static void check_confirmable(struct keeper *k)
         const char *why;
 
         assume_identity(k);
-        if (k->state != KEEPER_UNCONFIRMED && k->life.in_flight != LIFE_MINT && is_foreign(k))
+        if (!keeper_is_withheld(k) && k->life.in_flight != LIFE_MINT && is_foreign(k))
                 life_wish(&k->life, LIFE_WHY_TOKEN, 0);
         if (k->secret && k->life.has_current && k->life.in_flight != LIFE_MINT &&
             store_dependents(k->secret)->unfit == lease->number)
                 life_wish(&k->life, LIFE_WHY_ROTATE, 0);
-        if (k->state != KEEPER_UNCONFIRMED || k->life.in_flight != LIFE_WAIT)
+        if (!keeper_is_withheld(k) || k->life.in_flight != LIFE_WAIT)
                 return;
         why = why_unconfirmable(k);
         if (why)
@@ -628,9 +618,10 @@ static void log_warnings(const struct keeper *k, const struct vault_reply *reply
 {
         for (size_t i = 0; i < json_array_size(reply->warnings) && i < WARNINGS_MAX; i++) {
                 cleanup_free char *line = vault_error_line(json_string_value(json_array_get(reply->warnings, i)));
+                cleanup_free char *redacted = fetch_redact(&k->fetch, k->all->ctx.auth, line);
 
                 if (*line && !is_about_our_key_type(k, line))
-                        log_warn("%s: warning from Vault: %s", k->name, line);
+                        log_warn("%s: warning from Vault: %s", k->name, redacted);
         }
 }
 
@@ -740,33 +731,73 @@ static void revoked(struct keeper *k, const struct vault_reply *reply)
         auth_tend(k->all->ctx.auth);
 }
 
-/* A role with no_store has no record of its certificates. */
+/* A certificate stays in use unless Vault says that it is revoked. */
+static void on_verification(struct keeper *k, const struct vault_reply *reply)
+{
+        if (reply->outcome == VAULT_UNREACHABLE || reply->outcome == VAULT_UNAVAILABLE ||
+            reply->outcome == VAULT_SEALED || reply->outcome == VAULT_THROTTLED)
+                life_on_look_up_failed(&k->life, keeper_now(), reply->retry_after_usec);
+        else if (keeper_certificate_status(reply) == CERTIFICATE_REVOKED)
+                k->life.current.gone = true;
+        else
+                set_state(k, KEEPER_ACTIVE);
+}
+
+static void on_confirmation(struct keeper *k, const struct vault_reply *reply)
+{
+        enum certificate_status status = keeper_certificate_status(reply);
+
+        if (k->state == KEEPER_ADOPTING_CHAIN) {
+                if (keeper_certificate_take_chain(&k->cfg->spec, &k->unpublished->data, reply))
+                        set_state(k, KEEPER_ACTIVE);
+                else
+                        give_up_saved(k, "Vault did not supply the chain of its issuer");
+        } else if (status != CERTIFICATE_GOOD) {
+                give_up_saved(k, status == CERTIFICATE_REVOKED ? "the certificate was revoked"
+                                                               : "Vault did not confirm the certificate");
+        } else if (k->state == KEEPER_ADOPTING) {
+                if (keeper_certificate_is_vaults(k->unpublished->data, reply))
+                        set_state(k, KEEPER_ADOPTING_CHAIN);
+                else
+                        give_up_saved(k, "the certificate differs from Vault's copy");
+        }
+}
+
 static void on_certificate(struct keeper *k, const struct vault_reply *reply)
 {
-        uint64_t revoked;
-
         k->life.in_flight = LIFE_WAIT;
-        if (k->state != KEEPER_UNCONFIRMED)
+        if (!k->life.has_current || k->life.current.number != k->life.in_flight_number)
                 return;
         k->life.current.verify_usec = USEC_NEVER;
-        if (reply->outcome != VAULT_OK || !json_u64(reply->data, "revocation_time", &revoked))
-                give_up_saved(k, "Vault did not confirm the certificate");
-        else if (revoked > 0)
-                give_up_saved(k, "the certificate was revoked");
+        if (k->state == KEEPER_UNVERIFIED)
+                on_verification(k, reply);
+        else if (keeper_is_withheld(k))
+                on_confirmation(k, reply);
+}
+
+/* Return: new: where Vault is asked about the current certificate in this state; NULL if it is not. */
+static char *certificate_path(const struct keeper *k)
+{
+        if (k->life.kind != KIND_CERTIFICATE || k->state == KEEPER_ACTIVE || !k->cfg || !current_of(k))
+                return NULL;
+        return k->state == KEEPER_ADOPTING_CHAIN ? keeper_certificate_chain_path(&k->cfg->spec)
+                                                 : keeper_certificate_path(&k->cfg->spec, current_of(k)->data);
 }
 
 static void ask_about_lease(struct keeper *k, const struct life_action *action)
 {
         const struct lease *lease = life_find(&k->life, action->number);
-        cleanup_free char *path = NULL;
+        cleanup_free char *path =
+                action->step == LIFE_LOOK_UP && lease == &k->life.current ? certificate_path(k) : NULL;
         struct vault_request request;
 
-        if (k->state == KEEPER_UNCONFIRMED && k->life.kind == KIND_CERTIFICATE && action->step == LIFE_LOOK_UP &&
-            lease == &k->life.current)
-                path = keeper_certificate_path(&k->cfg->spec, k->unpublished->data);
         if (path) {
                 vault_request_read(&request, path);
-                send_request(k, LINK_URGENT, &request, on_certificate);
+                send_request(k, k->unpublished ? LINK_URGENT : LINK_LOOK_UP, &request, on_certificate);
+        } else if (*lease->id ==
+                   '\0') { /* A reload has changed the path of a certificate that was yet to be verified. */
+                k->life.in_flight = LIFE_WAIT;
+                k->life.current.verify_usec = USEC_NEVER;
         } else if (action->step == LIFE_RENEW) {
                 vault_request_lease(&request, VAULT_LEASE_RENEW, lease->id);
                 send_request(k, LINK_RENEW, &request, renewed);
@@ -789,6 +820,9 @@ static void mint_failed(struct keeper *k, const struct vault_reply *reply, const
                 life_on_mint_failed(&k->life, keeper_now(), reply->outcome, reply->retry_after_usec);
         if (reply->outcome == VAULT_FORBIDDEN && k->asked_with != auth_token(k->all->ctx.auth))
                 k->life.mint_retry_usec = 0; /* The refusal of a replaced token says nothing about the path. */
+        if (reply->outcome == VAULT_FORBIDDEN &&
+            (k->asked_with != auth_token(k->all->ctx.auth) || auth_is_relogging_in(k->all->ctx.auth)))
+                backoff_reset(&k->life.mint_backoff); /* It must not count towards num_retries either. */
         report_failure(k, what, reply, k->life.mint_retry_usec);
 }
 
@@ -810,7 +844,7 @@ static void discard_lease(struct keeper *k, const struct vault_reply *reply)
 static void take_lifetime(struct keeper *k, const struct source_content *c)
 {
         life_on_lifetime(&k->life, keeper_now(), c->ttl_usec,
-                         c->expires ? usec_add(c->grant.asked_usec, c->ttl_usec) : USEC_NEVER);
+                         c->expires ? usec_add(c->grant.asked_usec, c->ttl_usec) : USEC_NEVER, c->ttl_decides);
 }
 
 /* Steals envelope. Metadata is not content, so it makes no new version, but templates and /v1 readers see it. */
@@ -830,14 +864,14 @@ static void take_metadata(struct keeper *k, struct secret *envelope)
 }
 
 /* Return: new: the response's warnings as JSON; NULL: none. */
-static char *warnings_of(const struct vault_reply *reply)
+static char *warnings_of(const struct keeper *k, const struct vault_reply *reply)
 {
         size_t len = reply->warnings ? json_dumpb(reply->warnings, NULL, 0, JSON_COMPACT) : 0;
         char *text = len > 0 ? mem_new(len + 1) : NULL;
 
         if (text)
                 json_dumpb(reply->warnings, text, len, JSON_COMPACT);
-        return text;
+        return text && entrance_refuses(k->all->ctx.auth, NULL, text, len) ? mem_free(text) : text;
 }
 
 static void begin_life(struct keeper *k, const struct source_content *c)
@@ -866,7 +900,7 @@ static void take_content(struct keeper *k, const struct vault_reply *reply, cons
               &(struct store_version){.data = c->data,
                                       .envelope = c->envelope,
                                       .request_id = mem_strdup(reply->request_id),
-                                      .warnings = warnings_of(reply),
+                                      .warnings = warnings_of(k, reply),
                                       .lease_usec = c->grant.duration_usec},
               KEEPER_ACTIVE);
         metric_inc(k->all->rotations, 1, k->name, life_why_text(k->why));
@@ -988,16 +1022,10 @@ static void end_fetch(struct keeper *k)
         fetch_end(&k->fetch, &k->all->mounts);
 }
 
-/* The draw on the budget is saved before it is used, and an agent that cannot save does not mint (rule 10). */
 static bool may_mint(struct keeper *k, struct instant now)
 {
         struct auth *auth = k->all->ctx.auth;
 
-        if ((life_mints(&k->life) || k->all->save_failing) && keeper_save(k) < 0) {
-                fail(k, "the state cannot be written; no new credentials are requested from Vault until it can");
-                life_on_mint_aborted(&k->life, now, now.boot_usec + UNSAVED_RETRY_USEC);
-                return false;
-        }
         if (!auth_token(auth) || /* it ended this moment, and that is told soon */
             (k->life.kind == KIND_DYNAMIC && k->life.has_current && auth_want_new(auth, k->life.current.first_usec))) {
                 life_on_mint_aborted(&k->life, now, now.boot_usec + NEW_TOKEN_WAIT_USEC);
@@ -1028,6 +1056,7 @@ static void request_content(struct keeper *k, struct instant now)
                 vault_request_done(&request);
         } else {
                 if (life_mints(&k->life)) {
+                        keeper_save(k); /* A crash loop must not get a new budget each time. */
                         request.once = true;
                         metric_inc(k->all->mints, 1, k->name);
                 }
@@ -1091,7 +1120,7 @@ static void apply_response(struct keeper *k, const struct vault_reply *reply)
         }
         k->answered(k, reply);
         if (k->state != KEEPER_UNCONFIRMED || reply->outcome != VAULT_OK || k->life.current.gone ||
-            k->unpublished->made_for || is_foreign(k))
+            why_unconfirmable(k))
                 return;
         /* A fetch that brought other content has replaced the withheld version by now. */
         if (is_check || (k->answered == on_fetched && k->life.kind == KIND_STATIC && !k->error &&
@@ -1130,17 +1159,19 @@ static void lose(struct keeper *k, enum life_why why)
 {
         bool is_denied = k->life.current.end_usec == 0 && is_foreign(k);
         bool is_deleted = !is_denied && why == LIFE_WHY_GONE && k->life.kind == KIND_STATIC;
-        const char *reason = is_denied              ? "it was fetched by another identity"
-                             : is_deleted           ? "it was deleted at Vault"
-                             : why != LIFE_WHY_GONE ? "it has expired"
-                                                    : "Vault no longer knows its lease";
+        const char *reason = is_denied                       ? "it was fetched by another identity"
+                             : is_deleted                    ? "it was deleted at Vault"
+                             : why != LIFE_WHY_GONE          ? "it has expired"
+                             : k->state == KEEPER_UNVERIFIED ? "the certificate was revoked"
+                                                             : "Vault no longer knows its lease";
         uint64_t number = k->life.current.number;
         cleanup_free char *text =
                 k->error && why != LIFE_WHY_GONE ? mem_printf("%s; %s", reason, k->error) : mem_strdup(reason);
 
         free_unpublished(k);
         set_state(k, KEEPER_ACTIVE);
-        stop_serving(k, number, is_deleted ? LOSS_DELETED : LOSS_ENDED, text);
+        log_warn("%s: version %llu is no longer served: %s", k->name, (unsigned long long)number, text);
+        publish_loss(k, is_deleted ? LOSS_DELETED : LOSS_ENDED, text);
         life_lost(&k->life, why);
         store_forget_version(k->secret, number);
         keeper_save(k);
@@ -1149,6 +1180,12 @@ static void lose(struct keeper *k, enum life_why why)
 
 static void drop(struct keeper *k, uint64_t number)
 {
+        const struct lease *lease = life_find(&k->life, number);
+
+        if (lease->held)
+                log_warn("%s: the lease of version %llu has %s, although a program may still use it; "
+                         "`leasekeeper status` shows which file or action is failing",
+                         k->name, (unsigned long long)number, lease->gone ? "been revoked" : "expired");
         life_dropped(&k->life, number);
         keeper_save(k);
         auth_tend(k->all->ctx.auth);
@@ -1180,7 +1217,7 @@ static void wait_for(struct keeper *k, const struct life_action *action, struct 
         tell_wait(k, action, now);
         if (k->life.away)
                 vault_link_secret_urgent_at(k->all->ctx.link, life_urgent_usec(&k->life, now));
-        loop_timer_at(k->timer, is_unused(k) ? 0 : action->at_usec);
+        loop_timer_at(k->timer, is_unused(k) ? 0 : usec_min(action->at_usec, publish_usec(k)));
 }
 
 static void finish_if_done(struct keeper *k)
@@ -1231,8 +1268,9 @@ static bool do_next(struct keeper *k)
 
 void keeper_step(struct keeper *k)
 {
-        if (k->all->phase == KEEPERS_STOPPED || k->state == KEEPER_FINISHED || !publish(k))
+        if (k->all->phase == KEEPERS_STOPPED || k->state == KEEPER_FINISHED)
                 return;
+        publish(k);
         check_confirmable(k);
         life_match(&k->life, keeper_is_outdated(k));
         for (unsigned i = 0; i < STEPS_MAX; i++) {
@@ -1286,6 +1324,24 @@ static void load_replaced(struct keeper *k, const json_t *list)
                         life_adopt_replaced(&k->life, keeper_now(), &l);
 }
 
+/* Steals the members of v. A template can wait a moment, so that a revoked certificate does not return to its file. */
+static void serve_saved(struct keeper *k, struct store_version *v)
+{
+        bool is_certificate = k->life.kind == KIND_CERTIFICATE && !v->made_for;
+        cleanup_free char *path = is_certificate ? keeper_certificate_path(&k->cfg->spec, v->data) : NULL;
+
+        if (path && keeper_certificate_is_unvouched(v->data)) {
+                stage(k, v, KEEPER_ADOPTING);
+        } else if (k->all->ctx.confirms_saved) {
+                stage(k, v, KEEPER_UNCONFIRMED);
+        } else if (path && k->origin == ORIGIN_IMPLICIT) {
+                stage(k, v, KEEPER_UNVERIFIED);
+        } else {
+                set_state(k, path ? KEEPER_UNVERIFIED : KEEPER_ACTIVE);
+                publish_version(k, v);
+        }
+}
+
 /* The saved current version: served at once, to its saved end. */
 static void load_current(struct keeper *k, const json_t *top)
 {
@@ -1301,14 +1357,16 @@ static void load_current(struct keeper *k, const json_t *top)
         }
         json_u64(top, "fetched_by", &k->fetched_by);
         v = keeper_record_version(top, k->cfg);
-        if (!v.data) {
+        if (!v.data || entrance_refuses_json(k->all->ctx.auth, v.envelope ? v.envelope : v.data)) {
                 store_version_done(&v);
-                lease_end(&l);
+                life_adopt_replaced(&k->life, now, &l);
                 return;
         }
         if (*l.id != '\0' && l.end_wall_usec == USEC_NEVER)
                 l.verify_usec = 0; /* is it still alive? Asked as soon as Vault allows */
-        json_u64(top, "ttl_usec", &k->life.ttl_usec);
+        if (json_u64(top, "ttl_usec", &k->life.ttl_usec))
+                k->life.ttl_decides =
+                        k->life.ttl_usec > 0 && (json_flag(top, "ttl_decides") || l.end_usec != USEC_NEVER);
         life_adopt_current(&k->life, now, &l);
         if (lease_end_usec(&k->life.current, now) <= now.boot_usec) { /* nobody gets it: the first step loses it */
                 store_version_done(&v);
@@ -1316,10 +1374,10 @@ static void load_current(struct keeper *k, const json_t *top)
         }
         if (*l.id != '\0' && !l.token)
                 life_wish(&k->life, LIFE_WHY_TOKEN, now.boot_usec);
-        if (k->all->ctx.confirms_saved)
-                stage(k, &v, KEEPER_UNCONFIRMED);
-        else
-                publish_version(k, &v);
+        /* A secret ID may have been used or destroyed, which Vault cannot be asked. A restart of Vault Agent gets a new one. */
+        if (k->all->config->compat && k->life.kind == KIND_STATIC && l.end_usec != USEC_NEVER)
+                k->life.refresh_usec = 0;
+        serve_saved(k, &v);
 }
 
 /* Rights that were changed while nobody was there are those of what is there from now on. */
@@ -1378,7 +1436,7 @@ static int load(struct keeper *k)
                 k->life.last_number = last;
         if (!k->cfg) /* it went with the name; where it is damaged the default stays */
                 json_u64(top, "grace_usec", &k->life.config.grace_usec);
-        if (k->budget)
+        if (k->budget && !k->all->ctx.is_one_shot) /* Whoever starts a run is waiting for it. */
                 mint_budget_load(k->budget, json_object_get(top, "bucket"));
         load_replaced(k, json_object_get(top, "replaced"));
         if (k->secret) /* before the current version is there: they are told apart by their order */
@@ -1401,23 +1459,30 @@ static struct life_config life_config_of(const struct config_secret *cfg)
         return (struct life_config){.grace_usec = cfg->grace_usec,
                                     .refresh_usec = cfg->refresh_usec,
                                     .verify_usec = cfg->verify_usec,
+                                    .has_refresh = cfg->has_refresh,
                                     .renew_at = cfg->renew_at,
                                     .mints = source->creates && source->creates(&cfg->spec, NULL),
                                     .writes = cfg->spec.parameters != NULL};
 }
 
-/* A keeper that left under this name may still exist for its leases, which the heir has just loaded. */
-static void take_over(const struct keeper *heir)
+/* A keeper that left under this name may still exist for its leases. It goes on only for those that the heir has not loaded. */
+static void take_over(const struct keeper *heir, bool is_loaded)
 {
-        for (struct keeper *k = heir->all->first; k; k = k->next)
-                if (k != heir && k->state == KEEPER_LEAVING && strcmp(k->name, heir->name) == 0)
-                        set_state(k, k->call && k->life.in_flight == LIFE_MINT ? KEEPER_SUPERSEDED : KEEPER_FINISHED);
+        for (struct keeper *k = heir->all->leaving > 0 ? heir->all->first : NULL; k; k = k->next) {
+                if (k == heir || k->state != KEEPER_LEAVING || strcmp(k->name, heir->name) != 0)
+                        continue;
+                if (is_loaded)
+                        life_done(&k->life);
+                set_state(k, !is_loaded || (k->call && k->life.in_flight == LIFE_MINT) ? KEEPER_SUPERSEDED
+                                                                                       : KEEPER_FINISHED);
+        }
 }
 
 static struct keeper *create(struct keepers *all, const char *name, const struct config_secret *cfg)
 {
         const struct life_config config = life_config_of(cfg);
         struct keeper *k = mem_new(sizeof(*k));
+        bool is_loaded;
 
         *k = (struct keeper){.all = all, .name = mem_strdup(name), .cfg = cfg, .next = all->first};
         k->timer = loop_timer_new(all->ctx.loop, on_due, k);
@@ -1434,8 +1499,9 @@ static struct keeper *create(struct keepers *all, const char *name, const struct
         if (k->next)
                 k->next->prev = k;
         all->first = k;
-        if (load(k) == 0 && all->phase != KEEPERS_LOADING)
-                take_over(k);
+        is_loaded = load(k) == 0;
+        if (all->phase != KEEPERS_LOADING)
+                take_over(k, is_loaded);
         life_reconfigured(&k->life, keeper_now()); /* `verify` may have changed while the agent was stopped. */
         return k;
 }
@@ -1509,6 +1575,17 @@ void keeper_set_refresh(struct keeper *k, uint64_t refresh_usec)
         loop_timer_in(k->timer, 0);
 }
 
+void keepers_reread(struct store_secret *s)
+{
+        struct keeper *k = store_tag(s);
+
+        if (life_mints(&k->life) || k->life.config.writes)
+                return;
+        k->life.refresh_usec = usec_min(k->life.refresh_usec, clock_boottime_usec() + REREAD_USEC);
+        if (k->all->phase == KEEPERS_RUNNING)
+                loop_timer_in(k->timer, 0);
+}
+
 void keeper_use_in_template(struct keeper *k)
 {
         k->in_template = true;
@@ -1533,5 +1610,5 @@ void keepers_adopt_certificate(struct store_secret *s, const struct store_found_
         k->kind_known = true;
         set_kind(k, KIND_CERTIFICATE);
         life_on_content(&k->life, offer.issued, &offer.grant);
-        stage(k, &(struct store_version){.data = offer.data}, KEEPER_UNCONFIRMED);
+        stage(k, &(struct store_version){.data = offer.data}, KEEPER_ADOPTING);
 }

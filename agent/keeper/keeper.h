@@ -17,10 +17,13 @@
 /* set_state() in keeper.c makes every transition. The states before KEEPER_LEAVING have a configuration and a place in the store. */
 enum keeper_state {
         KEEPER_ACTIVE,
-        KEEPER_UNCONFIRMED, /* `unpublished` is a saved version that Vault has yet to confirm */
-        KEEPER_LEAVING,     /* the secret is no longer configured or used, and its leases are still to be revoked */
-        KEEPER_SUPERSEDED,  /* another keeper has its name and its saved state; it only revokes what a late response brings */
-        KEEPER_FINISHED,    /* it is freed in the next loop iteration */
+        KEEPER_UNVERIFIED,     /* the current version is a saved certificate, which may have been revoked */
+        KEEPER_UNCONFIRMED,    /* `unpublished` is a saved version that Vault has yet to confirm */
+        KEEPER_ADOPTING,       /* `unpublished` is a certificate from a file, to be compared with Vault's copy */
+        KEEPER_ADOPTING_CHAIN, /* it equals Vault's copy, and waits for Vault's chain */
+        KEEPER_LEAVING,        /* the secret is no longer configured or used, and its leases are still to be revoked */
+        KEEPER_SUPERSEDED,     /* the same, but another keeper has its name and its place in the saved state */
+        KEEPER_FINISHED,       /* it is freed in the next loop iteration */
 };
 
 struct keeper { /* The small fields are last, because there may be ten thousand keepers. */
@@ -78,13 +81,13 @@ struct keepers {
         /* No secret was saved at the start, and there was no reload. Otherwise a file may hold a certificate for an earlier request. */
         bool is_cold;
         bool can_ask; /* Vault is reachable and there is a token */
-        bool save_failing;
         bool drops_refused;                  /* see keepers_drop_refused() */
         bool said_no_look_up, said_no_revoke; /* for the current token: logged once for all secrets */
         struct farewell *farewell;           /* keepers_farewell.c; NULL before the shutdown */
         void (*on_answer)(void *all);        /* called after each response while the shutdown waits for mints; NULL */
         void (*on_finished)(void *arg);
         void *finished_arg;
+        int leaving;            /* keepers in KEEPER_LEAVING */
         unsigned nothing_valid; /* secrets without a valid version: the probe hurries */
         struct metric *rotations, *renewals, *mints, *budget_waits, *revocations;
 };
@@ -99,7 +102,7 @@ void keeper_free(struct keeper *k);
 
 void keeper_step(struct keeper *k);   /* does what is due, and arms the timer for what is next */
 void keeper_cancel(struct keeper *k); /* abandons the request or key generation in progress */
-int keeper_save(struct keeper *k);    /* -errno, logged once until it works again */
+void keeper_save(struct keeper *k);
 void keeper_set_config(struct keeper *k, const struct config_secret *cfg); /* after a reload; of the same name */
 void keeper_set_refresh(struct keeper *k, uint64_t refresh_usec);          /* of an implicit secret */
 void keeper_use_in_template(struct keeper *k);
@@ -107,6 +110,12 @@ void keeper_use_in_template(struct keeper *k);
 void keeper_follow_outputs(struct keeper *k);
 void keeper_withdraw(struct keeper *k); /* at shutdown with revocation: readers lose the current version */
 void keeper_leave(struct keeper *k);    /* The secret leaves the store, and its leases are revoked after the grace period. */
+
+/* Is the current version kept from its readers until Vault vouches for it? */
+static inline bool keeper_is_withheld(const struct keeper *k)
+{
+        return k->state >= KEEPER_UNCONFIRMED && k->state <= KEEPER_ADOPTING_CHAIN;
+}
 
 bool keeper_is_outdated(const struct keeper *k); /* Was the current version made for other parameters than are configured? */
 

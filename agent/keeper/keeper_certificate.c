@@ -3,30 +3,24 @@
 
 #include <string.h>
 
+#include "agent/config/config_read.h"
 #include "agent/pki/certificate_file.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
-/* An empty or truncated .CA or .CAChain must never be rendered. Only a root shows that the chain is complete. */
-static const char *what_is_lacking(const json_t *data, const struct store_found_certificate *found)
-{
-        const json_t *chain = json_object_get(data, "ca_chain");
-        const char *last = json_string_value(json_array_get(chain, json_array_size(chain) - 1));
+#define CONTENT_MAX ((size_t)64 << 20) /* more than a file and a response can contain */
 
-        if (found->needs_issuer && !last)
-                return "the template uses .CA, and the file does not hold the issuer";
-        if (found->needs_chain && !(last && certificate_is_root(last)))
-                return "the template uses .CAChain, and the chain in the file does not end in a root";
-        return NULL;
+static json_t *read_object(const struct secret *text)
+{
+        return json_read(secret_bytes(text), secret_len(text), NULL, 0);
 }
 
-/* Tells templates that come later what the data is good for. */
-static void mark_as_adopted(json_t *data)
+static struct secret *write_object(const json_t *object)
 {
-        bool has_issuer = !what_is_lacking(data, &(struct store_found_certificate){.needs_issuer = true});
-        bool has_chain = !what_is_lacking(data, &(struct store_found_certificate){.needs_chain = true});
+        cleanup_secret struct secret *text = secret_new(CONTENT_MAX);
 
-        json_object_set_new(data, STORE_ADOPTED, json_pack("{s:b, s:b}", "issuer", has_issuer, "chain", has_chain));
+        (void)json_write_secret(object, text);
+        return secret_new_from(secret_bytes(text), secret_len(text));
 }
 
 static const char *why_unusable(const struct certificate_offer *offer, struct instant now, float renew_at)
@@ -46,8 +40,7 @@ static const char *why_unusable(const struct certificate_offer *offer, struct in
 const char *keeper_certificate_offer(const struct spec *spec, const struct store_found_certificate *found,
                                      struct instant now, float renew_at, struct certificate_offer *ret)
 {
-        const struct secret *request = spec->parameters;
-        cleanup_json json_t *parameters = json_read(secret_bytes(request), secret_len(request), NULL, 0), *data = NULL;
+        cleanup_json json_t *parameters = read_object(spec->parameters), *data = NULL;
         struct certificate_facts facts;
         const char *why = certificate_from_file(secret_bytes(found->text), parameters, &data, &facts);
 
@@ -55,30 +48,111 @@ const char *keeper_certificate_offer(const struct spec *spec, const struct store
                 return why;
         *ret = (struct certificate_offer){.grant = {.id = "", .not_after_usec = facts.not_after_usec}, .issued = now};
         ret->issued.wall_usec = facts.not_before_usec;
-        why = what_is_lacking(data, found);
+        why = why_unusable(ret, now, renew_at);
         if (!why)
-                why = why_unusable(ret, now, renew_at);
-        if (why)
-                return why;
-        mark_as_adopted(data);
-        ret->data = secret_new(4 * secret_len(found->text) + 1024); /* room for escapes, and for the issuer twice */
-        (void)json_write_secret(data, ret->data);
-        return NULL;
+                ret->data = write_object(data);
+        return why;
+}
+
+/* Releases 0.3.0 and 0.4.0 marked an adopted certificate with an object, and took its chain from the file. */
+bool keeper_certificate_is_unvouched(const struct secret *data)
+{
+        return strstr(secret_bytes(data), "\"" STORE_ADOPTED "\":{") != NULL;
+}
+
+/* Return: the part of a PKI request's path that follows the mount; NULL if it is no such request. */
+static const char *verb_of(const char *path)
+{
+        static const char *const verbs[] = {"/issuer/", "/issue/", "/sign/", "/sign-verbatim"};
+        const char *verb = NULL;
+
+        for (size_t i = 0; !verb && i < array_len(verbs); i++)
+                verb = strstr(path, verbs[i]);
+        return verb;
 }
 
 char *keeper_certificate_path(const struct spec *spec, const struct secret *data)
 {
-        static const char *const verbs[] = {"/issuer/", "/issue/", "/sign/", "/sign-verbatim"};
-        cleanup_json json_t *fields = json_read(secret_bytes(data), secret_len(data), NULL, 0);
-        const char *path = spec->path, *serial = json_str(fields, "serial_number");
+        const char *verb = verb_of(spec->path);
+        cleanup_json json_t *fields = verb ? read_object(data) : NULL;
+        const char *serial = json_str(fields, "serial_number");
 
         if (!serial || !json_str(fields, "certificate"))
                 return NULL;
-        for (size_t i = 0; i < array_len(verbs); i++) {
-                const char *verb = strstr(path, verbs[i]);
+        return mem_printf("%.*s/cert/%s", (int)(verb - spec->path), spec->path, serial);
+}
 
-                if (verb)
-                        return mem_printf("%.*s/cert/%s", (int)(verb - path), path, serial);
+char *keeper_certificate_chain_path(const struct spec *spec)
+{
+        const char *path = spec->path, *verb = verb_of(path);
+        const char *after_issuer = strncmp(verb, "/issuer/", 8) == 0 ? strchr(verb + 8, '/') : NULL;
+
+        return after_issuer ? mem_printf("%.*s/json", (int)(after_issuer - path), path)
+                            : mem_printf("%.*s/cert/ca_chain", (int)(verb - path), path);
+}
+
+enum certificate_status keeper_certificate_status(const struct vault_reply *reply)
+{
+        uint64_t revoked;
+
+        if (reply->outcome != VAULT_OK || !json_u64(reply->data, "revocation_time", &revoked))
+                return CERTIFICATE_UNKNOWN;
+        return revoked > 0 ? CERTIFICATE_REVOKED : CERTIFICATE_GOOD;
+}
+
+/* A serial number proves nothing, because anybody can put one into a certificate of their own. */
+bool keeper_certificate_is_vaults(const struct secret *data, const struct vault_reply *reply)
+{
+        cleanup_json json_t *fields = read_object(data),
+                            *copy = certificate_blocks(json_str(reply->data, "certificate"));
+
+        return json_array_size(copy) == 1 &&
+               json_equal(json_array_get(copy, 0), json_object_get(fields, "certificate"));
+}
+
+static json_t *without_roots(const json_t *chain)
+{
+        json_t *rest = json_array();
+
+        for (size_t i = 0; i < json_array_size(chain); i++)
+                if (!certificate_is_root(json_string_value(json_array_get(chain, i))))
+                        json_array_append(rest, json_array_get(chain, i));
+        return rest;
+}
+
+/* Return: new: the chain of an issuer, which is a list, or that of the mount, which is one string. */
+static json_t *chain_in(const json_t *data)
+{
+        const json_t *list = json_object_get(data, "ca_chain");
+        json_t *chain = certificate_blocks(json_is_array(list) ? NULL : json_str(data, "certificate"));
+
+        for (size_t i = 0; i < json_array_size(list); i++) {
+                cleanup_json json_t *blocks = certificate_blocks(json_string_value(json_array_get(list, i)));
+
+                json_array_extend(chain, blocks);
         }
-        return NULL;
+        return chain;
+}
+
+bool keeper_certificate_take_chain(const struct spec *spec, struct secret **data, const struct vault_reply *reply)
+{
+        cleanup_json json_t *fields = read_object(*data), *parameters = read_object(spec->parameters);
+        cleanup_json json_t *chain = chain_in(reply->outcome == VAULT_OK ? reply->data : NULL);
+        cleanup_json json_t *issuer = json_pack("{s:O}", "issuing_ca", json_array_get(chain, 0));
+        const char *key_pem = json_str(fields, "private_key"),
+                   *removal = json_str(parameters, "remove_roots_from_chain");
+        cleanup_secret struct secret *key = key_pem ? secret_new_from(key_pem, strlen(key_pem)) : NULL;
+        cleanup_free char *error = NULL;
+        struct certificate_facts facts;
+        bool removes_roots = false;
+
+        if (!issuer || !key || certificate_check(json_str(fields, "certificate"), key, issuer, &facts, &error) < 0)
+                return false;
+        if (removal)
+                (void)config_parse_bool(removal, &removes_roots);
+        json_object_update(fields, issuer);
+        json_object_set_new(fields, "ca_chain", removes_roots ? without_roots(chain) : json_incref(chain));
+        json_object_set_new(fields, STORE_ADOPTED, json_true());
+        secret_replace(data, write_object(fields));
+        return true;
 }

@@ -14,7 +14,18 @@ struct certificate_offer {
 /* Reads the certificate in a template's destination. Return: why it cannot serve the request; NULL if ret is filled. */
 const char *keeper_certificate_offer(const struct spec *spec, const struct store_found_certificate *found, struct instant now,
                                      float renew_at, struct certificate_offer *ret);
+bool keeper_certificate_is_unvouched(const struct secret *data); /* Is it a saved one that must be adopted again? */
+
 /* Return: new: where the PKI engine reports on the certificate in data; NULL for any other value. */
 char *keeper_certificate_path(const struct spec *spec, const struct secret *data);
+/* These two read the response from that path. A role with no_store has no record of its certificates. */
+enum certificate_status { CERTIFICATE_UNKNOWN, CERTIFICATE_GOOD, CERTIFICATE_REVOKED };
+enum certificate_status keeper_certificate_status(const struct vault_reply *reply);
+bool keeper_certificate_is_vaults(const struct secret *data, const struct vault_reply *reply);
+
+/* Return: new: where the PKI engine has the issuer's chain. Only for a spec that keeper_certificate_path() accepts. */
+char *keeper_certificate_chain_path(const struct spec *spec);
+/* Replaces the chain in *data by the one in the response from that path. Return: false if that issuer did not sign the certificate. */
+bool keeper_certificate_take_chain(const struct spec *spec, struct secret **data, const struct vault_reply *reply);
 
 #endif

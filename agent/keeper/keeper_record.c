@@ -109,6 +109,7 @@ static void pack_version(const struct keeper *k, const struct store_version *v, 
                 json_object_set_new(top, "warnings", json_string(v->warnings));
         if (k->life.config.writes && k->life.ttl_usec > 0)
                 set_time(top, "ttl_usec", k->life.ttl_usec);
+        set_flag(top, "ttl_decides", k->life.ttl_decides);
         json_object_set_new(top, "rights", rights_save(v->before ? v->before : rights));
         json_object_set_new(top, "identity", json_string(identity));
         rights_free(rights);

@@ -6,6 +6,7 @@
 #include "agent/keeper/keeper.h"
 #include "agent/pki/keymaker.h"
 #include "agent/login/auth.h"
+#include "agent/rules/snapshot.h"
 #include "agent/rules/token.h"
 #include "agent/state/state.h"
 #include "common/digest.h"
@@ -176,7 +177,7 @@ static bool look_at_gate(struct keepers *all)
         for (struct keeper *k = all->first; k; k = k->next) {
                 if (can_ask)
                         life_on_vault_back(&k->life, now,
-                                           k->state == KEEPER_UNCONFIRMED ? 0 : vault_link_outage_usec(all->ctx.link));
+                                           keeper_is_withheld(k) ? 0 : vault_link_outage_usec(all->ctx.link));
                 else
                         life_on_vault_away(&k->life);
         }
@@ -277,6 +278,24 @@ void keepers_leave(struct keepers *all)
         }
 }
 
+void keepers_save(struct keepers *all)
+{
+        for (struct keeper *k = all->first; k; k = k->next)
+                keeper_save(k);
+}
+
+json_t *keepers_leases(const struct store_secret *s)
+{
+        const struct keeper *k = store_tag(s);
+        json_t *snapshot = NULL;
+
+        if (k->life.has_current && *k->life.current.id != '\0')
+                snapshot_add(&snapshot, k->name, k->life.current.number);
+        for (size_t i = 0; i < k->life.replaced_len; i++)
+                snapshot_add(&snapshot, k->name, k->life.replaced[i].number);
+        return snapshot;
+}
+
 /* Of a secret without a lease another value may be there since. */
 static bool is_unread(const struct keeper *k)
 {
@@ -353,7 +372,7 @@ void keepers_wake(struct keepers *all, const char *name)
 bool keepers_await_confirmation(const struct keepers *all)
 {
         for (const struct keeper *k = all->first; k; k = k->next)
-                if (k->state == KEEPER_UNCONFIRMED && !k->error && *vault_link_error(all->ctx.link) == '\0')
+                if (keeper_is_withheld(k) && !k->error && *vault_link_error(all->ctx.link) == '\0')
                         return true;
         return false;
 }

@@ -29,6 +29,7 @@ struct keepers_context { /* borrowed for the keepers' life */
         struct store *store;
         struct state *state;
         struct metrics *metrics;
+        bool is_one_shot;    /* -exit-after-auth */
         bool confirms_saved; /* saved values are published only after Vault has confirmed them */
 };
 
@@ -41,6 +42,7 @@ void keepers_load(struct keepers *all, const struct config *config);
 void keepers_begin(struct keepers *all);
 /* Another config: the difference alone (rule 14). The old config may be freed when it returns. */
 void keepers_reconfigure(struct keepers *all, const struct config *config);
+void keepers_save(struct keepers *all); /* saves every secret again */
 
 /* exit_on_retry_failure: a template's secret expires when Vault denies it or no longer has it. */
 void keepers_drop_refused(struct keepers *all, bool drop);
@@ -79,6 +81,8 @@ unsigned keepers_forget_revoked(struct keepers *all);
 void keepers_given(struct store_secret *s, void *unused);
 void keepers_acked(struct store_secret *s, void *unused);
 void keepers_rejected(struct store_secret *s, bool denied, void *unused);
+void keepers_reread(struct store_secret *s);               /* as store_control.reread */
+json_t *keepers_leases(const struct store_secret *s);      /* as store_control.leases */
 void keepers_wake(struct keepers *all, const char *name); /* as store_control.wake */
 
 /* --- implicit secrets, which only templates name (docs/LEASES.md) --- */

@@ -266,11 +266,8 @@ bool keepers_required_ready(const struct keepers *all, char **ret_missing)
 
 bool keepers_all_good(const struct keepers *all, struct health *h)
 {
-        bool good = !all->save_failing;
+        bool good = true;
 
-        if (all->save_failing)
-                health_of_agent(h, "state", "cannot be written",
-                                "cannot be written; no new credentials are requested from Vault until it can");
         for (const struct keeper *k = all->first; k; k = k->next) {
                 enum condition condition = k->cfg ? condition_of(k) : VALID;
 

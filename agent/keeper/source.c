@@ -39,15 +39,18 @@ static const struct {
 /* KV may hold a copy of any credential. Version 1 reports a secret's "ttl" field as lease_duration. */
 static void take_lifetime(const struct source_answer *a, struct source_content *ret)
 {
-        bool is_stored = mount_is_static(a->mount) || strcmp(a->reply->mount_type, "kv") == 0;
+        bool is_stored = mount_is_static(a->mount) || strcmp(a->reply->mount_type, "kv") == 0 ||
+                         strcmp(a->reply->mount_type, "generic") == 0;
+        bool knows_engine = (a->mount && !a->mount->hidden) || *a->reply->mount_type != '\0';
         uint64_t ttl;
 
         ret->ttl_usec = a->reply->lease_usec;
+        ret->ttl_decides = knows_engine && !is_stored && ret->ttl_usec > 0;
         for (size_t i = 0; !is_stored && i < array_len(expiring); i++) {
                 if (json_str(a->reply->data, expiring[i].credential) &&
                     json_u64(a->reply->data, expiring[i].ttl, &ttl) && ttl > 0) {
                         ret->ttl_usec = usec_min(ttl, TTL_MAX_S) * USEC_PER_SEC;
-                        ret->expires = true;
+                        ret->expires = ret->ttl_decides = true;
                         return;
                 }
         }

@@ -40,6 +40,8 @@ static int build(const struct source_question *question, struct vault_request *r
                 vault_request_put(ret, path, body);
         else
                 vault_request_write(ret, path, body);
+        if (ret->op == VAULT_WRITE && question->may_be_empty)
+                ret->op = VAULT_WRITE_BARE;
         return 0;
 }
 

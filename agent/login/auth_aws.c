@@ -149,12 +149,21 @@ static struct secret *principal(const struct config_auth *config, const struct a
         return aws_chain_principal(&own->keys);
 }
 
+static const char *const variables[] = {"AWS_ACCESS_KEY",
+                                        "AWS_SECRET_",
+                                        "AWS_SESSION_TOKEN=",
+                                        "AWS_SECURITY_TOKEN=",
+                                        "AWS_CONTAINER_",
+                                        "AWS_WEB_IDENTITY_TOKEN_FILE=",
+                                        NULL};
+
 const struct auth_method auth_aws = {
         .config = {.name = "aws",
                    .mount_path = "auth/aws",
                    .settings = settings,
                    .settings_len = array_len(settings),
                    .settings_size = sizeof(struct aws),
+                   .variables = variables,
                    .check = check},
         .role = configured_role,
         .role_meta_key = "role",

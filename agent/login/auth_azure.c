@@ -65,12 +65,15 @@ static int build_login(const struct config_auth *config, const struct auth_crede
         return 0;
 }
 
+static const char *const variables[] = {"AZURE_CLIENT_SECRET=", "AZURE_FEDERATED_TOKEN_FILE=", NULL};
+
 const struct auth_method auth_azure = {
         .config = {.name = "azure",
                    .mount_path = "auth/azure",
                    .settings = settings,
                    .settings_len = array_len(settings),
                    .settings_size = sizeof(struct azure_settings),
+                   .variables = variables,
                    .check = check},
         .role = configured_role,
         .role_meta_key = "role",

@@ -80,12 +80,16 @@ static int build_login(const struct config_auth *config, const struct auth_crede
         return 0;
 }
 
+static const char *const variables[] = {
+        "GOOGLE_CREDENTIALS=", "GOOGLE_CLOUD_KEYFILE_JSON=", "GOOGLE_APPLICATION_CREDENTIALS=", NULL};
+
 const struct auth_method auth_gcp = {
         .config = {.name = "gcp",
                    .mount_path = "auth/gcp",
                    .settings = settings,
                    .settings_len = array_len(settings),
                    .settings_size = sizeof(struct gcp_settings),
+                   .variables = variables,
                    .check = check},
         .role = configured_role,
         .role_meta_key = "role",

@@ -1,71 +1,47 @@
 /* agent/output/action.c: runs the pending commands and hooks of all targets, in order, and equal ones only once. */
 #include "agent/output/target.h"
 
-#include <inttypes.h>
+#include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 
 #include "agent/config/config.h"
-#include "agent/output/place.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
 
-#define LOG_PIECE_MAX  1024
-#define ONE_SHOT_TRIES 4
-
 #define lane_foreach(lane, t, a)                                                                                       \
         TAILQ_FOREACH (t, &(lane)->all->busy, busy)                                                                    \
-        delivery_foreach(a, &(t)->delivery) if (((a)->role == ACTION_COMMAND) == (lane)->is_commands)
-
-static const char *role_text(const struct action *a)
-{
-        return a->role == ACTION_ALERT ? "on_failure" : "on_change";
-}
+        delivery_foreach(a, &(t)->delivery) if ((a)->role == ((lane)->is_commands ? ACTION_COMMAND : ACTION_HOOK))
 
 /* --- the end of a run --- */
 
-/* Log in pieces that fit a log line, cut at line breaks where possible. */
-static void log_output(const struct target *t, const struct action *a, const struct runner_end *end)
+/* Return: new: the command's error; NULL. A command that many templates share is logged for the first of them only. */
+static char *report_command(const struct target *t, const struct action *a, const struct runner_end *end, bool is_first)
 {
-        const char *text = end->output;
+        cleanup_free char *failure = runner_end_trouble(end);
+        char *error = failure ? mem_printf("the command of template %s failed: %s", target_name(t), failure) : NULL;
 
-        for (size_t left = end->output_len, len; left > 0; text += len, left -= len) {
-                const char *last = left > LOG_PIECE_MAX ? memrchr(text, '\n', LOG_PIECE_MAX) : NULL;
-
-                len = last ? (size_t)(last - text) + 1 : usec_min(left, LOG_PIECE_MAX);
-                log_info("%s: %s \"%s\" output: %.*s", target_name(t), role_text(a), a->id,
-                         (int)len - (text[len - 1] == '\n'), text);
-        }
+        if (is_first && !error && a->error)
+                log_info("template %s: the command succeeded after an earlier failure", target_name(t));
+        else if (is_first && error && !a->error)
+                log_error("%s%s", error,
+                          t->group->all->ctx.ends_once_current ? "" : "; retrying at least once a minute");
+        return error;
 }
 
-/* Return: new: the action's error; NULL. A command that many templates share is logged for the first of them only. */
-static char *report(const struct target *t, const struct action *a, const char *failure, bool is_first)
+/* A service manager that stops the agent also sends SIGTERM to its programs, and they may end first. */
+static bool is_interrupted(const struct runner_end *end)
 {
-        const char *name = target_name(t);
-        char *error;
-
-        if (!failure && a->role != ACTION_COMMAND)
-                log_info("%s: %s \"%s\" succeeded", name, role_text(a), a->id);
-        else if (!failure && a->error && is_first)
-                log_info("template %s: the command succeeded after an earlier failure", name);
-        if (!failure)
-                return NULL;
-        error = a->role == ACTION_COMMAND ? mem_printf("the command of template %s failed: %s", name, failure)
-                                          : mem_printf("%s \"%s\" failed: %s", role_text(a), a->id, failure);
-        if (!a->error && a->role != ACTION_COMMAND)
-                log_error("%s: %s; %sretrying at least once a minute", name, error,
-                          a->role == ACTION_HOOK ? "the lease that the program uses is kept until it expires; " : "");
-        else if (!a->error && is_first)
-                log_error("%s; retrying at least once a minute", error);
-        return error;
+        return !end->timed_out && (end->error == -EPIPE || end->signo == SIGTERM || end->exit_code == 128 + SIGTERM);
 }
 
 static void on_end(const struct runner_end *end, void *arg)
 {
         const struct instant now = {.boot_usec = clock_boottime_usec(), .random = backoff_random()};
-        cleanup_free char *failure = runner_end_trouble(end), *fatal = NULL;
+        cleanup_free char *fatal = NULL;
         struct action_lane *lane = arg;
         const struct output_context *ctx = &lane->all->ctx;
         bool is_first = true;
@@ -74,16 +50,17 @@ static void on_end(const struct runner_end *end, void *arg)
         lane->run = NULL;
         lane_foreach(lane, t, a)
         {
+                char *error;
+
                 if (!a->is_running)
                         continue;
-                log_output(t, a, end);
-                /* An action may edit or remove its file. Restoring that file would run the action again and again. */
-                if (!failure && a->role != ACTION_ALERT && a->found_file_intact && !a->is_outdated)
-                        t->stamp = place_stamp(target_name(t));
-                delivery_on_end(&t->delivery, a, now, report(t, a, failure, is_first));
+                error = a->config ? hook_report(t, a->config, end, a->error != NULL)
+                                  : report_command(t, a, end, is_first);
+                restore_after_action(t, !error && a->found_file_intact && !a->is_outdated);
+                delivery_on_end(&t->delivery, a, now, error, is_interrupted(end));
                 is_first = false;
                 if (ctx->ends_once_current && t->is_required && !lane->is_commands &&
-                    a->backoff.failures >= ONE_SHOT_TRIES && !fatal)
+                    a->backoff.failures >= HOOK_ONE_SHOT_TRIES && !fatal)
                         fatal = mem_strdup(a->error);
                 target_save(t);
                 loop_timer_in(t->group->timer, 0);
@@ -95,25 +72,10 @@ static void on_end(const struct runner_end *end, void *arg)
 
 /* --- the start of a run --- */
 
-static struct runner_run *run_hook(struct action_lane *lane, const struct target *t, const struct config_hook *hook)
+/* A failed run may have moved or edited the file, which the retry then gets back first. */
+static bool may_run(struct target *t, const struct action *a)
 {
-        cleanup_free char *name = mem_printf("LEASEKEEPER_NAME=%s", target_name(t));
-        cleanup_free char *version = mem_printf("LEASEKEEPER_VERSION=%" PRIu64, t->version);
-        const char *const env[] = {RUNNER_PATH, name, version, NULL};
-        const struct runner_command command = {.argv = (const char *const *)hook->argv,
-                                               .pid_file = hook->pid_file,
-                                               .signo = hook->signo,
-                                               .unit = hook->unit,
-                                               .action = hook->unit ? hook->action : NULL,
-                                               .env = hook->argv ? env : NULL,
-                                               .timeout_usec = hook->timeout_usec};
-
-        return runner_run(lane->all->ctx.runner, &command, on_end, lane);
-}
-
-static bool may_run(const struct target *t, const struct action *a)
-{
-        return a->role == ACTION_ALERT || !t->group->kind->may_run || t->group->kind->may_run(t);
+        return (!t->group->kind->may_run || t->group->kind->may_run(t)) && !(a->error && restore_before_retry(t));
 }
 
 /* One run serves all equal actions. Programs run as hooks of different targets are not equal: their environments differ. */
@@ -128,10 +90,12 @@ static void start(struct action_lane *lane, const struct target *owner, const st
                     strcmp(a->id, first->id) != 0 || !may_run(t, a))
                         continue;
                 delivery_on_start(&t->delivery, a);
-                a->found_file_intact = t->check_usec > 0 && place_stamp(target_name(t)) == t->stamp;
+                a->found_file_intact = restore_is_intact(t);
+                t->ran_round = lane->all->round;
+                target_save(t); /* The action may end the agent. */
         }
         lane->all->round++;
-        lane->run = hook ? run_hook(lane, owner, hook) : owner->group->kind->run_command(owner, on_end, lane);
+        lane->run = hook ? hook_run(owner, hook, on_end, lane) : owner->group->kind->run_command(owner, on_end, lane);
 }
 
 /* First attempts precede retries. Hooks that have waited through an earlier run come next, so that none starves. */
@@ -147,7 +111,7 @@ static bool precedes(const struct target *t, const struct action *a, const struc
 static uint64_t advance(struct action_lane *lane)
 {
         uint64_t now = clock_boottime_usec(), retry = USEC_NEVER;
-        const struct target *t, *owner = NULL;
+        struct target *t, *owner = NULL;
         const struct action *next = NULL;
         bool is_awaited = false;
 
@@ -198,18 +162,19 @@ void actions_wake(struct target *t)
                 loop_timer_in(all->timer, 0);
 }
 
-void actions_alert(struct target *t)
-{
-        delivery_on_alert(&t->delivery);
-        actions_wake(t);
-}
-
 /* --- for operators --- */
+
+enum action_status actions_status(const struct target *t)
+{
+        enum action_status actions = delivery_status(&t->delivery), alerts = alerts_status(t);
+
+        return actions > alerts ? actions : alerts;
+}
 
 const char *actions_error(const struct target *t, bool of_command)
 {
         delivery_foreach(a, &t->delivery) if (a->error && (a->role == ACTION_COMMAND) == of_command) return a->error;
-        return NULL;
+        return of_command ? NULL : alerts_error(t);
 }
 
 static void write_rows(struct metric_rows *rows, void *arg)
@@ -218,15 +183,17 @@ static void write_rows(struct metric_rows *rows, void *arg)
 
         for (const struct target_group *g = all->groups; g; g = g->next) {
                 for (size_t i = 0; i < g->len; i++) {
-                        size_t of_role[ACTION_ALERT + 1] = {0};
+                        size_t hooks = 0;
                         char index[24];
 
                         delivery_foreach(a, &g->items[i]->delivery)
                         {
-                                snprintf(index, sizeof(index), "%zu", of_role[a->role]++);
-                                if (a->role != ACTION_COMMAND)
-                                        metric_row(rows, !a->error, target_name(g->items[i]), role_text(a), index);
+                                if (a->role != ACTION_HOOK)
+                                        continue;
+                                snprintf(index, sizeof(index), "%zu", hooks++);
+                                metric_row(rows, !a->error, target_name(g->items[i]), "on_change", index);
                         }
+                        alerts_write_rows(g->items[i], rows);
                 }
         }
 }

@@ -64,7 +64,7 @@ struct dependency *dependency_add(struct target *t, struct store_secret *s)
                 if (is_first)
                         wake(t->group->all, s);
                 if (dependency_error(d, &tries))
-                        actions_alert(t);
+                        alerts_raise(t);
         }
         d->is_asked = true;
         set_required(d, t->is_required);
@@ -135,7 +135,7 @@ void dependencies_on_store(struct store_secret *s, enum store_change change, voi
         TAILQ_FOREACH (d, &store_dependents(s)->list, of_secret) {
                 d->is_stale = d->is_stale || change == STORE_NEW;
                 if (d->target && change == STORE_FAILING)
-                        actions_alert(d->target);
+                        alerts_raise(d->target);
                 if (d->target)
                         d->target->group->kind->on_secret(d, change);
                 if (store_is_removed(s))

@@ -46,6 +46,7 @@ int outputs_start(const struct output_context *ctx, struct outputs **ret_outputs
                         return err;
                 }
         }
+        handover_recover(o->targets);
         *ret_outputs = o;
         return 0;
 }
@@ -54,6 +55,17 @@ void outputs_reconfigure(struct outputs *o, const struct config *config)
 {
         for (size_t i = 0; o && i < array_len(kinds); i++)
                 kinds[i]->reconfigure(o->selves[i], config);
+}
+
+int outputs_save(struct outputs *o)
+{
+        return o ? targets_save(o->targets) : 0;
+}
+
+void outputs_forget_saved(struct outputs *o)
+{
+        if (o)
+                targets_forget_saved(o->targets);
 }
 
 bool outputs_are_current(const struct outputs *o)

@@ -49,6 +49,8 @@ extern const struct output_kind output_hook;   /* on_change and on_failure block
 int outputs_start(const struct output_context *ctx, struct outputs **ret_outputs); /* new; -errno, logged: none is left */
 struct outputs *outputs_stop(struct outputs *o);                                   /* returns NULL */
 void outputs_reconfigure(struct outputs *o, const struct config *config);
+int outputs_save(struct outputs *o);          /* retries the records that could not be saved; -errno */
+void outputs_forget_saved(struct outputs *o); /* The state directory is new, so outputs_save() must save all records. */
 bool outputs_are_current(const struct outputs *o);
 void outputs_warn(const struct outputs *o, json_t *warnings);
 void outputs_troubles(const struct outputs *o, struct health *h);

@@ -30,7 +30,7 @@ static struct store_secret *secret_of(const struct target *t)
 static int write_content(const struct config_output *cfg, const struct store_version *v, char **ret_error)
 {
         const struct format_settings settings = {cfg->field, cfg->password_file};
-        const struct place place = {cfg->path, {cfg->uid, cfg->gid, cfg->mode}, cfg->allow_disk};
+        const struct place place = {cfg->path, {cfg->uid, cfg->gid, cfg->mode}, cfg->allow_disk, cfg->in_place};
         struct fs_file files[FORMAT_FILES_MAX];
         struct formatted text;
         int err = format_build(cfg->format, v->data, &settings, &text, ret_error);
@@ -71,7 +71,7 @@ static void write_block(struct target *t)
                 b->owns_file = true;
                 target_written(t, snapshot, err != PLACE_SAME);
         } else if (target_failed(t, mem_printf("writing %s for version %" PRIu64 " failed: %s", b->cfg->path, v->number,
-                                               error ? error : strerror(-err)))) {
+                                               error ? error : fs_strerror(err)))) {
                 log_error("%s: %s: %s; the previous file is kept; retrying at least once a minute", b->cfg->where,
                           store_name(s), t->error);
         }
@@ -91,7 +91,7 @@ static void remove_file(const char *secret, const char *path, bool is_directory)
         int err = place_remove(path, is_directory);
 
         if (err < 0)
-                log_error("%s: removing %s failed: %s; remove it by hand", secret, path, strerror(-err));
+                log_error("%s: removing %s failed: %s; remove it by hand", secret, path, fs_strerror(err));
         else
                 log_info("%s: removed %s", secret, path);
 }
@@ -163,7 +163,8 @@ static void claim(struct target_group *g, const struct config_secret *secret, co
         cleanup_json json_t *record = NULL;
         struct target *t = target_claim(g, cfg->path, &record);
         struct block *b = (struct block *)t;
-        bool is_same = same_content(b->cfg, cfg) && t->check_usec == secret->refresh_usec;
+        uint64_t check_usec = cfg->restore ? secret->refresh_usec : 0;
+        bool is_same = same_content(b->cfg, cfg) && t->check_usec == check_usec;
 
         if (!record)
                 record = describe(t, false);
@@ -171,8 +172,8 @@ static void claim(struct target_group *g, const struct config_secret *secret, co
         b->cfg = cfg;
         b->owns_file = same_text(json_str(record, "secret"), secret->name) &&
                        json_flag(record, "directory") == cfg->is_directory;
-        t->is_required = true;
-        t->check_usec = secret->refresh_usec;
+        t->is_required = t->has_file = true;
+        t->check_usec = check_usec;
         dependencies_begin(t);
         if (record && !b->owns_file) {
                 on_leftover(cfg->path, record);

@@ -11,8 +11,7 @@ static struct store_secret *secret_of(const struct target *t)
 
 static bool has_on_change(const struct target *t)
 {
-        delivery_foreach(a, &t->delivery) if (a->role == ACTION_HOOK) return true;
-        return false;
+        return t->delivery.actions_len > 0;
 }
 
 static void take_version(struct target *t)
@@ -119,10 +118,13 @@ static bool is_current(void *self)
 {
         const struct target_group *g = self;
 
-        for (size_t i = 0; g->all->ctx.ends_once_current && i < g->len; i++)
-                delivery_foreach(a, &g->items[i]->delivery) if (a->is_pending &&
-                                                                (a->role == ACTION_ALERT || a->is_running ||
-                                                                 may_run(g->items[i]))) return false;
+        for (size_t i = 0; g->all->ctx.ends_once_current && i < g->len; i++) {
+                const struct target *t = g->items[i];
+
+                if (alerts_status(t) != ACTIONS_DONE)
+                        return false;
+                delivery_foreach(a, &t->delivery) if (a->is_pending && (a->is_running || may_run(t))) return false;
+        }
         return true;
 }
 

@@ -31,10 +31,16 @@ static int check_memory(const struct place *p, char **ret_error)
 static int write_file(const struct place *p, const struct fs_file *file)
 {
         bool same;
+        int r;
 
         if (fs_same_content(p->path, file->bytes, file->len, &p->owner, &same) == 0 && same)
                 return PLACE_SAME;
-        return fs_write_whole(p->path, file->bytes, file->len, &p->owner);
+        r = p->in_place ? fs_overwrite(p->path, file->bytes, file->len, &p->owner) : FS_NOT_OVERWRITTEN;
+        if (r == FS_NOT_OVERWRITTEN)
+                r = fs_write_whole(p->path, file->bytes, file->len, &p->owner);
+        return !p->in_place && fs_forbids_rename(r) && fs_overwrite(p->path, file->bytes, file->len, &p->owner) == 0
+                       ? 0
+                       : r;
 }
 
 static int write_directory(const struct place *p, const struct fs_file *files, size_t len)
@@ -78,21 +84,22 @@ int place_remove(const char *path, bool is_directory)
 }
 
 /* Timestamps are coarser than a quick overwrite, so the start of the content counts too, if the agent may read it. */
-static uint64_t stamp_of(int dir_fd, const char *name)
+static uint64_t stamp_of(const char *path, struct stat *ret_st)
 {
+        int fd = fs_open(path, O_RDONLY, FS_FOLLOW, ret_st);
         unsigned char head[4096];
-        struct stat st;
         uint64_t stamp;
         ssize_t len;
-        int fd;
 
-        if (fstatat(dir_fd, name, &st, 0) < 0)
+        if (fd < 0 && fs_stat(path, FS_FOLLOW, ret_st) < 0) {
+                ret_st->st_mode = 0;
                 return 0;
-        if (!S_ISREG(st.st_mode))
+        }
+        if (!S_ISREG(ret_st->st_mode))
                 return 1;
-        stamp = ((st.st_ino * STAMP_PRIME + st.st_size) * STAMP_PRIME + st.st_mtim.tv_sec) * STAMP_PRIME +
-                st.st_mtim.tv_nsec;
-        fd = openat(dir_fd, name, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+        stamp = ((ret_st->st_ino * STAMP_PRIME + ret_st->st_size) * STAMP_PRIME + ret_st->st_mtim.tv_sec) *
+                        STAMP_PRIME +
+                ret_st->st_mtim.tv_nsec;
         if (fd < 0)
                 return stamp;
         len = read(fd, head, sizeof(head));
@@ -103,13 +110,18 @@ static uint64_t stamp_of(int dir_fd, const char *name)
         return stamp;
 }
 
-uint64_t place_stamp(const char *path)
+uint64_t place_stamp(const char *path, struct fs_owner *ret_owner)
 {
-        uint64_t stamp = stamp_of(AT_FDCWD, path);
-        DIR *dir = stamp == 1 ? opendir(path) : NULL;
+        struct stat st = {0};
+        uint64_t stamp = stamp_of(path, &st);
+        DIR *dir = S_ISDIR(st.st_mode) ? fs_open_directory(path) : NULL;
 
-        for (const struct dirent *entry; dir && (entry = readdir(dir));)
-                stamp += stamp_of(dirfd(dir), entry->d_name);
+        *ret_owner = (struct fs_owner){st.st_uid, st.st_gid, S_ISREG(st.st_mode) ? st.st_mode & 0777 : FS_MODE_LEAVE};
+        for (const struct dirent *entry; dir && (entry = readdir(dir));) {
+                cleanup_free char *file = mem_printf("%s/%s", path, entry->d_name);
+
+                stamp += stamp_of(file, &st);
+        }
         if (dir)
                 closedir(dir);
         return stamp;

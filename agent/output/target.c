@@ -4,10 +4,8 @@
 #include <string.h>
 
 #include "agent/config/config.h"
-#include "agent/output/place.h"
 #include "agent/state/records.h"
 #include "agent/store/holds.h"
-#include "common/buf.h"
 #include "common/clock.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
@@ -52,19 +50,13 @@ static void schedule(struct target *t)
         loop_timer_at(t->timer, t->is_queued ? USEC_NEVER : due);
 }
 
-static bool has_running_action(const struct target *t)
-{
-        delivery_foreach(a, &t->delivery) if (a->is_running && a->role != ACTION_ALERT) return true;
-        return false;
-}
-
-/* If no write is due, the timer checks whether the file was deleted or overwritten. A running action may be the cause. */
+/* If no write is due, the timer checks whether the file was deleted or overwritten. */
 static void on_target_timer(void *arg)
 {
         struct target *t = arg;
 
-        if (t->delivery.due_usec == USEC_NEVER && !has_running_action(t) && place_stamp(target_name(t)) != t->stamp)
-                delivery_on_change(&t->delivery, clock_boottime_usec(), 0, 0);
+        if (t->delivery.due_usec == USEC_NEVER)
+                restore_check(t);
         schedule(t);
 }
 
@@ -87,6 +79,7 @@ static void on_group_timer(void *arg)
                         return;
                 }
         }
+        handover_settle(g->all);
         dependencies_sweep(g);
         if (g->kind->on_idle)
                 g->kind->on_idle(g);
@@ -114,20 +107,30 @@ void target_missing(struct target *t)
         end_attempt(t, NULL);
 }
 
+void target_delay(struct target *t)
+{
+        if (!t->is_delayed)
+                t->delayed_round = t->group->all->round;
+        t->is_delayed = true;
+}
+
 bool target_failed(struct target *t, char *error)
 {
         bool is_first = !t->error;
 
         delivery_on_failed(&t->delivery,
                            (struct instant){.boot_usec = clock_boottime_usec(), .random = backoff_random()});
-        t->is_delayed = true;
+        target_delay(t);
         end_attempt(t, error);
         if (is_first)
-                actions_alert(t);
+                alerts_raise(t);
         return is_first;
 }
 
-/* A secret's hooks may have run before a delayed template had asked for the secret, or without waiting for an optional one. */
+/*
+ * A secret's hooks may have run while a template was delayed: before it had asked for the secret, or without waiting for an
+ * optional one. A template that has been delayed since the start may also have missed a run before that.
+ */
 static void tell_hooks_of_first_file(const struct target *t)
 {
         for (const struct dependency *d = t->dependencies; d; d = d->next) {
@@ -136,7 +139,7 @@ static void tell_hooks_of_first_file(const struct target *t)
                 if (!hooks || hooks == t)
                         continue;
                 delivery_on_first_copy(&hooks->delivery);
-                if (t->is_delayed)
+                if (t->is_delayed && hooks->ran_round >= t->delayed_round)
                         delivery_on_written(&hooks->delivery, hooks->delivery.written, true);
                 target_save(hooks);
                 actions_wake(hooks);
@@ -150,7 +153,7 @@ void target_written(struct target *t, json_t *snapshot, bool is_changed)
                 t->round = t->group->all->round;
         }
         t->is_delayed = false;
-        t->stamp = t->check_usec > 0 ? place_stamp(target_name(t)) : 0;
+        restore_on_written(t, is_changed);
         delivery_on_written(&t->delivery, snapshot, is_changed);
         end_attempt(t, NULL);
 }
@@ -158,46 +161,85 @@ void target_written(struct target *t, json_t *snapshot, bool is_changed)
 void target_reset(struct target *t)
 {
         delivery_done(&t->delivery);
+        alerts_set(t, NULL, false);
         end_attempt(t, NULL);
 }
 
 /* --- which targets there are --- */
 
+/* Releases up to 0.4.0 saved a hook under the text that is shown for it. */
+static void migrate_id(struct delivery *d, const struct config_hook *hook, const char *id)
+{
+        delivery_foreach(a, d)
+        {
+                if (a->role != ACTION_HOOK || a->config || strcmp(a->id, hook->text) != 0)
+                        continue;
+                mem_free(a->id);
+                a->id = mem_strdup(id);
+                return;
+        }
+}
+
 void target_set_actions(struct target *t, char *const *command, const struct config_hooks *hooks)
 {
-        size_t hooks_len = hooks ? hooks->len : 0;
-        struct action *actions =
-                command || hooks_len ? mem_array(hooks_len + (command != NULL), sizeof(*actions)) : NULL;
-        struct buf id = BUF_INIT;
+        size_t most = hooks->len + (command != NULL);
+        struct action *actions = most > 0 ? mem_array(most, sizeof(*actions)) : NULL;
+        cleanup_json json_t *unclaimed = NULL;
         bool is_failing = t->error != NULL;
         unsigned len = 0, tries;
 
-        for (size_t i = 0; command && command[i]; i++)
-                buf_printf(&id, "%zu:%s", strlen(command[i]), command[i]);
         if (command)
-                actions[len++] = (struct action){.id = buf_take(&id), .role = ACTION_COMMAND};
-        for (size_t i = 0; i < hooks_len; i++)
-                actions[len++] = (struct action){.id = mem_strdup(hooks->items[i].text),
-                                                 .config = &hooks->items[i],
-                                                 .role = hooks->items[i].on_failure ? ACTION_ALERT : ACTION_HOOK};
+                actions[len++] = (struct action){.id = action_id(command), .role = ACTION_COMMAND};
+        for (size_t i = 0; i < hooks->len; i++) {
+                const struct config_hook *hook = &hooks->items[i];
+
+                if (hook->on_failure)
+                        continue;
+                actions[len] = (struct action){.id = hook_id(hook), .config = hook, .role = ACTION_HOOK};
+                migrate_id(&t->delivery, hook, actions[len++].id);
+        }
+        if (delivery_set_actions(&t->delivery, actions, len, &unclaimed))
+                handover_add(t->group->all, t, unclaimed, true);
         for (const struct dependency *d = t->dependencies; d; d = d->next)
                 is_failing = is_failing || (d->is_asked && dependency_error(d, &tries));
-        delivery_set_actions(&t->delivery, actions, len, is_failing);
+        alerts_set(t, hooks, is_failing);
         target_save(t);
         actions_wake(t);
+}
+
+static void hand_over(struct targets *all, const struct target *t, const struct delivery *d)
+{
+        cleanup_json json_t *holds = d->actions_len > 0 ? delivery_holds(d) : NULL;
+
+        handover_add(all, t, holds, delivery_status(d) != ACTIONS_DONE);
+}
+
+static void on_leftover(const char *name, const json_t *record, void *group)
+{
+        struct target_group *g = group;
+        struct delivery d = DELIVERY_INIT;
+
+        target_unpack(record, name, &d);
+        hand_over(g->all, NULL, &d);
+        delivery_done(&d);
+        if (g->kind->on_leftover)
+                g->kind->on_leftover(name, record);
 }
 
 static void target_free(struct target *t, bool is_removed)
 {
         struct targets *all = t->group->all;
 
+        if (is_removed)
+                hand_over(all, t, &t->delivery);
+        alerts_set(t, NULL, false);
         if (t->group->kind->done)
                 t->group->kind->done(t, is_removed);
         dependencies_begin(t);
         dependencies_end(t, true);
         if (is_removed) {
                 holds_set(all->ctx.store, t->key, &t->held, NULL);
-                records_put(all->records, t->key, NULL, &t->record_digest);
+                target_put_record(all, t->key, NULL, &t->record_digest);
                 actions_wake(t);
         }
         set_queued(t, false);
@@ -214,6 +256,7 @@ static void target_free(struct target *t, bool is_removed)
 void target_group_begin(struct target_group *g, const struct config *config, size_t most)
 {
         g->all->ctx.config = config;
+        g->all->round += g->items != NULL;
         g->previous = name_map_new(g->len);
         for (size_t i = 0; i < g->len; i++)
                 name_map_put(g->previous, target_name(g->items[i]), g->items[i]);
@@ -251,7 +294,8 @@ void target_group_end(struct target_group *g)
         }
         g->previous = name_map_free(g->previous);
         g->old = mem_free((void *)g->old);
-        records_sweep(g->all->records, g->kind->prefix, g->kind->on_leftover);
+        records_sweep(g->all->records, g->kind->prefix, on_leftover, g);
+        handover_hold(g->all);
         loop_timer_in(g->timer, 0);
 }
 
@@ -285,7 +329,9 @@ struct targets *targets_new(const struct output_context *ctx)
 
         all->ctx = *ctx;
         all->records = records_open(ctx->config->state_dir);
+        all->alerts = alert_queue_new(all);
         actions_init(all);
+        handover_begin(all);
         store_subscribe(ctx->store, dependencies_on_store, all);
         return all;
 }
@@ -294,6 +340,8 @@ struct targets *targets_free(struct targets *all)
 {
         store_unsubscribe(all->ctx.store, dependencies_on_store, all);
         actions_done(all);
+        alert_queue_free(all->alerts);
+        json_decref(all->orphans);
         records_free(all->records);
         return mem_free(all);
 }

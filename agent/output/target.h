@@ -1,6 +1,6 @@
 /*
- * agent/output/target.h: drives a delivery (agent/rules/delivery.h). File blocks, templates and the hooks of a secret are all
- * targets. A kind of target only produces content; scheduling, dependencies, actions, holds and records are common to all.
+ * agent/output/target.h: drives a delivery (agent/rules/delivery.h). File blocks, templates, the hooks of a secret and the exec
+ * program are all targets. A kind of target only produces content; scheduling, dependencies, actions, holds and records are common to all.
  */
 #ifndef AGENT_TARGET_H
 #define AGENT_TARGET_H
@@ -11,8 +11,12 @@
 #include "agent/rules/delivery.h"
 #include "agent/runner/runner.h"
 #include "agent/store/store.h"
+#include "common/fs/fs.h"
 
+struct alerts;
+struct config_hook;
 struct config_hooks;
+struct metric_rows;
 struct target;
 struct target_group;
 
@@ -32,15 +36,24 @@ struct target_kind {
         const char *prefix; /* of the keys of its holds and records */
         size_t size;        /* of the struct that begins with a struct target */
         bool follows_files; /* it has no file; its actions cover the other targets of its one secret */
+        bool is_transient;  /* it ends with the agent, so it has no record */
         void (*write)(struct target *t); /* NULL with follows_files; ends with target_written(), target_failed() or target_missing() */
         void (*on_secret)(struct dependency *d, enum store_change change);
         /* All of these may be NULL. */
         bool (*may_run)(const struct target *t); /* its command and on_change hooks */
         struct runner_run *(*run_command)(const struct target *t, runner_fn on_end, void *arg);
+        uint64_t (*stamp)(const struct target *t); /* the sum of the place_stamp() of its other files */
         json_t *(*describe)(const struct target *t, bool is_writing); /* new: its own members of the record; NULL: none */
         void (*on_leftover)(const char *name, const json_t *record);  /* a record of the previous run has no target */
         void (*on_idle)(struct target_group *g);                      /* no target is queued, or an action has ended */
         void (*done)(struct target *t, bool is_removed);              /* frees its own members */
+};
+
+enum restore_state {
+        RESTORE_NONE,
+        RESTORE_DUE,      /* the file is damaged, and is about to be written again */
+        RESTORE_DONE,     /* it has been, and has not been checked since */
+        RESTORE_GIVEN_UP, /* it was damaged again by then, so a program probably edits or consumes it */
 };
 
 struct target {
@@ -49,6 +62,7 @@ struct target {
         char *key;
         char *error; /* why it cannot be written */
         struct dependency *dependencies;
+        struct alerts *alerts; /* its on_failure hooks; NULL: none */
         struct loop_timer *timer;
         TAILQ_ENTRY(target) queue, busy;
         json_t *held;
@@ -56,8 +70,13 @@ struct target {
         uint64_t version;    /* LEASEKEEPER_VERSION */
         uint64_t check_usec; /* how often the file is compared with `stamp`; 0: never */
         uint64_t stamp;
+        struct fs_owner owner; /* of the file, when it was last seen intact; valid with has_owner */
         unsigned order; /* in the configuration */
         unsigned round; /* targets.round when it last changed */
+        unsigned ran_round;     /* targets.round when one of its actions last started */
+        unsigned delayed_round; /* targets.round when is_delayed was set */
+        enum restore_state restore : 8;
+        bool has_file, has_owner;
         bool is_required;
         bool is_private; /* an env_template: its content reaches no file, so it holds nothing */
         bool is_delayed; /* an attempt has failed or lacked a secret since the last success */
@@ -93,7 +112,11 @@ struct targets { /* What all targets share. */
         TAILQ_HEAD(, target) busy; /* those with a pending action */
         struct action_lane lanes[2];
         struct loop_timer *timer;
-        unsigned round; /* the number of programs started */
+        struct alert_queue *alerts;
+        json_t *orphans;        /* a snapshot of what removed actions held, until handover_settle() */
+        json_t *removed;        /* what is being added to that during a start or reload */
+        uint64_t orphans_digest;
+        unsigned round; /* the number of programs started, and of reloads */
         bool is_ending; /* the agent is shutting down: no template is rendered, and no keeper is woken */
 };
 
@@ -113,9 +136,10 @@ void target_group_begin(struct target_group *g, const struct config *config, siz
 /* Return: the existing target, or a new one with the state of the previous run. *ret_record (new) is its record, or NULL. */
 struct target *target_claim(struct target_group *g, const char *name, json_t **ret_record);
 void target_group_end(struct target_group *g);
-void target_set_actions(struct target *t, char *const *command, const struct config_hooks *hooks); /* borrows hooks; each may be NULL */
+void target_set_actions(struct target *t, char *const *command, const struct config_hooks *hooks); /* borrows hooks; command may be NULL */
 
 void target_changed(struct target *t, uint64_t quiet_usec, uint64_t most_usec); /* as delivery_on_change() */
+void target_delay(struct target *t); /* An attempt lacks a secret. target_failed() implies it. */
 void target_missing(struct target *t);
 bool target_failed(struct target *t, char *error); /* steals error. Return: is it the first failure of a series? */
 void target_written(struct target *t, json_t *snapshot, bool is_changed);
@@ -125,6 +149,27 @@ void target_reset(struct target *t); /* Its file is gone: it has no actions, hol
 json_t *target_restore(struct target *t); /* Return: new: its record from the previous run; NULL */
 void target_save(struct target *t);       /* brings its holds and its record up to date */
 void target_save_ahead(struct target *t, json_t *snapshot); /* before writing, so that a crash just after it loses nothing */
+
+int targets_save(struct targets *all); /* saves the records that could not be saved; -errno */
+void targets_forget_saved(struct targets *all);
+void target_put_record(struct targets *all, const char *key, json_t *record, uint64_t *digest); /* as records_put() */
+void target_unpack(const json_t *record, const char *name, struct delivery *d); /* d: DELIVERY_INIT before */
+
+/* --- restore.c: files that somebody deletes or overwrites --- */
+void restore_on_written(struct target *t, bool is_changed);
+void restore_check(struct target *t); /* plans a write if the file is damaged and is to be restored */
+bool restore_is_intact(const struct target *t);
+/* Return: true if a retried action must wait, because its file is being written again. */
+bool restore_before_retry(struct target *t);
+void restore_after_action(struct target *t, bool is_its_edit);
+
+/* --- handover.c: the work of removed actions --- */
+void handover_begin(struct targets *all);
+/* The program of a removed action may use these leases. t, which may be NULL, had it; is_pending: it still had to run. */
+void handover_add(struct targets *all, const struct target *t, json_t *holds, bool is_pending);
+void handover_hold(struct targets *all);    /* holds what was added, before the keepers run again */
+void handover_settle(struct targets *all);  /* once every target has asked for its secrets */
+void handover_recover(struct targets *all); /* the same, at the start: makes up for missing records */
 
 /* --- dependency.c --- */
 void dependencies_begin(struct target *t); /* an attempt to write begins: nothing is asked for yet */
@@ -142,7 +187,24 @@ const char *dependency_error(const struct dependency *d, unsigned *ret_tries);
 void actions_init(struct targets *all);
 void actions_done(struct targets *all);
 void actions_wake(struct target *t); /* its actions, or those that wait for its file, may be able to run */
-void actions_alert(struct target *t);
+enum action_status actions_status(const struct target *t); /* of its actions and on_failure hooks */
 const char *actions_error(const struct target *t, bool of_command); /* borrowed: of its command, or of its first failing hook */
+
+/* --- alert.c: on_failure hooks. They hold nothing and are not saved, and no action waits for one. --- */
+struct alert_queue *alert_queue_new(struct targets *all);
+void alert_queue_free(struct alert_queue *q);
+void alerts_set(struct target *t, const struct config_hooks *hooks, bool is_failing); /* borrows hooks, which may be NULL */
+void alerts_raise(struct target *t); /* something has begun to fail */
+enum action_status alerts_status(const struct target *t);
+const char *alerts_error(const struct target *t); /* borrowed; NULL */
+void alerts_write_rows(const struct target *t, struct metric_rows *rows);
+
+/* --- hook.c: what on_change and on_failure hooks share --- */
+#define HOOK_ONE_SHOT_TRIES 4 /* A one-shot run gives up after this many failures of a hook. */
+char *action_id(char *const *argv);            /* new: equal only for equal argument lists */
+char *hook_id(const struct config_hook *hook); /* new */
+struct runner_run *hook_run(const struct target *t, const struct config_hook *hook, runner_fn on_end, void *arg);
+/* Logs the hook's output and result. Return: new: its error; NULL if it succeeded. */
+char *hook_report(const struct target *t, const struct config_hook *hook, const struct runner_end *end, bool was_failing);
 
 #endif

@@ -1,11 +1,13 @@
 /*
  * agent/output/target_record.c: publishes a delivery's state as holds, and saves it as a record:
- * {"written":SNAPSHOT, "actions":[{"id","role","pending","applied":SNAPSHOT}]}, plus the members of its kind.
+ * {"written":SNAPSHOT, "actions":[{"id","role","pending","applied":SNAPSHOT,"doubtful":SNAPSHOT,"interruptions"}]},
+ * plus the members of its kind.
  */
 #include "agent/output/target.h"
 
 #include "agent/state/records.h"
 #include "agent/store/holds.h"
+#include "common/log.h"
 #include "common/mem.h"
 
 /* A run that a restart interrupts may or may not have reached the program, so both of its versions count as applied. */
@@ -14,8 +16,19 @@ static json_t *pack_action(const struct action *a, bool is_pending)
         json_t *applied = is_pending ? json_incref(a->applied) : NULL;
 
         snapshot_merge(&applied, a->running);
-        return json_pack("{s:s, s:i, s:b, s:o*}", "id", a->id, "role", a->role, "pending", is_pending, "applied",
-                         applied);
+        return json_pack("{s:s, s:i, s:b, s:o*, s:O*, s:o*}", "id", a->id, "role", a->role, "pending", is_pending,
+                         "applied", applied, "doubtful", a->doubtful, "interruptions",
+                         a->interruptions ? json_integer(a->interruptions) : NULL);
+}
+
+void target_put_record(struct targets *all, const char *key, json_t *record, uint64_t *digest)
+{
+        void *arg;
+        const struct store_control *control = store_control(all->ctx.store, &arg);
+        int r = records_put(all->records, key, record, digest);
+
+        if (r < 0 && control->unsaved)
+                control->unsaved(r, arg);
 }
 
 static void save(struct target *t, json_t *next, bool is_writing)
@@ -28,9 +41,7 @@ static void save(struct target *t, json_t *next, bool is_writing)
         snapshot_merge(&written, next);
         delivery_foreach(a, &t->delivery)
         {
-                if (a->role == ACTION_ALERT)
-                        continue;
-                is_pending = is_pending || a->is_pending || is_writing;
+                is_pending = is_pending || a->is_pending || a->doubtful || is_writing;
                 json_array_append_new(actions, pack_action(a, a->is_pending || is_writing));
         }
         if (!record && (written || is_pending))
@@ -39,7 +50,7 @@ static void save(struct target *t, json_t *next, bool is_writing)
                 json_object_set(record, "written", written);
         if (record && json_array_size(actions) > 0)
                 json_object_set(record, "actions", actions);
-        records_put(t->group->all->records, t->key, record, &t->record_digest);
+        target_put_record(t->group->all, t->key, record, &t->record_digest);
 }
 
 void target_save_ahead(struct target *t, json_t *snapshot)
@@ -54,15 +65,14 @@ void target_save(struct target *t)
         if (t->is_private)
                 return;
         holds_set(t->group->all->ctx.store, t->key, &t->held, holds);
-        save(t, NULL, false);
+        if (!t->group->kind->is_transient)
+                save(t, NULL, false);
 }
 
-json_t *target_restore(struct target *t)
+void target_unpack(const json_t *record, const char *name, struct delivery *d)
 {
-        json_t *record = records_claim(t->group->all->records, t->key, &t->record_digest);
         const json_t *actions = json_object_get(record, "actions");
-        struct delivery *d = &t->delivery;
-        uint64_t role;
+        uint64_t role, interruptions;
 
         snapshot_set(&d->written, json_object_get(record, "written"));
         if (json_array_size(actions) > 0)
@@ -77,7 +87,41 @@ json_t *target_restore(struct target *t)
                                      .role = role,
                                      .is_pending = json_flag(saved, "pending")};
                 snapshot_set(&a->applied, json_object_get(saved, "applied"));
+                snapshot_set(&a->doubtful, json_object_get(saved, "doubtful"));
+                if (json_u64(saved, "interruptions", &interruptions))
+                        a->interruptions = (uint8_t)usec_min(interruptions, UINT8_MAX);
+                if (delivery_on_restart(a))
+                        log_warn("%s: the agent was stopped twice while the same %s ran, which probably restarts it; "
+                                 "it does not "
+                                 "run again until the content changes",
+                                 name, a->role == ACTION_COMMAND ? "command" : "hook");
                 d->actions_len++;
         }
+}
+
+json_t *target_restore(struct target *t)
+{
+        json_t *record = records_claim(t->group->all->records, t->key, &t->record_digest);
+
+        target_unpack(record, target_name(t), &t->delivery);
         return record;
+}
+
+void targets_forget_saved(struct targets *all)
+{
+        records_forget(all->records);
+        all->orphans_digest = 0;
+        for (const struct target_group *g = all->groups; g; g = g->next)
+                for (size_t i = 0; i < g->len; i++)
+                        g->items[i]->record_digest = 0;
+}
+
+int targets_save(struct targets *all)
+{
+        if (!records_retry(all->records))
+                return 0;
+        for (const struct target_group *g = all->groups; g; g = g->next)
+                for (size_t i = 0; i < g->len; i++)
+                        target_save(g->items[i]);
+        return records_commit(all->records);
 }

@@ -1,4 +1,4 @@
-/* agent/pki/certificate_file.c: recovers an issued certificate, its key and its chain from a rendered file. */
+/* agent/pki/certificate_file.c: recovers an issued certificate and its key from a rendered file. */
 #include "agent/pki/certificate_file.h"
 
 #include <openssl/err.h>
@@ -41,19 +41,24 @@ static struct secret *next_block(const char **text)
         return block;
 }
 
-static bool is_in_list(const json_t *list, const json_t *value)
+json_t *certificate_blocks(const char *text)
 {
-        for (size_t i = 0; i < json_array_size(list); i++)
-                if (json_equal(json_array_get(list, i), value))
-                        return true;
-        return false;
+        json_t *blocks = json_array();
+
+        for (unsigned i = 0; text && i < BLOCKS_MAX; i++) {
+                cleanup_secret struct secret *block = next_block(&text);
+
+                if (!block)
+                        break;
+                json_array_append_new(blocks, json_string(secret_bytes(block)));
+        }
+        return blocks;
 }
 
 /* Return: false if the block is a second certificate or key, or something unknown. */
 static bool add_block(json_t *data, const struct secret *block)
 {
         cleanup_json json_t *pem = json_string(secret_bytes(block));
-        json_t *chain = json_object_get(data, "ca_chain");
         struct certificate_facts facts = {0};
         cleanup_free char *error = NULL;
         bool is_key = strstr(secret_bytes(block), "PRIVATE KEY-----") != NULL;
@@ -61,11 +66,8 @@ static bool add_block(json_t *data, const struct secret *block)
 
         if (!pem || (!is_key && certificate_read(secret_bytes(block), &facts, &error) < 0))
                 return false;
-        if (facts.is_ca) {
-                if (!is_in_list(chain, pem))
-                        json_array_append(chain, pem);
+        if (facts.is_ca) /* The chain is taken from Vault, never from the file. */
                 return true;
-        }
         if (!json_object_get(data, field))
                 json_object_set(data, field, pem);
         return json_equal(json_object_get(data, field), pem);
@@ -181,8 +183,15 @@ static bool fits_key_format(const char *format, const char *key)
 
 static bool has_only_comparable_parameters(const json_t *parameters)
 {
-        static const char *const names[] = {"common_name",          "alt_names", "ip_sans", "uri_sans",
-                                            "exclude_cn_from_sans", "ttl",       "format",  "private_key_format"};
+        static const char *const names[] = {"common_name",
+                                            "alt_names",
+                                            "ip_sans",
+                                            "uri_sans",
+                                            "exclude_cn_from_sans",
+                                            "ttl",
+                                            "format",
+                                            "private_key_format",
+                                            "remove_roots_from_chain"};
         const char *format = json_str(parameters, "format");
         size_t known = 0;
 
@@ -194,11 +203,10 @@ static bool has_only_comparable_parameters(const json_t *parameters)
 const char *certificate_from_file(const char *text, const json_t *parameters, json_t **ret_data,
                                   struct certificate_facts *ret_facts)
 {
-        cleanup_json json_t *data = json_pack("{s:[]}", "ca_chain");
+        cleanup_json json_t *data = json_object();
         cleanup_secret struct secret *key = NULL;
         cleanup_free char *error = NULL;
         const char *pem, *key_pem;
-        json_t *issuer;
 
         if (!add_blocks(data, text))
                 return "the file does not hold exactly one certificate";
@@ -207,17 +215,8 @@ const char *certificate_from_file(const char *text, const json_t *parameters, js
         if (!key_pem)
                 return "the file does not hold its private key";
         key = secret_new_from(key_pem, strlen(key_pem));
-        issuer = json_array_get(json_object_get(data, "ca_chain"), 0);
-        if (issuer) {
-                /* On its own, so that the check fails unless this very certificate is the issuer. */
-                cleanup_json json_t *alone = json_pack("{s:O}", "issuing_ca", issuer);
-
-                json_object_update(data, alone);
-                if (certificate_check(pem, key, alone, ret_facts, &error) < 0)
-                        return "the key or the first CA certificate in the file does not belong to it";
-        } else if (certificate_check(pem, key, data, ret_facts, &error) < 0) {
+        if (certificate_check(pem, key, data, ret_facts, &error) < 0)
                 return "the key in the file does not belong to it";
-        }
         if (!has_only_comparable_parameters(parameters))
                 return "the request has a parameter that cannot be compared with it";
         if (!has_requested_names(pem, parameters))

@@ -7,7 +7,8 @@
 #include <unistd.h>
 
 #include "agent/render/render.h"
-#include "agent/store/holds.h"
+#include "agent/config/config.h"
+#include "agent/config/config_method.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
@@ -17,18 +18,19 @@
 #define DEBOUNCE_USEC (2 * USEC_PER_SEC)  /* what changes together leads to one restart */
 #define VARIABLE_MAX  ((size_t)128 << 10) /* execve(2) takes no longer one */
 
+/* A target whose content is the variables of all env_template blocks, and whose one action starts the program with them. */
 struct child {
+        struct target target;
         struct renders *all;
         struct runner_run *run;   /* NULL: no program runs */
         char *program;            /* for messages */
-        struct secret *variables; /* what it has; with restart_on_secret_changes = "never" what it could have */
-        json_t *held;             /* the leases in its environment */
-        struct loop_timer *timer; /* until a change is acted upon; until a program that was told to end is killed */
+        char *started_id;         /* the id of the action that started it */
+        struct secret *variables; /* the target's content */
+        struct loop_timer *timer; /* until a program that was told to end is killed */
         int stop_signo;           /* as configured when it started */
         uint64_t kill_usec;
         bool is_stopping; /* it was told to end */
         bool is_leaving;  /* the agent ends: no other one follows */
-        bool is_outdated; /* a reload has changed the exec block */
 };
 
 /* --- the variables --- */
@@ -82,6 +84,24 @@ static bool is_given(const struct renders *all, const char *entry)
         return false;
 }
 
+/* A program with a user of its own must not get what the agent logs in with, or sends to Vault beside its token. */
+static bool is_withheld(const struct renders *all, const char *entry)
+{
+        static const char *const always[] = {"VAULT_HEADERS=", "BAO_HEADERS="};
+        const struct config *config = all->group->all->ctx.config;
+        uid_t uid = all->config->child.uid;
+
+        if (uid == (uid_t)-1 || uid == geteuid())
+                return false;
+        for (size_t i = 0; i < array_len(always); i++)
+                if (strncmp(entry, always[i], strlen(always[i])) == 0)
+                        return true;
+        for (const char *const *prefix = config->auth.method->variables; prefix && *prefix; prefix++)
+                if (strncmp(entry, *prefix, strlen(*prefix)) == 0)
+                        return true;
+        return render_refuses(all->group->all->ctx.store, entry, strlen(entry));
+}
+
 /* New, borrowed from the agent's environment and from variables, which take the place of inherited ones. */
 static const char **environment_of(const struct renders *all, const struct secret *variables)
 {
@@ -90,27 +110,13 @@ static const char **environment_of(const struct renders *all, const struct secre
         size_t len = 0;
 
         for (size_t i = 0; list[i]; i++)
-                if (!is_given(all, list[i]))
+                if (!is_given(all, list[i]) && !is_withheld(all, list[i]))
                         list[len++] = list[i];
         list = mem_resize(list, len + all->group->len + 1, sizeof(*list));
         for (; entry < end; entry += strlen(entry) + 1)
                 list[len++] = entry;
         list[len] = NULL;
         return list;
-}
-
-/* --- the versions that it uses --- */
-
-/* The environment is the program's "file": its leases are kept until the next program starts, or none does. */
-static void use_current(struct child *c)
-{
-        const struct target_group *g = c->all->group;
-        cleanup_json json_t *snapshot = NULL;
-
-        for (size_t i = 0; i < g->len; i++)
-                if (g->items[i]->is_private)
-                        snapshot_merge(&snapshot, g->items[i]->delivery.written);
-        holds_set(g->all->ctx.store, "exec", &c->held, snapshot);
 }
 
 /* --- the program --- */
@@ -142,10 +148,11 @@ static void on_end(const struct runner_end *end, void *arg)
         ctx->on_program_end(code, ctx->agent);
 }
 
-static void start(struct child *c, struct secret *variables)
+/* The action has succeeded once the program is started, because the previous one has exited by then. */
+static void start(struct child *c, struct action *action)
 {
         const struct child_config *cfg = &c->all->config->child;
-        cleanup_free const char **env = environment_of(c->all, variables);
+        cleanup_free const char **env = environment_of(c->all, c->variables);
         struct runner_command command = render_program(cfg->command, env);
 
         command.has_owner = cfg->uid != (uid_t)-1;
@@ -153,14 +160,17 @@ static void start(struct child *c, struct secret *variables)
         command.gid = cfg->gid;
         command.stdout_path = cfg->stdout_path;
         command.stderr_path = cfg->stderr_path;
-        use_current(c);
         mem_free(c->program);
+        mem_free(c->started_id);
         c->program = mem_strdup(command.shell ? "sh" : cfg->command[0]);
+        c->started_id = mem_strdup(action->id);
         c->stop_signo = cfg->stop_signo;
         c->kill_usec = cfg->kill_usec;
-        c->is_outdated = false;
         log_info("exec: starting %s", c->program);
+        delivery_on_start(&c->target.delivery, action);
         c->run = runner_run(c->all->group->all->ctx.runner, &command, on_end, c);
+        delivery_on_end(&c->target.delivery, action, (struct instant){0}, NULL, false);
+        target_save(&c->target);
 }
 
 static void stop(struct child *c)
@@ -170,106 +180,132 @@ static void stop(struct child *c)
         loop_timer_in(c->timer, c->kill_usec);
 }
 
-static void act_on_change(struct child *c, struct secret **variables)
-{
-        if (c->all->config->child.restarts || c->is_outdated) {
-                log_info("exec: %s; restarting %s", c->is_outdated ? "the block has changed" : "secrets have changed",
-                         c->program);
-                stop(c);
-                return;
-        }
-        log_info("exec: secrets have changed; %s keeps running with the old values", c->program);
-        secret_replace(&c->variables, *variables);
-        *variables = NULL;
-}
-
-/* While a secret is lost, a restart would only take the program away. */
-static void look(struct child *c, bool is_due)
-{
-        cleanup_secret struct secret *variables = NULL;
-
-        if (c->is_stopping || c->is_leaving || !TAILQ_EMPTY(&c->all->group->queue))
-                return;
-        if (!c->all->config->child.command) {
-                if (c->run)
-                        stop(c);
-                else
-                        use_current(c);
-                return;
-        }
-        variables = all_variables(c->all);
-        if (!variables || (c->run && !c->is_outdated && secret_equal(variables, c->variables))) {
-                loop_timer_cancel(c->timer);
-        } else if (!c->run) {
-                start(c, variables);
-                secret_replace(&c->variables, variables);
-                variables = NULL;
-        } else if (is_due) {
-                act_on_change(c, &variables);
-        } else if (loop_timer_due(c->timer) == USEC_NEVER) {
-                loop_timer_in(c->timer, DEBOUNCE_USEC);
-        }
-}
-
-void child_look(struct child *c)
-{
-        look(c, false);
-}
-
 static void on_timer(void *arg)
 {
         struct child *c = arg;
 
-        if (!c->is_stopping) {
-                look(c, true);
-                return;
-        }
         log_warn("exec: %s did not exit in time; killing it", c->program);
         runner_signal(c->run, SIGKILL);
 }
 
-/* --- life --- */
+/* --- the target --- */
 
-struct child *child_new(struct renders *all)
+static json_t *leases_in_variables(const struct renders *all)
 {
-        struct child *c = mem_new(sizeof(*c));
+        json_t *snapshot = NULL;
 
-        c->all = all;
-        c->timer = loop_timer_new(all->group->all->ctx.loop, on_timer, c);
-        return c;
+        for (size_t i = 0; i < all->group->len; i++)
+                snapshot_merge(&snapshot, all->group->items[i]->delivery.written);
+        return snapshot;
 }
 
-struct child *child_free(struct child *c)
+static bool is_ready(const struct child *c)
 {
-        if (!c)
-                return NULL;
+        return c->all->config->child.command && !c->is_stopping && !c->is_leaving && TAILQ_EMPTY(&c->all->group->queue);
+}
+
+static bool is_block_changed(const struct child *c)
+{
+        return c->run && strcmp(c->started_id, c->target.delivery.actions[0].id) != 0;
+}
+
+/* While a secret is lost, a restart would only take the program away. */
+static void write_variables(struct target *t)
+{
+        struct child *c = (struct child *)t;
+        struct secret *variables = is_ready(c) ? all_variables(c->all) : NULL;
+        cleanup_json json_t *snapshot = variables ? leases_in_variables(c->all) : NULL;
+        bool is_changed = variables && (!c->run || is_block_changed(c) || !secret_equal(variables, c->variables));
+
+        if (!variables) {
+                target_missing(t);
+                return;
+        }
+        secret_replace(&c->variables, variables);
+        target_written(t, snapshot, is_changed);
+        if (!t->delivery.actions[0].is_pending)
+                return;
+        if (!c->run) {
+                start(c, &t->delivery.actions[0]);
+        } else if (c->all->config->child.restarts || is_block_changed(c)) {
+                log_info("exec: %s; restarting %s",
+                         is_block_changed(c) ? "the block has changed" : "secrets have changed", c->program);
+                stop(c);
+        } else if (is_changed) {
+                log_info("exec: secrets have changed; %s keeps running with the old values", c->program);
+        }
+}
+
+/* The program of a removed exec block holds its leases until it has exited. */
+void child_look(struct child *c)
+{
+        uint64_t debounce_usec = c->run ? DEBOUNCE_USEC : 0;
+
+        if (is_ready(c))
+                target_changed(&c->target, debounce_usec, debounce_usec);
+        else if (!c->all->config->child.command && !c->run && c->target.delivery.actions_len > 0)
+                target_reset(&c->target);
+        else if (!c->all->config->child.command && c->run && !c->is_stopping)
+                stop(c);
+}
+
+static void free_child(struct target *t, bool is_removed)
+{
+        struct child *c = (struct child *)t;
+
+        (void)is_removed;
         runner_drop(c->run);
         loop_timer_free(c->timer);
         secret_free(c->variables);
-        json_decref(c->held);
         mem_free(c->program);
-        return mem_free(c);
+        mem_free(c->started_id);
 }
 
-static bool is_same_command(char *const *a, char *const *b)
+static const struct target_kind kind = {.prefix = "exec",
+                                        .size = sizeof(struct child),
+                                        .is_transient = true,
+                                        .write = write_variables,
+                                        .done = free_child};
+
+struct child *child_new(struct renders *all, const struct config *config)
 {
-        while (a && b && *a && *b && strcmp(*a, *b) == 0)
-                a++, b++;
-        return (!a || !*a) && (!b || !*b);
+        struct target_group *g = target_group_new(all->group->all, &kind);
+        cleanup_json json_t *record = NULL;
+        struct child *c;
+
+        target_group_begin(g, config, 1);
+        c = (struct child *)target_claim(g, "", &record);
+        target_group_end(g);
+        c->all = all;
+        c->timer = loop_timer_new(g->all->ctx.loop, on_timer, c);
+        return c;
 }
 
-static bool is_same_path(const char *a, const char *b)
+void child_free(struct child *c)
 {
-        return a && b ? strcmp(a, b) == 0 : a == b;
+        target_group_free(c->target.group);
 }
 
-void child_configured(struct child *c, const struct child_config *before)
+/* Another id restarts the program. Its holds stay with the action, which is therefore changed in place. */
+void child_configure(struct child *c)
 {
-        const struct child_config *now = &c->all->config->child;
+        const struct child_config *cfg = &c->all->config->child;
+        struct delivery *d = &c->target.delivery;
+        cleanup_free char *command = cfg->command ? action_id(cfg->command) : NULL;
+        cleanup_json json_t *unclaimed = NULL;
 
-        c->is_outdated = c->is_outdated || !is_same_command(before->command, now->command) || before->uid != now->uid ||
-                         before->gid != now->gid || !is_same_path(before->stdout_path, now->stdout_path) ||
-                         !is_same_path(before->stderr_path, now->stderr_path);
+        if (!command)
+                return;
+        if (d->actions_len == 0) {
+                struct action *action = mem_new(sizeof(*action));
+
+                action->role = ACTION_PROGRAM;
+                (void)delivery_set_actions(d, action, 1, &unclaimed);
+        }
+        mem_free(d->actions[0].id);
+        d->actions[0].id =
+                mem_printf("%s\n%u:%u\n%s\n%s", command, (unsigned)cfg->uid, (unsigned)cfg->gid,
+                           cfg->stdout_path ? cfg->stdout_path : "", cfg->stderr_path ? cfg->stderr_path : "");
 }
 
 bool child_is_current(const struct child *c)

@@ -5,15 +5,15 @@
 #include <stdbool.h>
 
 struct child;
-struct child_config;
+struct config;
 struct render;
 struct renders;
 struct secret;
 
-struct child *child_new(struct renders *all);  /* new; without an exec block it has nothing to do */
-struct child *child_free(struct child *c);     /* takes NULL; returns NULL; a program that runs is ended by the runner's helper */
+struct child *child_new(struct renders *all, const struct config *config); /* new; without an exec block it has nothing to do */
+void child_free(struct child *c);              /* a program that runs is ended by the runner's helper */
 void child_look(struct child *c);              /* the variables may be others: after each pass */
-void child_configured(struct child *c, const struct child_config *before); /* after a reload; before is about to die */
+void child_configure(struct child *c);         /* at the start and after a reload */
 bool child_is_current(const struct child *c);  /* does the program live, with the variables as they are now? */
 bool child_leave(struct child *c);             /* as output_kind.leave */
 

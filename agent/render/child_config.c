@@ -144,6 +144,10 @@ static void check_child(struct config_reader *r, struct child_config *c)
                 config_error_at(r, c->where, "exec and api_proxy cannot be combined; remove api_proxy");
         if (r->config->process.exit_after_auth)
                 config_warn_at(r, c->where, "exit_after_auth is ignored: the agent exits when the exec program exits");
+        if (c->stdout_path)
+                config_note_output(r, c->stdout_path);
+        if (c->stderr_path)
+                config_note_output(r, c->stderr_path);
         check_owner(r, c);
 }
 

@@ -56,6 +56,7 @@ static const struct target_kind kind = {.prefix = "template:",
                                         .on_secret = render_on_secret,
                                         .may_run = may_run,
                                         .run_command = render_run_command,
+                                        .stamp = render_stamp,
                                         .on_idle = on_idle,
                                         .done = render_done};
 
@@ -67,7 +68,8 @@ static void claim(struct renders *all, const struct render_config *cfg)
         ((struct render *)t)->cfg = cfg;
         t->is_required = cfg->required && (cfg->error_is_fatal || !all->group->all->ctx.ends_once_current);
         t->is_private = cfg->is_variable;
-        t->check_usec = cfg->is_variable || cfg->is_overruled ? 0 : all->config->refresh_usec;
+        t->has_file = !cfg->is_variable;
+        t->check_usec = t->has_file && cfg->restore ? all->config->refresh_usec : 0;
         if (record)
                 dependencies_restore(t);
         target_set_actions(t, cfg->command, &cfg->hooks);
@@ -93,6 +95,7 @@ static void configure(struct renders *all, const struct config *config)
                 if (name_map_get(last, c->items[i].destination) == &c->items[i])
                         claim(all, &c->items[i]);
         target_group_end(all->group);
+        child_configure(all->child);
         control->refresh_implicit(c->refresh_usec, arg);
 }
 
@@ -114,7 +117,7 @@ static int start(const struct output_context *ctx, void **ret_self)
         all->swept = json_object();
         all->judge = loop_timer_new(ctx->loop, render_on_judge, all);
         all->patience = loop_timer_new(ctx->loop, on_patience, all);
-        all->child = child_new(all);
+        all->child = child_new(all, ctx->config);
         configure(all, ctx->config);
         metrics_add_rows(ctx->metrics, METRIC_GAUGE, "leasekeeper_template_up",
                          "1 if the template was rendered with the current versions of its secrets.", "template",
@@ -128,10 +131,8 @@ static int start(const struct output_context *ctx, void **ret_self)
 static void reconfigure(void *self, const struct config *config)
 {
         struct renders *all = self;
-        const struct child_config *before = &all->config->child;
 
         configure(all, config);
-        child_configured(all->child, before);
         for (size_t i = 0; i < all->group->len; i++)
                 target_changed(all->group->items[i], 0, 0);
 }
@@ -141,10 +142,13 @@ static bool is_waited_for(const struct render *r)
 {
         const struct target *t = &r->target;
         bool is_one_shot = t->group->all->ctx.ends_once_current;
-        enum action_status status = delivery_status(&t->delivery);
+        enum action_status status = actions_status(t);
 
         if (t->delivery.state != DELIVERY_WRITTEN)
                 return t->is_required || (is_one_shot && is_expected(r));
+        if (t->group->all->ctx.config->compat &&
+            actions_error(t, true)) /* Vault Agent does not wait for it to succeed. */
+                return false;
         return is_one_shot && (t->is_required ? status != ACTIONS_DONE : status == ACTIONS_PENDING);
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "agent/config/config.h"
+#include "agent/output/place.h"
 #include "agent/render/child.h"
 #include "agent/render/render_file.h"
 #include "agent/render/render_world.h"
@@ -73,6 +74,9 @@ static void write_output(struct render *r, const struct secret *output, json_t *
         const struct render_file f = {.path = c->destination,
                                       .owner = {c->uid, c->gid, c->mode},
                                       .create_folders = c->create_folders,
+                                      .last = r->target.has_owner ? &r->target.owner : NULL,
+                                      .is_restore = r->target.restore == RESTORE_DUE,
+                                      .in_place = c->in_place,
                                       .backup = c->backup};
         cleanup_free char *error = NULL;
         int err;
@@ -83,8 +87,8 @@ static void write_output(struct render *r, const struct secret *output, json_t *
         else
                 err = render_file_write(&f, secret_bytes(output), secret_len(output), &error);
         if (err < 0) {
-                fail(r,
-                     mem_printf("%s: writing %s failed: %s", c->name, c->destination, error ? error : strerror(-err)));
+                fail(r, mem_printf("%s: writing %s failed: %s", c->name, c->destination,
+                                   error ? error : fs_strerror(err)));
                 return;
         }
         if (r->target.error)
@@ -148,6 +152,17 @@ static unsigned count_secrets(const struct target *t)
         return count;
 }
 
+/* Somebody may be about to add the key that the template lacks. Its own back-off paces these requests. */
+static void reread_secrets(const struct target *t)
+{
+        void *arg;
+        const struct store_control *control = store_control(t->group->all->ctx.store, &arg);
+
+        for (const struct dependency *d = t->dependencies; d; d = d->next)
+                if (d->is_asked && d->secret)
+                        control->reread(d->secret);
+}
+
 void render_now(struct target *t)
 {
         struct render *r = (struct render *)t;
@@ -155,7 +170,6 @@ void render_now(struct target *t)
         struct render_pass p = {.store = ctx->store,
                                 .render = r,
                                 .cfg = r->cfg,
-                                .state_dir = ctx->config->state_dir,
                                 .swept = renders_of(t)->swept,
                                 .before_read = before_read};
         cleanup_secret struct secret *output = NULL;
@@ -174,8 +188,16 @@ void render_now(struct target *t)
                 r->waits_usec = 0;
         else if (r->waits_usec == 0)
                 r->waits_usec = clock_boottime_usec();
-        t->is_delayed = t->is_delayed || err == TEMPLATE_INCOMPLETE;
+        if (err == TEMPLATE_INCOMPLETE)
+                target_delay(t);
+        if (err == 0) {
+                child_config_free_list(r->written);
+                r->written = p.written;
+                p.written = NULL;
+        }
         watch_files(r, &p);
+        if (err == -EINVAL)
+                reread_secrets(t);
         if (err < 0)
                 fail(r, error);
         else if (err == TEMPLATE_INCOMPLETE)
@@ -187,6 +209,16 @@ void render_now(struct target *t)
         render_pass_done(&p);
 }
 
+uint64_t render_stamp(const struct target *t)
+{
+        struct fs_owner unused;
+        uint64_t stamp = 0;
+
+        for (char **path = ((const struct render *)t)->written; path && *path; path++)
+                stamp += place_stamp(*path, &unused);
+        return stamp;
+}
+
 void render_done(struct target *t, bool is_removed)
 {
         struct render *r = (struct render *)t;
@@ -195,4 +227,5 @@ void render_done(struct target *t, bool is_removed)
         secret_free(r->variable);
         file_watch_free(r->watch);
         child_config_free_list(r->files);
+        child_config_free_list(r->written);
 }

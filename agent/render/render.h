@@ -10,6 +10,7 @@ struct render {
         const struct render_config *cfg;
         struct file_watch *watch; /* of `files`; NULL: it reads none */
         char **files;
+        char **written;          /* by writeToFile, in the last complete pass; NULL: none */
         struct secret *variable; /* of an env_template: "NAME=value"; NULL: none yet */
         uint64_t waits_usec;     /* CLOCK_BOOTTIME: since when a secret has been missing; 0: none is */
         uint64_t paced_usec;     /* CLOCK_BOOTTIME: a template with many secrets is not run again before this time */
@@ -41,6 +42,7 @@ static inline struct render *render_at(const struct renders *all, size_t i)
 /* --- render.c --- */
 void render_now(struct target *t);
 void render_on_secret(struct dependency *d, enum store_change change);
+uint64_t render_stamp(const struct target *t);
 void render_done(struct target *t, bool is_removed);
 /* Return: borrowed: why a secret that it waits for cannot be fetched; NULL if none fails. */
 const char *render_fetch_error(const struct render *r, const char **ret_name, unsigned *ret_tries);
@@ -49,6 +51,9 @@ const char *render_fetch_error(const struct render *r, const char **ret_name, un
 const char **render_environment(void); /* new: the agent's environment, without the variables that are meant for the agent */
 struct runner_command render_program(char *const *command, const char *const *env); /* borrows both */
 struct runner_run *render_run_command(const struct target *t, runner_fn on_end, void *arg);
+
+/* --- render_world.c --- */
+bool render_refuses(const struct store *store, const void *bytes, size_t len); /* as store_control.refuses */
 
 /* --- render_judge.c: when the process gives up --- */
 bool render_may_give_up(const struct renders *all);

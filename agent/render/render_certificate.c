@@ -29,7 +29,7 @@ void render_apply_renew_at(const struct render *r, struct store_secret *s)
         store_wake(r->target.group->all->ctx.store, store_name(s));
 }
 
-/* Whoever can write the file could otherwise choose the key and the CA that the template passes on to other files. */
+/* Whoever can write the file could otherwise choose the key that the template passes on to other files. */
 static bool is_trusted(const struct render_config *c, const struct stat *st)
 {
         return (st->st_uid == 0 || st->st_uid == geteuid() || st->st_uid == c->uid) && !(st->st_mode & S_IWOTH) &&
@@ -39,13 +39,13 @@ static bool is_trusted(const struct render_config *c, const struct stat *st)
 /* Return: new; NULL if the destination is not a readable regular file with a certificate, or if others may have written it. */
 static struct secret *read_destination(const struct render_config *c)
 {
-        int fd = open(c->destination, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
         struct secret *text = NULL;
         struct stat st;
+        int fd = fs_open(c->destination, O_RDONLY, 0, &st);
 
         if (fd < 0)
                 return NULL;
-        if (fstat(fd, &st) == 0 && secret_read_fd(fd, FILE_MAX, &text) == 0) {
+        if (secret_read_fd(fd, FILE_MAX, &text) == 0) {
                 if (!strstr(secret_bytes(text), "-----BEGIN CERTIFICATE-----")) {
                         text = secret_free(text);
                 } else if (!is_trusted(c, &st)) {
@@ -58,49 +58,31 @@ static struct secret *read_destination(const struct render_config *c)
         return text;
 }
 
-static bool mentions(const struct render_config *c, const char *field)
-{
-        return memmem(c->text, c->text_len, field, strlen(field)) != NULL;
-}
-
 void render_offer_certificate(const struct render *r, struct store_secret *s)
 {
         const struct render_config *c = r->cfg;
         cleanup_secret struct secret *text = c->is_variable || r->has_written ? NULL : read_destination(c);
-        const struct store_found_certificate found = {.path = c->destination,
-                                                      .text = text,
-                                                      .needs_issuer = mentions(c, ".CA"),
-                                                      .needs_chain = mentions(c, ".CAChain")};
+        const struct store_found_certificate found = {.path = c->destination, .text = text};
         void *arg;
 
         if (text)
                 store_control(r->target.group->all->ctx.store, &arg)->adopt_certificate(s, &found);
 }
 
-bool render_refuses_adopted(const struct render *r, struct store_secret *s, bool needs_response)
+bool render_refuses_adopted(const struct render *r, struct store_secret *s)
 {
         const struct store_version *v = store_usable(s);
-        cleanup_json json_t *data = NULL;
-        const char *why = NULL;
-        const json_t *has;
 
-        if (!v || v->request_id || store_kind(s) != KIND_CERTIFICATE)
+        if (!v || v->request_id || store_kind(s) != KIND_CERTIFICATE ||
+            !strstr(secret_bytes(v->data), "\"" STORE_ADOPTED "\":"))
                 return false;
-        data = json_read(secret_bytes(v->data), secret_len(v->data), NULL, 0);
-        has = json_object_get(data, STORE_ADOPTED);
-        if (!has)
-                return false;
-        if (needs_response)
-                why = "the template uses `secret`, which returns Vault's whole response";
-        else if (mentions(r->cfg, ".CAChain") && !json_is_true(json_object_get(has, "chain")))
-                why = "the file did not hold the whole chain";
-        else if (mentions(r->cfg, ".CA") && !json_is_true(json_object_get(has, "issuer")))
-                why = "the file did not hold the issuer";
-        if (why && store_dependents(s)->unfit != v->number) {
-                log_info("%s: replacing the certificate that was adopted from a file, for template %s: %s",
-                         store_name(s), r->cfg->destination, why);
+        if (store_dependents(s)->unfit != v->number) {
+                log_info("%s: replacing the certificate that was adopted from a file, for template %s: the template "
+                         "uses "
+                         "`secret`, which returns Vault's whole response",
+                         store_name(s), r->cfg->destination);
                 store_dependents(s)->unfit = v->number;
                 store_wake(r->target.group->all->ctx.store, store_name(s));
         }
-        return why != NULL;
+        return true;
 }

@@ -9,9 +9,9 @@ void render_apply_renew_at(const struct render *r, struct store_secret *s);
 /* Lets the keeper of s adopt the certificate in the template's destination. */
 void render_offer_certificate(const struct render *r, struct store_secret *s);
 /*
- * A certificate that was adopted for one template may lack what another one needs, or the same one after a change.
+ * For `secret`: a certificate that `pkiCert` has adopted lacks the rest of Vault's response.
  * Return: true if r must wait for a new certificate, which has then been requested.
  */
-bool render_refuses_adopted(const struct render *r, struct store_secret *s, bool needs_response);
+bool render_refuses_adopted(const struct render *r, struct store_secret *s);
 
 #endif

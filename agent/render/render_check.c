@@ -66,7 +66,10 @@ static void check_calls(struct config_reader *r, struct render_config *c, struct
                 const char *path = calls[i].literals[0];
                 struct spec spec = {0};
 
-                c->writes_files = c->writes_files || strcmp(calls[i].function, "writeToFile") == 0;
+                if (strcmp(calls[i].function, "writeToFile") == 0) {
+                        c->writes_files = true;
+                        config_note_output(r, path);
+                }
                 if (!asks_secrets(&calls[i]))
                         continue;
                 c->asks_secrets = true;

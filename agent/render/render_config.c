@@ -164,6 +164,14 @@ static void read_denylist(struct config_reader *r, const struct hcl_node *value,
         child_config_free_list(entries);
 }
 
+static void read_in_place(struct config_reader *r, const struct hcl_node *value, void *render)
+{
+        struct render_config *c = render;
+
+        config_read_bool(r, value, &c->in_place);
+        c->writes_in_place = c->in_place;
+}
+
 static const struct config_key template_keys[] = {
         {"source", CONFIG_KEY_BUILT, config_read_string, AT(source), NULL},
         {"contents", CONFIG_KEY_BUILT, config_read_string, AT(contents), NULL},
@@ -174,6 +182,8 @@ static const struct config_key template_keys[] = {
         {"group", CONFIG_KEY_BUILT, read_group, AT(gid), NULL},
         {"uid", CONFIG_KEY_BUILT, read_user, AT(uid), NULL},
         {"gid", CONFIG_KEY_BUILT, read_group, AT(gid), NULL},
+        {"restore", CONFIG_KEY_BUILT, config_read_bool, AT(restore), NULL},
+        {"in_place", CONFIG_KEY_BUILT, read_in_place, 0, NULL},
         {"backup", CONFIG_KEY_BUILT, config_read_bool, AT(backup), NULL},
         {"error_on_missing_key", CONFIG_KEY_BUILT, config_read_bool, AT(missing_key_is_error), NULL},
         {"error_fatal", CONFIG_KEY_BUILT, config_read_bool, AT(error_is_fatal), NULL},
@@ -212,6 +222,8 @@ static void add(struct config_reader *r, const struct hcl_node *body, const char
         struct render_config c = {.create_folders = true,
                                   .error_is_fatal = true,
                                   .required = true,
+                                  .restore = true,
+                                  .writes_in_place = r->compat,
                                   .command_usec = 30 * USEC_PER_SEC,
                                   .mode = MODE_UNSET,
                                   .uid = (uid_t)-1,

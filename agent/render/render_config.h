@@ -19,6 +19,8 @@ struct render_config { /* one template block */
         bool is_variable;          /* of an env_template: its text is given to the program of exec */
         bool create_folders;       /* create_dest_dirs */
         bool backup;
+        bool restore;
+        bool in_place, writes_in_place; /* of the destination, and of writeToFile */
         bool missing_key_is_error; /* error_on_missing_key */
         bool error_is_fatal;       /* error_fatal */
         bool required;

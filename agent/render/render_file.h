@@ -7,13 +7,15 @@
 
 #include "common/fs/fs.h"
 
-#define RENDER_FILE_SAME 1 /* it was there already: nothing was touched, not even its mode */
+#define RENDER_FILE_SAME 1 /* it was there already: nothing was touched */
 
 struct render_file {
         const char *path;
         struct fs_owner owner; /* each that is -1: as the old file's; without one the agent's, 0644 */
-        bool create_folders, backup, append;
-        bool follows_link; /* of root or the agent: the file behind it is replaced, and not the link */
+        const struct fs_owner *last; /* of the file when it was last intact: it stands in for a deleted one. May be NULL */
+        bool is_restore;             /* It also stands in for the file that is there, which somebody else has written. */
+        bool create_folders, backup, append, in_place;
+        bool is_write_to_file; /* A link of root or the agent is followed, not replaced, and another mode counts as a change. */
 };
 
 /* Return: 0; RENDER_FILE_SAME; -errno, ret_error (new) says more. */

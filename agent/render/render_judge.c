@@ -17,7 +17,7 @@ bool render_may_give_up(const struct renders *all)
 
 enum outlook { GOOD, WAITING, HOPELESS };
 
-/* ret_why: new, with HOPELESS. A failing command ends only a one-shot run. */
+/* ret_why: new, with HOPELESS. A failing command ends only a one-shot run, and not in compatibility mode. */
 static enum outlook outlook_of(const struct render *r, char **ret_why)
 {
         const struct target *t = &r->target;
@@ -29,6 +29,8 @@ static enum outlook outlook_of(const struct render *r, char **ret_why)
                 return GOOD;
         if (t->delivery.state == DELIVERY_WRITTEN && ctx->ends_once_current)
                 error = actions_error(t, true);
+        if (error && !t->error && ctx->config->compat)
+                return GOOD;
         if (error) {
                 *ret_why = mem_strdup(error);
                 return HOPELESS;

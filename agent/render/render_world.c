@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +17,9 @@
 #include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
+
+#define REFUSAL  "contains a Vault token of the agent or its accessor, and the agent never hands out tokens"
+#define WORD_MAX 15 /* A token this short, such as "root", is also an ordinary value of other variables. */
 
 /* --- secrets --- */
 
@@ -88,7 +90,7 @@ static int answer(void *context, const struct template_ask *ask, struct template
         render_apply_renew_at(p->render, s);
         if (!v && ask->kind == TEMPLATE_PKI)
                 render_offer_certificate(p->render, s);
-        if (!v || render_refuses_adopted(p->render, s, ask->kind != TEMPLATE_PKI)) {
+        if (!v || (ask->kind != TEMPLATE_PKI && render_refuses_adopted(p->render, s))) {
                 p->missing += !d->is_missing;
                 d->is_missing = true;
                 return 0;
@@ -97,110 +99,104 @@ static int answer(void *context, const struct template_ask *ask, struct template
         if (v->lease_id)
                 snapshot_add(&p->snapshot, store_name(s), v->number);
         fill(ask, v, ret);
+        p->has_secret = true;
         return 1;
 }
 
 /* --- files --- */
 
-/* new, free() it: where a path leads; of a file that is not there yet, its folder. NULL: nowhere */
-static char *real_place(const char *path)
+bool render_refuses(const struct store *store, const void *bytes, size_t len)
 {
-        cleanup_free char *copy = mem_strdup(path);
-        char *real = realpath(path, NULL);
+        void *arg;
+        const struct store_control *control = store_control(store, &arg);
 
-        return real ? real : realpath(dirname(copy), NULL);
+        return control->refuses && control->refuses(bytes, len, arg);
 }
 
-/* new, free() it: where an open file lies, whatever its path leads to by now. NULL: it cannot be told */
-static char *place_of(int fd)
+/* Return: an argument as an error may show it. One that is not written in the template may be a secret in the wrong place. */
+static const char *shown(const struct render_pass *p, const char *argument)
 {
-        cleanup_free char *link = mem_printf("/proc/self/fd/%d", fd);
-        char place[PATH_MAX];
-        ssize_t len = readlink(link, place, sizeof(place) - 1);
+        bool is_literal = memmem(p->cfg->text, p->cfg->text_len, argument, strlen(argument)) != NULL;
 
-        return len > 0 ? strndup(place, (size_t)len) : NULL;
+        return is_literal || !p->has_secret ? argument : "(a computed value)";
 }
 
-static bool is_inside(const char *real, const char *folder)
+/* Judges where the open file is, whatever its path leads to by now. */
+static bool is_in_sandbox(int fd, const char *sandbox)
 {
-        char *box = realpath(folder, NULL);
+        cleanup_free char *link = mem_printf("/proc/self/fd/%d", fd), *box = realpath(sandbox, NULL);
+        char place[PATH_MAX] = "";
         size_t len = box ? strlen(box) : 0;
-        bool inside = box && strncmp(real, box, len) == 0 && (real[len] == '/' || real[len] == '\0' || len == 1);
 
-        free(box);
-        return inside;
+        return box && readlink(link, place, sizeof(place) - 1) > 0 && strncmp(place, box, len) == 0 &&
+               (place[len] == '/' || place[len] == '\0' || len == 1);
 }
 
-/* Return: new: why nobody may have it; NULL. */
-static char *what_forbids(const struct render_pass *p, const char *path, const char *real)
+static void add_path(char ***list, size_t *len, const char *path)
 {
-        if (p->cfg->sandbox && (!real || !is_inside(real, p->cfg->sandbox)))
-                return mem_printf("%s is outside sandbox_path %s", path, p->cfg->sandbox);
-        if (real && p->state_dir && is_inside(real, p->state_dir)) /* the token is there */
-                return mem_printf("%s is inside the agent's state_dir, which templates may not access", path);
-        return NULL;
-}
-
-static void note_file(struct render_pass *p, const char *path)
-{
-        p->files = mem_resize(p->files, p->files_len + 2, sizeof(char *));
-        p->files[p->files_len++] = mem_strdup(path);
-        p->files[p->files_len] = NULL;
+        *list = mem_resize(*list, *len + 2, sizeof(char *));
+        (*list)[(*len)++] = mem_strdup(path);
+        (*list)[*len] = NULL;
 }
 
 static int file(void *context, const char *path, struct secret **ret_content, char **ret_error)
 {
         struct render_pass *p = context;
-        char *real;
+        cleanup_secret struct secret *content = NULL;
+        struct stat st;
         int fd, r;
 
         p->before_read(p->render, path);
-        fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
-        r = fd < 0 ? -errno : 0;
-        real = fd < 0 ? real_place(path) : place_of(fd);
-        *ret_error = what_forbids(p, path, real);
-        free(real);
-        if (!*ret_error) {
-                note_file(p, path);
-                r = r < 0 ? r : secret_read_fd(fd, TEMPLATE_OUTPUT_MAX, ret_content);
-        }
+        add_path(&p->files, &p->files_len, path);
+        r = fd = fs_open(path, O_RDONLY, FS_FOLLOW | FS_FOLLOW_OWNERS, &st);
+        if (fd >= 0 && p->cfg->sandbox && !is_in_sandbox(fd, p->cfg->sandbox))
+                *ret_error = mem_printf("%s is outside sandbox_path %s", shown(p, path), p->cfg->sandbox);
+        else if (fd >= 0)
+                r = secret_read_fd(fd, TEMPLATE_OUTPUT_MAX, &content);
         if (fd >= 0)
                 close(fd);
-        if (*ret_error)
-                return -EACCES;
         if (r < 0)
-                *ret_error = mem_printf("reading %s failed: %s", path, strerror(-r));
-        return r < 0 ? r : 1;
+                *ret_error = mem_printf("reading %s failed: %s", shown(p, path), fs_strerror(r));
+        else if (content && render_refuses(p->store, secret_bytes(content), secret_len(content)))
+                *ret_error = mem_printf("%s " REFUSAL, shown(p, path));
+        if (*ret_error)
+                return r < 0 ? r : -EACCES;
+        *ret_content = content;
+        content = NULL;
+        return 1;
 }
 
+/* A file that is only appended to is not restored, because each pass would append to it again. */
 static int write_file(void *context, const struct template_write *w, char **ret_error)
 {
-        const struct render_pass *p = context;
-        cleanup_free char *path = mem_strdup(w->path), *behind = NULL;
-        struct render_file f = {.path = path,
-                                .owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = w->mode & 0777},
+        struct render_pass *p = context;
+        cleanup_free char *path = mem_strdup(w->path), *behind = NULL, *unused = NULL;
+        struct render_file f = {.owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = w->mode & 0777},
                                 .create_folders = true,
-                                .follows_link = true,
+                                .is_write_to_file = true,
+                                .in_place = p->cfg->writes_in_place,
                                 .append = w->append};
         int r;
 
-        if (*path && *path != '/') {
-                config_make_absolute(&path);
-                f.path = path;
-        }
         if (!config_find_user(w->user, &f.owner.uid) || !config_find_group(w->group, &f.owner.gid)) {
-                *ret_error = mem_printf("%s: unknown user \"%s\" or group \"%s\"", w->path, w->user, w->group);
+                *ret_error = mem_printf("%s: unknown user \"%s\" or group \"%s\"", shown(p, w->path), shown(p, w->user),
+                                        shown(p, w->group));
                 return -EINVAL;
         }
         if (!*path) {
                 *ret_error = mem_strdup("the path is empty");
                 return -EINVAL;
         }
+        if (*path != '/')
+                config_make_absolute(&path);
+        f.path = path;
         behind = fs_follow_links(path);
         place_sweep(p->swept, behind);
-        r = render_file_write(&f, w->bytes, w->len, ret_error);
+        r = render_file_write(&f, w->bytes, w->len, shown(p, w->path) == w->path ? ret_error : &unused);
         if (r < 0 && !*ret_error)
-                *ret_error = mem_printf("writing %s failed: %s", w->path, strerror(-r));
+                *ret_error = mem_printf("writing %s failed: %s", shown(p, w->path), fs_strerror(r));
+        if (r >= 0 && !w->append)
+                add_path(&p->written, &p->written_len, path);
         return r < 0 ? r : 0;
 }
 
@@ -210,6 +206,14 @@ static const char *environment(void *context, const char *name)
 {
         (void)context;
         return getenv(name);
+}
+
+static const char *check_variable(void *context, const char *name, const char *value)
+{
+        const struct render_pass *p = context;
+        bool may_be_token = strlen(value) > WORD_MAX || strstr(name, "TOKEN");
+
+        return may_be_token && render_refuses(p->store, value, strlen(value)) ? "the variable " REFUSAL : NULL;
 }
 
 static uint64_t now(void *context)
@@ -224,6 +228,7 @@ int render_pass_run(struct render_pass *p, struct secret **ret_output, char **re
                                              .answer = answer,
                                              .file = file,
                                              .environment = environment,
+                                             .check_variable = check_variable,
                                              .now = now,
                                              .address = template_address,
                                              .write = write_file};
@@ -242,8 +247,7 @@ int render_pass_run(struct render_pass *p, struct secret **ret_output, char **re
 
 void render_pass_done(struct render_pass *p)
 {
-        for (char **file_ = p->files; file_ && *file_; file_++)
-                mem_free(*file_);
-        p->files = mem_free(p->files);
+        child_config_free_list(p->files);
+        child_config_free_list(p->written);
         json_decref(p->snapshot);
 }

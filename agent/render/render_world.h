@@ -13,13 +13,14 @@ struct render_pass { /* one execution */
         struct store *store;
         struct render *render;
         const struct render_config *cfg;
-        const char *state_dir;
         json_t *swept; /* for place_sweep() */
         json_t *snapshot; /* the leased versions that it has used */
         unsigned missing; /* the number of secrets without a version */
         void (*before_read)(struct render *r, const char *path); /* of each file */
         char **files; /* that were read: NULL-terminated, new; NULL: none */
-        size_t files_len;
+        char **written; /* the same, of the files that writeToFile has replaced */
+        size_t files_len, written_len;
+        bool has_secret; /* It has read a secret, so a computed argument may be one. */
 };
 
 /* Return: as template_execute(). */

@@ -5,8 +5,9 @@
 
 #include "common/mem.h"
 
-#define RETRY_BASE_USEC USEC_PER_SEC
-#define RETRY_CAP_USEC  (60 * USEC_PER_SEC)
+#define RETRY_BASE_USEC   USEC_PER_SEC
+#define RETRY_CAP_USEC    (60 * USEC_PER_SEC)
+#define INTERRUPTIONS_MAX 2
 
 static uint64_t retry_at(struct backoff *b, struct instant now)
 {
@@ -23,6 +24,7 @@ static void free_actions(struct delivery *d)
                 mem_free(a->error);
                 json_decref(a->applied);
                 json_decref(a->running);
+                json_decref(a->doubtful);
         }
         mem_free(d->actions);
 }
@@ -42,6 +44,7 @@ json_t *delivery_holds(const struct delivery *d)
         {
                 snapshot_merge(&holds, a->applied);
                 snapshot_merge(&holds, a->running);
+                snapshot_merge(&holds, a->doubtful);
         }
         return holds;
 }
@@ -102,6 +105,7 @@ static void trigger(struct action *a)
         a->is_pending = true;
         a->is_outdated = a->is_running;
         a->retry_usec = 0;
+        a->interruptions = 0;
 }
 
 void delivery_on_written(struct delivery *d, json_t *snapshot, bool is_changed)
@@ -110,8 +114,6 @@ void delivery_on_written(struct delivery *d, json_t *snapshot, bool is_changed)
         snapshot_set(&d->written, snapshot);
         delivery_foreach(a, d)
         {
-                if (a->role == ACTION_ALERT)
-                        continue;
                 if (is_changed)
                         trigger(a);
                 if (!a->is_pending || !a->applied)
@@ -121,23 +123,29 @@ void delivery_on_written(struct delivery *d, json_t *snapshot, bool is_changed)
 
 void delivery_on_first_copy(struct delivery *d)
 {
-        delivery_foreach(a, d) if (a->role != ACTION_ALERT) snapshot_merge(&a->applied, d->written);
+        delivery_foreach(a, d) snapshot_merge(&a->applied, d->written);
 }
 
 void delivery_on_older_copy(struct delivery *d, json_t *older)
 {
         delivery_foreach(a, d)
         {
-                if (a->role == ACTION_ALERT || a->is_pending)
+                if (a->is_pending)
                         continue;
                 trigger(a);
                 snapshot_merge(&a->applied, older);
         }
 }
 
-void delivery_on_alert(struct delivery *d)
+void delivery_inherit(struct delivery *d, json_t *applied, bool is_unknown)
 {
-        delivery_foreach(a, d) if (a->role == ACTION_ALERT) trigger(a);
+        delivery_foreach(a, d)
+        {
+                if (!is_unknown && !a->is_new && !a->is_pending)
+                        continue;
+                a->is_pending = true;
+                snapshot_merge(&a->applied, applied);
+        }
 }
 
 /* --- the actions --- */
@@ -146,11 +154,12 @@ void delivery_on_start(const struct delivery *d, struct action *a)
 {
         a->is_running = true;
         a->is_outdated = false;
-        if (a->role != ACTION_ALERT)
-                snapshot_set(&a->running, d->written);
+        if (a->interruptions < INTERRUPTIONS_MAX)
+                a->interruptions++;
+        snapshot_set(&a->running, d->written);
 }
 
-void delivery_on_end(const struct delivery *d, struct action *a, struct instant now, char *error)
+void delivery_on_end(const struct delivery *d, struct action *a, struct instant now, char *error, bool is_interrupted)
 {
         a->retry_usec = error ? retry_at(&a->backoff, now) : 0;
         if (a->is_outdated)
@@ -158,13 +167,26 @@ void delivery_on_end(const struct delivery *d, struct action *a, struct instant 
         if (!error) {
                 backoff_reset(&a->backoff);
                 a->is_pending = a->is_outdated;
-                if (a->role != ACTION_ALERT)
-                        snapshot_set(&a->applied, a->is_outdated ? a->running : d->written);
+                a->is_new = false;
+                snapshot_set(&a->applied, a->is_outdated ? a->running : d->written);
+                snapshot_set(&a->doubtful, NULL);
         }
+        if (!error || !is_interrupted)
+                a->interruptions = 0;
         mem_free(a->error);
         a->error = error;
         a->is_running = false;
         snapshot_set(&a->running, NULL);
+}
+
+bool delivery_on_restart(struct action *a)
+{
+        if (!a->is_pending || a->interruptions < INTERRUPTIONS_MAX)
+                return false;
+        a->is_pending = false;
+        a->interruptions = 0;
+        snapshot_set(&a->doubtful, a->applied);
+        return true;
 }
 
 /* Return: whether the old configuration had the same action, whose state has then moved to `a`. */
@@ -184,38 +206,47 @@ static bool continue_action(const struct delivery *d, struct action *a)
         return false;
 }
 
-/* The state of releases before 0.4.0 has actions without an id. Each stands for the configured actions of its role. */
-static void inherit(struct action *actions, const bool *is_new, unsigned len, const struct action *removed)
+/*
+ * The state of releases before 0.4.0 has actions without an id. Each stands for the configured actions of its role.
+ * Return: whether there is an heir.
+ */
+static bool inherit(struct action *actions, unsigned len, const struct action *removed, json_t *applied)
 {
-        bool has_same_role = false;
+        bool has_same_role = false, has_heir = false;
 
         for (unsigned i = 0; i < len && *removed->id == '\0'; i++)
-                has_same_role = has_same_role || (is_new[i] && actions[i].role == removed->role);
+                has_same_role = has_same_role || (actions[i].is_new && actions[i].role == removed->role);
         for (unsigned i = 0; i < len; i++) {
-                if (!is_new[i] || actions[i].role == ACTION_ALERT ||
-                    (has_same_role && actions[i].role != removed->role))
+                if (!actions[i].is_new || (has_same_role && actions[i].role != removed->role))
                         continue;
-                actions[i].is_pending = true;
-                snapshot_merge(&actions[i].applied, removed->applied);
-                snapshot_merge(&actions[i].applied, removed->running);
+                actions[i].is_pending = has_heir = true;
+                snapshot_merge(&actions[i].applied, applied);
         }
+        return has_heir;
 }
 
-void delivery_set_actions(struct delivery *d, struct action *actions, unsigned len, bool is_failing)
+bool delivery_set_actions(struct delivery *d, struct action *actions, unsigned len, json_t **unclaimed)
 {
-        cleanup_free bool *is_new = mem_array(len + 1, sizeof(*is_new));
+        bool is_unclaimed = false;
 
         for (unsigned i = 0; i < len; i++)
-                is_new[i] = !continue_action(d, &actions[i]);
-        delivery_foreach(removed, d) if (removed->is_pending && removed->role != ACTION_ALERT)
-                inherit(actions, is_new, len, removed);
+                actions[i].is_new = !continue_action(d, &actions[i]);
+        delivery_foreach(removed, d)
+        {
+                if (!removed->is_pending)
+                        continue;
+                snapshot_merge(&removed->applied, removed->running);
+                snapshot_merge(&removed->applied, removed->doubtful);
+                if (inherit(actions, len, removed, removed->applied))
+                        continue;
+                snapshot_merge(unclaimed, removed->applied);
+                is_unclaimed = true;
+        }
         free_actions(d);
         d->actions = actions;
         d->actions_len = len;
-        for (unsigned i = 0; i < len; i++) {
-                if (actions[i].role == ACTION_ALERT)
-                        actions[i].is_pending = actions[i].is_pending || (is_new[i] && is_failing);
-                else if (!actions[i].applied)
+        for (unsigned i = 0; i < len; i++)
+                if (!actions[i].applied)
                         snapshot_set(&actions[i].applied, d->written);
-        }
+        return is_unclaimed;
 }

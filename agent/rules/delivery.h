@@ -16,7 +16,7 @@ enum action_status { ACTIONS_DONE, ACTIONS_PENDING, ACTIONS_FAILING };
 enum action_role {
         ACTION_COMMAND, /* a template's command */
         ACTION_HOOK,    /* on_change; it waits for the command to succeed */
-        ACTION_ALERT,   /* on_failure; it holds nothing and nothing waits for it */
+        ACTION_PROGRAM, /* starting the exec program, after stopping the previous one */
 };
 
 struct action {
@@ -25,10 +25,13 @@ struct action {
         char *error;        /* why the last run failed; NULL if it did not */
         json_t *applied;    /* the file at its last success; before that, the first file */
         json_t *running;    /* the file when the current run started */
+        json_t *doubtful;   /* what the program may still use after runs that were given up; kept until a run succeeds */
         struct backoff backoff;
         uint64_t retry_usec; /* 0: this is its first attempt for the current file */
         enum action_role role;
+        uint8_t interruptions; /* runs for the current file that started, and neither succeeded nor failed by themselves */
         bool is_pending, is_running;
+        bool is_new;      /* the last start or reload added it, and it has not succeeded yet */
         bool is_outdated; /* the file has changed during the current run */
         bool found_file_intact; /* for whoever runs it: nobody had tampered with the file when the current run started */
 };
@@ -61,15 +64,26 @@ void delivery_on_written(struct delivery *d, json_t *snapshot, bool is_changed);
 void delivery_on_first_copy(struct delivery *d);
 /* Such a file still has the leases in `older`. An action that is not pending is new, and must run once the file is rewritten. */
 void delivery_on_older_copy(struct delivery *d, json_t *older);
-void delivery_on_alert(struct delivery *d); /* something has begun to fail */
+/*
+ * Takes over the work of a removed action, whose program may still use the leases in `applied`. The actions that are new or
+ * pending become pending and hold them. The others have succeeded with the current file, and join in only with `is_unknown`.
+ */
+void delivery_inherit(struct delivery *d, json_t *applied, bool is_unknown);
 
 void delivery_on_start(const struct delivery *d, struct action *a);
-void delivery_on_end(const struct delivery *d, struct action *a, struct instant now, char *error); /* steals error; NULL: success */
+/* Steals error; NULL: success. is_interrupted: the failure looks as if the agent's own service was being stopped. */
+void delivery_on_end(const struct delivery *d, struct action *a, struct instant now, char *error, bool is_interrupted);
+/*
+ * For an action of the previous run. One that restarts the agent never ends, so an interrupted run is repeated only once.
+ * Return: true if it is given up.
+ */
+bool delivery_on_restart(struct action *a);
 
 /*
  * Replace the actions. Steals `actions`, in which only id, role and config are set. An action that stays keeps its state.
  * The pending work of a removed one passes to all new actions, whatever their role.
+ * Return: true if there is none; the leases that it held are then added to *unclaimed.
  */
-void delivery_set_actions(struct delivery *d, struct action *actions, unsigned len, bool is_failing);
+bool delivery_set_actions(struct delivery *d, struct action *actions, unsigned len, json_t **unclaimed);
 
 #endif

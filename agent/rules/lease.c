@@ -201,7 +201,12 @@ uint64_t lease_replace_usec(const struct lease *l, struct instant now, uint64_t 
 
 void lease_renewed(struct lease *l, struct instant now, uint64_t asked_usec, uint64_t duration_usec, bool renewable)
 {
-        l->end_usec = usec_add(asked_usec, duration_usec);
+        uint64_t end = usec_add(asked_usec, duration_usec);
+        /* A shorter renewal means max_ttl or a lowered TTL. Only at max_ttl does the next one give the same end again. */
+        bool has_moved = usec_sub(end, l->end_usec) > USEC_PER_SEC || usec_sub(l->end_usec, end) > USEC_PER_SEC;
+
+        l->extend_usec = renewable && has_moved ? usec_add(asked_usec, fraction(duration_usec, 2.0 / 3)) : 0;
+        l->end_usec = end;
         l->late_usec = 0;
         l->failing = false;
         l->doubtful = false;
@@ -223,6 +228,7 @@ void lease_renew_failed(struct lease *l, struct instant now, enum vault_outcome 
         if (l->doubtful)
                 l->verify_usec = now.boot_usec;
         l->renew_usec = usec_add(now.boot_usec, usec_max(backoff_next(&l->backoff, now.random), retry_after_usec));
+        l->extend_usec = l->extend_usec > 0 && !l->doubtful ? l->renew_usec : 0;
 }
 
 /*

@@ -182,12 +182,15 @@ static void offer_replacement(const struct life *l, struct plan *p)
                 offer_mint(l, p, l->wish, l->wish_usec, BUCKET_WISH);
 }
 
-static void offer_upkeep(const struct lease *lease, struct plan *p)
+/* is_needed: nothing can take the lease's place, so it is renewed even after a shorter renewal, while Vault agrees. */
+static void offer_upkeep(const struct lease *lease, struct plan *p, bool is_needed)
 {
         if (lease->gone)
                 return;
         if (!lease->doubtful && lease->movable)
                 offer(p, LIFE_RENEW, LIFE_WHY_DUE, lease->number, lease->renew_usec);
+        else if (!lease->doubtful && is_needed && lease->extend_usec > 0)
+                offer(p, LIFE_RENEW, LIFE_WHY_DUE, lease->number, lease->extend_usec);
         offer(p, LIFE_LOOK_UP, LIFE_WHY_DUE, lease->number, lease->verify_usec);
 }
 
@@ -197,7 +200,7 @@ static void offer_replaced(const struct life *l, struct plan *p)
                 const struct lease *r = &l->replaced[i];
 
                 if (is_kept(l, r))
-                        offer_upkeep(r, p);
+                        offer_upkeep(r, p, true);
                 else
                         offer(p, LIFE_REVOKE, LIFE_WHY_DUE, r->number, r->revoke_usec);
         }
@@ -241,7 +244,7 @@ struct life_action life_next(const struct life *l, struct instant now)
                         if (l->current.movable && !l->current.doubtful && !l->current.gone)
                                 offer(&p, LIFE_RENEW, LIFE_WHY_DUE, l->current.number, l->current.renew_usec);
                         offer_replacement(l, &p);
-                        offer_upkeep(&l->current, &p);
+                        offer_upkeep(&l->current, &p, l->mint_failing || l->retiring);
                 }
                 offer_replaced(l, &p);
         }

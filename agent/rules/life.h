@@ -56,6 +56,7 @@ struct life_config {
         uint64_t grace_usec, refresh_usec, verify_usec;
         bool mints; /* also what has no lease is made anew by each request: it draws on the budget */
         bool writes; /* it is fetched by a POST, which a restart or a single reject must not repeat */
+        bool has_refresh; /* refresh_usec was set on purpose, so it also applies to a value with a lifetime of its own */
         float renew_at; /* certificates: the fraction of the lifetime at which one is replaced; 0: about two thirds */
         float lease_threshold; /* a lease that cannot be renewed is replaced by this fraction of its TTL; 0: 0.9 */
 };
@@ -90,6 +91,7 @@ struct life { /* by size, not by sense: ten thousand of them are to be small */
         enum life_why in_flight_wish; /* what this mint fulfils; back to `wish` where it fails */
 
         bool has_current;
+        bool ttl_decides; /* static: it is fetched again by ttl_usec, not at every refresh */
         bool mint_failing;
         bool in_flight_drew; /* it drew on the bucket */
         bool leaving;        /* gone from the configuration: only what was replaced is seen to its end */
@@ -124,7 +126,7 @@ void life_on_same(struct life *l, struct instant now, uint64_t change_usec); /* 
  * After life_on_read() or life_on_same(): the value has no lease but states a lifetime (0: none), so it is fetched again in time.
  * end_usec: when it stops working, CLOCK_BOOTTIME; USEC_NEVER if the lifetime is only advice.
  */
-void life_on_lifetime(struct life *l, struct instant now, uint64_t ttl_usec, uint64_t end_usec);
+void life_on_lifetime(struct life *l, struct instant now, uint64_t ttl_usec, uint64_t end_usec, bool ttl_decides);
 /* Nobody wants it any more: it left the configuration, or asks for something else. Its lease is revoked at once. */
 void life_on_unwanted(struct life *l, struct instant now, const struct lease_grant *grant);
 void life_discard(struct life *l, struct instant now, const struct lease_grant *grant); /* the same, of an answer that cannot be used: the mint fails as well */

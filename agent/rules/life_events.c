@@ -214,14 +214,23 @@ static uint64_t lifetime_wait(const struct life *l, struct instant now)
         return l->ttl_usec == 0 ? USEC_NEVER : (uint64_t)((double)l->ttl_usec * (2.0 / 3 + (now.random - 0.5) / 10));
 }
 
-void life_on_lifetime(struct life *l, struct instant now, uint64_t ttl_usec, uint64_t end_usec)
+/* The longest wait before a value without a lease is fetched again. */
+static uint64_t refresh_limit(const struct life *l)
+{
+        return l->ttl_decides && !l->config.has_refresh ? l->ttl_usec : l->config.refresh_usec;
+}
+
+void life_on_lifetime(struct life *l, struct instant now, uint64_t ttl_usec, uint64_t end_usec, bool ttl_decides)
 {
         l->ttl_usec = ttl_usec;
+        l->ttl_decides = ttl_decides && ttl_usec > 0 && l->change_usec == USEC_NEVER;
         l->current.end_usec = end_usec;
         l->current.first_usec = end_usec == USEC_NEVER ? 0 : ttl_usec;
+        if (l->ttl_decides && !l->config.has_refresh)
+                l->refresh_usec = USEC_NEVER;
         l->refresh_usec = usec_min(l->refresh_usec, usec_add(now.boot_usec, lifetime_wait(l, now)));
         if (ttl_usec > 0 && life_mints(l))
-                bucket_set_life(l->bucket, now.boot_usec, usec_min(ttl_usec, l->config.refresh_usec));
+                bucket_set_life(l->bucket, now.boot_usec, usec_min(ttl_usec, refresh_limit(l)));
 }
 
 void life_on_unwanted(struct life *l, struct instant now, const struct lease_grant *grant)
@@ -258,7 +267,11 @@ static void mint_again(struct life *l, struct instant now, uint64_t base_usec, u
         if (l->mint_backoff.base_usec != base_usec)
                 l->mint_backoff = (struct backoff){.base_usec = base_usec};
         l->mint_backoff.cap_usec = cap_usec;
-        wait = usec_max(backoff_next(&l->mint_backoff, now.random), usec_min(retry_after_usec, RETRY_AFTER_MAX));
+        wait = backoff_next(&l->mint_backoff, now.random);
+        if (l->has_current) /* The cause may end with the current version, as when it occupies the only account. */
+                wait = usec_min(wait,
+                                usec_add(usec_sub(lease_end_usec(&l->current, now), now.boot_usec), USEC_PER_SEC));
+        wait = usec_max(wait, usec_min(retry_after_usec, RETRY_AFTER_MAX));
         l->mint_retry_usec = usec_add(now.boot_usec, wait);
         if (l->kind == KIND_STATIC && l->has_current)
                 l->current.failing = true;
@@ -404,6 +417,8 @@ void life_lost(struct life *l, enum life_why why)
         }
         l->has_current = false;
         l->lost_why = why;
+        if (why == LIFE_WHY_EXPIRED) /* The next failure begins a new series of short waits. */
+                backoff_reset(&l->mint_backoff);
         l->denied_usec = 0;
         l->denied_again = false;
 }
@@ -485,7 +500,7 @@ void life_on_reject(struct life *l, struct instant now, bool denied)
 void life_reconfigured(struct life *l, struct instant now)
 {
         if (l->change_usec == USEC_NEVER)
-                l->refresh_usec = usec_min(l->refresh_usec, usec_add(now.boot_usec, l->config.refresh_usec));
+                l->refresh_usec = usec_min(l->refresh_usec, usec_add(now.boot_usec, refresh_limit(l)));
         if (l->has_current && !l->no_look_ups)
                 lease_set_verify(&l->current, now, l->config.verify_usec);
         if (l->has_current)
@@ -529,7 +544,7 @@ void life_on_token_gone(struct life *l, struct instant now, const struct token *
 void life_adopt_current(struct life *l, struct instant now, const struct lease *lease)
 {
         uint64_t age = usec_sub(now.wall_usec, lease->issued_wall_usec);
-        uint64_t refresh = usec_min(l->config.refresh_usec, lifetime_wait(l, now));
+        uint64_t refresh = usec_min(refresh_limit(l), lifetime_wait(l, now));
 
         l->current = *lease;
         if (l->kind ==

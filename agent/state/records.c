@@ -11,7 +11,6 @@
 #include "common/buf.h"
 #include "common/digest.h"
 #include "common/fs/fs.h"
-#include "common/log.h"
 #include "common/mem.h"
 
 #define SPARE_LINES 64 /* The journal is compacted when it has this many more obsolete lines than current ones. */
@@ -21,7 +20,9 @@ struct records {
         char *path;        /* NULL: nothing is saved */
         json_t *unclaimed; /* key -> line */
         size_t current, obsolete;
-        bool is_failing;
+        char *marker; /* An empty file, which needs no space. It exists while the journal is incomplete. */
+        enum records_trust trust;
+        int error; /* the first failure since records_retry() */
 };
 
 /* Return: new. The line break comes first, so that a line cut short by a crash cannot damage the next one. */
@@ -45,9 +46,9 @@ static uint64_t digest_of(const char *line)
 }
 
 /* Return: new: key -> its last line. The lines stay text, because ten thousand parsed records take ten megabytes. */
-static json_t *read_lines(const char *path)
+static json_t *read_lines(const char *path, bool *ret_damaged)
 {
-        cleanup_free char *text = records_read_text(path);
+        cleanup_free char *text = records_read_text(path, ret_damaged);
         json_t *lines = json_object();
         bool is_damaged = false;
         char *rest = NULL;
@@ -65,12 +66,12 @@ static json_t *read_lines(const char *path)
         }
         if (is_damaged)
                 records_warn_damaged(path);
+        *ret_damaged = *ret_damaged || is_damaged;
         return lines;
 }
 
 static int write_lines(struct records *r, json_t *lines)
 {
-        const struct fs_owner owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = 0600};
         cleanup_buf struct buf text = BUF_INIT;
         const char *key;
         json_t *line;
@@ -79,13 +80,16 @@ static int write_lines(struct records *r, json_t *lines)
         r->obsolete = 0;
         json_object_foreach (lines, key, line)
                 buf_str(&text, json_string_value(line));
-        return text.len > 0 ? fs_write_whole(r->path, text.data, text.len, &owner) : fs_remove_file(r->path);
+        if (text.len > 0)
+                return fs_write_reserved(r->path, text.data, text.len);
+        return unlink(r->path) < 0 && errno != ENOENT ? -errno : 0;
 }
 
 /* Overwrite a record's lines in place, which needs no space. A stale record could get somebody else's file removed. */
 static int erase(const struct records *r, const char *deletion)
 {
-        cleanup_free char *text = records_read_text(r->path);
+        bool is_damaged = false;
+        cleanup_free char *text = records_read_text(r->path, &is_damaged);
         cleanup_free char *start = mem_printf("%.*s,", (int)strlen(deletion) - 1, deletion);
         int err = 0, fd = open(r->path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
 
@@ -101,33 +105,60 @@ static int erase(const struct records *r, const char *deletion)
         return err;
 }
 
-void records_put(struct records *r, const char *key, json_t *record, uint64_t *digest)
+int records_put(struct records *r, const char *key, json_t *record, uint64_t *digest)
 {
         cleanup_free char *line = r->path && (record || *digest) ? line_of(key, record) : NULL;
         uint64_t next = line && record ? digest_of(line) : 0;
         off_t err;
 
         if (!line || next == *digest)
-                return;
+                return 0;
         err = fs_append(r->path, line, strlen(line));
         if (err < 0 && !record)
                 err = erase(r, line);
-        if (err < 0 && !r->is_failing)
-                log_warn("%s: cannot save the record of %s: %s; after a restart, a command may be skipped or repeated, "
-                         "a lease "
-                         "revoked early, or a file left behind",
-                         r->path, key, strerror((int)-err));
-        r->is_failing = err < 0;
-        if (err < 0)
-                return;
+        if (err < 0) {
+                (void)fs_append(r->marker, "", 0);
+                r->error = (int)err;
+                return r->error;
+        }
         r->obsolete += (size_t)(*digest != 0) + !record;
         r->current += (size_t)(record != NULL) - (*digest != 0);
         *digest = next;
         if (r->current == 0 || r->obsolete > r->current + SPARE_LINES) {
-                cleanup_json json_t *lines = read_lines(r->path);
+                bool is_damaged = false;
+                cleanup_json json_t *lines = read_lines(r->path, &is_damaged);
 
-                (void)write_lines(r, lines); /* If this fails, the obsolete lines only take space. */
+                if (!is_damaged) /* The next start must see the damage. If writing fails, the obsolete lines only take space. */
+                        (void)write_lines(r, lines);
+                r->obsolete = 0;
         }
+        return 0;
+}
+
+bool records_retry(struct records *r)
+{
+        bool has_failed = r->error != 0;
+
+        r->error = 0;
+        return has_failed;
+}
+
+int records_commit(struct records *r)
+{
+        if (r->error == 0)
+                (void)unlink(r->marker);
+        return r->error;
+}
+
+void records_forget(struct records *r)
+{
+        r->current = r->obsolete = 0;
+        r->error = r->path ? -ENOENT : 0;
+}
+
+enum records_trust records_trust(const struct records *r)
+{
+        return r->trust;
 }
 
 json_t *records_claim(struct records *r, const char *key, uint64_t *ret_digest)
@@ -135,12 +166,13 @@ json_t *records_claim(struct records *r, const char *key, uint64_t *ret_digest)
         const char *line = json_str(r->unclaimed, key);
         json_t *record = line ? json_read(line, strlen(line), NULL, 0) : NULL;
 
-        *ret_digest = !line ? 0 : r->is_failing ? UNSAVED : digest_of(line);
+        *ret_digest = !line ? 0 : r->error ? UNSAVED : digest_of(line);
         json_object_del(r->unclaimed, key);
         return record;
 }
 
-void records_sweep(struct records *r, const char *prefix, void (*fn)(const char *name, const json_t *record))
+void records_sweep(struct records *r, const char *prefix, void (*fn)(const char *name, const json_t *record, void *arg),
+                   void *arg)
 {
         const char *each;
         json_t *line;
@@ -151,10 +183,10 @@ void records_sweep(struct records *r, const char *prefix, void (*fn)(const char 
                 uint64_t digest = 0;
                 cleanup_json json_t *record = key ? records_claim(r, key, &digest) : NULL;
 
-                if (record && fn)
-                        fn(key + strlen(prefix), record);
-                if (record)
-                        records_put(r, key, NULL, &digest);
+                if (!record)
+                        continue;
+                fn(key + strlen(prefix), record, arg);
+                (void)records_put(r, key, NULL, &digest);
         }
 }
 
@@ -163,24 +195,29 @@ struct records *records_open(const char *dir)
         cleanup_json json_t *legacy = json_object(), *paths = json_array();
         struct records *r = mem_new(sizeof(*r));
         const char *key;
+        bool is_damaged = false;
         json_t *item;
         size_t i;
 
         if (!dir)
                 return r;
         r->path = mem_printf("%s/outputs.jsonl", dir);
-        r->unclaimed = read_lines(r->path);
+        r->marker = mem_printf("%s/outputs.incomplete", dir);
+        r->unclaimed = read_lines(r->path, &is_damaged);
+        r->trust = unlink(r->marker) == 0 ? RECORDS_INCOMPLETE : RECORDS_WHOLE;
+        if (is_damaged)
+                r->trust = RECORDS_DAMAGED;
         records_read_legacy(dir, legacy, paths);
         json_object_foreach (legacy, key, item) {
                 cleanup_free char *line = line_of(key, item);
 
                 json_object_set_new(r->unclaimed, key, json_string(line));
         }
-        r->is_failing = write_lines(r, r->unclaimed) < 0;
+        r->error = write_lines(r, r->unclaimed);
         json_array_foreach (paths, i, item) /* They go even if writing failed: nothing would keep them up to date. */
                 (void)unlink(json_string_value(item));
-        if (r->is_failing) /* That may have freed some space. */
-                r->is_failing = write_lines(r, r->unclaimed) < 0;
+        if (r->error) /* That may have freed some space. */
+                r->error = write_lines(r, r->unclaimed);
         return r;
 }
 
@@ -188,5 +225,6 @@ struct records *records_free(struct records *r)
 {
         json_decref(r->unclaimed);
         mem_free(r->path);
+        mem_free(r->marker);
         return mem_free(r);
 }

@@ -13,18 +13,30 @@ struct records;
 struct records *records_open(const char *dir); /* new; with dir NULL nothing is saved. Damage is logged and skipped */
 struct records *records_free(struct records *r);
 
+enum records_trust {
+        RECORDS_WHOLE,
+        RECORDS_INCOMPLETE, /* the previous run could not save some of them */
+        RECORDS_DAMAGED,
+};
+enum records_trust records_trust(const struct records *r); /* of what records_open() found */
+
+/* After a failure: call records_retry(), put every record again, and call records_commit(), which returns 0 or -errno. */
+bool records_retry(struct records *r); /* Return: false if nothing has failed. */
+int records_commit(struct records *r);
+void records_forget(struct records *r); /* The journal is gone. That counts as a failure, and every digest must be set to 0. */
+
 /* Return: new: the record from the previous run, or NULL. Each is returned once. *ret_digest is for records_put(). */
 json_t *records_claim(struct records *r, const char *key, uint64_t *ret_digest);
-/* Call fn, which may be NULL, for each unclaimed record whose key has the prefix, and then delete that record. */
-void records_sweep(struct records *r, const char *prefix, void (*fn)(const char *name, const json_t *record));
-/* Save a record unless *digest shows that it is unchanged. NULL deletes it, even on a full file system. Errors are logged. */
-void records_put(struct records *r, const char *key, json_t *record, uint64_t *digest);
+/* Call fn for each unclaimed record whose key has the prefix, and then delete that record. */
+void records_sweep(struct records *r, const char *prefix, void (*fn)(const char *name, const json_t *record, void *arg), void *arg);
+/* Save a record unless *digest shows that it is unchanged. NULL deletes it, even on a full file system. Return: 0 or -errno. */
+int records_put(struct records *r, const char *key, json_t *record, uint64_t *digest);
 
 /* --- records_legacy.c --- */
 /* Convert the files of releases 0.1.0 to 0.3.0 into members of `records`, by key. Their paths are added to the array `paths`. */
 void records_read_legacy(const char *dir, json_t *records, json_t *paths);
 /* Return: new: the text of a journal; NULL if there is none. A journal that cannot be read is renamed to NAME.aside. */
-char *records_read_text(const char *path);
+char *records_read_text(const char *path, bool *is_damaged); /* sets *is_damaged, and never clears it */
 void records_warn_damaged(const char *path);
 
 #endif

@@ -20,31 +20,34 @@ void records_warn_damaged(const char *path)
 }
 
 /* A power failure can leave NULs in place of lines. They must not end the text, because intact lines may follow. */
-static void replace_nuls(const char *path, char *text, size_t len)
+static bool replace_nuls(const char *path, char *text, size_t len)
 {
         if (strlen(text) == len)
-                return;
+                return false;
         records_warn_damaged(path);
         for (size_t i = 0; i < len; i++)
                 if (text[i] == '\0')
                         text[i] = '\n';
+        return true;
 }
 
-char *records_read_text(const char *path)
+char *records_read_text(const char *path, bool *is_damaged)
 {
         cleanup_free char *aside = mem_printf("%s.aside", path);
         char *text = NULL;
         size_t len;
         int err = fs_read_whole(path, JOURNAL_MAX, &text, &len);
 
-        if (err == 0)
-                replace_nuls(path, text, len);
-        else if (err != -ENOENT && rename(path, aside) == 0)
+        if (err == 0 ? replace_nuls(path, text, len) : err != -ENOENT)
+                *is_damaged = true;
+        if (err == 0 || err == -ENOENT)
+                return text;
+        if (rename(path, aside) == 0)
                 log_warn("%s: %s; renamed to %s and ignored; delete the files of removed blocks by hand", path,
                          strerror(-err), aside);
-        else if (err != -ENOENT)
+        else
                 records_warn_damaged(path);
-        return text;
+        return NULL;
 }
 
 static json_t *read_json(const char *path)
@@ -169,8 +172,8 @@ static void convert_each(const char *dir, const char *prefix, json_t *records, j
 
 void records_read_legacy(const char *dir, json_t *records, json_t *paths)
 {
-        cleanup_free char *path = mem_printf("%s/files.jsonl", dir), *text = records_read_text(path);
-        bool is_whole = true;
+        bool is_whole = true, is_damaged = false; /* This journal has no actions, so damage to it makes none pending. */
+        cleanup_free char *path = mem_printf("%s/files.jsonl", dir), *text = records_read_text(path, &is_damaged);
         char *rest = NULL;
 
         for (char *line = text ? strtok_r(text, "\n", &rest) : NULL; line; line = strtok_r(NULL, "\n", &rest)) {

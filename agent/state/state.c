@@ -23,46 +23,72 @@
 struct state {
         char *dir, *identity;
         int lock_fd;
-        json_t *memory; /* without a directory: the contents, by file name */
+        struct stat lock; /* of lock_fd; the directory is intact while its lock file is this one */
+        json_t *memory;   /* by file name: the contents that are not in the directory */
+        state_fn on_trouble;
+        void *arg;
 };
 
-static struct state *state_new(const char *dir, const char *identity, int lock_fd)
+static void unlock_dir(struct state *st)
 {
-        struct state *st = mem_new(sizeof(*st));
+        if (st->lock_fd < 0)
+                return;
+        fs_reserve(NULL); /* Without an open file in it, a deleted directory's identity may be given to another. */
+        close(st->lock_fd);
+        st->lock_fd = -1;
+}
 
-        st->dir = mem_strdup(dir);
-        st->identity = mem_strdup(identity);
-        st->lock_fd = lock_fd;
-        st->memory = dir ? NULL : json_object();
-        return st;
+static int lock_dir(struct state *st, const char *lock)
+{
+        struct stat sb;
+        int r = fs_mkdir_parents(st->dir, 0700);
+
+        if (r < 0)
+                return r;
+        if (stat(st->dir, &sb) < 0)
+                return -errno;
+        if (sb.st_uid != geteuid())
+                return -EPERM;
+        if ((sb.st_mode & 077) != 0 && chmod(st->dir, 0700) < 0)
+                return -errno;
+        fs_reserve(st->dir);
+        r = fs_lock(lock, &st->lock_fd);
+        if (r == 0 && fstat(st->lock_fd, &st->lock) < 0)
+                r = -errno;
+        return r;
+}
+
+/* Creates and locks the directory unless this process still has it. Nothing is written to one that another agent has locked. */
+static int claim_dir(struct state *st)
+{
+        cleanup_free char *lock = mem_printf("%s/lock", st->dir);
+        struct stat sb;
+        int r;
+
+        if (st->lock_fd >= 0 && stat(lock, &sb) == 0 && sb.st_ino == st->lock.st_ino && sb.st_dev == st->lock.st_dev)
+                return 0;
+        unlock_dir(st);
+        r = lock_dir(st, lock);
+        if (r == 0 && st->on_trouble)
+                st->on_trouble(STATE_LOST, st->arg);
+        return r;
 }
 
 int state_open(const char *dir, const char *identity, struct state **ret_state)
 {
-        cleanup_free char *lock = NULL;
-        struct stat sb;
-        int fd, r;
+        struct state *st = mem_new(sizeof(*st));
+        int r;
 
-        if (!dir) {
-                *ret_state = state_new(NULL, identity, -1);
-                return 0;
+        *st = (struct state){
+                .dir = mem_strdup(dir), .identity = mem_strdup(identity), .lock_fd = -1, .memory = json_object()};
+        r = dir ? claim_dir(st) : 0;
+        if (r < 0 && r != -ENOSPC && r != -EDQUOT) {
+                state_free(st);
+                return r;
         }
-        lock = mem_printf("%s/lock", dir);
-        r = fs_mkdir_parents(dir, 0700);
-        if (r < 0)
-                return r;
-        if (stat(dir, &sb) < 0)
-                return -errno;
-        if (sb.st_uid != geteuid())
-                return -EPERM;
-        if ((sb.st_mode & 077) != 0 && chmod(dir, 0700) < 0)
-                return -errno;
-        r = fs_lock(lock, &fd);
-        if (r < 0)
-                return r;
-        if (fs_sweep(dir) < 0) /* they hold secrets, and a kill in a loop would fill the memory with them */
+        if (dir && fs_sweep(dir) < 0) /* they hold secrets, and a kill in a loop would fill the memory with them */
                 log_warn("%s: temporary files left by a previous run cannot be removed", dir);
-        *ret_state = state_new(dir, identity, fd);
+        *ret_state = st;
         return 0;
 }
 
@@ -70,29 +96,39 @@ struct state *state_free(struct state *st)
 {
         if (!st)
                 return NULL;
-        if (st->dir)
-                close(st->lock_fd);
+        unlock_dir(st);
         json_decref(st->memory);
         mem_free(st->dir);
         mem_free(st->identity);
         return mem_free(st);
 }
 
+void state_on_trouble(struct state *st, state_fn fn, void *arg)
+{
+        st->on_trouble = fn;
+        st->arg = arg;
+}
+
+/*
+ * An outdated secret file could bring back a revoked lease, so it is removed, which may also make room. The tokens file stays:
+ * it may hold the only credential.
+ */
 static int write_file(struct state *st, const char *file, json_t *content)
 {
-        cleanup_json json_t *top = json_pack("{s:i, s:s, s:s, s:o}", "format", STATE_FORMAT, "identity", st->identity,
+        cleanup_json json_t *top = json_pack("{s:i, s:s, s:s, s:O}", "format", STATE_FORMAT, "identity", st->identity,
                                              "boot_id", clock_boot_id(), "content", content);
         cleanup_secret struct secret *text = secret_new(STATE_FILE_MAX);
         cleanup_free char *path = mem_printf("%s/%s", st->dir, file);
-        const struct fs_owner owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = 0600};
-        int r;
+        int r = top ? claim_dir(st) : -EINVAL;
 
-        if (!top)
-                return -EINVAL;
-        r = json_write_secret_unsorted(top, text);
+        if (r == 0)
+                r = json_write_secret_unsorted(top, text);
         if (r < 0)
                 return r;
-        return fs_write_whole(path, secret_bytes(text), secret_len(text), &owner);
+        r = fs_write_reserved(path, secret_bytes(text), secret_len(text));
+        if (r < 0 && strcmp(file, TOKENS_FILE) != 0 && unlink(path) == 0)
+                r = fs_write_reserved(path, secret_bytes(text), secret_len(text));
+        return r;
 }
 
 static int set_aside(const char *path, const char *what)
@@ -141,20 +177,39 @@ static int read_file(struct state *st, const char *file, json_t **ret_content)
 
 static int save(struct state *st, const char *file, json_t *content)
 {
-        if (st->dir)
-                return write_file(st, file, content);
-        return json_object_set_new(st->memory, file, content) < 0 ? -EINVAL : 0;
+        int r = st->dir ? write_file(st, file, content) : 0;
+
+        if (st->dir && r == 0) {
+                json_object_del(st->memory, file);
+                json_decref(content);
+                return 0;
+        }
+        if (json_object_set_new(st->memory, file, content) < 0)
+                return -EINVAL;
+        if (r < 0 && st->on_trouble)
+                st->on_trouble(r, st->arg);
+        return r;
+}
+
+int state_flush(struct state *st)
+{
+        int r = st->dir ? claim_dir(st) : 0;
+        void *first;
+
+        while (st->dir && r == 0 && (first = json_object_iter(st->memory))) {
+                cleanup_free char *file = mem_strdup(json_object_iter_key(first));
+
+                r = save(st, file, json_incref(json_object_iter_value(first)));
+        }
+        return r;
 }
 
 static int load(struct state *st, const char *file, json_t **ret_content)
 {
-        json_t *content;
+        json_t *content = json_object_get(st->memory, file);
 
-        if (st->dir)
-                return read_file(st, file, ret_content);
-        content = json_object_get(st->memory, file);
         if (!content)
-                return -ENOENT;
+                return st->lock_fd >= 0 ? read_file(st, file, ret_content) : -ENOENT;
         *ret_content = json_incref(content);
         return 0;
 }
@@ -196,10 +251,9 @@ int state_remove_secret(struct state *st, const char *name)
 {
         cleanup_free char *file = file_of(name), *path = NULL;
 
-        if (!st->dir) {
-                json_object_del(st->memory, file);
+        json_object_del(st->memory, file);
+        if (st->lock_fd < 0)
                 return 0;
-        }
         path = mem_printf("%s/%s", st->dir, file);
         return unlink(path) < 0 && errno != ENOENT ? -errno : 0;
 }
@@ -234,14 +288,15 @@ int state_load_tokens(struct state *st, json_t **ret_content)
 
 int state_remove_all(struct state *st)
 {
-        DIR *dir = st->dir ? opendir(st->dir) : NULL;
+        DIR *dir = st->lock_fd >= 0 ? opendir(st->dir) : NULL;
         struct dirent *entry;
         int r = 0;
 
-        if (!st->dir)
-                return json_object_clear(st->memory);
-        if (!dir)
+        if (!dir && st->lock_fd >= 0 && errno != ENOENT)
                 return -errno;
+        json_object_clear(st->memory);
+        if (!dir)
+                return 0;
         while ((entry = readdir(dir)) != NULL) {
                 if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||
                     strcmp(entry->d_name, "lock") == 0)

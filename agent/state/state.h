@@ -1,4 +1,4 @@
-/* agent/state/state.h: the folder that outlives the process (rule 10): one file a secret, one for the tokens. The one place of truth. */
+/* agent/state/state.h: a cache of the tokens and secrets for the next start, with one file for each secret (LEASES.md, rule 10). */
 #ifndef AGENT_STATE_H
 #define AGENT_STATE_H
 
@@ -33,6 +33,13 @@ bool state_identity_fits(const char *saved, const char *ours);
  */
 int state_open(const char *dir, const char *identity, struct state **ret_state);
 struct state *state_free(struct state *st); /* unlocks; takes NULL */
+
+#define STATE_LOST 1 /* The directory had been deleted or emptied, and everything must be saved again. */
+
+/* What cannot be written stays in memory until state_flush() succeeds. fn gets the -errno of each such failure, or STATE_LOST. */
+typedef void (*state_fn)(int trouble, void *arg);
+void state_on_trouble(struct state *st, state_fn fn, void *arg);
+int state_flush(struct state *st); /* -errno */
 
 /* Names are any text: what is no file's name stands there by its hash. */
 int state_save_secret(struct state *st, const char *name, json_t *content);   /* steals content; the file is replaced as a whole; -errno */

@@ -64,12 +64,11 @@ struct store_dependents { /* The outputs that use a secret; agent/output/depende
         uint64_t unfit;    /* the number of an adopted certificate that lacks what one of them needs; 0: none */
 };
 
-#define STORE_ADOPTED "leasekeeper:adopted" /* A field of an adopted certificate's data: {"issuer": BOOL, "chain": BOOL}. */
+#define STORE_ADOPTED "leasekeeper:adopted" /* A field of an adopted certificate's data. It is true once Vault has vouched for all of it. */
 
 struct store_found_certificate { /* A template's destination that holds a certificate. All is borrowed. */
         const char *path;
         const struct secret *text;
-        bool needs_issuer, needs_chain; /* the template uses .CA, or .CAChain */
 };
 
 enum store_change {
@@ -156,6 +155,10 @@ struct store_control {
         void (*refresh_implicit)(uint64_t refresh_usec, void *arg); /* how often implicit secrets without a lease are read again */
         /* Why there is nothing new of it, and how often that was tried. Borrowed, for this moment; NULL: nothing fails */
         const char *(*trouble)(const struct store_secret *s, unsigned *ret_tries);
+        json_t *(*leases)(const struct store_secret *s); /* new: the snapshot of its current and replaced leases */
+        void (*reread)(struct store_secret *s);          /* A template cannot use its content: read it again soon, if that is free. */
+        bool (*refuses)(const void *bytes, size_t len, void *arg); /* Do bytes from this host contain a token of the agent? */
+        void (*unsaved)(int error, void *arg);                     /* An output's record could not be saved. */
         void (*give_up)(const char *why, void *arg); /* the process ends with 1: the configuration wants it so */
 };
 void store_set_control(struct store *st, const struct store_control *control, void *arg);

@@ -49,7 +49,13 @@ struct value function_file(struct run *r, struct value *a, size_t len)
 
 static const char *ask_environment(struct run *r, const char *name)
 {
-        return r->world->environment ? r->world->environment(r->world->context, name) : NULL;
+        const struct template_world *w = r->world;
+        const char *value = w->environment ? w->environment(w->context, name) : NULL;
+        const char *refusal = value && w->check_variable ? w->check_variable(w->context, name, value) : NULL;
+
+        if (refusal)
+                run_fail(r, "%s", refusal);
+        return value;
 }
 
 /* BAO_X and VAULT_X stand for each other. */

@@ -110,6 +110,7 @@ struct template_world {
         int (*file)(void *context, const char *path, struct secret **ret_content,
                     char **ret_error);                               /* ret_content: new. Keeps to sandbox_path */
         const char *(*environment)(void *context, const char *name); /* borrowed; NULL: not set */
+        const char *(*check_variable)(void *context, const char *name, const char *value); /* static: why it is refused; NULL */
         uint64_t (*now)(void *context);                              /* realtime, usec */
         /* sockaddr: one address as text, "" where there is none. function: "GetPrivateIP", "GetPublicIP", "GetInterfaceIP" ...; argument: "" or the interface */
         int (*address)(void *context, const char *function, const char *argument, char *ret_text, size_t text_cap);

@@ -29,6 +29,7 @@ enum vault_op {
         VAULT_LEASE_REVOKE, /* POST sys/leases/revoke, sync */
         VAULT_HEALTH,       /* GET sys/health */
         VAULT_READ_BARE,    /* a READ whose response may lack the envelope: sys/health, OIDC keys. Its reply is that of a READ */
+        VAULT_WRITE_BARE,   /* a WRITE whose response may have no data; its reply is then that of a PUT */
         VAULT_OPS
 };
 

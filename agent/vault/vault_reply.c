@@ -359,6 +359,18 @@ static void keep_warnings(const json_t *body, struct vault_reply *r)
                 r->warnings = json_incref(warnings);
 }
 
+/* A write that returns nothing is a 204, or a 200 if Vault has a warning about it. */
+static bool is_empty_success(long status, const json_t *body)
+{
+        const char *lease_id = json_str(body, "lease_id");
+
+        if (!body)
+                return status == 204;
+        return status == 200 && is_response(body) && lease_id && !*lease_id &&
+               json_is_null(json_object_get(body, "data")) && !json_is_object(json_object_get(body, "auth")) &&
+               !json_is_object(json_object_get(body, "wrap_info"));
+}
+
 static void read_answer(enum vault_op op, const struct http_client_reply *http, struct vault_reply *r)
 {
         struct json_text text = {0};
@@ -371,6 +383,8 @@ static void read_answer(enum vault_op op, const struct http_client_reply *http, 
         }
         if (op == VAULT_READ_BARE)
                 op = VAULT_READ;
+        if (op == VAULT_WRITE_BARE)
+                op = is_empty_success(http->status, body) ? VAULT_PUT : VAULT_WRITE;
         r->outcome = VAULT_UNREACHABLE;
         r->node_word = op == VAULT_HEALTH && http->status != 474 ? VAULT_NODE_UNKNOWN : vault_error_node(http, body);
         is_own = is_vaults_own(op, http, body);
@@ -408,7 +422,7 @@ void vault_reply_read(enum vault_op op, const struct http_client_reply *http, st
         else
                 read_answer(op, http, ret);
         if (ret->outcome != VAULT_OK)
-                keep_what_was_made(op, http, ret);
+                keep_what_was_made(op == VAULT_WRITE_BARE ? VAULT_WRITE : op, http, ret);
 }
 
 void vault_reply_done(struct vault_reply *r)

@@ -32,6 +32,7 @@ const char *vault_op_text(enum vault_op op)
                 [VAULT_LEASE_REVOKE] = "lease_revoke",
                 [VAULT_HEALTH] = "health",
                 [VAULT_READ_BARE] = "read",
+                [VAULT_WRITE_BARE] = "write",
         };
 
         return op < VAULT_OPS ? texts[op] : "unknown";

@@ -82,60 +82,20 @@ bool fs_is_device(const char *path)
 
         if (lstat(path, &st) < 0 || S_ISREG(st.st_mode))
                 return false;
-        if (readlink(path, target, sizeof(target) - 1) > 0 && strcmp(target, descriptors) == 0)
+        if (fs_is_trusted(st.st_uid) && readlink(path, target, sizeof(target) - 1) > 0 &&
+            strcmp(target, descriptors) == 0)
                 return true;
-        return stat(path, &st) == 0 && (S_ISCHR(st.st_mode) || S_ISBLK(st.st_mode));
+        return fs_stat(path, FS_FOLLOW, &st) == 0 && (S_ISCHR(st.st_mode) || S_ISBLK(st.st_mode));
 }
 
 bool fs_is_null(const char *path)
 {
         struct stat st;
 
-        return stat(path, &st) == 0 && S_ISCHR(st.st_mode) && st.st_rdev == makedev(1, 3);
+        return fs_stat(path, FS_FOLLOW, &st) == 0 && S_ISCHR(st.st_mode) && st.st_rdev == makedev(1, 3);
 }
 
-static int make_one_folder(const char *path, mode_t mode)
-{
-        int fd, r;
-
-        if (mkdir(path, 0700) < 0 && errno != EEXIST) /* another process may have been faster */
-                return -errno;
-        fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-        if (fd < 0)
-                return -errno;
-        r = fchmod(fd, mode) < 0 ? -errno : 0; /* the umask has no say */
-        close(fd);
-        return r;
-}
-
-int fs_mkdir_parents(const char *path, mode_t mode)
-{
-        cleanup_free char *at = without_end_slashes(path);
-
-        if (*at == '\0')
-                return -ENOENT;
-        for (char *slash = at + 1;; slash++) {
-                struct stat st;
-                int r = 0;
-
-                if (*slash != '/' && *slash != '\0')
-                        continue;
-
-                char kept = *slash;
-
-                *slash = '\0';
-                /* Looked at first: making what exists may say EROFS or EACCES instead of EEXIST. */
-                if (stat(at, &st) < 0)
-                        r = errno == ENOENT ? make_one_folder(at, mode) : -errno;
-                else if (!S_ISDIR(st.st_mode))
-                        r = -ENOTDIR;
-                if (r < 0 || kept == '\0')
-                        return r;
-                *slash = kept;
-        }
-}
-
-int fs_place_open(const char *path, struct fs_place *ret_place)
+static int open_any_place(const char *path, struct fs_place *ret_place)
 {
         cleanup_free char *folder = without_end_slashes(path);
         struct fs_place place = FS_PLACE_NONE;
@@ -152,6 +112,19 @@ int fs_place_open(const char *path, struct fs_place *ret_place)
                 return place.folder_fd;
         *ret_place = place;
         return 0;
+}
+
+int fs_place_open(const char *path, struct fs_place *ret_place)
+{
+        struct stat folder;
+        int r = open_any_place(path, ret_place);
+
+        if (r < 0)
+                return r;
+        r = fstat(ret_place->folder_fd, &folder) < 0 ? -errno : fs_is_reserved(&folder) ? -FS_RESERVED : 0;
+        if (r < 0)
+                fs_place_close(ret_place);
+        return r;
 }
 
 void fs_place_close(struct fs_place *place)
@@ -228,15 +201,12 @@ int fs_write_new(int folder_fd, const char *name, const void *bytes, size_t len,
         return r;
 }
 
-int fs_write_whole(const char *path, const void *bytes, size_t len, const struct fs_owner *owner)
+/* Closes place. */
+static int replace(struct fs_place place, const void *bytes, size_t len, const struct fs_owner *owner)
 {
-        struct fs_place place = FS_PLACE_NONE;
         char temporary[NAME_MAX + 1];
-        int r = fs_place_open(path, &place);
+        int r = fs_temporary_name(place.name, temporary);
 
-        if (r < 0)
-                return r;
-        r = fs_temporary_name(place.name, temporary);
         if (r == 0)
                 r = fs_write_new(place.folder_fd, temporary, bytes, len, owner);
         if (r == 0 && renameat(place.folder_fd, temporary, place.folder_fd, place.name) < 0) {
@@ -248,6 +218,68 @@ int fs_write_whole(const char *path, const void *bytes, size_t len, const struct
                 (void)fsync(place.folder_fd);
         fs_place_close(&place);
         return r;
+}
+
+int fs_write_whole(const char *path, const void *bytes, size_t len, const struct fs_owner *owner)
+{
+        struct fs_place place = FS_PLACE_NONE;
+        int r = fs_place_open(path, &place);
+
+        return r < 0 ? r : replace(place, bytes, len, owner);
+}
+
+int fs_write_reserved(const char *path, const void *bytes, size_t len)
+{
+        struct fs_place place = FS_PLACE_NONE;
+        int r = open_any_place(path, &place);
+
+        return r < 0 ? r : replace(place, bytes, len, &(struct fs_owner){(uid_t)-1, (gid_t)-1, 0600});
+}
+
+static bool is_owned(const struct stat *st, const struct fs_owner *owner)
+{
+        return (owner->uid == (uid_t)-1 || st->st_uid == owner->uid) &&
+               (owner->gid == (gid_t)-1 || st->st_gid == owner->gid) && (st->st_mode & 07777) == (owner->mode & 0777);
+}
+
+/* A file of our own may be read-only. set_owner() takes the permission away again. */
+static int open_to_overwrite(const char *path, const struct fs_owner *owner, struct stat *ret_st)
+{
+        int fd = fs_open(path, O_WRONLY, 0, ret_st);
+
+        if (fd != -EACCES || owner->mode == FS_MODE_LEAVE || (fd = fs_open(path, O_RDONLY, 0, ret_st)) < 0)
+                return fd;
+        if (ret_st->st_uid == geteuid())
+                (void)fchmod(fd, (ret_st->st_mode & 0777) | S_IWUSR);
+        close(fd);
+        return fs_open(path, O_WRONLY, 0, ret_st);
+}
+
+/* Whoever owns the file can read it through an old descriptor, so a planted one is not used. Space is reserved first. */
+int fs_overwrite(const char *path, const void *bytes, size_t len, const struct fs_owner *owner)
+{
+        struct stat st;
+        int r = 0, fd = open_to_overwrite(path, owner, &st);
+
+        if (fd < 0)
+                return FS_NOT_OVERWRITTEN;
+        if ((!fs_is_trusted(st.st_uid) && st.st_uid != owner->uid) ||
+            (owner->mode != FS_MODE_LEAVE && !is_owned(&st, owner) && set_owner(fd, owner) < 0))
+                r = FS_NOT_OVERWRITTEN;
+        else if (len > 0 && fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, (off_t)len) < 0 &&
+                 (errno == ENOSPC || errno == EDQUOT))
+                r = -errno;
+        if (r == 0)
+                r = write_all(fd, bytes, len);
+        if (r == 0 && (ftruncate(fd, (off_t)len) < 0 || fsync(fd) < 0))
+                r = -errno;
+        close(fd);
+        return r;
+}
+
+bool fs_forbids_rename(int error)
+{
+        return error == -EBUSY || error == -EXDEV || error == -EACCES || error == -EPERM || error == -EROFS;
 }
 
 int fs_remove_file(const char *path)
@@ -290,18 +322,12 @@ off_t fs_append(const char *path, const void *bytes, size_t len)
 
 int fs_sweep(const char *folder)
 {
-        int r = 0, fd = fs_folder_open(folder);
+        DIR *dir = fs_open_directory(folder);
         struct dirent *entry;
-        DIR *dir;
+        int r = 0;
 
-        if (fd < 0)
-                return fd == -ENOENT ? 0 : fd;
-        dir = fdopendir(fd);
-        if (!dir) {
-                r = -errno;
-                close(fd);
-                return r;
-        }
+        if (!dir)
+                return errno == ENOENT ? 0 : -errno;
         while ((entry = readdir(dir))) {
                 struct stat st;
 
@@ -338,12 +364,6 @@ char **fs_list_names(const char *folder, const char *prefix, const char *suffix)
         return names;
 }
 
-static bool is_owned(const struct stat *st, const struct fs_owner *owner)
-{
-        return (owner->uid == (uid_t)-1 || st->st_uid == owner->uid) &&
-               (owner->gid == (gid_t)-1 || st->st_gid == owner->gid) && (st->st_mode & 07777) == (owner->mode & 0777);
-}
-
 static int compare(int fd, const char *bytes, size_t len, bool *ret_same)
 {
         char piece[COMPARE_PIECE];
@@ -375,14 +395,12 @@ int fs_same_content(const char *path, const void *bytes, size_t len, const struc
 {
         struct stat st;
         bool same = false;
-        int r = 0, fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+        int r = 0, fd = fs_open(path, O_RDONLY, 0, &st);
 
-        if (fd < 0 && errno != ENOENT && errno != ELOOP)
-                return -errno;
+        if (fd < 0 && fd != -ENOENT && fd != -ELOOP && fd != -EISDIR && fd != -EINVAL && fd != -EMLINK)
+                return fd;
         if (fd >= 0) {
-                if (fstat(fd, &st) < 0)
-                        r = -errno;
-                else if (S_ISREG(st.st_mode) && (uint64_t)st.st_size == len && is_owned(&st, owner))
+                if ((uint64_t)st.st_size == len && is_owned(&st, owner))
                         r = compare(fd, bytes, len, &same);
                 close(fd);
         }

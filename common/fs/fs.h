@@ -2,8 +2,11 @@
 #ifndef COMMON_FS_H
 #define COMMON_FS_H
 
+#include <dirent.h>
+#include <errno.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <sys/stat.h>
 #include <sys/types.h>
 
 struct secret;
@@ -14,9 +17,35 @@ struct fs_owner {
         mode_t mode;
 };
 
+#define FS_MODE_LEAVE ((mode_t)-1) /* for fs_overwrite() */
+
+/*
+ * --- fs_path.c: the one way to reach a path that another user can influence ---
+ *
+ * It follows only the symbolic links of root and of this user (-ELOOP), and never enters the reserved directory (-FS_RESERVED).
+ * Everything in this header that writes or removes an output uses it too.
+ */
+#define FS_RESERVED EKEYREJECTED
+
+enum {
+        FS_FOLLOW = 1,        /* A trusted link at the end of the path is followed too. */
+        FS_FOLLOW_OWNERS = 2, /* For reading: so is another user's link that leads to a file of that same user. */
+        FS_STREAM = 4,        /* A FIFO or character device of root or of this user is accepted. */
+};
+
+void fs_reserve(const char *directory); /* the state directory, by its identity; call it again when that is re-created */
+/*
+ * Opens a regular file without ever blocking. flags as for open(2); O_CREAT makes mode 0600. Return: the descriptor; -EISDIR;
+ * -EINVAL for a FIFO, socket or device; -EMLINK for a hard link that another user may have made; -errno.
+ */
+int fs_open(const char *path, int flags, unsigned how, struct stat *ret_st);
+int fs_stat(const char *path, unsigned how, struct stat *ret_st); /* A link at the end that is not followed is described itself. */
+DIR *fs_open_directory(const char *path);                         /* new; NULL with errno */
+const char *fs_strerror(int error);                               /* strerror(-error), but explains the refusals above */
+
 /* Does it lie on tmpfs or ramfs? Of a file that is not there, its folder tells, or the nearest parent that exists. */
 int fs_is_memory(const char *path, bool *ret_memory);
-bool fs_is_device(const char *path); /* links are followed; /dev/stdout and its like count, wherever they lead */
+bool fs_is_device(const char *path); /* trusted links are followed; /dev/stdout and its like count, wherever they lead */
 bool fs_is_null(const char *path);   /* /dev/null, by any name */
 /* Makes the folder and its parents; one that is there stays as it is. -ENOTDIR where something else has the name. */
 int fs_mkdir_parents(const char *path, mode_t mode);
@@ -24,6 +53,14 @@ int fs_mkdir_parents(const char *path, mode_t mode);
  * fchmod, fsync, rename. On failure what was there stands, and no temporary is left. -ELOOP: its folder lies behind a symlink of another
  * user. */
 int fs_write_whole(const char *path, const void *bytes, size_t len, const struct fs_owner *owner);
+int fs_write_reserved(const char *path, const void *bytes, size_t len); /* the same with mode 0600, in the reserved directory */
+/*
+ * Writes into an existing regular file of root, this user or owner->uid, so that a bind mount of it sees the change. A reader can
+ * see a mix of old and new. Return: 0; FS_NOT_OVERWRITTEN if there is no such file, or it cannot be opened or given its owner; -errno.
+ */
+#define FS_NOT_OVERWRITTEN 1
+int fs_overwrite(const char *path, const void *bytes, size_t len, const struct fs_owner *owner);
+bool fs_forbids_rename(int error); /* Might fs_overwrite() work after this result of fs_write_whole()? */
 int fs_remove_file(const char *path); /* which need not be there; -ELOOP: its folder is behind a link of somebody else */
 /* Adds all of it or nothing to a file with one writer, in a private folder; a new one is 0600. Return: its length before; -errno. */
 off_t fs_append(const char *path, const void *bytes, size_t len);

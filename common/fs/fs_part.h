@@ -15,7 +15,9 @@ struct fs_place {
 #define FS_PLACE_NONE ((struct fs_place){.folder_fd = -1})
 
 int fs_folder_open(const char *path); /* the descriptor; -ELOOP: a link on the way is neither root's nor ours */
-int fs_place_open(const char *path, struct fs_place *ret_place); /* the folder of a path that may not exist; -EINVAL for "/" or ".." */
+bool fs_is_reserved(const struct stat *folder);
+bool fs_is_trusted(uid_t owner);
+int fs_place_open(const char *path, struct fs_place *ret_place); /* the folder of a path that may not exist; -EINVAL for "/" or ".."; -FS_RESERVED */
 void fs_place_close(struct fs_place *place);
 int fs_temporary_name(const char *name, char ret_temporary[NAME_MAX + 1]); /* ".NAME.RANDOM"; -ENAMETOOLONG */
 bool fs_is_temporary_of(const char *entry, const char *name);              /* name NULL: of any */

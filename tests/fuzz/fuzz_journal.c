@@ -87,8 +87,9 @@ static void change(struct records *r, json_t *expected, int updates)
         }
 }
 
-static void on_swept(const char *name, const json_t *record)
+static void on_swept(const char *name, const json_t *record, void *arg)
 {
+        (void)arg;
         must(!json_object_get(swept, name));
         json_object_set_new(swept, name, json_deep_copy(record));
 }
@@ -97,7 +98,7 @@ static void on_swept(const char *name, const json_t *record)
 static void check_sweep(struct records *r, const json_t *expected)
 {
         swept = json_object();
-        records_sweep(r, "", on_swept);
+        records_sweep(r, "", on_swept, NULL);
         must(json_equal(swept, expected));
         must(access(path, F_OK) < 0);
         json_decref(swept);

@@ -62,7 +62,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         http.body = body;
         vault_reply_read(op, &http, &r);
         check_text(&r, http.status);
-        check_content(op == VAULT_READ_BARE ? VAULT_READ : op, &r);
+        check_content(op == VAULT_READ_BARE ? VAULT_READ : op == VAULT_WRITE_BARE ? VAULT_WRITE : op, &r);
         vault_reply_done(&r);
         secret_free(body);
         return 0;

@@ -401,6 +401,18 @@ def test_state_is_not_saved_in_another_directory_of_a_shared_volume(agent, volum
 
 
 @pytest.mark.root
+@pytest.mark.parametrize("path", ["`{volume}/key`", "(print `{volume}` `/key`)", "`{second}/key`"])
+def test_state_is_not_saved_in_a_volume_that_write_to_file_may_use(agent, volume, path):
+    second = agent.dir / "second"
+    second.mkdir()
+    agent.prefix += ["sh", "-c", f'mount --bind {volume} {second} && exec "$@"', "sh"]
+    contents = "{{ writeToFile " + path.format(volume=volume, second=second) + " `` `` `0600` `text` }}"
+    agent.configure_as_injector(agent.dir, cache=persist(volume), template=[{"destination": f"{agent.dir}/out", "contents": contents}])
+    assert agent.run("-exit-after-auth", env=POD) == 0, agent.log()
+    assert saved_tokens(agent) == [] and "also holds files for the application" in agent.log()
+
+
+@pytest.mark.root
 @pytest.mark.parametrize(("name", "env"), [("token", INJECTED), (".vault-token", POD)])
 def test_state_is_not_saved_in_the_volume_of_a_sink_for_the_application(agent, volume, name, env):
     agent.configure_as_injector(volume, cache=persist(volume)).edit(".vault-token", name)

@@ -41,3 +41,14 @@ def test_only_the_service_managers_variables_are_withheld(run_program):
 @pytest.mark.parametrize("umask", ["0077", "0002"])
 def test_umask_is_inherited(run_program, umask):
     assert run_program(umask=umask).read("umask").strip() == umask
+
+
+@pytest.mark.root
+def test_program_with_its_own_user_does_not_get_the_headers_for_vault(scratch):
+    with FakeVault(tls=False) as vault:
+        agent = PlainAgent(scratch, vault.address)
+        program = 'exec {\n command = ["/usr/bin/env"]\n user = "64444"\n group = "64444"\n}\n'
+        agent.configure(f'env_template "DB_USER" {{ contents = "{USER}" }}\n{program}')
+        assert agent.run(env={"VAULT_HEADERS": '{"X-Gateway": "key"}', "AWS_SECRET_ACCESS_KEY": "its own"}) == 0
+    assert "AWS_SECRET_ACCESS_KEY=its own" in agent.log() and "DB_USER=" in agent.log()
+    assert "VAULT_HEADERS" not in agent.log()

@@ -28,9 +28,10 @@ def vault(server):
     client.write("sys/mounts/pki", {"type": "pki"})
     client.write("pki/root/generate/internal", {"common_name": "root", "key_type": "ec", "ttl": "48h", "not_before_duration": "9h"})
     for role, more in {"web": {}, "unstored": {"no_store": True}, "backdated": {"not_before_duration": "5h"}}.items():
-        client.write(f"pki/roles/{role}", {"allow_any_name": True, "allowed_uri_sans": "*", "key_type": "ec", "ttl": "1h", **more})
+        client.write(f"pki/roles/{role}", {"allow_any_name": True, "allowed_uri_sans": "*", "allowed_user_ids": "*", "key_type": "ec",
+                                           "ttl": "1h", **more})
     policy = "".join(f'path "{path}" {{ capabilities = ["read", "update", "list"] }}\n'
-                     for path in ("kv/*", "kv1/*", "later/*", "pki/*"))
+                     for path in ("kv/*", "kv1/*", "later/*", "pki/*", "totp/*", "sys/tools/*"))
     client.write("sys/policies/acl/agent", {"policy": policy + 'path "kv1/denied" { capabilities = ["deny"] }'})
     client.write("sys/auth/approle", {"type": "approle"})
     client.write("auth/approle/role/agent", {"token_policies": "agent"})
@@ -205,6 +206,24 @@ def test_check_and_policy_know_optional_secrets(agent):
     assert "never hands out tokens" in agent.log()
 
 
+@pytest.mark.vault
+def test_write_that_returns_nothing_renders(agent, vault):
+    vault.write("sys/mounts/totp", {"type": "totp"})
+    contents = "{{ with secret `totp/keys/app` `key=JBSWY3DPEHPK3PXP` }}data{{ end }}imported"
+    assert configure(agent, contents).run("-exit-after-auth") == 0, agent.log()
+    assert agent.read("out") == "imported"
+    assert vault.read("totp/code/app")["data"]["code"]
+
+
+@pytest.mark.parametrize("call", ["writeToFile `@/key` $p `` `0600` ``", "writeToFile (print `/proc/` $p) `` `` `0600` ``", "file $p",
+                                  "secret `sys/tools/random` (print `format=` $p)"])
+def test_error_does_not_quote_a_secret_in_the_wrong_place(agent, vault, call):
+    vault.write("kv1/misplaced", {"password": "s3cret-Pa55word"})
+    configure(agent, "{{ $p := (secret `kv1/misplaced`).Data.password }}{{ " + call + " }}").launch()
+    agent.process.wait_for("the error", lambda: re.search(r"computed value|<format>", agent.log()))
+    assert "s3cret" not in agent.log() + agent.ask("GET", "status").body.decode()
+
+
 # --- pkiCert ---
 
 BUNDLE = "{{ .Cert }}{{ .CA }}{{ .Key }}"
@@ -235,7 +254,9 @@ def status_of_secret(agent):
     certificate(),
     certificate(NAMES + " `ttl=30m` `private_key_format=pkcs8`", "{{ .Key }}{{ .Cert }}{{ range .CAChain }}{{ . }}{{ end }}"),
     certificate("`common_name=a.test` `exclude_cn_from_sans=true`", "a: |{{ sprig_nindent 2 .Cert }}{{ indent 2 .Key }}"),
-], ids=["bundle", "names", "indented"])
+    certificate("`common_name=a.test` `remove_roots_from_chain=true`", BUNDLE + "{{ len .CAChain }}"),
+    certificate().replace("pki/issue", "pki/issuer/default/issue"),
+], ids=["bundle", "names", "indented", "without roots", "named issuer"])
 def test_pki_cert_adopts_its_destination_after_a_reboot(agent, contents):
     first = render_once(agent, contents)
     reboot(agent)
@@ -268,14 +289,13 @@ def test_a_rotation_replaces_an_adopted_certificate(agent):
     (certificate(NAMES), certificate(), "its names differ"),
     (certificate(), certificate("`common_name=a.test` `ttl=10m`"), "its lifetime or key format"),
     (certificate(), certificate("`common_name=a.test` `private_key_format=pkcs8`"), "its lifetime or key format"),
-    (certificate(), certificate("`common_name=a.test` `remove_roots_from_chain=true`"), "cannot be compared"),
+    (certificate(), certificate("`common_name=a.test` `user_ids=a`"), "cannot be compared"),
     (certificate(body="{{ .Cert }}"), certificate(), "does not hold its private key"),
-    (certificate(body="{{ .Cert }}{{ .Key }}"), certificate(), "does not hold the issuer"),
     (certificate(body="{{ .Cert }}") + certificate("`common_name=b.test`", "{{ .Key }}"), certificate(), "does not belong to it"),
     (certificate() + certificate("`common_name=b.test`"), certificate(), "exactly one certificate"),
     (certificate(role="unstored"), certificate(role="unstored"), "Vault did not confirm"),
     (certificate(role="backdated"), certificate(role="backdated"), "it is due for replacement"),
-], ids=range(12))
+], ids=range(11))
 def test_pki_cert_does_not_adopt_what_does_not_fit(agent, before, after, reason):
     first = render_once(agent, before)
     reboot(agent)
@@ -300,13 +320,47 @@ def test_pki_cert_does_not_adopt_a_file_that_others_can_write(agent):
     assert "another user can write the file" in agent.log()
 
 
-@pytest.mark.parametrize("contents", [
-    certificate(body="{{ .CA }}"),
-    certificate(body="{{ range .CAChain }}{{ . }}{{ end }}"),
-    "{{ with secret `pki/issue/web` `common_name=a.test` }}{{ .Data.issuing_ca }}{{ end }}",
+def forge(directory, serial):
+    """Return a certificate for a.test with its key, and the CA of our own that signed it."""
+    new = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "1"]
+    for more in (["-subj", "/CN=other", "-keyout", "ca.key", "-out", "ca.pem"],
+                 ["-CA", "ca.pem", "-CAkey", "ca.key", "-set_serial", "0x" + serial.replace(":", ""), "-subj", "/CN=a.test", "-addext",
+                  "subjectAltName=DNS:a.test", "-addext", "basicConstraints=CA:FALSE", "-keyout", "leaf.key", "-out", "leaf.pem"]):
+        subprocess.run(new + more, cwd=directory, capture_output=True, check=True)
+    return (directory / "leaf.pem").read_text() + (directory / "leaf.key").read_text(), (directory / "ca.pem").read_text()
+
+
+@pytest.mark.vault
+def test_pki_cert_publishes_no_certificate_that_vault_did_not_supply(agent, vault):
+    contents = certificate(body="{{ .Cert }}{{ .Key }}{{ range .CAChain }}{{ . }}{{ end }}")
+    first = render_once(agent, contents)
+    leaf, ca = forge(agent.dir, vault.write("pki/issue/web", {"common_name": "a.test"})["data"]["serial_number"])
+    reboot(agent)
+    (agent.dir / "out").write_text(first + ca)
+    assert render_once(agent, contents) == first
+    reboot(agent)
+    (agent.dir / "out").write_text(leaf + ca)
+    second = render_once(agent, contents)
+    assert ca not in second and leaf.split("-----END")[0] not in second
+    assert "differs from Vault's copy" in agent.log()
+
+
+@pytest.mark.vault
+def test_revoked_certificate_does_not_return_from_the_saved_state(agent, vault):
+    first = render_once(agent, certificate())
+    vault.write("pki/revoke", {"certificate": first[:first.index("-----BEGIN", 1)]})
+    (agent.dir / "out").unlink()
+    agent.start().process.wait_for("a new certificate", lambda: agent.read("out") not in ("", first))
+    assert "the certificate was revoked" in agent.log()
+
+
+@pytest.mark.parametrize(("contents", "is_replaced"), [
+    (certificate(body="{{ .CA }}"), False),
+    (certificate(body="{{ range .CAChain }}{{ . }}{{ end }}"), False),
+    ("{{ with secret `pki/issue/web` `common_name=a.test` }}{{ .Data.issuing_ca }}{{ end }}", True),
 ], ids=["issuer", "chain", "secret"])
 @pytest.mark.parametrize("is_added_later", [False, True])
-def test_an_adopted_certificate_is_replaced_if_another_template_needs_more(agent, contents, is_added_later):
+def test_adopted_certificate_serves_other_templates_unless_they_need_the_response(agent, contents, is_replaced, is_added_later):
     pair = certificate(body="{{ .Cert }}{{ .Key }}")
     first = render_once(agent, pair)
     reboot(agent)
@@ -316,7 +370,7 @@ def test_an_adopted_certificate_is_replaced_if_another_template_needs_more(agent
     assert configure(agent, pair, top=other).run("-exit-after-auth") == 0, agent.log()
     assert agent.read("ca").startswith("issuer: -----BEGIN CERTIFICATE-----"), agent.log()
     second = agent.read("out")
-    assert second != first
+    assert (second != first) == is_replaced
     assert agent.run("-exit-after-auth") == 0
     assert agent.read("out") == second
 

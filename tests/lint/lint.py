@@ -67,6 +67,15 @@ TOKEN_HEADERS = ["agent/client/*.h", "agent/login/*.h", "agent/rules/token.h", "
 TOKEN_FREE_HEADERS = ["agent/state/records.h"]
 TOKEN_FOLDERS = ["agent/client", "agent/login", "agent/state", "agent/keeper", "agent/rules", "agent", "tests"]
 
+# Calls that open, create or remove a path without common/fs/fs_path.c, and the files of the agent that may make them. Their
+# paths are in /proc or /dev, in state_dir, or are inputs that the configuration names and only the operator can influence.
+PATH_CALLS = re.compile(r"(?<![\w.>])(open|openat|creat|fopen|opendir|scandir|mkdir|mkdirat|rename|renameat|unlink|unlinkat|truncate"
+                        r"|chmod|chown|secret_read_file|fs_read_whole|fs_append|fs_write_reserved)\(")
+PATH_USERS = ["common/fs/*", "common/client/*", "common/clock.c", "common/secret.[ch]", "common/http/http_client_*.c",
+              "common/metrics/metrics_process.c", "common/sys/harden.c", "common/sys/unixsock.c", "agent/ctl/*", "agent/state/*",
+              "agent/agent_state.c", "agent/agent_revoke.c", "agent/api/listener_*.c", "agent/config/*", "agent/login/*",
+              "agent/runner/*", "agent/format/format_pkcs12.c", "agent/render/render_check.c", "agent/template/address.c"]
+
 # Functions that nobody calls and that stay: {name: why}. Files of one folder that call each other and may: {(file, ...): why}, and
 # docs/ARCHITECTURE.md defends them.
 UNCALLED = {"skip_system_cas": "a constructor, which runs before main()"}
@@ -206,6 +215,16 @@ def check_token(tree):
         is_outside = floor_of(name) not in TOKEN_FOLDERS or name in TOKEN_FREE_HEADERS
         if ours and is_outside and matches(what, TOKEN_HEADERS) and what not in TOKEN_FREE_HEADERS:
             yield f'{name}:{number}: includes "{what}": the token must not be within its reach'
+
+
+def check_paths(tree):
+    """A path that another user can influence is opened only through fs_open() and the other functions of common/fs/fs.h."""
+    for name in tree.c:
+        if not name.startswith(("agent/", "common/")) or matches(name, PATH_USERS):
+            continue
+        for number, line in enumerate(re.sub(r"/\*.*?\*/", lambda m: "\n" * m[0].count("\n"), read(name), flags=re.S).splitlines(), 1):
+            if found := PATH_CALLS.search(line):
+                yield f"{name}:{number}: calls {found[1]}(): use fs_open() or another function of common/fs/fs.h"
 
 
 def own_calls(tree):
@@ -467,7 +486,7 @@ def check_library(tree):
         yield from (f"{where}: {name} is not what {header} offers, or is missing here" for name in sorted(names ^ known))
 
 
-CHECKS = [check_format, check_floors, check_include_cycles, check_libraries, check_threads, check_token, check_circles,
+CHECKS = [check_format, check_floors, check_include_cycles, check_libraries, check_threads, check_token, check_paths, check_circles,
           check_dead_code, check_function_length, check_first_comment, check_typedefs, check_words, check_whitespace,
           check_shell, check_python, check_cited_tests, check_links, check_monitoring, check_quoted_messages,
           check_manual_options, check_manual_keys, check_library, check_version, check_subject]

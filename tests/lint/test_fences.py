@@ -63,6 +63,12 @@ CODE += [
     ({**ACYCLIC, "common/c.h": '#include "common/sys/b.h"\n'}, lint.check_include_cycles, True),
     ({**ACYCLIC, "common/c.h": '#include "common/json/a.h"\n'}, lint.check_include_cycles, True),
 ]
+CODE += [({name: text}, lint.check_paths, is_refused) for name, text, is_refused in [
+    ("agent/render/x.c", "int fd = open(path, O_RDONLY);\n", True),
+    ("agent/output/x.c", "(void)unlink(path);\n", True),
+    ("agent/render/x.c", "int fd = fs_open(path, O_RDONLY, 0, &st); /* not open(2) */\nkind->open(path);\n", False),
+    ("common/fs/x.c", "int fd = open(path, O_RDONLY);\n", False),
+]]
 
 METRIC = 'metrics_add(m, METRIC_GAUGE,\n "app_up", "Help.");\nlog_warn("%s: the disk is " "full", path);\n'
 DOCUMENTED = {"app/a.c": METRIC, lint.ALERTS: "- alert: Down\n  runbook: docs/MONITORING.md#down\n",

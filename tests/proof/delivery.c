@@ -126,7 +126,7 @@ static struct backoff any_backoff(void)
 
 static struct action any_configured_action(void)
 {
-        return (struct action){.id = new_text(), .role = any(ACTION_COMMAND, ACTION_ALERT)};
+        return (struct action){.id = new_text(), .role = any(ACTION_COMMAND, ACTION_PROGRAM)};
 }
 
 static struct action any_action(void)
@@ -136,6 +136,9 @@ static struct action any_action(void)
         a.error = any_error();
         a.applied = any_json();
         a.running = any_json();
+        a.doubtful = any_json();
+        a.interruptions = any(0, UINT8_MAX);
+        a.is_new = any_flag();
         a.backoff = any_backoff();
         a.retry_usec = any_usec();
         a.is_pending = any_flag();
@@ -191,23 +194,26 @@ static void use_file(struct delivery *d)
         case 6: delivery_on_first_copy(d); break;
         case 7: delivery_on_older_copy(d, any_json()); break;
         case 8: delivery_action_due(d, &(struct action){.role = ACTION_HOOK}); break; /* also without actions */
-        default: delivery_on_alert(d); break;
+        default: delivery_inherit(d, any_json(), any_flag()); break;
         }
 }
 
 static void use_action(struct delivery *d, struct action *a)
 {
-        switch (any(0, 2)) {
+        switch (any(0, 3)) {
         case 0: delivery_action_due(d, a); break;
         case 1: delivery_on_start(d, a); break;
-        default: delivery_on_end(d, a, any_instant(), any_error()); break;
+        case 2: delivery_on_restart(a); break;
+        default: delivery_on_end(d, a, any_instant(), any_error(), any_flag()); break;
         }
         check(d);
 }
 
 static void use_new_actions(struct delivery *d, unsigned len)
 {
-        delivery_set_actions(d, any_actions(len, any_configured_action), len, any_flag());
+        json_t *unclaimed = any_json();
+
+        delivery_set_actions(d, any_actions(len, any_configured_action), len, &unclaimed);
         check(d);
 }
 

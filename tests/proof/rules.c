@@ -320,7 +320,7 @@ static void answer(struct life *l, struct token *t, struct instant now)
         case 12: life_on_look_up_failed(l, now, retry); break;
         case 13: life_on_look_up_forbidden(l, now); break;
         case 14: life_on_revoked(l); break;
-        case 15: life_on_lifetime(l, now, usec, any_usec()); break;
+        case 15: life_on_lifetime(l, now, usec, any_usec(), any_flag()); break;
         default: life_on_revoke_failed(l, now, outcome, retry); break;
         }
 }

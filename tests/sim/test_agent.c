@@ -699,21 +699,6 @@ static void rule_10_leases_go_on_where_the_tokens_file_is_damaged(void **state)
         (void)state;
 }
 
-static void rule_10_nothing_is_minted_that_cannot_be_saved(void **state)
-{
-        start_with_db();
-        move_in_world("state", "elsewhere");
-        world_signal(SIGUSR1);
-        world_run_for(60);
-        assert_in_range(world.leases, 1, 1);
-        assert_true(file_says("db.json", "\"u1\""));
-        move_in_world("elsewhere", "state");
-        world_run_for(10);
-        assert_int_equal(world.leases, 2);
-        assert_true(file_says("db.json", "\"u2\""));
-        (void)state;
-}
-
 /* --- rule 14: SIGHUP, SIGUSR1 --- */
 
 static void rule_14_sighup_replaces_every_secret(void **state)
@@ -965,8 +950,6 @@ int main(void)
                 cmocka_unit_test_setup_teardown(rule_10_budget_outlives_the_process, world_setup, world_teardown),
                 cmocka_unit_test_setup_teardown(rule_10_damaged_file_is_set_aside_alone, world_setup, world_teardown),
                 cmocka_unit_test_setup_teardown(rule_10_leases_go_on_where_the_tokens_file_is_damaged, world_setup,
-                                                world_teardown),
-                cmocka_unit_test_setup_teardown(rule_10_nothing_is_minted_that_cannot_be_saved, world_setup,
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(rule_14_sighup_replaces_every_secret, world_setup, world_teardown),
                 cmocka_unit_test_setup_teardown(rule_14_signals_stay_within_the_budget, world_setup, world_teardown),

@@ -208,30 +208,6 @@ static void back_while_its_mint_is_under_way_leaves_no_lease(void **state)
         (void)state;
 }
 
-/* Rule 10: what could not be saved is not published; when its secret is removed, it is revoked all the same. */
-static void removed_while_its_version_cannot_be_saved_leaves_no_lease(void **state)
-{
-        cleanup_free char *other = one("other", "kv/notes/other"), *from = mem_printf("%s/state", world.dir),
-                          *to = mem_printf("%s/elsewhere", world.dir);
-
-        world_at(DB)->back_s = 5;
-        start_with("db", DB);
-        world_run_to(1);
-        assert_int_equal(rename(from, to), 0);
-        world_run_to(7);
-        assert_int_equal(world.leases, 1);
-        assert_null(world_read("db.json"));
-        configure(other);
-        world_signal(SIGHUP);
-        world_run_for(1);
-        assert_true(world.running);
-        assert_int_equal(rename(to, from), 0);
-        world_run_for(60);
-        assert_true(world.running);
-        assert_int_equal(world_live(), 0);
-        (void)state;
-}
-
 /*
  * For a token of 600 s at most. Return: the second of the world from which it may be replaced, at 60 % of its last life. At 70 %, 24 s
  * later or sooner, it is.
@@ -647,7 +623,6 @@ int main(void)
                 TEST(told_to_end_while_a_mint_hangs_it_waits_three_seconds),
                 TEST(removed_while_its_mint_is_under_way_leaves_no_lease),
                 TEST(back_while_its_mint_is_under_way_leaves_no_lease),
-                TEST(removed_while_its_version_cannot_be_saved_leaves_no_lease),
                 TEST(lease_made_under_the_old_token_is_replaced_under_the_new_one),
                 TEST(late_verdict_on_the_old_token_does_not_hit_the_new_one),
                 TEST(exit_after_auth_ends_though_the_refusal_was_before_a_restart),

@@ -80,21 +80,15 @@ static void each_mount_is_asked_about_once(void **state)
         (void)state;
 }
 
-/* The budget holds from the first mint on, and a draw that cannot be saved mints nothing. */
+/* The budget holds from the first mint on. */
 static void static_path_that_becomes_a_leased_one_is_minted_as_one(void **state)
 {
-        cleanup_free char *dir = mem_printf("%s/state", world.dir), *aside = mem_printf("%s/aside", world.dir);
-
         configure_db(KV, "mint_burst = 2");
         world_start();
         world_run_for(1);
         assert_non_null(world_served("db"));
-        assert_int_equal(rename(dir, aside), 0);
         configure_db(DB, "mint_burst = 2");
         reload();
-        world_run_for(30);
-        assert_int_equal(world_asked(DB), 0);
-        assert_int_equal(rename(aside, dir), 0);
         world_run_for(10);
         assert_int_equal(world_asked(DB), 1);
         assert_int_equal(world_rotate("db"), 429); /* the last draw is no operator's: it waits */

@@ -1,34 +1,11 @@
 /* tests/sim/test_outputs_hold_leases.c: files, commands and hooks hold leases by one rule, and run in the documented order. */
-#include <setjmp.h>
-#include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <unistd.h>
 
-#include <cmocka.h>
-
-#include "common/mem.h"
 #include "tests/sim/world.h"
+#include "tests/sim/world_outputs.h"
 #include "tests/sim/world_runner.h"
-
-#define DB        "database/creds/db"
-#define REFRESH_S 330 /* the default refresh interval, plus its jitter */
-
-/* In a configuration, "@" stands for the agent's directory. */
-#define USER "{{ (secret `" DB "`).Data.username }}"
-#define KV   "{{ (secret `kv/a`).Data.content }}"
-#define TEMPLATE(name, text, keys)                                                                                     \
-        "template {\n destination = \"@/" name "\"\n perms = \"0600\"\n contents = \"" text "\"\n" keys "}\n"
-#define SECRET(keys)     "secret \"db\" {\n path = \"" DB "\"\n grace = \"1s\"\n mint_burst = 20\n" keys "}\n"
-#define FILE_BLOCK(name) "file \"@/" name "\" { format = \"raw\"  field = \"username\" }\n"
-#define COMMAND(name)    "command = [\"" name "\"]\n"
-#define ON_CHANGE(name)  "on_change { exec = [\"" name "\"] }\n"
-#define ON_FAILURE(name) "on_failure { exec = [\"" name "\"] }\n"
 
 static char file_at_run[32]; /* The content of "out" when a program last started; see record_file(). */
 static bool copies_state_at_write;
@@ -40,66 +17,6 @@ static int setup(void **state)
         return world_setup(state);
 }
 
-/* Starts the agent with this configuration, or reloads it. */
-static void configure(const char *text)
-{
-        char whole[4096] = "on_hup = \"reload\"\n";
-
-        for (size_t len = strlen(whole); *text; text++)
-                len += (size_t)(*text == '@' ? snprintf(whole + len, sizeof(whole) - len, "%s", world.dir)
-                                             : snprintf(whole + len, sizeof(whole) - len, "%c", *text));
-        world_config(whole);
-        if (world.running)
-                world_signal(SIGHUP);
-        else
-                world_start();
-        world_run_for(1);
-        assert_true(world.running);
-}
-
-static void restart(void)
-{
-        world_kill();
-        world_start();
-        world_run_for(10);
-}
-
-static void rotate(const char *name)
-{
-        unsigned leases = world.leases;
-
-        assert_int_equal(world_rotate(name), 202);
-        world_run_for(5);
-        assert_int_equal(world.leases, leases + 1);
-}
-
-static bool first_lease_lives(void)
-{
-        return world_lease_lives(&world.lease[0]);
-}
-
-/* The lease must be renewed, not merely left unrevoked. */
-static void assert_first_lease_is_held(void)
-{
-        world_run_for(2 * world.lease_s);
-        assert_true(first_lease_lives());
-}
-
-static void assert_only_the_last_lease_remains(void)
-{
-        world_run_for(120);
-        assert_true(world.lease[0].revoked_s >= 0);
-        assert_true(world_lease_lives(&world.lease[world.leases - 1]));
-        assert_int_equal(world_live(), 1);
-}
-
-static void assert_file(const char *name, const char *expected)
-{
-        cleanup_free char *text = world_read(name);
-
-        assert_string_equal(text ? text : "(missing)", expected);
-}
-
 static void *record_file(const struct program *p)
 {
         cleanup_free char *text = world_read("out");
@@ -107,13 +24,6 @@ static void *record_file(const struct program *p)
         (void)p;
         snprintf(file_at_run, sizeof(file_at_run), "%s", text ? text : "(missing)");
         return NULL;
-}
-
-static void delete_file(const char *name)
-{
-        cleanup_free char *path = mem_printf("%s/%s", world.dir, name);
-
-        assert_int_equal(unlink(path), 0);
 }
 
 /* --- holds --- */
@@ -414,96 +324,6 @@ static void failure_hook_runs_when_a_reload_adds_a_template_for_a_failing_secret
         (void)state;
 }
 
-/* --- damaged files --- */
-
-static void damage_and_expect_restore(const char *config, const char *content)
-{
-        unsigned leases;
-
-        configure(config);
-        assert_file("out", content);
-        leases = world.leases;
-
-        delete_file("out");
-        world_run_for(REFRESH_S);
-        assert_file("out", content);
-
-        delete_file("out");
-        world_file("out", "something else");
-        world_run_for(REFRESH_S);
-        assert_file("out", content);
-
-        /* The same inode and the same length. */
-        cleanup_free char *path = mem_printf("%s/out", world.dir), *other = mem_strdup(content);
-        struct stat st;
-
-        *other = '#';
-        assert_int_equal(stat(path, &st), 0);
-        assert_int_equal(chmod(path, 0600), 0);
-        world_file("out", other);
-        assert_int_equal(chmod(path, st.st_mode & 0777), 0);
-        world_run_for(REFRESH_S);
-        assert_file("out", content);
-        assert_int_equal(world.leases, leases);
-}
-
-static void file_of_a_leased_secret_is_restored(void **state)
-{
-        damage_and_expect_restore(SECRET(FILE_BLOCK("out")), "u1");
-        (void)state;
-}
-
-static void file_of_a_static_secret_is_restored(void **state)
-{
-        damage_and_expect_restore(
-                "secret \"kv\" {\n path = \"kv/a\"\n file \"@/out\" { format = \"raw\"  field = \"content\" }\n}\n",
-                "0");
-        (void)state;
-}
-
-static void template_of_a_leased_secret_is_restored(void **state)
-{
-        damage_and_expect_restore(TEMPLATE("out", USER, COMMAND("a")), "u1");
-        (void)state;
-}
-
-static void template_of_a_static_secret_is_restored(void **state)
-{
-        damage_and_expect_restore(TEMPLATE("out", KV, ""), "0");
-        (void)state;
-}
-
-static void file_is_restored_while_vault_is_unreachable(void **state)
-{
-        configure(SECRET(FILE_BLOCK("out")) TEMPLATE("rendered", USER, ""));
-        world.away = true;
-        delete_file("out");
-        delete_file("rendered");
-        world_run_for(REFRESH_S);
-        assert_file("out", "u1");
-        assert_file("rendered", "u1");
-        (void)state;
-}
-
-static void *consume_file(const struct program *p)
-{
-        (void)p;
-        delete_file("out");
-        return NULL;
-}
-
-/* For example, a command that splits a certificate bundle, removes it and restarts a service. */
-static void command_that_consumes_its_file_runs_once_per_version(void **state)
-{
-        programs['a'].on_begin = consume_file;
-        configure(TEMPLATE("out", USER, COMMAND("a")));
-        world_run_for(3 * REFRESH_S);
-        assert_int_equal(programs['a'].runs, 1);
-        rotate(DB);
-        assert_int_equal(programs['a'].runs, 2);
-        (void)state;
-}
-
 #define world_test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -528,12 +348,6 @@ int main(void)
                 world_test(rule_3_template_hook_runs_after_the_command_has_succeeded),
                 world_test(failure_hook_runs_when_a_template_starts_to_read_a_failing_secret),
                 world_test(failure_hook_runs_when_a_reload_adds_a_template_for_a_failing_secret),
-                world_test(file_of_a_leased_secret_is_restored),
-                world_test(file_of_a_static_secret_is_restored),
-                world_test(template_of_a_leased_secret_is_restored),
-                world_test(template_of_a_static_secret_is_restored),
-                world_test(command_that_consumes_its_file_runs_once_per_version),
-                world_test(file_is_restored_while_vault_is_unreachable),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

@@ -119,6 +119,28 @@ static void one_shot_run_waits_for_the_token_of_its_relogin(void **state)
         (void)state;
 }
 
+static void denial_of_the_saved_token_does_not_count_towards_num_retries(void **state)
+{
+        cleanup_free char *block = mem_printf(
+                "template { destination = \"%s/out\" contents = \"{{ with secret \\\"kv/app\\\" }}x{{ end }}\" }\n",
+                world.dir);
+        cleanup_free char *plain = NULL, *strict = NULL;
+
+        world.exit_after_auth = true;
+        start(false);
+        world_at("kv/app")->denied_tokens = 1;
+        world_at(LOGIN)->back_s = 3;
+        world_config(block);
+        plain = world_read("agent.hcl");
+        strict = mem_printf("vault { retry { num_retries = 1 } %s", plain + strlen("vault {"));
+        world_file("agent.hcl", strict);
+        world_start();
+        world_run_for(30);
+        assert_false(world.running);
+        assert_int_equal(world.exit_code, 0);
+        (void)state;
+}
+
 static void lasting_denial_costs_one_login_per_start(void **state)
 {
         world_at("kv/app")->status = 403;
@@ -329,6 +351,7 @@ int main(void)
                 TEST(denied_saved_token_is_replaced_and_its_lease_outlives_the_grace_period),
                 TEST(one_shot_run_succeeds_with_the_new_token),
                 TEST(one_shot_run_waits_for_the_token_of_its_relogin),
+                TEST(denial_of_the_saved_token_does_not_count_towards_num_retries),
                 TEST(lasting_denial_costs_one_login_per_start),
                 TEST(refused_login_keeps_the_saved_token_and_is_not_repeated),
                 TEST(restarts_do_not_cause_a_lockout),

@@ -68,13 +68,6 @@ static bool is_there(const char *name)
         return access(path, F_OK) == 0;
 }
 
-static void move_in_world(const char *from, const char *to)
-{
-        cleanup_free char *a = mem_printf("%s/%s", world.dir, from), *b = mem_printf("%s/%s", world.dir, to);
-
-        assert_int_equal(rename(a, b), 0);
-}
-
 static unsigned mode_of(const char *name)
 {
         cleanup_free char *path = mem_printf("%s/%s", world.dir, name);
@@ -600,51 +593,6 @@ static void rule_14_block_that_leaves_by_reload_loses_the_file_of_an_earlier_lif
 
 /* --- rule 10: what could not be saved --- */
 
-static void rule_10_version_that_was_saved_late_outlives_the_process(void **state)
-{
-        cleanup_free char *db = file_block("db.json", "");
-
-        configure_db(DB, db);
-        world_start();
-        world_run_for(1);
-        world_at(DB)->back_s = 3;
-        world_signal(SIGUSR1);
-        world_run_for(1);
-        move_in_world("state", "elsewhere");
-        world_run_for(10);
-        assert_true(file_says("db.json", "\"u1\""));
-        move_in_world("elsewhere", "state");
-        world_run_for(2);
-        assert_true(file_says("db.json", "\"u2\""));
-        restart();
-        assert_non_null(world_served("db"));
-        assert_int_equal(world.leases, 2);
-        world_run_for(60);
-        assert_int_equal(world.leases, 2);
-        assert_int_equal(world_live(), 1);
-        (void)state;
-}
-
-/* Nobody can leave the old one before the new one is there. */
-static void rule_3_version_that_was_saved_late_gives_the_old_one_its_grace(void **state)
-{
-        configure_db(DB, "");
-        world_start();
-        world_run_for(1);
-        world_at(DB)->back_s = 3;
-        world_signal(SIGUSR1);
-        world_run_for(1);
-        move_in_world("state", "elsewhere");
-        world_run_for(60);
-        move_in_world("elsewhere", "state");
-        world_run_for(28);
-        assert_int_equal(world.leases, 2);
-        assert_int_equal(world_live(), 2);
-        world_run_for(5);
-        assert_int_equal(world_live(), 1);
-        (void)state;
-}
-
 /* Vault renews the lease, and nobody can read its answers; the agent is killed so long after its start. */
 static void kill_with_a_lease_that_may_live_on(double killed_s)
 {
@@ -895,8 +843,6 @@ int main(void)
                 T(rule_6_renewed_token_moves_the_end_that_is_published),
                 T(rule_9_stale_version_keeps_the_end_of_its_token),
                 T(rule_10_static_secret_gone_meanwhile_is_not_revoked),
-                T(rule_10_version_that_was_saved_late_outlives_the_process),
-                T(rule_3_version_that_was_saved_late_gives_the_old_one_its_grace),
                 T(rule_10_lease_that_may_live_on_is_revoked_after_a_restart),
                 T(rule_10_lost_lease_that_may_live_on_is_revoked_after_a_restart),
                 T(rule_5_shared_budget_outlives_the_process),

@@ -15,7 +15,7 @@
 
 #include "common/fs/fs.h"
 #include "common/http/http_server.h"
-#include "common/log.h"
+#include "common/fs/log_file.h"
 #include "common/mem.h"
 #include "common/sys/sdnotify.h"
 #include "tests/unit/support_handover.h"
@@ -122,12 +122,12 @@ static void a_socket_that_no_listener_takes_is_told(void **state)
         (void)state;
         close(fd);
         log_setup("test", LOG_LEVEL_WARN, false);
-        assert_int_equal(log_to_file(path), 0);
+        assert_int_equal(log_file_open(path, &(struct log_rotation){0}), 0);
         hand_over(2);
         http_listen_warn_unused();
         assert_int_equal(http_listen_tcp(four, 1, &fd, &error), 0);
         http_listen_warn_unused();
-        assert_int_equal(log_to_file(NULL), 0);
+        assert_int_equal(log_file_open(NULL, &(struct log_rotation){0}), 0);
         assert_int_equal(fs_read_whole(path, 1 << 16, &log, &len), 0);
         unlink(path);
         assert_non_null(strstr(log, four));

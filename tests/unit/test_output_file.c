@@ -545,7 +545,8 @@ static void restart_without_blocks(struct world *w)
 /* The number of files that the next start would find after a kill. */
 static unsigned remembered(const struct world *w)
 {
-        cleanup_free char *path = mem_printf("%s/outputs.jsonl", w->folder), *text = records_read_text(path);
+        cleanup_free char *path = mem_printf("%s/outputs.jsonl", w->folder),
+                          *text = records_read_text(path, &(bool){false});
         cleanup_json json_t *last = json_object();
 
         for (char *line = text ? strtok(text, "\n") : NULL; line; line = strtok(NULL, "\n")) {

@@ -4,11 +4,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -230,17 +232,70 @@ static void rule_10_only_names_of_secrets_are_listed(void **state)
         (void)state;
 }
 
-static void rule_10_failed_save_is_told_and_leaves_the_old_file(void **state)
+static void note_trouble(int trouble, void *last)
+{
+        *(int *)last = trouble;
+}
+
+static int save_to_full_disk(struct state *st, int (*write)(struct state *st))
+{
+        struct rlimit usual, none;
+        int r;
+
+        signal(SIGXFSZ, SIG_IGN);
+        assert_int_equal(getrlimit(RLIMIT_FSIZE, &usual), 0);
+        none = (struct rlimit){.rlim_max = usual.rlim_max};
+        assert_int_equal(setrlimit(RLIMIT_FSIZE, &none), 0);
+        r = write(st);
+        assert_int_equal(setrlimit(RLIMIT_FSIZE, &usual), 0);
+        return r;
+}
+
+static int save_both_again(struct state *st)
+{
+        (void)state_save_tokens(st, json_pack("{s:i}", "value", 2));
+        return state_save_secret(st, "db", json_pack("{s:i}", "value", 2));
+}
+
+static void rule_10_failed_save_stays_in_memory_and_leaves_no_outdated_secret(void **state)
 {
         struct state *st = opened("here");
-        cleanup_free char *away = mem_printf("%s.away", where);
+        int trouble = 0;
 
+        state_on_trouble(st, note_trouble, &trouble);
         save(st, "db", 1);
-        assert_int_equal(rename(where, away), 0);
-        assert_true(state_save_secret(st, "db", json_pack("{s:i}", "value", 2)) < 0);
-        assert_int_equal(rename(away, where), 0);
-        assert_int_equal(load(st, "db"), 1);
+        assert_int_equal(state_save_tokens(st, json_pack("{s:i}", "value", 1)), 0);
+        assert_int_equal(save_to_full_disk(st, save_both_again), -EFBIG);
+        assert_int_equal(trouble, -EFBIG);
+        assert_false(is_there("secret-db.json"));
+        assert_true(is_there("tokens.json"));
+        assert_int_equal(load(st, "db"), 2);
+        assert_int_equal(save_to_full_disk(st, state_flush), -EFBIG);
+        assert_int_equal(state_flush(st), 0);
         state_free(st);
+        st = opened("here");
+        assert_int_equal(load(st, "db"), 2);
+        state_free(st);
+        (void)state;
+}
+
+static void rule_10_directory_that_another_agent_has_taken_is_left_alone(void **state)
+{
+        struct state *first = opened("here"), *second;
+        cleanup_free char *away = mem_printf("%s.away", where);
+        int trouble = 0;
+
+        state_on_trouble(first, note_trouble, &trouble);
+        assert_int_equal(rename(where, away), 0);
+        second = opened("here");
+        save(second, "db", 1);
+        assert_int_equal(state_save_secret(first, "db", json_pack("{s:i}", "value", 2)), -EWOULDBLOCK);
+        assert_int_equal(state_remove_secret(first, "db"), 0);
+        assert_int_equal(load(second, "db"), 1);
+        state_free(second);
+        assert_int_equal(state_flush(first), 0);
+        assert_int_equal(trouble, STATE_LOST);
+        state_free(first);
         (void)state;
 }
 
@@ -266,7 +321,6 @@ static void rule_10_folder_in_place_of_a_file_is_set_aside(void **state)
         cleanup_free char *folder = mem_printf("%s/secret-db.json", where);
 
         assert_int_equal(mkdir(folder, 0700), 0);
-        assert_true(state_save_secret(st, "db", json_pack("{s:i}", "value", 1)) < 0);
         assert_int_equal(load(st, "db"), -ENOENT);
         assert_true(is_there("secret-db.json.aside"));
         save(st, "db", 2);
@@ -328,7 +382,10 @@ int main(void)
                 cmocka_unit_test_setup_teardown(rule_10_damaged_or_foreign_files_are_set_aside_each_alone, set_up,
                                                 tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_only_names_of_secrets_are_listed, set_up, tear_down),
-                cmocka_unit_test_setup_teardown(rule_10_failed_save_is_told_and_leaves_the_old_file, set_up, tear_down),
+                cmocka_unit_test_setup_teardown(rule_10_failed_save_stays_in_memory_and_leaves_no_outdated_secret,
+                                                set_up, tear_down),
+                cmocka_unit_test_setup_teardown(rule_10_directory_that_another_agent_has_taken_is_left_alone, set_up,
+                                                tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_no_folder_no_state, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_folder_in_place_of_a_file_is_set_aside, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_16_revoke_on_stop_removes_the_state, set_up, tear_down),

@@ -802,7 +802,8 @@ static void answers_of_others_are_no_answers(void **state)
         for (int op = 0; op < VAULT_OPS; op++)
                 for (size_t s = 0; s < array_len(statuses); s++)
                         for (size_t p = 0; p < array_len(pages); p++) {
-                                bool is_bare = op == VAULT_TOKEN_REVOKE || op == VAULT_LEASE_REVOKE || op == VAULT_PUT;
+                                bool is_bare = op == VAULT_TOKEN_REVOKE || op == VAULT_LEASE_REVOKE ||
+                                               op == VAULT_PUT || op == VAULT_WRITE_BARE;
                                 struct vault_reply r;
 
                                 if (is_bare && statuses[s] == 204 && !*pages[p].body)

@@ -6,7 +6,7 @@
 # expect error 18: unknown key "on_delete" in certificate "b6"
 # expect error 19: other_sans: "me@example" is not a valid otherName; write it like 1.3.6.1.4.1.311.20.2.3;UTF8:me@example
 # expect error 20: other_sans: "1.2.3;UTF8:a,b" has a comma
-# expect error 21: secret "b9": path "auth/approle/login" returns a Vault token
+# expect error 21: secret "b9": path "team/auth/approle/login" returns a Vault token
 secret "a1" { path = "kv/data/x?version=12" on_delete = "remove" allow { user = 1 } }
 secret "a2" { path = "kv/data/my app/#1 50% a+b&c ä?" namespace = "team/app/" allow { user = 1 } }
 certificate "a3" { path = "pki/sign/x" namespace = "team" common_name = "x" exclude_cn_from_sans = true remove_root = true other_sans = ["1.3.6.1.4.1.311.20.2.3;UTF8:me@example"] allow { user = 1 } }

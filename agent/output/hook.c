@@ -1,0 +1,79 @@
+/* agent/output/hook.c: identifies, starts and reports one on_change or on_failure hook. */
+#include "agent/output/target.h"
+
+#include <inttypes.h>
+
+#include "agent/config/config.h"
+#include "common/buf.h"
+#include "common/log.h"
+#include "common/mem.h"
+
+#define LOG_PIECE_MAX 1024
+
+char *action_id(char *const *argv)
+{
+        struct buf id = BUF_INIT;
+
+        for (size_t i = 0; argv[i]; i++)
+                buf_printf(&id, "%zu:%s", strlen(argv[i]), argv[i]);
+        return buf_take(&id);
+}
+
+/* The id of a program begins with a digit, and these do not. */
+char *hook_id(const struct config_hook *hook)
+{
+        if (hook->argv)
+                return action_id(hook->argv);
+        return hook->unit ? mem_printf("unit:%s:%s", hook->action, hook->unit)
+                          : mem_printf("signal:%d:%s", hook->signo, hook->pid_file);
+}
+
+struct runner_run *hook_run(const struct target *t, const struct config_hook *hook, runner_fn on_end, void *arg)
+{
+        cleanup_free char *name = mem_printf("LEASEKEEPER_NAME=%s", target_name(t));
+        cleanup_free char *version = mem_printf("LEASEKEEPER_VERSION=%" PRIu64, t->version);
+        const char *const env[] = {RUNNER_PATH, name, version, NULL};
+        const struct runner_command command = {.argv = (const char *const *)hook->argv,
+                                               .pid_file = hook->pid_file,
+                                               .signo = hook->signo,
+                                               .unit = hook->unit,
+                                               .action = hook->unit ? hook->action : NULL,
+                                               .env = hook->argv ? env : NULL,
+                                               .timeout_usec = hook->timeout_usec};
+
+        return runner_run(t->group->all->ctx.runner, &command, on_end, arg);
+}
+
+static const char *title_of(const struct config_hook *hook)
+{
+        return hook->on_failure ? "on_failure" : "on_change";
+}
+
+/* Log in pieces that fit a log line, cut at line breaks where possible. */
+static void log_output(const struct target *t, const struct config_hook *hook, const struct runner_end *end)
+{
+        const char *text = end->output;
+
+        for (size_t left = end->output_len, len; left > 0; text += len, left -= len) {
+                const char *last = left > LOG_PIECE_MAX ? memrchr(text, '\n', LOG_PIECE_MAX) : NULL;
+
+                len = last ? (size_t)(last - text) + 1 : usec_min(left, LOG_PIECE_MAX);
+                log_info("%s: %s \"%s\" output: %.*s", target_name(t), title_of(hook), hook->text,
+                         (int)len - (text[len - 1] == '\n'), text);
+        }
+}
+
+char *hook_report(const struct target *t, const struct config_hook *hook, const struct runner_end *end,
+                  bool was_failing)
+{
+        cleanup_free char *failure = runner_end_trouble(end);
+        char *error = failure ? mem_printf("%s \"%s\" failed: %s", title_of(hook), hook->text, failure) : NULL;
+
+        log_output(t, hook, end);
+        if (!error)
+                log_info("%s: %s \"%s\" succeeded", target_name(t), title_of(hook), hook->text);
+        else if (!was_failing)
+                log_error("%s: %s; %sretrying at least once a minute", target_name(t), error,
+                          hook->on_failure ? "" : "the lease that the program uses is kept until it expires; ");
+        return error;
+}

@@ -1,0 +1,279 @@
+/* tests/sim/test_restore.c: damaged files are restored, but the agent does not fight a program that edits or consumes its file. */
+#include <sys/stat.h>
+
+#include "tests/sim/world.h"
+#include "tests/sim/world_outputs.h"
+#include "tests/sim/world_runner.h"
+
+static int setup(void **state)
+{
+        memset(programs, 0, sizeof(programs));
+        return world_setup(state);
+}
+
+static void damage_and_expect_restore(const char *config, const char *content)
+{
+        unsigned leases;
+
+        configure(config);
+        assert_file("out", content);
+        leases = world.leases;
+
+        delete_file("out");
+        world_run_for(2 * REFRESH_S);
+        assert_file("out", content);
+
+        delete_file("out");
+        world_file("out", "something else");
+        world_run_for(2 * REFRESH_S);
+        assert_file("out", content);
+
+        /* The same inode and the same length. */
+        cleanup_free char *path = mem_printf("%s/out", world.dir), *other = mem_strdup(content);
+        struct stat st;
+
+        *other = '#';
+        assert_int_equal(stat(path, &st), 0);
+        assert_int_equal(chmod(path, 0600), 0);
+        world_file("out", other);
+        assert_int_equal(chmod(path, st.st_mode & 0777), 0);
+        world_run_for(2 * REFRESH_S);
+        assert_file("out", content);
+        assert_int_equal(world.leases, leases);
+}
+
+static void file_of_a_leased_secret_is_restored(void **state)
+{
+        damage_and_expect_restore(SECRET(FILE_BLOCK("out")), "u1");
+        (void)state;
+}
+
+static void file_of_a_static_secret_is_restored(void **state)
+{
+        damage_and_expect_restore(
+                "secret \"kv\" {\n path = \"kv/a\"\n file \"@/out\" { format = \"raw\"  field = \"content\" }\n}\n",
+                "0");
+        (void)state;
+}
+
+static void template_of_a_leased_secret_is_restored(void **state)
+{
+        damage_and_expect_restore(TEMPLATE("out", USER, COMMAND("a")), "u1");
+        (void)state;
+}
+
+static void template_of_a_static_secret_is_restored(void **state)
+{
+        damage_and_expect_restore(TEMPLATE("out", KV, ""), "0");
+        (void)state;
+}
+
+static void file_is_restored_while_vault_is_unreachable(void **state)
+{
+        configure(SECRET(FILE_BLOCK("out")) TEMPLATE("rendered", USER, ""));
+        world.away = true;
+        delete_file("out");
+        delete_file("rendered");
+        world_run_for(REFRESH_S);
+        assert_file("out", "u1");
+        assert_file("rendered", "u1");
+        (void)state;
+}
+
+static void *consume_file(const struct program *p)
+{
+        (void)p;
+        delete_file("out");
+        return NULL;
+}
+
+/* For example, a command that splits a certificate bundle, removes it and restarts a service. */
+static void command_that_consumes_its_file_runs_once_per_version(void **state)
+{
+        programs['a'].on_begin = consume_file;
+        configure(TEMPLATE("out", USER, COMMAND("a")));
+        world_run_for(3 * REFRESH_S);
+        assert_int_equal(programs['a'].runs, 1);
+        rotate(DB);
+        assert_int_equal(programs['a'].runs, 2);
+        (void)state;
+}
+
+static struct stat stat_of(const char *name)
+{
+        cleanup_free char *path = mem_printf("%s/%s", world.dir, name);
+        struct stat st;
+
+        assert_int_equal(stat(path, &st), 0);
+        return st;
+}
+
+/* The program edits its file some seconds after each run of the command. */
+static void run_beside_an_editor(unsigned seconds)
+{
+        for (unsigned seen = 0; seconds > 0; seconds -= 10) {
+                if (programs['a'].runs > seen)
+                        world_file("out", "edited");
+                seen = programs['a'].runs;
+                world_run_for(10);
+        }
+}
+
+static void file_that_is_edited_again_after_its_restoration_is_left_alone(void **state)
+{
+        configure(TEMPLATE("out", USER, COMMAND("a")));
+        run_beside_an_editor(5 * REFRESH_S);
+        assert_int_equal(programs['a'].runs, 2);
+        assert_file("out", "edited");
+        rotate(DB);
+        assert_file("out", "u2");
+        run_beside_an_editor(3 * REFRESH_S);
+        assert_int_equal(programs['a'].runs, 3);
+        (void)state;
+}
+
+static void file_that_was_left_alone_is_restored_again_once_it_stays_intact(void **state)
+{
+        configure(TEMPLATE("out", USER, COMMAND("a")));
+        run_beside_an_editor(3 * REFRESH_S);
+        rotate(DB);
+        world_run_for(REFRESH_S);
+        delete_file("out");
+        world_run_for(REFRESH_S);
+        assert_file("out", "u2");
+        (void)state;
+}
+
+static void restore_false_leaves_files_alone(void **state)
+{
+        configure(SECRET("file \"@/block\" { restore = false }\n") TEMPLATE("out", USER, "restore = false\n"));
+        delete_file("block");
+        delete_file("out");
+        world_run_for(3 * REFRESH_S);
+        assert_file("block", "(missing)");
+        assert_file("out", "(missing)");
+        (void)state;
+}
+
+static void restored_file_has_its_last_mode(void **state)
+{
+        cleanup_free char *path = mem_printf("%s/out", world.dir);
+
+        configure("template {\n destination = \"@/out\"\n contents = \"" KV "\"\n}\n");
+        assert_int_equal(chmod(path, 0640), 0);
+        world_run_for(REFRESH_S);
+        delete_file("out");
+        world_run_for(REFRESH_S);
+        assert_int_equal(stat_of("out").st_mode & 0777, 0640);
+        delete_file("out");
+        world_file("out", "another");
+        assert_int_equal(chmod(path, 0666), 0);
+        world_run_for(REFRESH_S);
+        assert_int_equal(stat_of("out").st_mode & 0777, 0640);
+        (void)state;
+}
+
+static void *consume_file_and_fail_twice(const struct program *p)
+{
+        assert_file("out", "u1");
+        programs['a'].exit_code = p->runs <= 2;
+        return consume_file(p);
+}
+
+static void retried_command_gets_its_file_back(void **state)
+{
+        programs['a'].on_begin = consume_file_and_fail_twice;
+        configure(TEMPLATE("out", USER, COMMAND("a") "restore = false\n"));
+        world_run_for(3 * REFRESH_S);
+        assert_int_equal(programs['a'].runs, 3);
+        (void)state;
+}
+
+static void retry_that_needs_its_file_keeps_its_back_off(void **state)
+{
+        programs['a'] = (struct program){.on_begin = consume_file, .exit_code = 1};
+        configure(TEMPLATE("out", USER, COMMAND("a")));
+        world_run_for(600);
+        assert_in_range(programs['a'].runs, 10, 60);
+        (void)state;
+}
+
+#define WRITES(mode) "{{ (secret `kv/a`).Data.content | print | writeToFile `@/side` `` `` `" mode "` }}done"
+
+static void file_of_write_to_file_is_restored_without_the_command(void **state)
+{
+        configure(TEMPLATE("out", WRITES("0600"), COMMAND("a")));
+        delete_file("side");
+        world_run_for(REFRESH_S);
+        assert_file("side", "0");
+        assert_int_equal(programs['a'].runs, 1);
+        (void)state;
+}
+
+static void write_to_file_applies_its_mode_to_unchanged_content(void **state)
+{
+        configure(TEMPLATE("out", WRITES("0644"), ""));
+        configure(TEMPLATE("out", WRITES("0600"), ""));
+        assert_int_equal(stat_of("side").st_mode & 0777, 0600);
+        (void)state;
+}
+
+static void in_place_keeps_the_inode(void **state)
+{
+        const char *const names[] = {"out", "side", "block"};
+        ino_t before[3];
+
+        world.content = 1000;
+        configure(TEMPLATE("out", WRITES("0600") KV,
+                           "in_place = true\n") "secret \"kv\" {\n path = \"kv/a\"\n file \"@/block\" { format = "
+                                                "\"raw\"  field = \"content\"  in_place = true }\n}\n");
+        for (size_t i = 0; i < array_len(names); i++)
+                before[i] = stat_of(names[i]).st_ino;
+        world.content = 7;
+        world_run_for(REFRESH_S);
+        assert_file("out", "done7");
+        assert_file("side", "7");
+        assert_file("block", "7");
+        for (size_t i = 0; i < array_len(names); i++)
+                assert_int_equal(stat_of(names[i]).st_ino, before[i]);
+        (void)state;
+}
+
+static void template_that_lacks_a_key_reads_its_secret_again_soon(void **state)
+{
+        configure(TEMPLATE(
+                "out", "{{ if eq (print (secret `kv/a`).Data.content) `0` }}{{ (secret `kv/a`).Data.none }}{{ end }}ok",
+                "error_on_missing_key = true\n"));
+        world_run_for(20);
+        world.content = 1;
+        world_run_for(65);
+        assert_file("out", "ok");
+        assert_in_range(world_asked("kv/a"), 2, 25);
+        (void)state;
+}
+
+#define world_test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+
+int main(void)
+{
+        const struct CMUnitTest tests[] = {
+                world_test(file_of_a_leased_secret_is_restored),
+                world_test(file_of_a_static_secret_is_restored),
+                world_test(template_of_a_leased_secret_is_restored),
+                world_test(template_of_a_static_secret_is_restored),
+                world_test(file_is_restored_while_vault_is_unreachable),
+                world_test(command_that_consumes_its_file_runs_once_per_version),
+                world_test(file_that_is_edited_again_after_its_restoration_is_left_alone),
+                world_test(file_that_was_left_alone_is_restored_again_once_it_stays_intact),
+                world_test(restore_false_leaves_files_alone),
+                world_test(restored_file_has_its_last_mode),
+                world_test(retried_command_gets_its_file_back),
+                world_test(retry_that_needs_its_file_keeps_its_back_off),
+                world_test(file_of_write_to_file_is_restored_without_the_command),
+                world_test(write_to_file_applies_its_mode_to_unchanged_content),
+                world_test(in_place_keeps_the_inode),
+                world_test(template_that_lacks_a_key_reads_its_secret_again_soon),
+        };
+
+        return cmocka_run_group_tests(tests, NULL, NULL);
+}
