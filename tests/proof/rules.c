@@ -93,6 +93,7 @@ static struct life_config any_config(void)
                 .verify_usec = any_verify(),
                 .mints = any_flag(),
                 .writes = any_flag(),
+                .has_refresh = any_flag(),
                 .renew_at = any_renew_at(),
                 .lease_threshold = Frama_C_float_interval(0.1F, 0.9F), /* ask() adds 0 */
         };
@@ -229,6 +230,7 @@ static struct lease any_lease(struct token *t)
                 .end_wall_usec = any_usec(),
                 .replace_wall_usec = any_usec(),
                 .renew_usec = any_usec(),
+                .extend_usec = any_usec(),
                 .verify_usec = any_usec(),
                 .verify_every_usec = any_usec(),
                 .backoff = any_backoff(),
@@ -282,6 +284,7 @@ static void any_life(struct life *l, struct bucket *b, struct token *t, bool has
                 .in_flight = any_int(LIFE_WAIT, LIFE_DROP),
                 .in_flight_wish = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED),
                 .has_current = has_current,
+                .ttl_decides = any_flag(),
                 .mint_failing = any_flag(),
                 .in_flight_drew = any_flag(),
                 .leaving = any_flag(),
