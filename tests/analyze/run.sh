@@ -43,10 +43,12 @@ run_cppcheck() {
                 '-DLEASEKEEPER_VERSION="0"' --suppress="*:$out/*" --template='{file}:{line}: {severity}: {message} [{id}]' agent app common
 }
 
+# test_old_kernel never ends under valgrind. Without close_range(), glibc's closefrom() reads /proc/self/fd again until no descriptor
+# is left to close, and valgrind refuses to close its own descriptors.
 run_valgrind() {
         rm -rf $out/valgrind
         mkdir -p $out/valgrind
-        programs=$(find tests/unit -name 'test_*.c' | sort | sed 's,^,build/release/,; s,\.c$,,')
+        programs=$(find tests/unit -name 'test_*.c' ! -name test_old_kernel.c | sort | sed 's,^,build/release/,; s,\.c$,,')
         # shellcheck disable=SC2086  # a list of words
         make --no-print-directory -j"$jobs" $programs && echo "$programs" | xargs -n 1 -P "$jobs" tests/analyze/valgrind.sh $out/valgrind
 }
