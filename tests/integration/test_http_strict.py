@@ -1,5 +1,6 @@
 """HTTP as notesd reads it: what is not strictly HTTP/1.1 is refused and the connection closed; each status has its test."""
 
+import collections
 import contextlib
 import json
 import os
@@ -484,51 +485,64 @@ def test_probes_are_answered_while_clients_have_all_places(own_stand):
         s.close()
 
 
+@contextlib.contextmanager
+def paused(process):
+    process.send(signal.SIGSTOP)
+    try:
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WNOWAIT)  # Until then, one of its threads may still respond.
+        yield
+    finally:
+        process.send(signal.SIGCONT)
+
+
+def read_refusal(s):
+    """Return the status of a problem response with Retry-After. A late one fails, because notesd drops a request after 30 s."""
+    data = b""
+    while piece := s.recv(65536):
+        data += piece
+    s.close()
+    reply = Reply(data, True)
+    assert reply.status in (429, 503), data
+    assert int(reply.headers["retry-after"]) >= 1
+    assert json.loads(reply.body)["status"] == reply.status
+    return reply.status
+
+
 @pytest.mark.fault(47)
 def test_a_database_that_hangs_is_told_of_and_costs_nobody_else(own_stand):
     """503 with Retry-After after --db-wait, 429 where the queue is full, and what needs no database is answered at once."""
+    queued, refused = 2048, 252  # The first is QUEUE_MAX in app/main.c.
+    ports = [free_port() for _ in range(3)]  # The kernel holds 1024 unaccepted connections for each listener.
     stand = own_stand
     stand.provision(**CALM)
     stand.start_agent()
-    app = stand.start_app("--db-wait", "10s")  # long enough for the whole crowd to ask meanwhile
-    stand.mariadb.process.send(signal.SIGSTOP)
-    try:
-        begin = time.monotonic()
-        crowd = [connect(app) for _ in range(2300)]
-        ask = b"GET /api/v1/notes HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
-        # Whoever waits shares the next query: the first alone hangs in the database, so that all others wait in the queue.
+    app = stand.start_app("--db-wait", "10s", *(word for port in ports for word in ("--listen", f"http://127.0.0.1:{port}")))
+    with contextlib.ExitStack() as sockets, paused(stand.mariadb.process):
+        def request_notes(port):
+            s = sockets.enter_context(socket.create_connection(("127.0.0.1", port), 40))
+            s.sendall(b"GET /api/v1/notes HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
+            return s
+
+        # The first query hangs until notesd gives up its session. Without a session, all later requests stay in the queue.
         with oracle.at_once(app, "/healthz"):
-            crowd[0].sendall(ask)
+            first = request_notes(app.port)
             for _ in range(200):
                 assert app.ask("GET", "/healthz").status == 200
-        for s in crowd[1:]:
-            s.sendall(ask)
+        assert read_refusal(first) == 503
+
+        # notesd's timeouts start when it accepts a connection, so it does not matter how long the crowd takes to connect.
+        answered = select.poll()
+        with paused(app.process):
+            crowd = [request_notes(ports[i % len(ports)]) for i in range(queued + refused)]
+            for s in crowd:
+                answered.register(s, select.POLLIN)
+        wait_until("the queue to overflow", lambda: len(answered.poll(0)) >= refused)
         paths = ("/healthz", "/metrics", "/version", "/openapi.json")
-        # Its first look at the metrics stands behind the crowd's requests: reading those is work, not a wait for the database.
         with oracle.at_once(app, *paths):
             for path in paths:
                 assert app.ask("GET", path).status == 200
-        answered = select.poll()
-        for s in crowd:
-            answered.register(s, select.POLLIN)
-        assert len(crowd) - len(answered.poll(0)) >= 1000, "they were answered only after those who wait for the database"
-        replies = []
-        for s in crowd:
-            s.settimeout(40)
-            data = b""
-            while piece := s.recv(65536):
-                data += piece
-            s.close()
-            replies.append(Reply(data, True))
-        counts = {status: sum(r.status == status for r in replies) for status in (429, 503)}
-        assert counts[429] + counts[503] == len(crowd), {r.status for r in replies}
-        assert counts[429] >= 1 and counts[503] >= 1000, counts
-        for r in replies:
-            assert int(r.headers["retry-after"]) >= 1
-            assert json.loads(r.body)["status"] == r.status
-        assert time.monotonic() - begin < 50
-    finally:
-        stand.mariadb.process.send(signal.SIGCONT)
+        assert len(answered.poll(0)) == refused, "they were answered only after those who wait for the database"
+        assert collections.Counter(map(read_refusal, crowd)) == {503: queued, 429: refused}
     wait_until("the database's answer", app.is_ready, 15)
     app.add("after all that")
 
