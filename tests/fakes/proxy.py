@@ -59,7 +59,9 @@ class Link:
     def _carry(self, direction, source, target):
         try:
             while not self.over.is_set():
-                if not select.select([source], [], [], 0.2)[0]:
+                readable = select.poll()
+                readable.register(source, select.POLLIN)
+                if not readable.poll(200):
                     continue
                 data = source.recv(65536)
                 if not data:

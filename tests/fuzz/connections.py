@@ -377,7 +377,11 @@ class Fuzzer:
         for _ in range(min(count, len(open_ones) * 4)):
             moved |= rng.choice(open_ones).step()
         if open_ones and not moved:
-            select.select([c.wire.sock for c in open_ones if not c.is_over], [], [], 0.005)
+            readable = select.poll()
+            for client in open_ones:
+                if not client.is_over:
+                    readable.register(client.wire.sock, select.POLLIN)
+            readable.poll(5)
         return moved
 
     @staticmethod

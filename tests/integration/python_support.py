@@ -76,7 +76,9 @@ class Program:
         print(json.dumps(textwrap.dedent(code)), file=self.process.stdin, flush=True)
 
     def receive(self):
-        assert select.select([self.process.stdout], [], [], 60)[0], "the program did not reply within 60 s"
+        readable = select.poll()
+        readable.register(self.process.stdout, select.POLLIN)
+        assert readable.poll(60_000), "the program did not reply within 60 s"
         reply = json.loads(self.process.stdout.readline())
         if "error" in reply:
             raise ProgramError(reply["error"])

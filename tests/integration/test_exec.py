@@ -210,8 +210,9 @@ class Terminal:
     def read_until(self, line, count=1):
         deadline = time.monotonic() + 20
         while self.said.count(line + b"\r\n") < count:
-            ready = select.select([self._fd], [], [], max(deadline - time.monotonic(), 0))[0]
-            assert ready, self.said
+            readable = select.poll()
+            readable.register(self._fd, select.POLLIN)
+            assert readable.poll(max(deadline - time.monotonic(), 0) * 1000), self.said
             self.said += os.read(self._fd, 1024)
 
     def press(self, key):

@@ -96,7 +96,9 @@ def pipeline(s, requests, count):
     s.setblocking(False)
     while answers < count:
         assert time.monotonic() < end, f"{answers} of {count}, {len(left)} bytes unsent"
-        select.select([s], [s] if left else [], [], 0.05)
+        ready = select.poll()
+        ready.register(s, select.POLLIN | (select.POLLOUT if left else 0))
+        ready.poll(50)
         try:
             left = left[s.send(left[:1 << 14]):] if left else left
         except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):

@@ -28,7 +28,9 @@ class Jvm:
 
     def __call__(self, verb, *arguments, name="main"):
         print(verb, name, *arguments, sep="\t", file=self.process.stdin, flush=True)
-        assert select.select([self.process.stdout], [], [], 90)[0], f"{verb} timed out"
+        readable = select.poll()
+        readable.register(self.process.stdout, select.POLLIN)
+        assert readable.poll(90_000), f"{verb} timed out"
         status, _, text = self.process.stdout.readline().rstrip("\n").partition(" ")
         if status != "ok":
             raise JavaError(text or self.log())
