@@ -24,8 +24,7 @@ void agent_on_unsaved(int trouble, void *agent)
         }
         if (!a->saving.error)
                 log_error("the state cannot be written to %s: %s; the agent continues from memory, but a restart may "
-                          "need a new "
-                          "login and new leases",
+                          "need a new login and new leases",
                           a->config->state_dir, strerror(-trouble));
         a->saving.error = trouble;
         if (loop_timer_due(a->saving.timer) == USEC_NEVER)

@@ -123,8 +123,7 @@ void config_choose_state_dir(struct config_reader *r)
                         config_warn_at(
                                 r, r->top,
                                 "state_dir is not set in a Kubernetes pod, so nothing is saved and each restart logs "
-                                "in "
-                                "again, which fails if the credential file was removed after reading; set it to a "
+                                "in again, which fails if the credential file was removed after reading; set it to a "
                                 "memory-backed emptyDir that only this container mounts");
         } else if (r->depth == CONFIG_FULL && r->compat && !can_hold_state(shared)) {
                 mem_free(shared);
@@ -231,9 +230,8 @@ void config_drop_shared_state_dir(struct config_reader *r)
                 return;
         config_warn_at(r, r->top,
                        "the volume of %.200s also holds files for the application, or writeToFile has a computed path, "
-                       "so the token and leases are not "
-                       "saved there; set "
-                       "state_dir to a memory-backed emptyDir that only the agent mounts",
+                       "so the token and leases are not saved there; set state_dir to a memory-backed emptyDir that "
+                       "only the agent mounts",
                        volume);
         c->state_dir = mem_free(c->state_dir);
 }

@@ -330,14 +330,19 @@ static void unwrap(struct auth *a)
 
 /* --- the current token --- */
 
+static void lose_token(struct auth *a)
+{
+        a->record.token->dead = true;
+        tell_expiry(a, auth_now());
+        auth_queue_add(&a->told, AUTH_TOKEN_DEAD, a->record.token, NULL);
+        if (a->record.config->exit_on_err) /* After a refusal, the next login may be 15 minutes away. */
+                loop_defer(a->loop, tell_refused_before, a);
+}
+
 static void token_died(struct auth *a)
 {
-        struct token *t = a->record.token;
-
-        log_warn("Vault no longer knows the token (accessor %s); logging in again", t->accessor);
-        t->dead = true;
-        tell_expiry(a, auth_now());
-        auth_queue_add(&a->told, AUTH_TOKEN_DEAD, t, NULL);
+        log_warn("Vault no longer knows the token (accessor %s); logging in again", a->record.token->accessor);
+        lose_token(a);
         step(a);
 }
 
@@ -494,9 +499,7 @@ void auth_doubt(struct auth *a, struct token *t)
 static void token_ended(struct auth *a)
 {
         log_warn("the Vault token (accessor %s) has expired", a->record.token->accessor);
-        a->record.token->dead = true;
-        tell_expiry(a, auth_now());
-        auth_queue_add(&a->told, AUTH_TOKEN_DEAD, a->record.token, NULL);
+        lose_token(a);
 }
 
 /* Rule 8: a changed credential file is noticed within 2 s, and after a refusal a login is due at once. */

@@ -276,7 +276,7 @@ def token_with_limited_uses(f: Fixture) -> None:
     """Auto-auth calls such tokens unsupported, but they are enough for a one-shot run."""
     f.approle(token_num_uses=20)
     f.configure(template(f.put("a", "one")))
-    expect_one_shot_writes(f)
+    f.expect("succeeds", f.one_shot() == 0 and f.read() == "one", False)
 
 
 @case

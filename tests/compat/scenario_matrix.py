@@ -114,7 +114,11 @@ class StaticRole(Secret):
         self.path = f"database/static-creds/{self.f.name}"
         self.f.servers.database().sql(f"CREATE USER '{self.f.name}'@'%'")
         self.f.post(f"database/static-roles/{self.f.name}", db_name="db", username=self.f.name, rotation_period=self.ttl)
-        self.f.cleanup.callback(self.f.vault.call, "DELETE", f"database/static-roles/{self.f.name}")
+        self.f.cleanup.callback(self.f.poll, self.delete_role, needs_agent=False)
+
+    def delete_role(self) -> bool:
+        """Return False if the request collided with another one, which OpenBao reports as a failed transaction."""
+        return bool(self.f.vault.raw("DELETE", f"database/static-roles/{self.f.name}")[0] < 300)
 
     def works(self, value: str) -> bool:
         return value == self.f.vault.read(self.path)["data"]["password"]
@@ -243,7 +247,8 @@ def restart(f: Fixture, app: App, number: int = signal.SIGTERM) -> None:
     f.stop(number)
     f.start()
     f.require("the second start of the program", lambda: not app.is_program or f.runs() > 1)
-    app.expect_counts(issued=2 if app.is_program else 1, runs=2 if app.is_program else 1)
+    most = 2 if app.is_program or isinstance(app.secret, SecretId) else 1  # Vault cannot confirm a saved secret ID.
+    app.expect_counts(issued=most, runs=most)
 
 
 def kill(f: Fixture, app: App) -> None:

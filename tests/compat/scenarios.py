@@ -57,6 +57,8 @@ DIFFERENCES = {
         "follows the role", "A restart after a secret's role has changed", "A restart keeps the leases that applications are using."),
     "pkicert_without_key_in_destination": Difference(
         "issued", "Reuses it only with its key", "Without the key, the agent cannot tell that the certificate is usable."),
+    "token_with_limited_uses": Difference(
+        "succeeds", "A role with `token_num_uses`", "Such a token could not keep leases renewed."),
     "program_is_killed": Difference(
         "exit status", "The program is killed by a signal", "The exit status names the signal, as a shell's does."),
     "program_is_missing": Difference(

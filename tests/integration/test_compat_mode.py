@@ -344,13 +344,15 @@ def test_other_vault_commands_are_refused(agent):
 
 @pytest.fixture
 def volume(agent, tmp_path):
-    """The path at which the agent sees @/volume, a tmpfs directory, outside /dev/shm."""
+    """The path at which the agent sees @/volume, a tmpfs of its own like a memory-backed emptyDir, outside /dev/shm."""
     (agent.dir / "volume").mkdir()
     mount = ["unshare", "--mount", "sh", "-ec", 'mount --bind "$0" "$1"; shift; exec "$@"', f"{agent.dir}/volume", str(tmp_path)]
     if subprocess.run([*mount, "true"], check=False, capture_output=True).returncode != 0:
         pytest.skip("needs a mount namespace")
     agent.prefix = mount + agent.prefix
-    return tmp_path
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=4m,mode=755", "tmpfs", agent.dir / "volume"], check=True)
+    yield tmp_path
+    subprocess.run(["umount", "--lazy", agent.dir / "volume"], check=True)
 
 
 def persist(path):

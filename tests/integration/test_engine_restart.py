@@ -223,7 +223,7 @@ def test_a_damaged_file_of_the_state_is_set_aside_alone(stand):
 
 
 @pytest.mark.root
-def test_an_agent_that_cannot_save_says_so_and_does_not_mint(stand):
+def test_an_agent_that_cannot_save_says_so_and_still_rotates(stand):
     stand.provision(**CALM)
     agent = stand.make_agent()
     os.mkdir(agent.state)
@@ -235,6 +235,9 @@ def test_an_agent_that_cannot_save_says_so_and_does_not_mint(stand):
         agent.start()
         before, made = versions(stand), Made(stand)
         filler = os.path.join(agent.state, "filler")
+        for name in os.listdir(agent.state):  # With a second link, removing an outdated file makes no room.
+            if name.startswith("secret"):
+                os.link(os.path.join(agent.state, name), os.path.join(agent.state, f"link-{name}"))
         with open(filler, "wb", buffering=0) as f:
             try:
                 while True:
@@ -243,14 +246,11 @@ def test_an_agent_that_cannot_save_says_so_and_does_not_mint(stand):
                 pass
         agent.ask("POST", "/agent/v1/rotate")
         wait_for_log(agent, "the state cannot be written")
-        wait_until("it in the status", lambda: "cannot be written" in (status_of(agent, "db")["last_error"] or ""), 10)
+        wait_for_other_version(stand, before["db"])
         health = agent.ask("GET", "/agent/v1/health")
         assert health.status == 200 and health.json()["status"] == "degraded"
         assert any(reason.startswith("state: cannot be written") for reason in health.json()["reasons"])
-        assert stand.secret("db")["version"] == before["db"]
-        assert made.leases() == 0
         os.unlink(filler)
-        wait_for_other_version(stand, before["db"])
         wait_for_log(agent, "the state can be written again")
         assert made.leases() == 1
         assert agent.stop() == 0

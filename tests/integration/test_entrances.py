@@ -70,7 +70,7 @@ def test_each_credential_is_refused_at_each_entrance(agent, vault, mount):
     for prefix in ("replaced", "current"):
         replace_file(agent.dir / "token", values[f"{prefix}_token"])
         accessor = values[f"{prefix}_accessor"]
-        agent.process.wait_for("the token", lambda accessor=accessor: accessor in agent.ask("GET", "status").body.decode())
+        agent.process.wait_for("the token", lambda accessor=accessor: accessor in agent.ask("GET", "status").text)
     replace_file(agent.dir / "gate", "open")
 
     def is_refused(case):

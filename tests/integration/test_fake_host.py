@@ -146,7 +146,7 @@ def stuff(folder):
 @pytest.mark.fault(33)
 @pytest.mark.root
 def test_the_state_cannot_be_written(scene):
-    """No room, then no inodes: nothing new is minted, what is there is served and renewed; well again when there is some."""
+    """Without space, and then without inodes, secrets are rotated and renewed. They are saved once there is room."""
     scene.model.lease_ttl = 8
     folder = scene.agent.state = os.path.join(scene.agent.run, "small")
     with tmpfs(scene, folder, "size=256k,nr_inodes=40,noswap"):
@@ -162,64 +162,16 @@ def test_the_state_cannot_be_written(scene):
         assert swap["noswap"] is ("noswap" in options)
         for fill_up in (stuff, litter):
             used = fill_up(folder)
-            mints = scene.count("database/creds/db")
-            scene.ask("POST", "/agent/v1/rotate/db")
-            scene.wait_status("db", "the error", lambda s: "state cannot be written" in (s["last_error"] or ""))
+            with open(os.path.join(folder, "secret-db.json"), "rb"):  # Otherwise its removal would make room.
+                scene.ask("POST", "/agent/v1/rotate/db")
+                version = scene.wait_other("db", version, 20)
+                wait_until("the alarm", lambda: "state: cannot be written" in str(scene.health()["reasons"]), 10, 0.05)
             renewed = scene.count("sys/leases/renew")
             with scene.calm():
                 wait_until("a renewal", lambda: scene.count("sys/leases/renew") > renewed, 10, 0.1)
-            assert scene.count("database/creds/db") == mints and scene.data("db")["version"] == version
             for path in used:
                 os.unlink(path)
-            version = scene.wait_other("db", version, 20)
             scene.wait_good()
-
-
-@contextlib.contextmanager
-def successor_unsaved(scene):
-    """Another version is minted, and the state is gone when its answer comes; it is back after the block. Gives the old version."""
-    old = scene.data("db")
-    mints = scene.model.counts["mint"]
-
-    def take_state(content):
-        os.rename(scene.agent.state, scene.agent.state + ".away")
-        return content
-
-    scene.vault.script("database/creds/db", [{"usual": True, "edit": take_state}])
-    asked = scene.count("database/creds/db")
-    scene.rotate("db")
-    scene.vault.wait_for("database/creds/db", asked + 1, 5)
-    try:
-        wait_until("another lease", lambda: scene.model.counts["mint"] > mints, 5, 0.02)
-        scene.wait_log("the state cannot be written")
-        yield old
-    finally:
-        os.rename(scene.agent.state + ".away", scene.agent.state)
-
-
-def test_what_has_ended_is_not_served_for_want_of_a_saved_one(scene):
-    """The new version cannot be saved, so the old one is served on: to its own end."""
-    scene.model.lease_ttl = 8
-    scene.start(secret("db", None, "mint_burst = 100"))
-    with successor_unsaved(scene) as old:
-        assert scene.data("db")["version"] == old["version"]
-        wait_until("the old one to have ended", lambda: scene.read("db").status == 503, 10, 0.05)
-        assert "cannot be saved" in scene.read("db").text
-    scene.wait_other("db", old["version"])
-    scene.wait_good()
-
-
-def test_what_waits_to_be_saved_is_not_mixed_with_what_is_served(scene):
-    """The state can be written again, another reader comes, and the agent is killed: number and content belong together."""
-    scene.start(secret("db"))
-    with successor_unsaved(scene) as old:
-        pass
-    assert scene.ask("GET", "/agent/v1/secrets/db?consumer=another").status == 200
-    scene.agent.process.send(signal.SIGKILL)
-    scene.agent.process.popen.wait()
-    scene.relaunch()
-    after = scene.data("db")
-    assert (after["version"] == old["version"]) == (after["data"] == old["data"])
 
 
 @pytest.mark.fault(33)

@@ -34,40 +34,41 @@ def read_only(folder):
 def expect_alarm(scene, reason):
     """In health and log."""
     wait_until("the alarm", lambda: "state: cannot be written" in str(scene.health()["reasons"]), 10, 0.05)
-    scene.wait_log(f"the state cannot be written: {reason}")
+    scene.wait_log(f"the state cannot be written to {scene.agent.state}: {reason}")
+
+
+def expect_after_kill(scene, version):
+    scene.agent.process.send(signal.SIGKILL)
+    scene.agent.process.popen.wait()
+    scene.relaunch()
+    assert scene.versions()["db"] == version
 
 
 @pytest.mark.fault(33)
 @pytest.mark.root
 def test_the_state_is_read_only(scene):
-    """Nothing is minted, what is there is served and the alarm stands; all is well once it can be written again."""
+    """A rotation succeeds and the agent is degraded. Once the state is writable, a restart finds the new version."""
     scene.start(secret("db", None, "mint_burst = 100"))
-    version, mints = scene.versions()["db"], scene.count("database/creds/db")
+    version = scene.versions()["db"]
     with read_only(scene.agent.state):
         scene.ask("POST", "/agent/v1/rotate/db")
+        version = scene.wait_other("db", version)
         expect_alarm(scene, "Read-only file system")
-        assert scene.data("db")["version"] == version and scene.count("database/creds/db") == mints
-    scene.wait_other("db", version)
     scene.wait_good()
+    expect_after_kill(scene, version)
 
 
 @pytest.mark.fault(33)
 def test_the_state_is_removed(scene):
-    """The same, until somebody makes the folder again; from then on a restart finds what is served."""
+    """The agent creates the directory again, and a restart finds the token and the version that is served."""
     scene.start(secret("db", None, "mint_burst = 100"))
-    version, mints = scene.versions()["db"], scene.count("database/creds/db")
+    version = scene.versions()["db"]
     shutil.rmtree(scene.agent.state)
     scene.ask("POST", "/agent/v1/rotate/db")
-    expect_alarm(scene, "No such file or directory")
-    assert scene.data("db")["version"] == version and scene.count("database/creds/db") == mints
-    os.mkdir(scene.agent.state)
-    scene.scratch.ids.give(scene.agent.state, scene.agent.uid, 0o700)
     version = scene.wait_other("db", version)
+    wait_until("the saved token", lambda: os.path.exists(os.path.join(scene.agent.state, "tokens.json")), 10, 0.05)
     scene.wait_good()
-    scene.agent.process.send(signal.SIGKILL)
-    scene.agent.process.popen.wait()
-    scene.relaunch()
-    assert scene.versions()["db"] >= version
+    expect_after_kill(scene, version)
 
 
 @pytest.mark.fault(33)

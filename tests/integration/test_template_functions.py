@@ -221,7 +221,7 @@ def test_error_does_not_quote_a_secret_in_the_wrong_place(agent, vault, call):
     vault.write("kv1/misplaced", {"password": "s3cret-Pa55word"})
     configure(agent, "{{ $p := (secret `kv1/misplaced`).Data.password }}{{ " + call + " }}").launch()
     agent.process.wait_for("the error", lambda: re.search(r"computed value|<format>", agent.log()))
-    assert "s3cret" not in agent.log() + agent.ask("GET", "status").body.decode()
+    assert "s3cret" not in agent.log() + agent.ask("GET", "status").text
 
 
 # --- pkiCert ---

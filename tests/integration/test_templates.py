@@ -291,7 +291,7 @@ def test_no_template_reads_the_state(run):
     agent = run(template("stolen", '{{ file "@DIR@/run/state/tokens.json" }}') + template("good", "x")
                 + 'state_dir = "@DIR@/run/state"\ntemplate_config {\n exit_on_retry_failure = false\n}\n')
     agent.wait_for("good")
-    wait_until("the refusal", lambda: "templates may not access" in agent.log())
+    wait_until("the refusal", lambda: "inside the agent's state_dir" in agent.log())
     assert agent.read("stolen") is None
 
 
@@ -380,7 +380,7 @@ def test_no_spelling_of_a_path_gives_or_revokes_the_agents_token(run, servers):
     asks += ['"below/auth/token/renew-self" "increment=1h"']
     agent = run(ONCE + "".join(template(i, "{{ (secret %s).Data }}" % ask, "required = false") for i, ask in enumerate(asks))).ended()
     assert not agent.out() and "revoking that token" not in agent.log()
-    assert len(set(re.findall(r"(\S+-self)(?:\S*: .*| )returns a Vault token", agent.log()))) == len(asks), agent.log()
+    assert len(set(re.findall(r"(\S+-self)(?:\S*: .*| )(?:returns|contains) a Vault token", agent.log()))) == len(asks), agent.log()
 
 
 def test_a_template_that_renews_a_token_is_refused(run):

@@ -39,7 +39,8 @@ CI = [
     [[Suite("test", f"UNIT_FULL=1 {MAKE} test", 20)]],
     [[Suite("integration", f"{FEWER_WORKERS} {INTEGRATION} -m '{REMAINING}'", 25), target("test-vault", 20, FEWER_WORKERS),
       target("test-mysql", 20, FEWER_WORKERS)],
-     [target("test-deploy", 40, "PYTEST_ARGS=\"-m 'not nightly'\""), target("test-java", 15)]],
+     [target("test-deploy", 40, "PYTEST_ARGS=\"-m 'not nightly'\""), target("test-java", 15),
+      Suite("scenarios", f"{MAKE} compat COMPAT_ARGS=--quick", 10)]],
     [[target("sanitize", 30)],
      [Suite("lint", f"nice {MAKE} lint", 20), Suite("clang", f"nice {BUILD} CC=clang binaries", 15, has_no_count=True)]],
 ]
