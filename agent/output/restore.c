@@ -8,6 +8,8 @@
 #include "common/log.h"
 #include "common/loop/loop.h"
 
+#define FIGHT_USEC (30 * USEC_PER_SEC) /* how long a restarted program may take to change its file */
+
 /* Only the periodic check and the retry of an action look at the file. */
 static bool is_watched(const struct target *t)
 {
@@ -70,8 +72,7 @@ void restore_check(struct target *t)
                 t->restore = RESTORE_NONE;
         } else if (t->restore == RESTORE_DONE && delivery_status(&t->delivery) == ACTIONS_DONE) {
                 log_warn("%s was changed or removed again right after its command or hooks ran, so it is left alone "
-                         "until its "
-                         "content changes; set restore = false if a program edits or consumes it",
+                         "until its content changes; set restore = false if a program edits or consumes it",
                          target_name(t));
                 t->restore = RESTORE_GIVEN_UP;
         } else {
@@ -96,5 +97,5 @@ void restore_after_action(struct target *t, bool is_its_edit)
         if (is_its_edit)
                 accept_file(t);
         if (t->check_usec > 0 && t->delivery.state == DELIVERY_WRITTEN && t->delivery.due_usec == USEC_NEVER)
-                loop_timer_in(t->timer, t->check_usec);
+                loop_timer_in(t->timer, usec_max(t->check_usec, t->restore == RESTORE_DONE ? FIGHT_USEC : 0));
 }

@@ -59,6 +59,8 @@ DIFFERENCES = {
         "issued", "Reuses it only with its key", "Without the key, the agent cannot tell that the certificate is usable."),
     "token_with_limited_uses": Difference(
         "succeeds", "A role with `token_num_uses`", "Such a token could not keep leases renewed."),
+    "command_restarts_the_agent": Difference(
+        "runs", "A command that a restart of the agent interrupts", "It is repeated once, because it may not have done its work."),
     "program_is_killed": Difference(
         "exit status", "The program is killed by a signal", "The exit status names the signal, as a shell's does."),
     "program_is_missing": Difference(

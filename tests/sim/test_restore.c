@@ -132,6 +132,15 @@ static void file_that_is_edited_again_after_its_restoration_is_left_alone(void *
         (void)state;
 }
 
+static void edit_that_comes_after_several_intervals_is_a_fight_too(void **state)
+{
+        configure("template_config { static_secret_render_interval = \"1s\" }\n" TEMPLATE("out", USER, COMMAND("a")));
+        run_beside_an_editor(200);
+        assert_int_equal(programs['a'].runs, 2);
+        assert_file("out", "edited");
+        (void)state;
+}
+
 static void file_that_was_left_alone_is_restored_again_once_it_stays_intact(void **state)
 {
         configure(TEMPLATE("out", USER, COMMAND("a")));
@@ -264,6 +273,7 @@ int main(void)
                 world_test(file_is_restored_while_vault_is_unreachable),
                 world_test(command_that_consumes_its_file_runs_once_per_version),
                 world_test(file_that_is_edited_again_after_its_restoration_is_left_alone),
+                world_test(edit_that_comes_after_several_intervals_is_a_fight_too),
                 world_test(file_that_was_left_alone_is_restored_again_once_it_stays_intact),
                 world_test(restore_false_leaves_files_alone),
                 world_test(restored_file_has_its_last_mode),
