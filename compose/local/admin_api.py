@@ -38,13 +38,16 @@ class AdminApi(provision.Vault):
                 connection.close()
         return connection
 
-    def raw(self, *args: Any, **kwargs: Any) -> tuple[int, str]:
+    def raw(self, method: str, *args: Any, **kwargs: Any) -> tuple[int, str]:
         call: Any = copy.copy(self)
         call._kept = self._take()
+        is_reused = call._kept.sock is not None
         try:
-            response = provision.Vault.raw(call, *args, **kwargs)
-        except BaseException:
+            response = provision.Vault.raw(call, method, *args, **kwargs)
+        except BaseException as error:
             call._kept.close()
+            if is_reused and method == "GET" and isinstance(error, ConnectionError):
+                return self.raw(method, *args, **kwargs)  # A server may close a kept connection at any time.
             raise
         self._idle.append(call._kept)
         return response
