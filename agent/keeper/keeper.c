@@ -27,7 +27,6 @@
 #define TIMEOUT_LEAST_USEC  (2 * USEC_PER_SEC)
 #define UNKNOWN_LEASE_USEC  (86400 * USEC_PER_SEC) /* how long to try to revoke a lease of unknown duration */
 #define VERIFY_WAIT_USEC    (2 * USEC_PER_SEC)     /* for Vault to say whether a saved certificate is revoked */
-#define REREAD_USEC         USEC_PER_SEC
 #define NEW_TOKEN_WAIT_USEC (2 * USEC_PER_SEC)
 #define MOUNT_WAIT_USEC     (5 * USEC_PER_SEC) /* for another secret's lookup, whose response ends the wait */
 #define STEPS_MAX           16                 /* of one secret at once; more would be an endless loop */
@@ -51,7 +50,7 @@ static const struct mount *mount_of(const struct keeper *k)
 
 static bool has_lease(const struct keeper *k)
 {
-        return *k->life.current.id != '\0';
+        return k->life.has_current && *k->life.current.id != '\0';
 }
 
 static bool is_adopting(const struct keeper *k)
@@ -494,10 +493,17 @@ static void assume_identity(struct keeper *k)
                 keeper_save(k);
 }
 
-/* The lease, if there is one, is revoked after the grace period: the previous run may have left it in a file. */
+/*
+ * The lease, if there is one, is revoked after the grace period: the previous run may have left it in a file. A one-shot run lets
+ * a lease of its token expire instead, because the job of an earlier run may still be using it.
+ */
 static void give_up_saved(struct keeper *k, const char *why)
 {
         log_info("%s: the saved version is not used because %s; fetching a new one", k->name, why);
+        if (k->all->ctx.is_one_shot && has_lease(k) && k->life.current.token == auth_token(k->all->ctx.auth)) {
+                lease_end(&k->life.current);
+                k->life.has_current = false;
+        }
         retire_current(k);
         set_state(k, KEEPER_ACTIVE);
 }
@@ -1575,13 +1581,13 @@ void keeper_set_refresh(struct keeper *k, uint64_t refresh_usec)
         loop_timer_in(k->timer, 0);
 }
 
-void keepers_reread(struct store_secret *s)
+void keepers_reread(struct store_secret *s, uint64_t at_usec)
 {
         struct keeper *k = store_tag(s);
 
         if (life_mints(&k->life) || k->life.config.writes)
                 return;
-        k->life.refresh_usec = usec_min(k->life.refresh_usec, clock_boottime_usec() + REREAD_USEC);
+        k->life.refresh_usec = usec_min(k->life.refresh_usec, at_usec);
         if (k->all->phase == KEEPERS_RUNNING)
                 loop_timer_in(k->timer, 0);
 }

@@ -160,7 +160,7 @@ static void reread_secrets(const struct target *t)
 
         for (const struct dependency *d = t->dependencies; d; d = d->next)
                 if (d->is_asked && d->secret)
-                        control->reread(d->secret);
+                        control->reread(d->secret, t->delivery.due_usec);
 }
 
 void render_now(struct target *t)
@@ -196,8 +196,6 @@ void render_now(struct target *t)
                 p.written = NULL;
         }
         watch_files(r, &p);
-        if (err == -EINVAL)
-                reread_secrets(t);
         if (err < 0)
                 fail(r, error);
         else if (err == TEMPLATE_INCOMPLETE)
@@ -206,6 +204,8 @@ void render_now(struct target *t)
                 set_variable(r, output, p.snapshot);
         else
                 write_output(r, output, p.snapshot);
+        if (err == -EINVAL)
+                reread_secrets(t);
         render_pass_done(&p);
 }
 

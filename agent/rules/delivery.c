@@ -67,6 +67,9 @@ uint64_t delivery_action_due(const struct delivery *d, const struct action *a)
 {
         delivery_foreach(command, d) if (a->role == ACTION_HOOK && command->role == ACTION_COMMAND &&
                                          command->is_pending) return USEC_NEVER;
+        /* Success would release the leases that it holds, although no file has their successors. */
+        if (a->applied && !d->written && d->state != DELIVERY_WRITTEN)
+                return USEC_NEVER;
         return a->is_pending && !a->is_running ? a->retry_usec : USEC_NEVER;
 }
 

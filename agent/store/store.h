@@ -156,7 +156,7 @@ struct store_control {
         /* Why there is nothing new of it, and how often that was tried. Borrowed, for this moment; NULL: nothing fails */
         const char *(*trouble)(const struct store_secret *s, unsigned *ret_tries);
         json_t *(*leases)(const struct store_secret *s); /* new: the snapshot of its current and replaced leases */
-        void (*reread)(struct store_secret *s);          /* A template cannot use its content: read it again soon, if that is free. */
+        void (*reread)(struct store_secret *s, uint64_t at_usec); /* A template cannot use its content: read it by then, if free. */
         bool (*refuses)(const void *bytes, size_t len, void *arg); /* Do bytes from this host contain a token of the agent? */
         void (*unsaved)(int error, void *arg);                     /* An output's record could not be saved. */
         void (*give_up)(const char *why, void *arg); /* the process ends with 1: the configuration wants it so */

@@ -177,6 +177,22 @@ static void rule_10_pending_hook_in_the_journal_of_0_4_0_is_the_only_one_that_ru
         (void)state;
 }
 
+static void rule_3_inherited_command_waits_for_its_new_file(void **state)
+{
+        configure(SECRET("") TEMPLATE("out", USER, COMMAND("a")));
+        programs['a'].exit_code = 1;
+        rotate("db");
+        configure(SECRET("") TEMPLATE(
+                "other",
+                USER "{{ if eq (print (secret `kv/a`).Data.content) `0` }}{{ (secret `kv/a`).Data.none }}{{ end }}",
+                "error_on_missing_key = true\n" COMMAND("a")));
+        programs['a'].exit_code = 0;
+        assert_first_lease_is_held();
+        world.content = 1;
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
 #define world_test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -185,6 +201,7 @@ int main(void)
                 world_test(rule_3_hook_of_the_secret_takes_over_from_a_command),
                 world_test(rule_3_hook_of_the_secret_takes_over_across_a_restart),
                 world_test(rule_3_command_keeps_its_hold_when_the_destination_moves),
+                world_test(rule_3_inherited_command_waits_for_its_new_file),
                 world_test(rule_3_command_keeps_its_hold_when_the_destination_moves_across_a_restart),
                 world_test(rule_3_hook_of_a_new_block_takes_over_the_lease_of_an_implicit_secret),
                 world_test(action_that_has_succeeded_does_not_take_over),

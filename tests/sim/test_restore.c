@@ -261,6 +261,17 @@ static void template_that_lacks_a_key_reads_its_secret_again_soon(void **state)
         (void)state;
 }
 
+static void failing_template_backs_off_although_its_secret_changes_at_every_read(void **state)
+{
+        configure(TEMPLATE("out", "{{ (secret `kv/a`).Data.none }}", "error_on_missing_key = true\n"));
+        for (int i = 0; i < 600; i++) {
+                world.content++;
+                world_run_for(1);
+        }
+        assert_in_range(world_asked("kv/a"), 5, 60);
+        (void)state;
+}
+
 #define world_test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -283,6 +294,7 @@ int main(void)
                 world_test(write_to_file_applies_its_mode_to_unchanged_content),
                 world_test(in_place_keeps_the_inode),
                 world_test(template_that_lacks_a_key_reads_its_secret_again_soon),
+                world_test(failing_template_backs_off_although_its_secret_changes_at_every_read),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

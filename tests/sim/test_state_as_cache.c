@@ -200,6 +200,25 @@ static void rule_2_lease_is_renewed_after_a_shorter_renewal_while_it_cannot_be_r
         (void)state;
 }
 
+static void rule_10_slow_one_shot_run_leaves_the_leases_of_earlier_runs_alone(void **state)
+{
+        config_flags_set(&(struct config_flags){.compat = true});
+        configure(TEMPLATE("out", USER, COMMAND("a") "command_timeout = \"5m\"\n"));
+        world_kill();
+        run_once();
+        programs['a'].takes_s = 100;
+        world_start();
+        world_run_for(110);
+        assert_false(world.running);
+        programs['a'].takes_s = 0;
+        world.exit_after_auth = false;
+        world_start();
+        world_run_for(120);
+        assert_int_equal(world.leases, 3);
+        assert_int_equal(world_live(), 3);
+        (void)state;
+}
+
 #define world_test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -211,6 +230,7 @@ int main(void)
                 world_test(rule_10_secret_that_returns_while_the_state_cannot_be_written_leaves_no_lease),
                 world_test(rule_10_one_shot_run_does_not_reuse_a_lease_that_cannot_be_renewed),
                 world_test(rule_10_one_shot_run_reuses_a_lease_only_outside_compatibility_mode),
+                world_test(rule_10_slow_one_shot_run_leaves_the_leases_of_earlier_runs_alone),
                 world_test(compatible_one_shot_run_succeeds_although_its_command_fails),
                 world_test(rule_11_value_with_a_lifetime_is_requested_again_near_its_end),
                 world_test(rule_11_refresh_of_a_block_also_applies_to_a_value_with_a_lifetime),
