@@ -54,7 +54,7 @@ const char *keeper_certificate_offer(const struct spec *spec, const struct store
         return why;
 }
 
-/* Releases 0.3.0 and 0.4.0 marked an adopted certificate with an object, and took its chain from the file. */
+/* Release 0.4.0 marked an adopted certificate with an object, and took its chain from the file. */
 bool keeper_certificate_is_unvouched(const struct secret *data)
 {
         return strstr(secret_bytes(data), "\"" STORE_ADOPTED "\":{") != NULL;
