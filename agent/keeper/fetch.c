@@ -131,6 +131,11 @@ void fetch_detour(struct fetch *f, uint64_t *retry_usec)
         *retry_usec = 0;
 }
 
+void fetch_end_detour(struct fetch *f)
+{
+        f->detour_usec = 0;
+}
+
 bool fetch_wake(struct fetch *f)
 {
         if (f->mount != FETCH_MOUNT_AWAITED)
@@ -142,6 +147,7 @@ bool fetch_wake(struct fetch *f)
 void fetch_on_parameters(struct fetch *f)
 {
         f->tries_config = false;
+        fetch_end_detour(f);
         if (f->mount == FETCH_MOUNT_SUSPECT)
                 f->mount = FETCH_MOUNT_SETTLED;
 }

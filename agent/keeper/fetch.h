@@ -86,6 +86,7 @@ char *fetch_redact(const struct fetch *f, const struct auth *auth, const char *m
 void fetch_end(struct fetch *f, struct mounts *mounts); /* ends the attempt, however far it got */
 
 void fetch_detour(struct fetch *f, uint64_t *retry_usec); /* Postpones the back-off, so that another assumption is tried now. */
+void fetch_end_detour(struct fetch *f);                   /* The postponed back-off no longer applies. */
 bool fetch_wake(struct fetch *f);                         /* Return: was it waiting for a mount lookup? */
 void fetch_on_parameters(struct fetch *f);                /* The path or the parameters have changed. */
 

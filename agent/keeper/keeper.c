@@ -166,6 +166,12 @@ void keeper_cancel(struct keeper *k)
         fetch_end(&k->fetch, &k->all->mounts);
 }
 
+void keeper_retry_now(struct keeper *k)
+{
+        k->life.mint_retry_usec = 0;
+        fetch_end_detour(&k->fetch);
+}
+
 static void free_unpublished(struct keeper *k)
 {
         if (k->unpublished)
@@ -825,7 +831,7 @@ static void mint_failed(struct keeper *k, const struct vault_reply *reply, const
         else
                 life_on_mint_failed(&k->life, keeper_now(), reply->outcome, reply->retry_after_usec);
         if (reply->outcome == VAULT_FORBIDDEN && k->asked_with != auth_token(k->all->ctx.auth))
-                k->life.mint_retry_usec = 0; /* The refusal of a replaced token says nothing about the path. */
+                keeper_retry_now(k); /* The refusal of a replaced token says nothing about the path. */
         if (reply->outcome == VAULT_FORBIDDEN &&
             (k->asked_with != auth_token(k->all->ctx.auth) || auth_is_relogging_in(k->all->ctx.auth)))
                 backoff_reset(&k->life.mint_backoff); /* It must not count towards num_retries either. */
@@ -996,7 +1002,7 @@ static void on_mount_changed(struct keepers *all, const struct mount *mount)
                 if (mount_of(k) != mount)
                         continue;
                 k->kind_known = k->kind_known && k->life.kind != KIND_STATIC;
-                k->life.mint_retry_usec = 0;
+                keeper_retry_now(k);
                 loop_timer_in(k->timer, 0);
         }
 }

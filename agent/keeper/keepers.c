@@ -214,7 +214,7 @@ void keepers_on_token(struct keepers *all, struct token *t)
 
                 k->life.no_look_ups = false;
                 if (t->is_new_identity) /* It has other permissions. The next step replaces unleased values. */
-                        k->life.mint_retry_usec = 0;
+                        keeper_retry_now(k);
                 if (!k->life.has_current || *c->id == '\0' || c->token == t)
                         continue;
                 end = lease_end_usec(c, now);
@@ -238,7 +238,7 @@ void keepers_on_token_dead(struct keepers *all, struct token *t)
 
         for (struct keeper *k = all->first; k; k = k->next) {
                 life_on_token_gone(&k->life, now, t);
-                k->life.mint_retry_usec = 0;
+                keeper_retry_now(k);
         }
         (void)look_at_gate(all);
         step_all(all);

@@ -179,6 +179,23 @@ static void removed_while_its_mount_is_asked_about(void **state)
         (void)state;
 }
 
+/* A 403 on KV starts a lookup of the token and one of the mount. The second response must not bring back the old wait. */
+static void dead_token_leaves_no_backoff_for_the_next_one(void **state)
+{
+        configure("secret \"a\" { path = \"kv/a\"  refresh = \"1s\" }\n");
+        world_at(MOUNTS "kv/a")->back_s = 0.5;
+        world_start();
+        for (unsigned logins = 2; logins < 8; logins++) {
+                world_run_for(60);
+                world_revoke_tokens();
+                world.content++;
+                world_run_for(3);
+                assert_int_equal(world.logins, logins);
+                assert_false(world_served("a")->stale);
+        }
+        (void)state;
+}
+
 #define T(test) cmocka_unit_test_setup_teardown(test, world_setup, world_teardown)
 
 int main(void)
@@ -190,6 +207,7 @@ int main(void)
                 T(what_vault_hides_is_asked_for_as_if_it_made_leases),
                 T(no_answer_about_the_mount_keeps_a_secret_from_being_read),
                 T(removed_while_its_mount_is_asked_about),
+                T(dead_token_leaves_no_backoff_for_the_next_one),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
