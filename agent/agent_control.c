@@ -210,6 +210,7 @@ void agent_control_set(struct agent *a)
                 .given = keepers_given,
                 .acked = keepers_acked,
                 .rejected = keepers_rejected,
+                .refuses_keep = keepers_refuse_keep,
                 .wake = on_wake,
                 .rotate = on_rotate,
                 .reload = on_reload,

@@ -1,4 +1,4 @@
-/* agent/api/socket_secrets.c: the calls of those who read: list, read, acknowledge, reject. */
+/* agent/api/socket_secrets.c: the calls of those who read: list, read, acknowledge, reject, keep. */
 #include "agent/api/socket.h"
 
 #include <errno.h>
@@ -211,5 +211,22 @@ void socket_reject(const struct socket_call *call)
                 socket_audit_rejected(call->o->audit, call->peer, r.s, r.consumer, reason);
                 socket_reply(call, 202, "application/json", "{}", 2);
         }
+        json_decref(r.body);
+}
+
+/* POST /agent/v1/secrets/NAME/keep */
+void socket_keep(const struct socket_call *call)
+{
+        struct report r;
+        const char *refusal;
+
+        if (read_report(call, &r) < 0)
+                return;
+        refusal = store_keep(call->o->ctx.store, r.s, call->peer->uid, r.consumer, r.version, clock_boottime_usec());
+        if (refusal)
+                socket_reply_error(call, 409, "%s: consumer %s cannot keep version %" PRIu64 ": %s", call->name,
+                                   r.consumer, r.version, refusal);
+        else
+                socket_reply_empty(call, 204);
         json_decref(r.body);
 }

@@ -53,6 +53,7 @@ static const struct route unix_routes[] = {
         {"/agent/v1/secrets/*", ENDPOINT_SECRET, "GET", socket_secret},
         {"/agent/v1/secrets/*/ack", ENDPOINT_ACK, "POST", socket_ack},
         {"/agent/v1/secrets/*/reject", ENDPOINT_REJECT, "POST", socket_reject},
+        {"/agent/v1/secrets/*/keep", ENDPOINT_KEEP, "POST", socket_keep},
         {"/agent/v1/secrets", ENDPOINT_SECRETS, "GET", socket_secrets},
         {"/agent/v1/watch", ENDPOINT_WATCH, "GET", answer_watch},
         {"/agent/v1/health", ENDPOINT_HEALTH, "GET, HEAD", socket_health},

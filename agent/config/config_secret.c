@@ -93,6 +93,7 @@ struct reading {
         {"path", CONFIG_KEY_BUILT, config_read_string, AT(spec.path), NULL},                                           \
                 {"namespace", CONFIG_KEY_BUILT, config_read_string, offsetof(struct reading, namespace_), NULL},       \
                 {"grace", CONFIG_KEY_BUILT, config_read_duration, AT(grace_usec), NULL},                               \
+                {"keep_limit", CONFIG_KEY_BUILT, config_read_duration, AT(keep_limit_usec), NULL},                     \
                 {"refresh", CONFIG_KEY_BUILT, config_read_duration, AT(refresh_usec), NULL},                           \
                 {"verify", CONFIG_KEY_BUILT, config_read_duration, AT(verify_usec), NULL},                             \
                 {"mint_burst", CONFIG_KEY_BUILT, config_read_count, AT(mint_burst), NULL},                             \
@@ -258,6 +259,7 @@ static void read_secret_body(struct config_reader *r, const char *label, const s
                              bool is_certificate)
 {
         struct reading reading = {.secret = {.grace_usec = 30 * USEC_PER_SEC,
+                                             .keep_limit_usec = 3600 * USEC_PER_SEC,
                                              .refresh_usec = 300 * USEC_PER_SEC,
                                              .verify_usec = USEC_NEVER,
                                              .mint_burst = 3,

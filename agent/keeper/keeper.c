@@ -110,11 +110,52 @@ static void succeed(struct keeper *k)
 
 /* --- holds and dependents --- */
 
+uint64_t keeper_keep_limit_usec(const struct keeper *k, const struct lease *lease)
+{
+        return lease->replaced_usec == 0 ? USEC_NEVER : usec_add(lease->replaced_usec, k->cfg->keep_limit_usec);
+}
+
+uint64_t keeper_kept_until_usec(const struct keeper *k, const struct lease *lease)
+{
+        return k->secret ? usec_min(store_kept_until(k->secret, lease->number), keeper_keep_limit_usec(k, lease)) : 0;
+}
+
+/* Return: when the next hold of a consumer ends, unless it is requested again; USEC_NEVER if there is none. */
+static uint64_t next_release_usec(const struct keeper *k, struct instant now)
+{
+        uint64_t next_usec = USEC_NEVER;
+
+        for (size_t i = 0; i < k->life.replaced_len; i++) {
+                uint64_t until_usec = keeper_kept_until_usec(k, &k->life.replaced[i]);
+
+                if (until_usec > now.boot_usec)
+                        next_usec = usec_min(next_usec, until_usec);
+        }
+        return next_usec;
+}
+
+/* To the program, this looks like a lost connection, so the log must say why. Call it before the lease is forgotten. */
+static void warn_if_in_use(const struct keeper *k, uint64_t number, const char *event, const char *advice)
+{
+        cleanup_json json_t *users = k->secret ? store_users(k->secret, number, clock_boottime_usec(), true) : NULL;
+        size_t len = json_array_size(users);
+        cleanup_free char *others = len > WARNINGS_MAX ? mem_printf(" and %zu more", len - WARNINGS_MAX) : NULL;
+
+        if (len > 0)
+                metric_inc(k->all->ended_in_use, 1);
+        for (size_t i = 0; i < len && i < WARNINGS_MAX; i++)
+                log_warn("%s: the lease of version %llu %s while consumer %s%s may still use it; %s", k->name,
+                         (unsigned long long)number, event, json_string_value(json_array_get(users, i)),
+                         others && i == WARNINGS_MAX - 1 ? others : "", advice);
+}
+
 /* The leases of a removed block are revoked whoever holds them (LEASES.md, rule 14). */
 static void follow_holds(struct keeper *k, const struct lease *lease)
 {
         bool counts = k->cfg || (k->state == KEEPER_LEAVING && k->origin == ORIGIN_IMPLICIT);
-        bool held = counts && *lease->id != '\0' && holds_of(k->all->ctx.store, k->name, lease->number);
+        bool held = counts && *lease->id != '\0' &&
+                    (holds_of(k->all->ctx.store, k->name, lease->number) ||
+                     keeper_kept_until_usec(k, lease) > clock_boottime_usec());
 
         if (held != lease->held)
                 life_hold(&k->life, keeper_now(), lease->number, held);
@@ -735,6 +776,9 @@ static void revoked(struct keeper *k, const struct vault_reply *reply)
         metric_inc(k->all->revocations, 1, vault_outcome_text(reply->outcome));
         if (reply->outcome == VAULT_OK) {
                 log_info("%s: the lease of version %llu is revoked", k->name, (unsigned long long)number);
+                warn_if_in_use(k, number, "was revoked",
+                               "a consumer that needs longer than the grace period must ask to keep the version, "
+                               "which keep_limit bounds");
                 life_on_revoked(&k->life);
         } else {
                 revoke_failed(k, number, reply);
@@ -907,6 +951,8 @@ static void take_content(struct keeper *k, const struct vault_reply *reply, cons
         const struct source_content *c = &r->content;
 
         (void)note_identity(k);
+        if (k->why == LIFE_WHY_REJECTED)
+                store_note_replacement(k->secret);
         begin_life(k, c);
         stage(k,
               &(struct store_version){.data = c->data,
@@ -1194,7 +1240,9 @@ static void drop(struct keeper *k, uint64_t number)
 {
         const struct lease *lease = life_find(&k->life, number);
 
-        if (lease->held)
+        warn_if_in_use(k, number, lease->gone ? "is gone at Vault" : "has expired",
+                       "no lease outlives its max_ttl or its token");
+        if (lease->held && holds_of(k->all->ctx.store, k->name, number))
                 log_warn("%s: the lease of version %llu has %s, although a program may still use it; "
                          "`leasekeeper status` shows which file or action is failing",
                          k->name, (unsigned long long)number, lease->gone ? "been revoked" : "expired");
@@ -1229,7 +1277,9 @@ static void wait_for(struct keeper *k, const struct life_action *action, struct 
         tell_wait(k, action, now);
         if (k->life.away)
                 vault_link_secret_urgent_at(k->all->ctx.link, life_urgent_usec(&k->life, now));
-        loop_timer_at(k->timer, is_unused(k) ? 0 : usec_min(action->at_usec, publish_usec(k)));
+        loop_timer_at(k->timer,
+                      is_unused(k) ? 0
+                                   : usec_min(usec_min(action->at_usec, publish_usec(k)), next_release_usec(k, now)));
 }
 
 static void finish_if_done(struct keeper *k)

@@ -89,7 +89,7 @@ struct keepers {
         void *finished_arg;
         int leaving;            /* keepers in KEEPER_LEAVING */
         unsigned nothing_valid; /* secrets without a valid version: the probe hurries */
-        struct metric *rotations, *renewals, *mints, *budget_waits, *revocations;
+        struct metric *rotations, *renewals, *mints, *budget_waits, *revocations, *ended_in_use;
 };
 
 struct instant keeper_now(void);
@@ -109,6 +109,9 @@ void keeper_set_refresh(struct keeper *k, uint64_t refresh_usec);          /* of
 void keeper_use_in_template(struct keeper *k);
 /* Bring life.retiring, `required` and each lease's `held` up to date with the store's dependents and holds. */
 void keeper_follow_outputs(struct keeper *k);
+/* Both are CLOCK_BOOTTIME: until when consumers may keep a lease of a configured secret, and until when they do (0: none does). */
+uint64_t keeper_keep_limit_usec(const struct keeper *k, const struct lease *lease);
+uint64_t keeper_kept_until_usec(const struct keeper *k, const struct lease *lease);
 void keeper_withdraw(struct keeper *k); /* at shutdown with revocation: readers lose the current version */
 void keeper_leave(struct keeper *k);    /* The secret leaves the store, and its leases are revoked after the grace period. */
 

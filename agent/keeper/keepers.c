@@ -327,8 +327,12 @@ void keepers_acked(struct store_secret *s, void *unused)
         struct instant now = keeper_now();
 
         (void)unused;
-        if (k->life.has_current && store_anyone_acked(s, k->life.current.number))
+        keeper_follow_outputs(k); /* A hold must end first, because its end starts a grace period. */
+        if (k->life.has_current && store_anyone_acked(s, k->life.current.number)) {
                 life_on_acked(&k->life, k->life.current.number);
+                if (!store_anyone_denies(s, k->life.current.number))
+                        life_withdraw_reject(&k->life);
+        }
         for (size_t i = 0; i < k->life.replaced_len; i++) {
                 uint64_t number = k->life.replaced[i].number;
 
@@ -348,6 +352,21 @@ void keepers_rejected(struct store_secret *s, bool denied, void *unused)
         (void)unused;
         life_on_reject(&k->life, keeper_now(), denied);
         keeper_step(k);
+}
+
+const char *keepers_refuse_keep(const struct store_secret *s, uint64_t version)
+{
+        const struct keeper *k = store_tag(s);
+        const struct lease *lease = life_find(&k->life, version);
+
+        if (k->cfg->keep_limit_usec == 0)
+                return "the secret's keep_limit is 0";
+        if (!lease) /* It has no lease, so nothing revokes it. */
+                return NULL;
+        if (lease->revoke_backoff.failures > 0 ||
+            (k->life.in_flight == LIFE_REVOKE && k->life.in_flight_number == version))
+                return "its lease is being revoked";
+        return keeper_keep_limit_usec(k, lease) <= clock_boottime_usec() ? "the secret's keep_limit has passed" : NULL;
 }
 
 static void wake(struct keeper *k)

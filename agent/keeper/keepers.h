@@ -81,6 +81,7 @@ unsigned keepers_forget_revoked(struct keepers *all);
 void keepers_given(struct store_secret *s, void *unused);
 void keepers_acked(struct store_secret *s, void *unused);
 void keepers_rejected(struct store_secret *s, bool denied, void *unused);
+const char *keepers_refuse_keep(const struct store_secret *s, uint64_t version); /* as store_control.refuses_keep */
 void keepers_reread(struct store_secret *s, uint64_t at_usec); /* as store_control.reread */
 json_t *keepers_leases(const struct store_secret *s);      /* as store_control.leases */
 void keepers_wake(struct keepers *all, const char *name); /* as store_control.wake */

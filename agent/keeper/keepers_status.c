@@ -93,12 +93,18 @@ static void add_holders(const struct keeper *k, const struct lease *lease, json_
         bool is_replaced = lease != &k->life.current;
         cleanup_json json_t *readers = is_replaced ? store_holders(k->secret, lease->number) : NULL;
         json_t *outputs = lease->held ? holds_of(k->all->ctx.store, k->name, lease->number) : NULL, *item;
+        uint64_t now_usec = clock_boottime_usec();
+        cleanup_json json_t *keeping = keeper_kept_until_usec(k, lease) > now_usec
+                                               ? store_users(k->secret, lease->number, now_usec, false)
+                                               : NULL;
         const char *holder;
         size_t i, listed = 0;
 
         json_array_extend(held_by, readers);
         json_array_foreach (readers, i, item)
                 add_holder(holders, k, lease, "socket:", json_string_value(item));
+        json_array_foreach (keeping, i, item)
+                add_holder(holders, k, lease, "keep:", json_string_value(item));
         json_object_foreach (outputs, holder, item)
                 if (listed++ < HOLDERS_MAX)
                         add_holder(holders, k, lease, "", holder);
@@ -372,6 +378,11 @@ void keepers_metrics_add(struct keepers *all, struct metrics *m)
                                        "Revocations of replaced leases, by outcome.", "outcome", NULL);
         for (int outcome = VAULT_OK; outcome <= VAULT_MALFORMED; outcome++)
                 metric_inc(all->revocations, 0, vault_outcome_text((enum vault_outcome)outcome));
+        all->ended_in_use = metrics_add(
+                m, METRIC_COUNTER, "leasekeeper_leases_ended_in_use_total",
+                "Replaced leases that were revoked or expired before a connected consumer had released them.", "",
+                NULL);
+        metric_inc(all->ended_in_use, 0);
         metrics_add_rows(m, METRIC_GAUGE, "leasekeeper_unrevoked_leases",
                          "Replaced leases that could not be revoked and have not expired, by reason.", "secret,reason",
                          write_unrevoked, all);

@@ -289,6 +289,8 @@ void lease_replaced(struct lease *l, struct instant now, uint64_t grace_usec)
 {
         l->revoke_usec = usec_add(now.boot_usec, grace_of(l, grace_usec));
         l->doubtful = false;
+        if (l->replaced_usec == 0)
+                l->replaced_usec = now.boot_usec;
 }
 
 void lease_revoke_failed(struct lease *l, struct instant now, enum vault_outcome outcome, uint64_t retry_after_usec)

@@ -31,12 +31,13 @@ struct lease {
         bool doubtful;        /* a renewal's answer says it may be gone: look it up now */
         bool gone;            /* Vault does not know it any more */
         bool acked, rejected; /* by its consumers */
-        bool held;            /* by an output: it is renewed and not revoked, even when it has been replaced */
+        bool held;            /* by an output or a consumer: it is renewed and not revoked, even when it has been replaced */
         bool unnamed;         /* somebody without a name was given it: nothing shortens its g */
         bool warned;          /* the warnings of a renewal were logged */
         bool revoke_refused;  /* 403: left to its end (rule 16) */
         uint64_t revoke_usec; /* once replaced: when g is over, or the next try */
         struct backoff revoke_backoff;
+        uint64_t replaced_usec; /* when it was replaced, or loaded as a replaced lease; 0: it is current */
 };
 
 /* What a mint answered, for life_on_content(). */

@@ -86,6 +86,7 @@ struct life { /* by size, not by sense: ten thousand of them are to be small */
 
         enum secret_kind kind;
         enum life_why wish; /* somebody wants another version */
+        enum life_why outranked; /* what `wish` falls back to if a REJECTED one is withdrawn */
         enum life_why lost_why;
         enum life_step in_flight;     /* LIFE_WAIT: none */
         enum life_why in_flight_wish; /* what this mint fulfils; back to `wish` where it fails */
@@ -154,6 +155,7 @@ void life_stale(struct life *l);                       /* STALE */
 /* Another version is wanted, once, however often it is said, and not before at_usec. REJECTED outranks CHANGED, that TOKEN, that all else. */
 void life_wish(struct life *l, enum life_why why, uint64_t at_usec);
 void life_wish_unfulfilled(struct life *l);     /* the mint for it failed: it is a wish again */
+void life_withdraw_reject(struct life *l);      /* No consumer is refused any more, so the current version may stay. */
 enum life_why life_open_wish(const struct life *l); /* what a restart would forget: ROTATE, SIGNAL, REJECTED; NONE */
 void life_match(struct life *l, bool outdated); /* outdated: the current version was made for other parameters than are configured */
 void life_on_parameters(struct life *l);        /* the path or the parameters are others now */

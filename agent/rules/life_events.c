@@ -97,7 +97,7 @@ void life_begin(struct life *l, struct instant now, const struct life_action *ac
 static void minted(struct life *l)
 {
         l->in_flight = LIFE_WAIT;
-        l->in_flight_wish = LIFE_WHY_NONE;
+        l->in_flight_wish = l->outranked = LIFE_WHY_NONE;
         l->mint_failing = false;
         l->mint_retry_usec = 0;
         backoff_reset(&l->mint_backoff);

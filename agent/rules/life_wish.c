@@ -15,19 +15,31 @@ static int rank(enum life_why why)
 
 void life_wish_unfulfilled(struct life *l)
 {
-        if (rank(l->in_flight_wish) > rank(l->wish)) {
-                l->wish = l->in_flight_wish;
-                l->wish_usec = 0;
-        }
+        life_wish(l, l->in_flight_wish, 0);
         l->in_flight_wish = LIFE_WHY_NONE;
 }
 
 void life_wish(struct life *l, enum life_why why, uint64_t at_usec)
 {
+        enum life_why other = why == LIFE_WHY_REJECTED ? l->wish : why;
+
+        if ((why == LIFE_WHY_REJECTED) != (l->wish == LIFE_WHY_REJECTED) && rank(other) > rank(l->outranked))
+                l->outranked = other;
         if (rank(why) <= rank(l->wish))
                 return;
         l->wish = why;
         l->wish_usec = at_usec;
+}
+
+void life_withdraw_reject(struct life *l)
+{
+        l->denied_usec = 0;
+        l->denied_again = false;
+        if (l->in_flight_wish == LIFE_WHY_REJECTED)
+                l->in_flight_wish = l->outranked;
+        if (l->wish == LIFE_WHY_REJECTED)
+                l->wish = l->outranked;
+        l->outranked = LIFE_WHY_NONE;
 }
 
 void life_match(struct life *l, bool outdated)
@@ -52,5 +64,8 @@ enum life_why life_open_wish(const struct life *l)
 {
         enum life_why wish = rank(l->in_flight_wish) > rank(l->wish) ? l->in_flight_wish : l->wish;
 
+        if (l->outranked == LIFE_WHY_ROTATE ||
+            l->outranked == LIFE_WHY_SIGNAL) /* Unlike these, rejects are repeated. */
+                return l->outranked;
         return wish == LIFE_WHY_TOKEN || wish == LIFE_WHY_CHANGED ? LIFE_WHY_NONE : wish;
 }

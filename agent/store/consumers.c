@@ -164,6 +164,11 @@ struct consumer *consumers_silent(const struct consumers *c, uid_t uid)
         return silent;
 }
 
+bool consumer_is_connected(const struct consumer *who)
+{
+        return who->open > 0;
+}
+
 uid_t consumer_uid(const struct consumer *who)
 {
         return who->uid;

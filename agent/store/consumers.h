@@ -2,6 +2,7 @@
 #ifndef AGENT_CONSUMERS_H
 #define AGENT_CONSUMERS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 
@@ -26,6 +27,7 @@ void consumers_hear(struct consumers *c, struct consumer *who); /* it was there 
 /* Of that user: who has no stream open and was not heard of for the longest time. Borrowed; NULL: each has a stream open. */
 struct consumer *consumers_silent(const struct consumers *c, uid_t uid);
 
+bool consumer_is_connected(const struct consumer *who); /* It has a stream or a long poll open. */
 uid_t consumer_uid(const struct consumer *who);
 const char *consumer_id(const struct consumer *who);
 

@@ -16,14 +16,18 @@ struct kept {
 
 struct given {
         uint64_t version;
+        uint64_t keep_usec; /* CLOCK_BOOTTIME: the consumer has asked to keep it until then; 0: it never asked */
         bool acked;
 };
 
 struct reader {
         struct consumer *who;
         uint64_t acked; /* the highest; stays when that version is forgotten: whoever took it has left the older ones */
+        uint64_t
+                denied; /* the last version that it rejected as denied, until it acknowledges that or a later one; 0: none */
         struct given *given;
         unsigned given_len;
+        bool got_replacement; /* A version that never worked for it was replaced for its sake, and none has worked since. */
 };
 
 static struct kept *find_kept(const struct readers *r, uint64_t version)
@@ -272,11 +276,98 @@ int readers_ack(struct readers *r, struct consumers *c, uint64_t version, uid_t 
         if (!g)
                 return 1;
         consumers_hear(c, reader->who);
-        *ret_first = !g->acked;
+        *ret_first = !g->acked || reader->denied == version;
         g->acked = true;
+        if (version >= reader->denied) {
+                reader->denied = 0;
+                reader->got_replacement = false;
+        }
         if (version > reader->acked)
                 reader->acked = version;
         return 0;
+}
+
+bool readers_deny(struct readers *r, const struct consumers *c, uint64_t version, uid_t uid, const char *id)
+{
+        struct reader *reader = find_reader(r, consumers_find(c, uid, id));
+
+        reader->denied = version;
+        return !reader->got_replacement;
+}
+
+bool readers_anyone_denies(const struct readers *r, uint64_t version)
+{
+        for (unsigned i = 0; i < r->len; i++)
+                if (r->items[i].denied == version && !r->items[i].got_replacement)
+                        return true;
+        return false;
+}
+
+void readers_note_replacement(struct readers *r)
+{
+        for (unsigned i = 0; i < r->len; i++) {
+                struct reader *reader = &r->items[i];
+
+                if (reader->denied > reader->acked)
+                        reader->got_replacement = true;
+        }
+}
+
+/* Return: the reader's entry for a version that it may still use; NULL if it has moved on or never had it. */
+static struct given *find_used(const struct reader *reader, uint64_t version)
+{
+        return reader && reader->acked <= version ? find_given(reader, version) : NULL;
+}
+
+bool readers_hold(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id,
+                  uint64_t until_usec)
+{
+        struct reader *reader = find_reader(r, consumers_find(c, uid, id));
+        struct given *g = find_used(reader, version);
+
+        if (!g)
+                return false;
+        consumers_hear(c, reader->who);
+        g->keep_usec = until_usec;
+        return true;
+}
+
+uint64_t readers_held_until(const struct readers *r, uint64_t version)
+{
+        uint64_t until_usec = 0;
+
+        for (unsigned i = 0; i < r->len; i++) {
+                const struct given *g = find_used(&r->items[i], version);
+
+                if (g && g->keep_usec > until_usec)
+                        until_usec = g->keep_usec;
+        }
+        return until_usec;
+}
+
+/* A consumer that keeps one version cannot acknowledge the later ones, but it would keep those too if it used them. */
+static bool keeps_only_others(const struct reader *reader, const struct given *g, uint64_t now_usec)
+{
+        for (unsigned i = 0; i < reader->given_len && g->keep_usec == 0; i++)
+                if (reader->given[i].keep_usec > now_usec)
+                        return true;
+        return false;
+}
+
+json_t *readers_users(const struct readers *r, uint64_t version, uint64_t now_usec, bool or_connected)
+{
+        json_t *list = json_array();
+
+        for (unsigned i = 0; i < r->len; i++) {
+                const struct consumer *who = r->items[i].who;
+                const struct given *g = find_used(&r->items[i], version);
+
+                if (g && (g->keep_usec > now_usec || (or_connected && consumer_is_connected(who) &&
+                                                      !keeps_only_others(&r->items[i], g, now_usec))))
+                        json_array_append_new(list,
+                                              json_sprintf("%u/%s", (unsigned)consumer_uid(who), consumer_id(who)));
+        }
+        return list;
 }
 
 bool readers_was_given(const struct readers *r, const struct consumers *c, uint64_t version, uid_t uid, const char *id)
@@ -365,16 +456,19 @@ json_t *readers_save(const struct readers *r)
         }
         for (unsigned i = 0; i < r->len; i++) {
                 const struct reader *reader = &r->items[i];
-                json_t *given = json_array();
+                json_t *given = json_array(), *saved;
 
                 for (unsigned k = 0; k < reader->given_len; k++) {
                         json_array_append_new(given, json_pack("[I,b]", (json_int_t)reader->given[k].version,
                                                                (int)reader->given[k].acked));
                 }
-                json_array_append_new(consumers,
-                                      json_pack("{s:I,s:s,s:I,s:o}", "uid", (json_int_t)consumer_uid(reader->who), "id",
-                                                consumer_id(reader->who), "acked", (json_int_t)reader->acked, "given",
-                                                given));
+                saved = json_pack("{s:I,s:s,s:I,s:o}", "uid", (json_int_t)consumer_uid(reader->who), "id",
+                                  consumer_id(reader->who), "acked", (json_int_t)reader->acked, "given", given);
+                if (reader->denied != 0)
+                        json_object_set_new(saved, "denied", json_integer((json_int_t)reader->denied));
+                if (reader->got_replacement)
+                        json_object_set_new(saved, "got_replacement", json_true());
+                json_array_append_new(consumers, saved);
         }
         return json_pack("{s:o,s:o}", "versions", versions, "consumers", consumers);
 }
@@ -427,6 +521,8 @@ static bool load_consumer(struct readers *r, struct consumers *c, const json_t *
         whole = load_given(r, reader, json_object_get(saved, "given"));
         if (json_u64(saved, "acked", &acked) && acked > reader->acked)
                 reader->acked = acked;
+        json_u64(saved, "denied", &reader->denied);
+        reader->got_replacement = json_flag(saved, "got_replacement");
         if (reader->given_len == 0)
                 remove_reader(r, c, (unsigned)(reader - r->items));
         return whole;

@@ -29,6 +29,14 @@ void readers_forget(struct readers *r, struct consumers *c, uint64_t version);
 int readers_give(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id, bool *ret_first);
 void readers_lose_name(struct readers *r, struct consumers *c, const struct consumer *who);
 int readers_ack(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id, bool *ret_first);
+/* The consumer must have been given the version. Return: false if it has had its replacement (LEASES.md, rule 15). */
+bool readers_deny(struct readers *r, const struct consumers *c, uint64_t version, uid_t uid, const char *id);
+bool readers_anyone_denies(const struct readers *r, uint64_t version);
+void readers_note_replacement(struct readers *r);
+/* Return: false if the consumer was not given the version, or has acknowledged a later one. */
+bool readers_hold(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id, uint64_t until_usec);
+uint64_t readers_held_until(const struct readers *r, uint64_t version);
+json_t *readers_users(const struct readers *r, uint64_t version, uint64_t now_usec, bool or_connected);
 bool readers_was_given(const struct readers *r, const struct consumers *c, uint64_t version, uid_t uid, const char *id);
 bool readers_all_moved_on(const struct readers *r, uint64_t version);
 bool readers_unnamed(const struct readers *r, uint64_t version);

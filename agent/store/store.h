@@ -111,6 +111,12 @@ void store_tell_failing(struct store *st, struct store_secret *s); /* STORE_FAIL
 /* Was every read of `replaced` a named consumer's, and has each acknowledged a later version? */
 bool store_all_moved_on(const struct store_secret *s, uint64_t replaced);
 bool store_anyone_acked(const struct store_secret *s, uint64_t version);
+/* Is there a `denied` reject that asks for a replacement, and that its consumer has not withdrawn by acknowledging? */
+bool store_anyone_denies(const struct store_secret *s, uint64_t version);
+void store_note_replacement(struct store_secret *s); /* The current version is being replaced because of those rejects. */
+uint64_t store_kept_until(const struct store_secret *s, uint64_t version); /* CLOCK_BOOTTIME: by store_keep(); 0: by nobody */
+/* new: ["uid/ID", ...]: the consumers that keep a version at now_usec. or_connected adds those that watch and have not moved on. */
+json_t *store_users(const struct store_secret *s, uint64_t version, uint64_t now_usec, bool or_connected);
 bool store_read_unnamed(const struct store_secret *s, uint64_t version); /* by somebody without a name */
 /* new: ["uid/ID", ...]: who was given it and acknowledged no later one; "(unnamed)" for reads without a name. */
 json_t *store_holders(const struct store_secret *s, uint64_t version);
@@ -136,6 +142,7 @@ struct store_control {
         void (*given)(struct store_secret *s, void *arg);
         void (*acked)(struct store_secret *s, void *arg);
         void (*rejected)(struct store_secret *s, bool denied, void *arg);
+        const char *(*refuses_keep)(const struct store_secret *s, uint64_t version); /* static: why; NULL: it may be kept */
         void (*wake)(const char *name, void *arg); /* The holds or the dependents of a secret have changed. */
         /* name NULL: all. HTTP status 202, 404, 429, 503. */
         int (*rotate)(const char *name, json_t **ret_body, uint64_t *ret_retry_after_usec, void *arg);
@@ -199,6 +206,9 @@ int store_ack(struct store *st, struct store_secret *s, uid_t uid, const char *c
 /* 1: not current, or not given to it. */
 int store_reject(struct store *st, struct store_secret *s, uid_t uid, const char *consumer, uint64_t version,
                  bool denied);
+/* The consumer still uses a version, which is held for the next minute. Return: NULL; static: why the request is refused. */
+const char *store_keep(struct store *st, struct store_secret *s, uid_t uid, const char *consumer, uint64_t version,
+                       uint64_t now_usec);
 struct store_dependents *store_dependents(struct store_secret *s);
 void store_wake(struct store *st, const char *name);  /* calls store_control.wake */
 void store_give_up(struct store *st, const char *why); /* calls store_control.give_up */

@@ -2,6 +2,9 @@
 #include <errno.h>
 
 #include "agent/store/store_private.h"
+#include "common/clock.h"
+
+#define KEEP_USEC (60 * USEC_PER_SEC) /* One request lasts this long, so the hold of a consumer that has died ends. */
 
 /*
  * Room for another consumer of a user whose places are all taken: names that change with each start (a process's number in them)
@@ -83,9 +86,26 @@ int store_reject(struct store *st, struct store_secret *s, uid_t uid, const char
         if (!s->current.data || s->current.number != version ||
             !readers_was_given(&s->readers, st->consumers, version, uid, consumer))
                 return 1;
+        denied = denied && readers_deny(&s->readers, st->consumers, version, uid, consumer);
         if (st->control.rejected)
                 st->control.rejected(s, denied, st->control_arg);
         return 0;
+}
+
+const char *store_keep(struct store *st, struct store_secret *s, uid_t uid, const char *consumer, uint64_t version,
+                       uint64_t now_usec)
+{
+        const char *refusal;
+
+        if (!readers_was_given(&s->readers, st->consumers, version, uid, consumer))
+                return "it is gone, or was not given to this consumer";
+        refusal = st->control.refuses_keep ? st->control.refuses_keep(s, version) : NULL;
+        if (refusal)
+                return refusal;
+        if (!readers_hold(&s->readers, st->consumers, version, uid, consumer, now_usec + KEEP_USEC))
+                return "this consumer has acknowledged a later version";
+        store_wake(st, store_name(s));
+        return NULL;
 }
 
 struct store_dependents *store_dependents(struct store_secret *s)
@@ -157,6 +177,26 @@ bool store_read_unnamed(const struct store_secret *s, uint64_t version)
 bool store_anyone_acked(const struct store_secret *s, uint64_t version)
 {
         return readers_anyone_acked(&s->readers, version);
+}
+
+bool store_anyone_denies(const struct store_secret *s, uint64_t version)
+{
+        return readers_anyone_denies(&s->readers, version);
+}
+
+void store_note_replacement(struct store_secret *s)
+{
+        readers_note_replacement(&s->readers);
+}
+
+uint64_t store_kept_until(const struct store_secret *s, uint64_t version)
+{
+        return readers_held_until(&s->readers, version);
+}
+
+json_t *store_users(const struct store_secret *s, uint64_t version, uint64_t now_usec, bool or_connected)
+{
+        return readers_users(&s->readers, version, now_usec, or_connected);
 }
 
 json_t *store_holders(const struct store_secret *s, uint64_t version)

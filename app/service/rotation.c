@@ -158,6 +158,8 @@ static void follow_denial(struct rotation *r, const struct db_pool_status *s)
 
         if (denied == r->rejecting)
                 return;
+        if (r->rejecting == r->held[LOGIN].version && r->rejecting == r->held[LOGIN].acked && r->rejecting != 0)
+                credentials_ack(r->credentials, r->held[LOGIN].name, r->rejecting); /* This withdraws the reject. */
         r->rejecting = denied;
         loop_timer_cancel(r->reject_timer);
         if (denied)

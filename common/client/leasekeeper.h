@@ -70,6 +70,11 @@ int lk_ack(struct lk *lk, const char *name, uint64_t version);
  * needed); any other text is only logged, so it must not contain secrets. Tried once: say it again while it stays so. Return: as lk_ack(), or -ENOMEM.
  */
 int lk_reject(struct lk *lk, const char *name, uint64_t version, const char *reason);
+/*
+ * Asks the agent not to revoke a version that is still in use. The request is repeated in the background until lk_ack() names a later
+ * version or the agent refuses, so go on calling lk_next() or lk_wait(). Return: as lk_reject().
+ */
+int lk_keep(struct lk *lk, const char *name, uint64_t version);
 /* Has each secret told once more by an LK_SECRET event with again set, the same version too. Return: 0. */
 int lk_reread(struct lk *lk);
 

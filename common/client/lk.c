@@ -134,6 +134,7 @@ void lk_close(struct lk *lk)
         lk_conn_close(&lk->call);
         for (size_t i = 0; i < lk->names_len; i++) {
                 lk_call_drop(&lk->names[i].reject);
+                free(lk->names[i].keeps);
                 free(lk->names[i].name);
         }
         if (lk->timer_fd >= 0)
@@ -224,6 +225,26 @@ int lk_ack(struct lk *lk, const char *name, uint64_t version)
         if (!w || version == 0)
                 return w ? -EINVAL : -ENOENT;
         w->ack.version = version;
+        lk_call_drop_keeps(w, 0, version - 1);
+        arm(lk);
+        return 0;
+}
+
+int lk_keep(struct lk *lk, const char *name, uint64_t version)
+{
+        struct watched *w = lk_find(lk, name);
+        struct keep *keeps;
+
+        if (!w || version == 0)
+                return w ? -EINVAL : -ENOENT;
+        for (size_t i = 0; i < w->keeps_len; i++)
+                if (w->keeps[i].version == version)
+                        return 0;
+        keeps = realloc(w->keeps, (w->keeps_len + 1) * sizeof(*keeps));
+        if (!keeps)
+                return -ENOMEM;
+        w->keeps = keeps;
+        w->keeps[w->keeps_len++] = (struct keep){.version = version};
         arm(lk);
         return 0;
 }
@@ -256,6 +277,8 @@ int lk_reject(struct lk *lk, const char *name, uint64_t version, const char *rea
                 return -ENOMEM;
         lk_call_drop(&w->reject);
         w->reject = (struct word){version, text};
+        if (w->acked == version) /* Repeating the acknowledgement after a reconnect would withdraw the reject. */
+                w->acked = 0;
         arm(lk);
         return 0;
 }

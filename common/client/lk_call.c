@@ -1,20 +1,42 @@
-/* common/client/lk_call.c: acknowledgements and rejects: one short connection each, one at a time. */
+/* common/client/lk_call.c: acknowledgements, rejects and keep requests: one short connection each, one at a time. */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "common/client/lk_handle.h"
 
 #define CALL_USEC (10 * LK_SECOND_USEC)
+#define KEEP_USEC (15 * LK_SECOND_USEC) /* The agent holds a version for 60 s after each request. */
+
+static struct keep *next_keep(const struct watched *w)
+{
+        struct keep *next = NULL;
+
+        for (size_t i = 0; i < w->keeps_len; i++)
+                if (!next || w->keeps[i].due_usec < next->due_usec)
+                        next = &w->keeps[i];
+        return next;
+}
+
+static uint64_t due_usec(const struct watched *w)
+{
+        const struct keep *keep = next_keep(w);
+
+        if (w->ack.version || w->reject.version)
+                return w->call_usec;
+        if (!keep)
+                return LK_NEVER_USEC;
+        return keep->due_usec > w->call_usec ? keep->due_usec : w->call_usec;
+}
 
 uint64_t lk_call_soonest_usec(const struct lk *lk)
 {
         uint64_t soonest = LK_NEVER_USEC;
 
         for (size_t i = 0; i < lk->names_len; i++) {
-                const struct watched *w = &lk->names[i];
+                uint64_t due = due_usec(&lk->names[i]);
 
-                if ((w->ack.version || w->reject.version) && w->call_usec < soonest)
-                        soonest = w->call_usec;
+                if (due < soonest)
+                        soonest = due;
         }
         return soonest;
 }
@@ -25,13 +47,30 @@ void lk_call_drop(struct word *w)
         *w = (struct word){0};
 }
 
+void lk_call_drop_keeps(struct watched *w, uint64_t first, uint64_t last)
+{
+        for (size_t i = w->keeps_len; i-- > 0;)
+                if (w->keeps[i].version >= first && w->keeps[i].version <= last)
+                        w->keeps[i] = w->keeps[--w->keeps_len];
+}
+
+/* Only 409 is final. An agent that does not know the request (404) may be upgraded while the version is in use. */
+static void keep_answered(struct watched *w, uint64_t version, int status)
+{
+        if (status == 409)
+                lk_call_drop_keeps(w, version, version);
+        for (size_t i = 0; i < w->keeps_len; i++)
+                if (w->keeps[i].version == version)
+                        w->keeps[i].due_usec = lk_now_usec() + KEEP_USEC;
+}
+
 /* Nothing came of it: an ack is tried again until a newer one is due, a reject is left to the caller. */
 static void call_failed(struct lk *lk)
 {
         struct watched *w = lk->about;
 
         lk_conn_close(&lk->call);
-        if (lk->about_reject && w->reject.version == lk->about_version)
+        if (lk->about_kind == CALL_REJECT && w->reject.version == lk->about_version)
                 lk_call_drop(&w->reject);
         w->call_usec = lk_now_usec() + backoff_next(&w->backoff, backoff_random());
 }
@@ -39,14 +78,16 @@ static void call_failed(struct lk *lk)
 static void call_said(struct lk *lk)
 {
         struct watched *w = lk->about;
-        struct word *said = lk->about_reject ? &w->reject : &w->ack;
+        struct word *said = lk->about_kind == CALL_REJECT ? &w->reject : &w->ack;
         int status = lk->call.reply.status;
 
         lk_conn_close(&lk->call);
-        if (said->version == lk->about_version)
+        if (lk->about_kind == CALL_KEEP)
+                keep_answered(w, lk->about_version, status);
+        else if (said->version == lk->about_version)
                 lk_call_drop(said);
         /* 409: not given to us in its present life; the watch will show it, and then it is said again. */
-        if (!lk->about_reject && (status == 409 || status < 300))
+        if (lk->about_kind == CALL_ACK && (status == 409 || status < 300))
                 w->acked = lk->about_version;
         backoff_reset(&w->backoff);
         w->call_usec = 0;
@@ -54,7 +95,9 @@ static void call_said(struct lk *lk)
 
 static int call_request(struct lk *lk, struct lk_bytes *b)
 {
+        static const char *const routes[] = {[CALL_ACK] = "ack", [CALL_REJECT] = "reject", [CALL_KEEP] = "keep"};
         const struct watched *w = lk->about;
+        bool is_reject = lk->about_kind == CALL_REJECT;
         char numbers[64], length[160];
         struct lk_bytes body = {.max = LK_REQUEST_MAX};
         int r;
@@ -62,13 +105,13 @@ static int call_request(struct lk *lk, struct lk_bytes *b)
         snprintf(numbers, sizeof(numbers), "{\"version\":%llu,\"consumer\":\"", (unsigned long long)lk->about_version);
         r = lk_bytes_add_text(&body, numbers);
         r = r < 0 ? r : lk_bytes_add_text(&body, lk->consumer);
-        r = r < 0 ? r : lk_bytes_add_text(&body, lk->about_reject ? "\",\"reason\":" : "\"");
-        r = r < 0 || !lk->about_reject ? r : lk_bytes_add_text(&body, w->reject.reason);
+        r = r < 0 ? r : lk_bytes_add_text(&body, is_reject ? "\",\"reason\":" : "\"");
+        r = r < 0 || !is_reject ? r : lk_bytes_add_text(&body, w->reject.reason);
         r = r < 0 ? r : lk_bytes_add_text(&body, "}");
         snprintf(length, sizeof(length),
                  "/%s HTTP/1.1\r\nHost: leasekeeper\r\nContent-Type: application/json\r\n"
                  "Content-Length: %zu\r\nConnection: close\r\n\r\n",
-                 lk->about_reject ? "reject" : "ack", body.len);
+                 routes[lk->about_kind], body.len);
         r = r < 0 ? r : lk_bytes_add_text(b, "POST /agent/v1/secrets/");
         r = r < 0 ? r : lk_bytes_add_text(b, w->name);
         r = r < 0 ? r : lk_bytes_add_text(b, length);
@@ -86,11 +129,13 @@ static void open_call(struct lk *lk, uint64_t now)
         for (size_t i = 0; i < lk->names_len && lk->call.fd < 0; i++) {
                 struct watched *w = &lk->names[i];
 
-                if ((!w->ack.version && !w->reject.version) || w->call_usec > now)
+                if (due_usec(w) > now)
                         continue;
                 lk->about = w;
-                lk->about_reject = w->reject.version != 0;
-                lk->about_version = lk->about_reject ? w->reject.version : w->ack.version;
+                lk->about_kind = w->reject.version ? CALL_REJECT : w->ack.version ? CALL_ACK : CALL_KEEP;
+                lk->about_version = w->reject.version ? w->reject.version
+                                    : w->ack.version  ? w->ack.version
+                                                      : next_keep(w)->version;
                 lk->call_end_usec = now + CALL_USEC;
                 r = call_request(lk, &request);
                 r = r < 0 ? r : lk_conn_open(&lk->call, lk->socket, request.p, request.len);

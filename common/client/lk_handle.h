@@ -18,12 +18,21 @@ struct word {             /* an ack or a reject that is to be said of one secret
         char *reason;     /* reject: JSON text */
 };
 
+struct keep { /* a version that the agent is asked to keep, again and again */
+        uint64_t version;
+        uint64_t due_usec;
+};
+
+enum call_kind { CALL_ACK, CALL_REJECT, CALL_KEEP };
+
 struct watched {
         char *name;
         uint64_t version; /* told last; 0: none, or lost since */
         int64_t expires_at;
         bool stale, again;
         struct word ack, reject;
+        struct keep *keeps;
+        size_t keeps_len;
         uint64_t acked; /* what the agent knows */
         struct backoff backoff;
         uint64_t call_usec; /* nothing is said before */
@@ -44,9 +53,9 @@ struct lk {
         bool is_up, told, is_news;
         char problem[256]; /* what LK_DOWN says */
 
-        struct lk_conn call; /* one ack or reject at a time */
+        struct lk_conn call; /* one request at a time */
         struct watched *about;
-        bool about_reject;
+        enum call_kind about_kind;
         uint64_t about_version, call_end_usec;
 
         struct lk_members event, data; /* what the last event's texts lie in */
@@ -67,5 +76,6 @@ void lk_watch_forget_event(struct lk *lk); /* the texts of the last one */
 void lk_call_step(struct lk *lk, uint64_t now);
 uint64_t lk_call_soonest_usec(const struct lk *lk); /* when the next word may be said; LK_NEVER_USEC: there is none */
 void lk_call_drop(struct word *w);
+void lk_call_drop_keeps(struct watched *w, uint64_t first, uint64_t last); /* of the versions in that range */
 
 #endif

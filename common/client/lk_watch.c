@@ -149,6 +149,8 @@ static int on_version(struct lk *lk, struct watched *w, bool is_secret, struct l
         /* A new connection shows the current version once more; an agent that forgot an acknowledgement gets it again. */
         if (is_secret && !is_new && w->acked == version && !w->again)
                 w->ack.version = version;
+        for (size_t i = 0; is_secret && i < w->keeps_len; i++) /* A restarted agent has forgotten them. */
+                w->keeps[i].due_usec = 0;
         is_secret = is_secret && (is_new || w->again);
         if (!is_secret && w->expires_at == expires_at && w->stale == is_stale)
                 return 0;

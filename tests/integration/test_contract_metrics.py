@@ -24,6 +24,7 @@ AGENT = {
     "leasekeeper_mints_total": ("counter", "secret"),
     "leasekeeper_mint_budget_waits_total": ("counter", "secret"),
     "leasekeeper_revocations_total": ("counter", "outcome"),
+    "leasekeeper_leases_ended_in_use_total": ("counter", ""),
     "leasekeeper_vault_requests_total": ("counter", "operation code"),
     "leasekeeper_vault_request_duration_seconds": ("histogram", ""),
     "leasekeeper_token_expiry_timestamp_seconds": ("gauge", ""),

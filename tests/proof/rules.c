@@ -245,6 +245,7 @@ static struct lease any_lease(struct token *t)
                 .revoke_refused = any_flag(),
                 .revoke_usec = any_usec(),
                 .revoke_backoff = any_backoff(),
+                .replaced_usec = any_usec(),
         };
 }
 
@@ -280,6 +281,7 @@ static void any_life(struct life *l, struct bucket *b, struct token *t, bool has
                 .reject_look_up_usec = any_usec(),
                 .kind = any_int(KIND_STATIC, KIND_CERTIFICATE),
                 .wish = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED),
+                .outranked = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED),
                 .lost_why = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED),
                 .in_flight = any_int(LIFE_WAIT, LIFE_DROP),
                 .in_flight_wish = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED),
@@ -353,6 +355,7 @@ static void disturb(struct life *l, struct token *t, struct instant now)
         case 15: life_on_vault_back(l, now, any_usec()); break;
         case 16: life_on_token_gone(l, now, t); break;
         case 17: life_adopt_replaced(l, now, &saved); break;
+        case 18: life_withdraw_reject(l); break;
         default: life_adopt_current(l, now, &saved); break;
         }
 }

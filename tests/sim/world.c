@@ -511,6 +511,11 @@ int __wrap_keypair_csr(const struct keypair *k, const struct spec_certificate *c
         return -EINVAL;
 }
 
+struct store *world_store(void)
+{
+        return the_store;
+}
+
 void world_reject(const char *name)
 {
         struct store_secret *s = store_find(the_store, name);

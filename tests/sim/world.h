@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct store;
 struct store_control;
 struct store_version;
 
@@ -93,6 +94,7 @@ void world_signal(int signo);
 void world_kill(void);                                      /* kill -9 */
 void world_file(const char *name, const char *text);        /* writes a file in dir */
 const struct store_control *world_control(void **ret_arg); /* What the socket API calls. */
+struct store *world_store(void);                           /* Borrowed while the agent runs. */
 int world_rotate(const char *name);                        /* as an operator does: the HTTP status */
 const struct store_version *world_served(const char *name); /* what the agent hands out; NULL: nothing valid */
 void world_reject(const char *name);                       /* as a consumer does whom the server refuses */

@@ -75,6 +75,44 @@ static void a_program_without_a_loop_waits_for_events(void **state)
         run_done(&r);
 }
 
+/* Keeps each version, and one that it was never given, until the secret is lost. */
+static int keep_all(struct world *w, const char *name)
+{
+        struct lk *lk = lk_open(w->path, "job", (const char *const[]){name, NULL});
+        struct lk_event e = {0};
+        bool is_ok = lk && lk_keep(lk, "other", 1) == -ENOENT && lk_keep(lk, name, 0) == -EINVAL &&
+                     lk_keep(lk, name, 999) == 0;
+
+        while (is_ok && e.type != LK_LOST)
+                is_ok = lk_wait(lk, &e, WAIT_MS) == 1 && (e.type != LK_SECRET || lk_keep(lk, name, e.version) == 0);
+        lk_close(lk);
+        return is_ok ? 0 : 1;
+}
+
+static void each_version_is_kept_and_the_requests_are_repeated_after_a_reconnect(void **state)
+{
+        struct world *w = *state;
+        struct store_secret *s = world_add(w, "db", "database/creds/notes", getuid());
+        uint64_t versions[2], until_usec[2];
+        struct run r;
+
+        begin(w, &r, keep_all, "db");
+        for (size_t i = 0; i < 2; i++) {
+                world_publish(w, "db", "{}", 60);
+                versions[i] = store_current(s)->number;
+                while ((until_usec[i] = store_kept_until(s, versions[i])) == 0)
+                        world_turn(w);
+        }
+        world_stop(w);
+        world_start(w);
+        while (store_kept_until(s, versions[0]) == until_usec[0] || store_kept_until(s, versions[1]) == until_usec[1])
+                world_turn(w);
+        store_lose(w->store, s, LOSS_STOPPING, "agent stopping");
+        finish(w, &r);
+        assert_int_equal(r.code, 0);
+        run_done(&r);
+}
+
 static void on_alarm(int signo)
 {
         (void)signo;
@@ -135,6 +173,8 @@ int main(void)
 {
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test_setup_teardown(a_program_without_a_loop_waits_for_events, world_new, world_free),
+                cmocka_unit_test_setup_teardown(each_version_is_kept_and_the_requests_are_repeated_after_a_reconnect,
+                                                world_new, world_free),
                 cmocka_unit_test(a_wait_ends_without_an_event_too),
                 cmocka_unit_test(wrong_arguments_open_nothing),
         };

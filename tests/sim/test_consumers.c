@@ -1,0 +1,329 @@
+/* tests/sim/test_consumers.c: consumers that keep a replaced version, and consumers whose reject no longer applies. */
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "agent/store/store.h"
+#include "common/clock.h"
+#include "common/mem.h"
+#include "tests/sim/world.h"
+
+#define DB  "database/creds/notes"
+#define UID 1
+
+static void configure(const char *settings)
+{
+        cleanup_free char *text = mem_printf("on_hup = \"reload\"\n"
+                                             "secret \"any\" { path = \"kv/any\"  file \"%s/any.json\" { } }\n"
+                                             "secret \"db\" { path = \"" DB "\" %s }\n",
+                                             world.dir, settings);
+
+        world_config(text);
+}
+
+static void start(const char *settings)
+{
+        world.lease_s = 600;
+        world.max_s = world.token_s = world.token_max_s = 86400;
+        configure(settings);
+        world_start();
+        world_run_for(1);
+}
+
+static struct store_secret *db(void)
+{
+        return store_find(world_store(), "db");
+}
+
+static uint64_t receive(const char *consumer)
+{
+        assert_int_equal(store_give(world_store(), db(), UID, consumer), 0);
+        return store_current(db())->number;
+}
+
+static uint64_t acknowledge(const char *consumer)
+{
+        uint64_t version = receive(consumer);
+
+        assert_int_equal(store_ack(world_store(), db(), UID, consumer, version), 0);
+        return version;
+}
+
+static void deny(const char *consumer)
+{
+        assert_int_equal(store_reject(world_store(), db(), UID, consumer, receive(consumer), true), 0);
+}
+
+static const char *keep(const char *consumer, uint64_t version)
+{
+        return store_keep(world_store(), db(), UID, consumer, version, clock_boottime_usec());
+}
+
+/* Repeats the request as the libraries do. Return: the last refusal; NULL. */
+static const char *keep_for(const char *consumer, uint64_t version, unsigned seconds)
+{
+        const char *refusal = NULL;
+
+        for (unsigned elapsed = 0; elapsed < seconds; elapsed += 15) {
+                refusal = keep(consumer, version);
+                world_run_for(15);
+        }
+        return refusal;
+}
+
+static void rotate(void)
+{
+        unsigned leases = world.leases;
+
+        assert_int_equal(world_rotate("db"), 202);
+        world_run_for(1);
+        assert_int_equal(world.leases, leases + 1);
+}
+
+static bool first_lease_lives(void)
+{
+        return world_lease_lives(&world.lease[0]);
+}
+
+static void rule_3_kept_version_is_renewed_until_its_consumer_acknowledges(void **state)
+{
+        uint64_t old;
+
+        (void)state;
+        start("");
+        old = acknowledge("job");
+        rotate();
+        assert_null(keep_for("job", old, 1800));
+        assert_true(first_lease_lives());
+        acknowledge("job");
+        world_run_for(1);
+        assert_false(first_lease_lives());
+        assert_non_null(keep("job", old));
+}
+
+static void rule_3_hold_of_a_dead_consumer_ends_after_a_minute_and_the_grace_period(void **state)
+{
+        uint64_t old;
+
+        (void)state;
+        start("");
+        old = acknowledge("job");
+        rotate();
+        assert_null(keep("job", old));
+        world_run_for(89);
+        assert_true(first_lease_lives());
+        world_run_for(2);
+        assert_false(first_lease_lives());
+}
+
+static void rule_3_keep_limit_counts_from_the_replacement(void **state)
+{
+        uint64_t old;
+
+        (void)state;
+        start("keep_limit = \"200s\"");
+        old = acknowledge("job");
+        assert_null(keep_for("job", old, 900));
+        rotate();
+        assert_null(keep_for("job", old, 210));
+        assert_non_null(strstr(keep_for("job", old, 15), "keep_limit has passed"));
+        assert_true(first_lease_lives());
+        world_run_for(6);
+        assert_false(first_lease_lives());
+}
+
+static void rule_3_reload_with_keep_limit_0_ends_the_holds(void **state)
+{
+        uint64_t old;
+
+        (void)state;
+        start("");
+        old = acknowledge("job");
+        rotate();
+        assert_null(keep_for("job", old, 120));
+        configure("keep_limit = 0");
+        world_signal(SIGHUP);
+        world_run_for(1);
+        assert_non_null(strstr(keep_for("job", old, 30), "keep_limit is 0"));
+        assert_false(first_lease_lives());
+}
+
+static void rule_3_kept_version_ends_at_max_ttl(void **state)
+{
+        uint64_t old;
+
+        (void)state;
+        start("");
+        world.lease[0].max_end_s = world.now_s + 1000;
+        old = acknowledge("job");
+        rotate();
+        assert_null(keep_for("job", old, 975));
+        assert_true(first_lease_lives());
+        assert_non_null(strstr(keep_for("job", old, 60), "it is gone"));
+        assert_int_equal(world_live(), 1);
+}
+
+static void rule_3_consumer_releases_only_its_own_hold(void **state)
+{
+        uint64_t old;
+
+        (void)state;
+        start("");
+        old = acknowledge("quick");
+        acknowledge("slow");
+        rotate();
+        assert_non_null(strstr(keep("stranger", old), "not given"));
+        assert_null(keep("quick", old));
+        assert_null(keep("slow", old));
+        acknowledge("quick");
+        assert_non_null(strstr(keep("quick", old), "acknowledged a later version"));
+        world_run_for(80);
+        assert_true(first_lease_lives());
+}
+
+static void rule_3_kept_version_survives_further_rotations_and_a_restart(void **state)
+{
+        uint64_t old;
+
+        (void)state;
+        start("");
+        old = acknowledge("job");
+        for (int i = 0; i < 6; i++) {
+                rotate();
+                receive("job");
+                assert_null(keep_for("job", old, 75));
+        }
+        world_kill();
+        world_start();
+        world_run_for(1);
+        assert_null(keep_for("job", old, 900));
+        assert_true(first_lease_lives());
+        assert_int_equal(world_live(), 2);
+}
+
+/* The primary accepts each version at once. The replica refuses it for lag_s, and its consumer reports that every second. */
+static void follow_with_replica(unsigned lag_s, unsigned seconds)
+{
+        uint64_t version = 0;
+
+        for (unsigned age_s = 0; seconds-- > 0; age_s++) {
+                if (acknowledge("primary") != version)
+                        age_s = 0;
+                version = receive("replica");
+                if (age_s < lag_s)
+                        deny("replica");
+                else
+                        acknowledge("replica");
+                world_run_for(1);
+        }
+}
+
+static void expect_one_replacement_for_each_rotation(const char *settings, unsigned lag_s)
+{
+        start(settings);
+        follow_with_replica(0, 300);
+        for (unsigned rotations = 1; rotations <= 2; rotations++) {
+                rotate();
+                follow_with_replica(lag_s, 900);
+                assert_int_equal(world.leases, 1 + 2 * rotations);
+                assert_int_equal(world_live(), 1);
+        }
+}
+
+static void rule_15_lagging_replica_costs_one_replacement(void **state)
+{
+        (void)state;
+        expect_one_replacement_for_each_rotation("", 8);
+}
+
+static void rule_15_lagging_replica_does_not_use_up_a_large_mint_budget(void **state)
+{
+        (void)state;
+        expect_one_replacement_for_each_rotation("mint_burst = 100", 120);
+}
+
+/* The budget has no mint to spare, so the replacement stays pending for most of a minute. */
+static void start_with_pending_replacement(void)
+{
+        start("mint_burst = 2");
+        acknowledge("a");
+        acknowledge("b");
+        deny("a");
+        world_run_for(2);
+        deny("a");
+        world_run_for(2);
+        assert_int_equal(world.leases, 1);
+}
+
+static void rule_15_acknowledgement_withdraws_the_consumers_reject(void **state)
+{
+        (void)state;
+        start_with_pending_replacement();
+        acknowledge("a");
+        world_run_for(300);
+        assert_int_equal(world.leases, 1);
+}
+
+static void rule_15_reject_of_another_consumer_stays_also_over_a_restart(void **state)
+{
+        (void)state;
+        start_with_pending_replacement();
+        world_kill();
+        world_start();
+        world_run_for(1);
+        deny("b");
+        acknowledge("b");
+        acknowledge("c");
+        world_run_for(300);
+        assert_int_equal(world.leases, 2);
+}
+
+static void rule_15_withdrawn_reject_leaves_the_operators_rotation(void **state)
+{
+        (void)state;
+        start_with_pending_replacement();
+        assert_int_equal(world_rotate("db"), 429);
+        acknowledge("a");
+        world_run_for(300);
+        assert_int_equal(world.leases, 2);
+}
+
+static void rule_15_operators_rotation_behind_a_reject_is_saved(void **state)
+{
+        (void)state;
+        start_with_pending_replacement();
+        assert_int_equal(world_rotate("db"), 429);
+        world_kill();
+        world_start();
+        world_run_for(1);
+        acknowledge("a");
+        world_run_for(300);
+        assert_int_equal(world.leases, 2);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup, world_teardown)
+
+int main(void)
+{
+        const struct CMUnitTest tests[] = {
+                TEST(rule_3_kept_version_is_renewed_until_its_consumer_acknowledges),
+                TEST(rule_3_hold_of_a_dead_consumer_ends_after_a_minute_and_the_grace_period),
+                TEST(rule_3_keep_limit_counts_from_the_replacement),
+                TEST(rule_3_reload_with_keep_limit_0_ends_the_holds),
+                TEST(rule_3_kept_version_ends_at_max_ttl),
+                TEST(rule_3_consumer_releases_only_its_own_hold),
+                TEST(rule_3_kept_version_survives_further_rotations_and_a_restart),
+                TEST(rule_15_lagging_replica_costs_one_replacement),
+                TEST(rule_15_lagging_replica_does_not_use_up_a_large_mint_budget),
+                TEST(rule_15_acknowledgement_withdraws_the_consumers_reject),
+                TEST(rule_15_reject_of_another_consumer_stays_also_over_a_restart),
+                TEST(rule_15_withdrawn_reject_leaves_the_operators_rotation),
+                TEST(rule_15_operators_rotation_behind_a_reject_is_saved),
+        };
+
+        return cmocka_run_group_tests(tests, NULL, NULL);
+}
