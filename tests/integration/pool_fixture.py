@@ -5,9 +5,8 @@ counts its own failures.
 """
 
 import itertools
-import statistics
 import time
-from typing import Any
+from typing import Any, Self
 
 from plain_agent import PlainAgent  # also puts compose/local on the path
 from postgresql import PostgreSql
@@ -18,6 +17,7 @@ _numbers = itertools.count(1)
 
 POLICY = """
 path "MOUNT/creds/app" { capabilities = ["read"] }
+path "MOUNT/static-creds/app" { capabilities = ["read"] }
 path "MOUNT-kv/*" { capabilities = ["read"] }
 path "sys/leases/*" { capabilities = ["update"] }
 """
@@ -30,14 +30,14 @@ class PoolFixture:
     ends the user's sessions (except on MySQL), so a pool that acknowledges too early fails queries.
     """
 
-    def __init__(self, scratch: Any, bao: Any, server: Any) -> None:
+    def __init__(self, scratch: Any, bao: Any, server: Any, password_policy: str = "") -> None:
         self.server, self.vault = server, bao.vault()
         self.is_postgresql = isinstance(server, PostgreSql)
         self.database = self.mount = f"pool{next(_numbers)}"
         self.path = f"{self.mount}/creds/app"
         self.host, self.port = "127.0.0.1", server.port
-        login = "session_user" if self.is_postgresql else "SUBSTRING_INDEX(USER(), '@', 1)"
-        self.insert = f"INSERT INTO ledger (login) VALUES ({login})"
+        self.login = "session_user" if self.is_postgresql else "SUBSTRING_INDEX(USER(), '@', 1)"
+        self.insert = f"INSERT INTO ledger (login) VALUES ({self.login})"
 
         password = provision.random_password()
         config, role = self._set_up_postgresql(password) if self.is_postgresql else self._set_up_mysql(password)
@@ -45,6 +45,7 @@ class PoolFixture:
         provision.mount(self.vault, self.mount, "database")
         self.vault.write(f"{self.mount}/config/db", {
             **config, "allowed_roles": "*", "username": f"{self.database}_vault", "password": password,
+            "password_policy": password_policy,
             "username_template": f"v_{self.database}_{{{{random 12 | lowercase}}}}"})
         self.vault.write(f"{self.mount}/roles/app", {**role, "db_name": "db", "default_ttl": "1h", "max_ttl": "24h"})
         self.vault.call("PUT", f"sys/policies/acl/{self.mount}", {"policy": POLICY.replace("MOUNT", self.mount)})
@@ -87,13 +88,13 @@ class PoolFixture:
                                     f"GRANT ALL ON {name}.* TO '{{{{name}}}}'"],
             "revocation_statements": ["DROP USER IF EXISTS '{{name}}'", *(["KILL USER '{{name}}'"] if is_mariadb else [])]}
 
-    def start_agent(self, in_secret: str = "", more: str = "") -> "PoolFixture":
+    def start_agent(self, in_secret: str = "", more: str = "", grace: str = "10m") -> Self:
         """Start the agent, with more lines in the block of the secret "db" and at the top level (see PlainAgent)."""
         self.agent.configure(f"""
             listener "unix" {{ address = "@/agent.sock" }}
             secret "db" {{
               path = "{self.path}"
-              grace = "10m"
+              grace = "{grace}"
               mint_burst = 100
               allow {{ user = "@UID" }}
               {in_secret}
@@ -145,7 +146,7 @@ class PoolFixture:
         last = self.sql("SELECT COALESCE(MAX(id), 0) FROM ledger")[0][0]
         excluded = ", ".join(f"'{user}'" for user in ("", *other_than))
         query = f"SELECT login FROM ledger WHERE id > {last} AND login NOT IN ({excluded}) LIMIT 1"
-        return wait_until("the load to commit a row", lambda: self.sql(query), 60)[0][0]
+        return wait_until("the load to commit a row", lambda: self.sql(query), 120, 0.1)[0][0]
 
     def request_rotation(self) -> None:
         response = self.agent.ask("POST", "rotate/db")
@@ -183,8 +184,6 @@ class PoolFixture:
                 self.agent.start(self.agent_env)
             delays.append(self.rotate())
             user = self.wait_for_commit(other_than={user})
-        # The median, because a busy machine can stall any single rotation.
-        assert statistics.median(delays) < 2, delays
         return delays
 
     def revoke_behind_agent(self) -> float:

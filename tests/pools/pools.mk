@@ -1,0 +1,3 @@
+.PHONY: test-pools
+test-pools: deps all
+	$(Q)tests/pools/run.sh $(PYTEST_ARGS)

@@ -1,0 +1,370 @@
+"""The pool rules of docs/PROTOCOL.md. Every test runs with every library."""
+
+import contextlib
+import os
+import socket
+import statistics
+import time
+
+import pytest
+
+from driver import DriverError
+from scenario import UNLISTED, agent_without_keep, new_password, wait_until
+from programs import Failed
+
+on_postgresql = pytest.mark.only(condition=lambda driver, server: server == "postgresql")
+
+
+# Rotation
+
+
+def test_no_transaction_fails_in_20_rotations_and_an_agent_restart(scenario, time_limit):
+    pool = scenario.start_agent().open()
+    pool.start_load(workers=5, pause_ms=30)
+    user, durations = scenario.wait_for_commit(), []
+    for number in range(20):
+        if number == 10:
+            assert scenario.agent.stop() == 0
+            assert scenario.wait_for_commit() == user
+            scenario.agent.start()
+        start = time.monotonic()
+        scenario.publish()
+        scenario.wait_until_retired()
+        durations.append(time.monotonic() - start)
+        user = scenario.wait_for_commit(other_than={user})
+    assert pool.stop_load_without_failure() == scenario.rows()
+    assert scenario.sql("SELECT COUNT(DISTINCT login) FROM ledger") == [["21"]]
+    assert "may still use it" not in scenario.agent.log()
+    time_limit("the median rotation", statistics.median(durations), 2)
+
+
+@pytest.mark.only(condition=lambda driver, server: driver.closes_idle)
+def test_idle_pool_rotates_without_traffic(scenario):
+    pool = scenario.start_agent().open()
+    old = pool.fill(3)
+    scenario.publish()
+    scenario.wait_until_retired()
+    assert pool.fill(3) == scenario.users() != old
+
+
+def test_open_transaction_keeps_its_user_beside_another_pool_and_over_an_agent_restart(scenario):
+    scenario.start_agent()
+    pool, other = scenario.open(), scenario.open()
+    old = pool.begin("long")
+    pool.fill(2), other.fill(2)  # Their threads or event loops end, while that of the transaction goes on.
+    version = scenario.publish()
+    wait_until("both pools to switch", lambda: old not in (pool.user(), other.user()))
+    scenario.wait_until_kept(version)
+    scenario.restart_agent()
+    scenario.wait_until_kept(version)
+    pool("run", "long", scenario.insert)
+    assert old in scenario.users()
+    # The acknowledgement becomes due while the agent is down.
+    assert scenario.agent.stop() == 0
+    pool("commit", "long")
+    scenario.wait_for_release("the old connections to close", lambda: old not in scenario.connected_users())
+    scenario.agent.start()
+    scenario.wait_until_retired()
+    assert old not in scenario.users()
+
+
+@pytest.mark.only(condition=lambda driver, server: driver.has_get)
+def test_pool_does_not_acknowledge_for_a_plain_read(scenario):
+    pool = scenario.start_agent().open()
+    old = pool.user()
+    assert pool("get") == old
+    version = scenario.publish()
+    scenario.wait_for_release("the pool's acknowledgement", lambda: f"socket:{os.geteuid()}/{pool.name}" not in scenario.holders(version))
+    assert scenario.holders(version) and old in scenario.users()
+
+
+@pytest.mark.only(condition=lambda driver, server: server == "postgresql" and driver.closes_idle)
+def test_pool_makes_room_for_the_test_login_on_a_full_server(scenario):
+    pool = scenario.start_agent().open(size=2)
+    old = pool.fill(2)
+    ((vaults,),) = scenario.server.sql(f"SELECT COUNT(*) FROM pg_stat_activity WHERE usename = '{scenario.database}_vault'")
+    scenario.server.sql(f"ALTER DATABASE {scenario.database} CONNECTION LIMIT {int(vaults) + 2}")
+    version = scenario.publish()
+    wait_until("the acknowledgement", lambda: not scenario.holders(version))
+    scenario.server.sql(f"ALTER DATABASE {scenario.database} CONNECTION LIMIT -1")
+    assert pool.user() not in old
+    assert not scenario.was_denied()
+
+
+# Long work
+
+
+def test_transaction_outlives_the_grace_period_and_another_rotation(scenario):
+    clock = f'secret "clock" {{\n path = "{scenario.path}"\n grace = "15s"\n mint_burst = 100\n allow {{ user = "@UID" }}\n}}'
+    pool = scenario.start_agent(grace="15s", more=clock).open()
+    old = pool.begin("migration")
+    scenario.wait_until_kept(scenario.publish())
+    # The other secret's lease is replaced later, so its revocation shows that the grace period has passed.
+    assert scenario.agent.ask("GET", "secrets/clock").status == 200
+    scenario.publish("clock")
+    second = wait_until("the pool to switch", lambda: {pool.user()} - {old})
+    scenario.publish()
+    wait_until("the pool to switch again", lambda: pool.user() not in {old, *second})
+    requests = scenario.requests("keep")
+    wait_until("the grace period to pass", lambda: scenario.status("clock")["state"] == "valid")
+    wait_until("the request to be repeated", lambda: scenario.requests("keep") > requests)
+    assert old in scenario.users()
+    pool("run", "migration", scenario.insert)
+    pool("commit", "migration")
+    scenario.wait_until_retired()
+    assert scenario.sql("SELECT login FROM ledger") == [[old], [old]]
+    assert "may still use it" not in scenario.agent.log()
+
+
+def test_agent_names_the_consumer_whose_lease_it_revokes(scenario):
+    pool = scenario.start_agent(grace="1s", in_secret="keep_limit = 0").open()
+    old = pool.begin("migration")
+    version = scenario.publish()
+    warning = f"the lease of version {version} was revoked while consumer {os.geteuid()}/{pool.name} may still use it"
+    wait_until("the warning", lambda: warning in scenario.agent.log())
+    assert "\nleasekeeper_leases_ended_in_use_total 1\n" in scenario.agent.ask("GET", "metrics").text
+    with contextlib.suppress(DriverError):
+        pool("commit", "migration")
+    pool.start_load()
+    scenario.wait_for_commit(other_than={old})
+
+
+def test_pool_works_with_an_agent_that_lacks_the_keep_request(scenario):
+    with agent_without_keep(scenario.start_agent()) as (relay, was_asked):
+        pool = scenario.open(socket=relay)
+        old = pool.begin("long")
+        scenario.publish()
+        wait_until("a keep request", was_asked.is_set)
+        wait_until("the pool to switch", lambda: pool.user() != old)
+        pool("run", "long", scenario.insert)
+        pool("commit", "long")
+        scenario.wait_until_retired()
+        assert scenario.requests("keep") == 0
+        scenario.close_pools()
+
+
+# A new version that does not work
+
+
+def check_old_version_stays(scenario, statements, is_refusal, repair=None):
+    """The next users are created by statements and cannot log in. The statement repair cures one; without it, it is replaced."""
+    pool = scenario.start_agent().open(size=4)
+    old = pool.user()
+    role = scenario.change_role(creation_statements=statements(scenario.change_role()["creation_statements"]))
+    pool.start_load(workers=1)
+    version = scenario.publish()
+    scenario.wait_until_kept(version)
+    if is_refusal:
+        wait_until("a reject", scenario.was_denied)
+    assert pool.fill(3) == {old}
+    assert scenario.holders(version) and scenario.was_denied() == is_refusal
+    scenario.change_role(**role)
+    if not repair:
+        scenario.request_rotation()
+
+    def has_switched():
+        for user in scenario.users() - {old} if repair else ():
+            with contextlib.suppress(Failed):  # The agent may just have replaced that user.
+                scenario.sql(repair.format(user))
+        return pool.user() != old
+
+    wait_until("the pool to switch", has_switched)
+    scenario.wait_until_retired()
+    pool.stop_load_without_failure()
+    assert old not in scenario.users()
+
+
+def test_version_with_a_wrong_password_is_rejected(scenario):
+    check_old_version_stays(scenario, lambda role: [line.replace("{{password}}", "other") for line in role], is_refusal=True)
+
+
+def test_version_that_works_late_is_adopted(scenario):
+    """A lagging replica behaves like this."""
+    lock, unlock = ('"{{name}}" NOLOGIN', "LOGIN") if scenario.is_postgresql else ("'{{name}}' ACCOUNT LOCK", "ACCOUNT UNLOCK")
+    check_old_version_stays(scenario, lambda role: [*role, f"ALTER USER {lock}"], is_refusal=True, repair=f"ALTER USER {{}} {unlock}")
+
+
+@on_postgresql
+def test_version_that_pg_hba_refuses_is_rejected(scenario):
+    check_old_version_stays(scenario, lambda role: [*role, f'GRANT {UNLISTED} TO "{{{{name}}}}"'], is_refusal=True,
+                            repair=f"REVOKE {UNLISTED} FROM {{}}")
+
+
+@on_postgresql
+@pytest.mark.parametrize(("setting", "repair"), [
+    pytest.param("SET local_preload_libraries = missing", "RESET local_preload_libraries", id="unknown_error"),
+    pytest.param("CONNECTION LIMIT 0", "CONNECTION LIMIT -1", id="full")])
+def test_version_that_fails_otherwise_is_neither_rejected_nor_acknowledged(scenario, setting, repair):
+    check_old_version_stays(scenario, lambda role: [*role, f'ALTER ROLE "{{{{name}}}}" {setting}'], is_refusal=False,
+                            repair=f"ALTER ROLE {{}} {repair}")
+
+
+# A version that stops working
+
+
+@pytest.mark.parametrize("sessions", ["ended", "left_open"])
+def test_pool_recovers_from_a_revocation_behind_the_agent(scenario, sessions, time_limit):
+    # As in Vault's own examples, the table is granted directly, and the sessions of a dropped user only lose their privileges.
+    if sessions == "left_open" and scenario.is_postgresql:
+        scenario.change_role(
+            creation_statements=["""CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}'""",
+                                 'GRANT ALL ON ledger, ledger_id_seq TO "{{name}}"'],
+            revocation_statements=['REVOKE ALL ON ledger, ledger_id_seq FROM "{{name}}"', 'DROP ROLE "{{name}}"'])
+    elif sessions == "left_open":
+        scenario.change_role(creation_statements=["CREATE USER '{{name}}' IDENTIFIED BY '{{password}}'",
+                                                  f"GRANT ALL ON {scenario.database}.ledger TO '{{{{name}}}}'"],
+                             revocation_statements=["DROP USER IF EXISTS '{{name}}'"])
+    pool = scenario.start_agent().open()
+    (old,) = pool.fill(3)  # A full pool has no reason to log in.
+    pool.start_load()
+    scenario.wait_for_commit()
+    start = time.monotonic()
+    scenario.vault.write(f"sys/leases/revoke-prefix/{scenario.path}", {"sync": True})
+    if sessions == "ended":
+        scenario.end_sessions(old)
+    scenario.wait_for_commit(other_than={old})  # The agent's own lookup would take over 10 minutes.
+    time_limit("the recovery", time.monotonic() - start, 5)
+
+
+def test_pool_starts_although_the_current_version_is_revoked(scenario):
+    (old,) = scenario.start_agent().users()
+    scenario.vault.write(f"sys/leases/revoke-prefix/{scenario.path}", {"sync": True})
+    scenario.open().start_load()
+    scenario.wait_for_commit(other_than={old})
+
+
+def test_locked_expired_and_dropped_users_are_replaced_although_their_leases_are_valid(scenario, time_limit):
+    if scenario.is_postgresql:
+        statements = "ALTER ROLE {} NOLOGIN", "ALTER ROLE {} VALID UNTIL '2000-01-01'", "DROP ROLE {}"
+    else:
+        statements = "ALTER USER {} ACCOUNT LOCK", "ALTER USER {} PASSWORD EXPIRE", "DROP USER {}"
+        scenario.change_role(revocation_statements=["DROP USER IF EXISTS '{{name}}'"])
+    scenario.start_agent().open().start_load()
+    user = scenario.wait_for_commit()
+    wait_until("the acknowledgement", lambda: scenario.requests("ack"))
+    for statement in statements:
+        start = time.monotonic()
+        version = scenario.status()["version"]
+        scenario.sql(statement.format(user))
+        # A login that was in progress may leave a session, so they are ended until the agent has reacted.
+        wait_until("a replacement", lambda old=user, seen=version: scenario.end_sessions(old) or scenario.status()["version"] != seen)
+        user = scenario.wait_for_commit(other_than={user})
+        time_limit(f"the recovery from {statement}", time.monotonic() - start, 5)
+        scenario.wait_until_retired()
+
+
+def test_missing_privilege_does_not_replace_a_valid_lease(scenario):
+    pool = scenario.start_agent().open()
+    old = pool.user()
+
+    def fail_and_count_rejects():
+        with pytest.raises(DriverError, match="denied"):
+            pool("query", f"SELECT 1 FROM {'pg_authid' if scenario.is_postgresql else 'mysql.user'}")
+        return scenario.requests("reject") >= 2
+
+    wait_until("two requests to look up the lease", fail_and_count_rejects)
+    assert not scenario.was_denied()
+    assert {pool.user()} == scenario.users() == {old}
+
+
+# Accounts that outlive their passwords
+
+
+def start_with_kv(scenario, data):
+    """Start the agent with the secret "db" in KV, and return its path."""
+    scenario.path = scenario.write_static_secrets({"db": data})["db"]
+    scenario.start_agent()
+    return scenario.path
+
+
+def test_outdated_password_does_not_lock_a_static_role(scenario):
+    user, _ = scenario.create_account()
+    scenario.vault.write(f"{scenario.mount}/static-roles/app", {"db_name": "db", "username": user, "rotation_period": "24h"})
+    scenario.path = f"{scenario.mount}/static-creds/app"
+    pool = scenario.start_agent().open(size=8)
+    assert pool.user() == user
+    assert scenario.agent.stop() == 0
+    scenario.vault.write(f"{scenario.mount}/rotate-role/app")
+    scenario.end_sessions(user)
+    pool.start_load(workers=8)
+    wait_until("a failed login", lambda: scenario.failed_logins(user))
+    deadline = time.monotonic() + 5  # A stall can only make this check weaker.
+    wait_until("5 s of retries", lambda: scenario.failed_logins(user) > 4 or time.monotonic() > deadline)
+    assert scenario.failed_logins(user) <= 4
+    scenario.agent.start()
+    assert scenario.wait_for_commit() == user
+    # Now only the pool's reject can tell the agent about the change.
+    scenario.vault.write(f"{scenario.mount}/rotate-role/app")
+    version = scenario.status()["version"]
+    wait_until("the agent to reread the role", lambda: scenario.end_sessions(user) or scenario.status()["version"] != version)
+    assert scenario.wait_for_commit() == user
+
+
+def test_password_that_reaches_kv_first_does_not_lock_the_account(scenario):
+    (user, password), later = scenario.create_account(), new_password()
+    path = start_with_kv(scenario, {"user": user, "password": password})
+    pool = scenario.open()
+    assert pool.user() == user
+    scenario.vault.write(path, {"user": user, "password": later})
+    scenario.publish()
+    wait_until("more failed logins than the account allows in a row", lambda: scenario.failed_logins(user) > 5)
+    scenario.end_sessions(user)
+    pool.start_load()
+    assert scenario.wait_for_commit() == user
+    acknowledgements = scenario.requests("ack")
+    scenario.sql(f"ALTER USER {user} {'PASSWORD' if scenario.is_postgresql else 'IDENTIFIED BY'} '{later}'")
+    scenario.wait_for_release("the acknowledgement", lambda: scenario.requests("ack") > acknowledgements)
+    assert scenario.wait_for_commit() == user
+
+
+def test_pool_withdraws_its_reject_and_ignores_an_incomplete_version(scenario):
+    user, password = scenario.create_account()
+    path = start_with_kv(scenario, {"username": user, "password": password})
+    pool = scenario.open()
+    pool.start_load(workers=1)
+    scenario.wait_for_commit()
+    wait_until("the acknowledgement", lambda: scenario.requests("ack"))
+    scenario.sql(f"ALTER USER {user} {'NOLOGIN' if scenario.is_postgresql else 'ACCOUNT LOCK'}")
+    wait_until("a reject", lambda: scenario.end_sessions(user) or scenario.was_denied())
+    acknowledgements = scenario.requests("ack")
+    scenario.sql(f"ALTER USER {user} {'LOGIN' if scenario.is_postgresql else 'ACCOUNT UNLOCK'}")
+    wait_until("another acknowledgement", lambda: scenario.requests("ack") > acknowledgements)
+
+    start = len(scenario.driver_log())
+    scenario.vault.write(path, {"password": password})
+    scenario.publish()
+    wait_until("a log line that names the missing field", lambda: "username" in scenario.driver_log()[start:])
+    scenario.end_sessions(user)
+    assert scenario.wait_for_commit() == user
+
+
+# Starting
+
+
+def test_credentials_in_the_url_are_never_used(scenario, driver):
+    user, password = scenario.create_account()
+    scenario.start_agent()
+    if driver.overrides_url:
+        assert {scenario.open(url_user=user, url_password=password).user()} == scenario.users()
+        assert "remove" in scenario.driver_log()
+    else:
+        with pytest.raises(DriverError, match="remove"):
+            scenario.open(url_user=user, url_password=password).user()
+
+
+def test_error_names_an_unknown_secret(scenario):
+    with pytest.raises(DriverError, match="misspelt"):
+        scenario.start_agent().open(secret="misspelt").user()
+
+
+def test_pool_waits_for_an_agent_that_starts_later(scenario):
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(scenario.socket)  # The socket of an agent that has died refuses connections.
+        pool = scenario.open()
+        pool.start_load(workers=1)
+        listener.listen()
+        listener.settimeout(120)
+        listener.accept()[0].close()
+    os.unlink(scenario.socket)
+    scenario.start_agent().wait_for_commit()
+    pool.stop_load_without_failure()
