@@ -305,24 +305,34 @@ static void rule_15_operators_rotation_behind_a_reject_is_saved(void **state)
         assert_int_equal(world.leases, 2);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup, world_teardown)
-
 int main(void)
 {
         const struct CMUnitTest tests[] = {
-                TEST(rule_3_kept_version_is_renewed_until_its_consumer_acknowledges),
-                TEST(rule_3_hold_of_a_dead_consumer_ends_after_a_minute_and_the_grace_period),
-                TEST(rule_3_keep_limit_counts_from_the_replacement),
-                TEST(rule_3_reload_with_keep_limit_0_ends_the_holds),
-                TEST(rule_3_kept_version_ends_at_max_ttl),
-                TEST(rule_3_consumer_releases_only_its_own_hold),
-                TEST(rule_3_kept_version_survives_further_rotations_and_a_restart),
-                TEST(rule_15_lagging_replica_costs_one_replacement),
-                TEST(rule_15_lagging_replica_does_not_use_up_a_large_mint_budget),
-                TEST(rule_15_acknowledgement_withdraws_the_consumers_reject),
-                TEST(rule_15_reject_of_another_consumer_stays_also_over_a_restart),
-                TEST(rule_15_withdrawn_reject_leaves_the_operators_rotation),
-                TEST(rule_15_operators_rotation_behind_a_reject_is_saved),
+                cmocka_unit_test_setup_teardown(rule_3_kept_version_is_renewed_until_its_consumer_acknowledges,
+                                                world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_hold_of_a_dead_consumer_ends_after_a_minute_and_the_grace_period,
+                                                world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_keep_limit_counts_from_the_replacement, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_reload_with_keep_limit_0_ends_the_holds, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_kept_version_ends_at_max_ttl, world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_consumer_releases_only_its_own_hold, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_kept_version_survives_further_rotations_and_a_restart,
+                                                world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_15_lagging_replica_costs_one_replacement, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_15_lagging_replica_does_not_use_up_a_large_mint_budget,
+                                                world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_15_acknowledgement_withdraws_the_consumers_reject, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_15_reject_of_another_consumer_stays_also_over_a_restart,
+                                                world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_15_withdrawn_reject_leaves_the_operators_rotation, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_15_operators_rotation_behind_a_reject_is_saved, world_setup,
+                                                world_teardown),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
