@@ -5,6 +5,7 @@
 
 #define DENIED_APART_USEC  (3 * USEC_PER_SEC / 2) /* a second `denied` counts from here */
 #define DENIED_FORGET_USEC (60 * USEC_PER_SEC)
+#define KEEP_CHANCE_USEC   (15 * USEC_PER_SEC) /* for a consumer to ask to keep a rejected version */
 #define RETRY_AFTER_MAX    (300 * USEC_PER_SEC)
 #define TURNED_AWAY_USEC   (4 * USEC_PER_SEC)
 #define ROTATION_POLL_USEC                                                                                             \
@@ -112,6 +113,15 @@ static void release_kept(struct life *l, struct instant now)
                         lease_replaced(&l->replaced[i], now, l->config.grace_usec);
 }
 
+/* A consumer that keeps an older version cannot acknowledge the current one, even if it uses that too. */
+static bool holds_replaced(const struct life *l)
+{
+        for (size_t i = 0; i < l->replaced_len; i++)
+                if (l->replaced[i].held)
+                        return true;
+        return false;
+}
+
 /* The current version becomes a replaced one. */
 static void retire_current(struct life *l, struct instant now)
 {
@@ -127,7 +137,8 @@ static void retire_current(struct life *l, struct instant now)
         }
         lease_replaced(&old, now, l->config.grace_usec);
         if (unwanted && !old.unnamed)
-                old.revoke_usec = now.boot_usec;
+                old.revoke_usec =
+                        usec_min(old.revoke_usec, usec_add(now.boot_usec, holds_replaced(l) ? KEEP_CHANCE_USEC : 0));
         add_replaced(l, &old, true);
 }
 

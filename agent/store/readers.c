@@ -18,6 +18,7 @@ struct given {
         uint64_t version;
         uint64_t keep_usec; /* CLOCK_BOOTTIME: the consumer has asked to keep it until then; 0: it never asked */
         bool acked;
+        bool keep_refused;
 };
 
 struct reader {
@@ -332,6 +333,11 @@ bool readers_hold(struct readers *r, struct consumers *c, uint64_t version, uid_
         return true;
 }
 
+void readers_refuse_hold(struct readers *r, const struct consumers *c, uint64_t version, uid_t uid, const char *id)
+{
+        find_given(find_reader(r, consumers_find(c, uid, id)), version)->keep_refused = true;
+}
+
 uint64_t readers_held_until(const struct readers *r, uint64_t version)
 {
         uint64_t until_usec = 0;
@@ -348,7 +354,7 @@ uint64_t readers_held_until(const struct readers *r, uint64_t version)
 /* A consumer that keeps one version cannot acknowledge the later ones, but it would keep those too if it used them. */
 static bool keeps_only_others(const struct reader *reader, const struct given *g, uint64_t now_usec)
 {
-        for (unsigned i = 0; i < reader->given_len && g->keep_usec == 0; i++)
+        for (unsigned i = 0; i < reader->given_len && !g->keep_refused; i++)
                 if (reader->given[i].keep_usec > now_usec)
                         return true;
         return false;

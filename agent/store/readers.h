@@ -35,6 +35,8 @@ bool readers_anyone_denies(const struct readers *r, uint64_t version);
 void readers_note_replacement(struct readers *r);
 /* Return: false if the consumer was not given the version, or has acknowledged a later one. */
 bool readers_hold(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id, uint64_t until_usec);
+/* The consumer, which must have been given the version, still uses it but may not keep it. */
+void readers_refuse_hold(struct readers *r, const struct consumers *c, uint64_t version, uid_t uid, const char *id);
 uint64_t readers_held_until(const struct readers *r, uint64_t version);
 json_t *readers_users(const struct readers *r, uint64_t version, uint64_t now_usec, bool or_connected);
 bool readers_was_given(const struct readers *r, const struct consumers *c, uint64_t version, uid_t uid, const char *id);

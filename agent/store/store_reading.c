@@ -100,8 +100,10 @@ const char *store_keep(struct store *st, struct store_secret *s, uid_t uid, cons
         if (!readers_was_given(&s->readers, st->consumers, version, uid, consumer))
                 return "it is gone, or was not given to this consumer";
         refusal = st->control.refuses_keep ? st->control.refuses_keep(s, version) : NULL;
-        if (refusal)
+        if (refusal) {
+                readers_refuse_hold(&s->readers, st->consumers, version, uid, consumer);
                 return refusal;
+        }
         if (!readers_hold(&s->readers, st->consumers, version, uid, consumer, now_usec + KEEP_USEC))
                 return "this consumer has acknowledged a later version";
         store_wake(st, store_name(s));

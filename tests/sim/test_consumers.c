@@ -205,6 +205,59 @@ static void rule_3_kept_version_survives_further_rotations_and_a_restart(void **
         assert_int_equal(world_live(), 2);
 }
 
+static size_t users_of(uint64_t version)
+{
+        cleanup_json json_t *users = store_users(db(), version, clock_boottime_usec(), true);
+
+        return json_array_size(users);
+}
+
+/* These are the consumers that the warning names. */
+static void consumer_that_keeps_versions_uses_only_those_that_it_asks_for(void **state)
+{
+        struct consumer *stream;
+        uint64_t first, second;
+
+        (void)state;
+        start("grace = \"100s\" keep_limit = \"100s\"");
+        first = acknowledge("job");
+        assert_int_equal(users_of(first), 0);
+        assert_int_equal(store_hold_consumer(world_store(), UID, "job", &stream), 0);
+        assert_int_equal(users_of(first), 1);
+        assert_null(keep("job", first));
+        rotate();
+        second = receive("job");
+        assert_null(keep("job", second));
+        assert_null(keep_for("job", first, 75));
+        assert_int_equal(users_of(second), 0);
+        world_run_for(50);
+        assert_non_null(keep("job", first));
+        assert_null(keep("job", second));
+        assert_int_equal(users_of(first), 1);
+        store_release_consumer(world_store(), stream);
+}
+
+/* The job cannot acknowledge the second version while it keeps the first, although it may be using both. */
+static void rule_3_rejected_version_can_be_kept_by_a_consumer_that_could_not_acknowledge_it(void **state)
+{
+        uint64_t first, second;
+
+        (void)state;
+        start("mint_burst = 10");
+        first = acknowledge("job");
+        rotate();
+        assert_null(keep("job", first));
+        second = receive("job");
+        deny("replica");
+        world_run_for(2);
+        deny("replica");
+        world_run_for(2);
+        assert_int_equal(world.leases, 3);
+        assert_null(keep("job", second));
+        world_run_for(50);
+        assert_int_equal(world_live(), 3);
+}
+
 /* The primary accepts each version at once. The replica refuses it for lag_s, and its consumer reports that every second. */
 static void follow_with_replica(unsigned lag_s, unsigned seconds)
 {
@@ -333,6 +386,11 @@ int main(void)
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(rule_15_operators_rotation_behind_a_reject_is_saved, world_setup,
                                                 world_teardown),
+                cmocka_unit_test_setup_teardown(consumer_that_keeps_versions_uses_only_those_that_it_asks_for,
+                                                world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(
+                        rule_3_rejected_version_can_be_kept_by_a_consumer_that_could_not_acknowledge_it, world_setup,
+                        world_teardown),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
