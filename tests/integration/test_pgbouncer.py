@@ -19,7 +19,7 @@ class Recipe:
         self.gid = ids.app_group
         self.dir = Path(scratch.folder(f"{pool.database}-pgbouncer", os.geteuid(), 0o750, gid=self.gid))
         local = {"/run/leasekeeper/out": self.dir, "/etc/leasekeeper": self.dir, "/etc/pgbouncer": self.dir,
-                 "6432": self.port, '"postgres"': f'"{self.gid}"', 'grace = "0s"': 'grace = "0s"\nmint_burst = 100'}
+                 "6432": self.port, '"postgres"': f'"{self.gid}"', 'grace  = "0s"': 'grace = "0s"\nmint_burst = 100'}
         hcl, ini, users, passfile = blocks(pool, "PgBouncer", **local)
         script = localise(pool, (TOP / "docs/examples/pgbouncer-reload.sh").read_text(), **local)
         for name, text in ("ini", ini + "unix_socket_dir =\n"), ("userlist.txt", users), ("pgbouncer-reload.sh", script):
@@ -142,3 +142,11 @@ def test_rotation_recovers_after_the_old_user_is_gone(recipe):
     pool.vault.write(f"sys/leases/revoke-prefix/{pool.path}", {"sync": True})
     pool.request_rotation()
     wait_until("a query as a new user", lambda: recipe.psql().communicate("SELECT session_user")[0].strip() in pool.users() - old)
+
+
+def test_verify_notices_a_revocation(recipe):
+    pool = recipe.pool
+    old = pool.users()
+    pool.vault.write(f"sys/leases/revoke-prefix/{pool.path}", {"sync": True})
+    wait_until("a new user", lambda: pool.users() - old, 90, 0.5)
+    wait_until("a query as that user", lambda: recipe.psql().communicate("SELECT session_user")[0].strip() in pool.users() - old, 90)
