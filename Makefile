@@ -166,6 +166,7 @@ Tests that .ci/run runs (PYTEST_ARGS='-k NAME' selects tests in any pytest suite
   test-vault        test logins, leases, templates, policy and restarts on HashiCorp Vault
   test-mysql        test the app on MySQL, with MariaDB's and with Oracle's client library
   test-java         test the Java library with HikariCP and Spring Boot (installs a JDK and Maven)
+  test-pools        test every pool library against the same scenarios on PostgreSQL and MariaDB (CI: PYTEST_ARGS=--ci)
   test-deploy       test the package under systemd, and the containers (needs root)
 
 Tests that .ci/nightly runs

@@ -17,7 +17,7 @@ _numbers = itertools.count(1)
 
 POLICY = """
 path "MOUNT/creds/app" { capabilities = ["read"] }
-path "MOUNT/static-creds/app" { capabilities = ["read"] }
+path "MOUNT/static-creds/fixed" { capabilities = ["read"] }
 path "MOUNT-kv/*" { capabilities = ["read"] }
 path "sys/leases/*" { capabilities = ["update"] }
 """

@@ -24,6 +24,7 @@ CRASH = re.compile(r"^Traceback|Exception in thread|^panic:|DATA RACE", re.M)
 
 def pytest_addoption(parser):
     parser.addoption("--ci", action="store_true", help="run only the drivers that are registered for CI")
+    parser.addoption("--server", choices=("postgresql", "mysql"), help="run only the tests on this server")
     parser.addoption("--time-limits", action="store_true", help="check the time limits too; this needs an idle machine")
 
 
@@ -37,7 +38,7 @@ def pytest_generate_tests(metafunc):
         pytest.param(language, driver, server, id=f"{driver.name}-{server}", marks=pytest.mark.xdist_group(f"{driver.name}-{server}"))
         for language in LANGUAGES for driver in language.DRIVERS
         for server in (driver.ci if metafunc.config.getoption("ci") else driver.servers)
-        if not only or only.kwargs["condition"](driver, server)])
+        if metafunc.config.getoption("server") in (None, server) and (not only or only.kwargs["condition"](driver, server))])
 
 
 def pytest_collection_modifyitems(items):

@@ -1,6 +1,6 @@
 #!/bin/sh
 # make test-pools: every pool library against the rules of docs/PROTOCOL.md, on real databases. Arguments go to pytest, and
-# conftest.py adds --ci and --time-limits. Ends in "N passed, N failed, N skipped".
+# conftest.py adds --ci, --server and --time-limits. Ends in "N passed, N failed, N skipped".
 set -u
 cd "$(dirname "$0")/../.." || exit 1
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import os
 import re
 import secrets
 import select
@@ -49,7 +50,7 @@ class Pool:
     """A pool in the driver's process."""
 
     def __init__(self, scenario: "Scenario") -> None:
-        self.scenario, self.name = scenario, f"pool{next(_numbers)}"
+        self.scenario, self.name = scenario, f"pool{os.getpid()}-{next(_numbers)}"  # also its consumer ID
 
     def __call__(self, verb: str, *fields: object) -> str:
         try:
@@ -91,7 +92,8 @@ class Scenario(PoolFixture):
         self.program = program
         self.pools: list[Pool] = []
         self.select_user = f"SELECT {self.login}"
-        self._log_start = program.log.stat().st_size
+        self._server_log = Path(server.log if self.is_postgresql else server.general_log)
+        self._log_starts = {log: log.stat().st_size for log in (program.log, self._server_log)}
 
     def open(self, **settings: object) -> Pool:
         pool = Pool(self)
@@ -106,8 +108,13 @@ class Scenario(PoolFixture):
         while self.pools:
             self.pools.pop()("close")
 
+    def _read_log(self, path: Path) -> str:
+        with path.open("rb") as log:
+            log.seek(self._log_starts[path])
+            return log.read().decode(errors="replace")
+
     def driver_log(self) -> str:
-        return self.program.log.read_bytes()[self._log_start:].decode(errors="replace")
+        return self._read_log(self.program.log)
 
     # The agent
 
@@ -171,12 +178,13 @@ class Scenario(PoolFixture):
         if self.is_postgresql:
             self.sql(f"CREATE ROLE {user} LOGIN PASSWORD '{password}' IN ROLE {self.database}_owner")
             return user, password
-        limit = "FAILED_LOGIN_ATTEMPTS 5 PASSWORD_LOCK_TIME 1" if self.server.kind == "mysql" else "; SET GLOBAL max_password_errors = 5"
+        limit = {"mysql": "FAILED_LOGIN_ATTEMPTS 5 PASSWORD_LOCK_TIME 1",
+                 "mariadb": "; SET GLOBAL max_password_errors = 5"}[self.server.kind]
         self.sql(f"CREATE USER {user} IDENTIFIED BY '{password}' {limit}; GRANT ALL ON {self.database}.* TO {user}")
         return user, password
 
     def failed_logins(self, user: str) -> int:
-        log = Path(self.server.log if self.is_postgresql else self.server.general_log).read_text(errors="replace")
+        log = self._read_log(self._server_log)
         return log.count(f'authentication failed for user "{user}"' if self.is_postgresql else f"Access denied for user '{user}'")
 
 

@@ -74,7 +74,8 @@ def test_pool_does_not_acknowledge_for_a_plain_read(scenario):
     old = pool.user()
     assert pool("get") == old
     version = scenario.publish()
-    scenario.wait_for_release("the pool's acknowledgement", lambda: f"socket:{os.geteuid()}/{pool.name}" not in scenario.holders(version))
+    holder = f"socket:{os.geteuid()}/{pool.name}"
+    scenario.wait_for_release("the pool's acknowledgement", lambda: holder not in scenario.holders(version))
     assert scenario.holders(version) and old in scenario.users()
 
 
@@ -279,12 +280,12 @@ def start_with_kv(scenario, data):
 
 def test_outdated_password_does_not_lock_a_static_role(scenario):
     user, _ = scenario.create_account()
-    scenario.vault.write(f"{scenario.mount}/static-roles/app", {"db_name": "db", "username": user, "rotation_period": "24h"})
-    scenario.path = f"{scenario.mount}/static-creds/app"
+    scenario.vault.write(f"{scenario.mount}/static-roles/fixed", {"db_name": "db", "username": user, "rotation_period": "24h"})
+    scenario.path = f"{scenario.mount}/static-creds/fixed"
     pool = scenario.start_agent().open(size=8)
     assert pool.user() == user
     assert scenario.agent.stop() == 0
-    scenario.vault.write(f"{scenario.mount}/rotate-role/app")
+    scenario.vault.write(f"{scenario.mount}/rotate-role/fixed")
     scenario.end_sessions(user)
     pool.start_load(workers=8)
     wait_until("a failed login", lambda: scenario.failed_logins(user))
@@ -294,8 +295,8 @@ def test_outdated_password_does_not_lock_a_static_role(scenario):
     scenario.agent.start()
     assert scenario.wait_for_commit() == user
     # Now only the pool's reject can tell the agent about the change.
-    scenario.vault.write(f"{scenario.mount}/rotate-role/app")
     version = scenario.status()["version"]
+    scenario.vault.write(f"{scenario.mount}/rotate-role/fixed")
     wait_until("the agent to reread the role", lambda: scenario.end_sessions(user) or scenario.status()["version"] != version)
     assert scenario.wait_for_commit() == user
 

@@ -38,8 +38,9 @@ CI = [
      [Suite("sanitize-build", f"nice {BUILD} SAN=address,undefined binaries", 20, has_no_count=True)]],
     [[Suite("test", f"UNIT_FULL=1 {MAKE} test", 20)]],
     [[Suite("integration", f"{FEWER_WORKERS} {INTEGRATION} -m '{REMAINING}'", 25), target("test-vault", 20, FEWER_WORKERS),
-      target("test-mysql", 20, FEWER_WORKERS)],
-     [target("test-deploy", 40, "PYTEST_ARGS=\"-m 'not nightly'\""), target("test-java", 15),
+      target("test-mysql", 20, FEWER_WORKERS), target("test-java", 15),  # It shares build/java with test-pools.
+      target("test-pools", 30, f"{FEWER_WORKERS} PYTEST_ARGS=--ci")],
+     [target("test-deploy", 40, "PYTEST_ARGS=\"-m 'not nightly'\""),
       Suite("scenarios", f"{MAKE} compat COMPAT_ARGS=--quick", 10)]],
     [[target("sanitize", 30)],
      [Suite("lint", f"nice {MAKE} lint", 20), Suite("clang", f"nice {BUILD} CC=clang binaries", 15, has_no_count=True)]],
@@ -57,6 +58,8 @@ NIGHTLY = [
     Suite("slow", f"(command -v go || tests/tools/install.sh golang-go) && "
                   f"{MAKE} integration PYTEST_ARGS=\"-m 'slow and not fault'\"", 15),
     Suite("vault-all", f"{MAKE} integration VAULT=vault PYTEST_ARGS=\"-m 'not vault and not slow'\"", 30),
+    Suite("pools-all", f"{MAKE} test-pools PYTEST_ARGS=--time-limits", 60),
+    Suite("pools-mysql", f"{MAKE} test-pools VAULT=vault DB=mysql PYTEST_ARGS='--time-limits --server=mysql'", 45),
     target("sanitize-all", 60, "UNIT_FULL=1"),
     target("sanitize-threads", 20),
     target("coverage", 45),
