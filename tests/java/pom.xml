@@ -44,6 +44,10 @@
       <groupId>org.mariadb.jdbc</groupId>
       <artifactId>mariadb-java-client</artifactId>
     </dependency>
+    <dependency>
+      <groupId>com.mysql</groupId>
+      <artifactId>mysql-connector-j</artifactId>
+    </dependency>
   </dependencies>
 
   <build>
@@ -65,6 +69,24 @@
         <version>3.11.0</version>
         <configuration>
           <outputFile>${project.build.directory}/classpath</outputFile>
+          <!-- The HikariCP of Spring Boot 3.4, which is too old, and the oldest and newest that are supported. -->
+          <artifactItems>
+            <artifactItem>
+              <groupId>com.zaxxer</groupId>
+              <artifactId>HikariCP</artifactId>
+              <version>5.1.0</version>
+            </artifactItem>
+            <artifactItem>
+              <groupId>com.zaxxer</groupId>
+              <artifactId>HikariCP</artifactId>
+              <version>6.2.1</version>
+            </artifactItem>
+            <artifactItem>
+              <groupId>com.zaxxer</groupId>
+              <artifactId>HikariCP</artifactId>
+              <version>7.1.0</version>
+            </artifactItem>
+          </artifactItems>
         </configuration>
       </plugin>
       <plugin>
@@ -77,6 +99,7 @@
           <sourceDirectories>
             <sourceDirectory>${top}/common/client/java/src/main/java</sourceDirectory>
             <sourceDirectory>src</sourceDirectory>
+            <sourceDirectory>released</sourceDirectory>
           </sourceDirectories>
         </configuration>
         <dependencies>

@@ -6,11 +6,16 @@
   <artifactId>leasekeeper-hikari</artifactId>
   <version>0.4.0</version>
   <description>Rotates the credentials of a HikariCP pool with leasekeeperd.</description>
+  <licenses>
+    <license>
+      <name>Apache-2.0</name>
+    </license>
+  </licenses>
 
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <output>${project.basedir}/../../../build/java/library</output>
+    <output>${project.basedir}/target</output>
   </properties>
 
   <dependencies>
