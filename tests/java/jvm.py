@@ -5,6 +5,7 @@ import subprocess
 from pathlib import Path
 
 BUILD = Path(__file__).resolve().parents[2] / "build/java/tests"
+JAVA_OPTIONS = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 
 
 class JavaError(Exception):
@@ -17,12 +18,21 @@ def jdbc_url(pool):
     return f"jdbc:mariadb://{pool.host}:{pool.port}/{pool.database}?allowPublicKeyRetrieval=true"
 
 
+def libraries():
+    return [Path(entry) for entry in (BUILD / "classpath").read_text().split(":")]
+
+
+def classpath(hikari=None):
+    """The test application and its libraries, optionally with another jar of HikariCP."""
+    jars = [hikari if hikari and jar.name.startswith("HikariCP-") else jar for jar in libraries()]
+    return ":".join(map(str, [BUILD / "classes", *jars]))
+
+
 class Jvm:
-    def __init__(self, log, socket, options=("-XX:TieredStopAtLevel=1",)):
+    def __init__(self, log, socket, options=("-XX:TieredStopAtLevel=1",), hikari=None):
         self.log_path = Path(log)
-        classpath = f"{BUILD / 'classes'}:{(BUILD / 'classpath').read_text()}"
         command = ["setpriv", "--pdeathsig", "KILL", "env", f"LEASEKEEPER_SOCKET={socket}", "java", "-XX:+UseSerialGC", *options,
-                   "-cp", classpath, "example.Commands"]
+                   "-cp", classpath(hikari), "example.Commands"]
         with self.log_path.open("w") as errors:
             self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, text=True)
 

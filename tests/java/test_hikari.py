@@ -1,25 +1,19 @@
-"""The Java library with HikariCP, on real databases."""
+"""What is particular to the Java library and HikariCP. The conformance suite in tests/pools covers the pool rules."""
 
+import contextlib
 import re
+import subprocess
 import textwrap
-import time
+import zipfile
 
 import pytest
-from jvm import JavaError, jdbc_url
+from jvm import BUILD, JAVA_OPTIONS, JavaError, Jvm, classpath, jdbc_url, libraries
 from plain_agent import TOP
 from servers import wait_until
 import provision
 
-both_databases = pytest.mark.parametrize("pool", ["postgresql", "mysql"], indirect=True)
 USER = "SELECT session_user"
-
-
-def change_role(pool, **changes):
-    """Change the Vault role, and return its previous settings."""
-    path = f"{pool.mount}/roles/app"
-    role = {k: v for k, v in pool.vault.read(path)["data"].items() if v}
-    pool.vault.write(path, {**role, **changes})
-    return role
+OWN_HOOK = "example.Faults$Hook"
 
 
 def assert_no_failure(java, pool):
@@ -28,74 +22,51 @@ def assert_no_failure(java, pool):
     assert commits == pool.rows() > 0
 
 
-def assert_stays(condition, seconds=0.5):
-    """A stall can only make this check weaker."""
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        assert condition()
-
-
-@both_databases
-def test_no_transaction_fails_over_20_rotations_and_an_agent_restart(pool, java):
-    java.manage(pool)
-    java.start_load(pool.insert)
-    print(f"longest drop delay: {max(pool.rotate_under_load(20)):.2f} s")
-    assert_no_failure(java, pool)
-
-
-@both_databases
-@pytest.mark.parametrize("sessions", ["ended", "left_open"])
-def test_pool_recovers_from_a_revocation_behind_the_agent(pool, java, sessions):
-    if sessions == "left_open":
-        # Such sessions only lose their privileges. The table is granted directly, as in Vault's own examples.
-        if pool.is_postgresql:
-            change_role(pool, creation_statements=[
-                """CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}'""", 'GRANT ALL ON ledger, ledger_id_seq TO "{{name}}"'],
-                revocation_statements=['REVOKE ALL ON ledger, ledger_id_seq FROM "{{name}}"', 'DROP ROLE "{{name}}"'])
-        else:
-            change_role(pool, creation_statements=[
-                "CREATE USER '{{name}}' IDENTIFIED BY '{{password}}'", f"GRANT INSERT ON {pool.database}.ledger TO '{{{{name}}}}'"],
-                revocation_statements=["DROP USER '{{name}}'"])
-        first = pool.users()
-        pool.request_rotation()
-        wait_until("a user of the changed role", lambda: pool.users() - first)
-        wait_until("its publication", lambda: "version" in pool.agent.log().rpartition("ready: ")[2])
-    java.manage(pool)
-    java.start_load(pool.insert)
-    wait_until("a full pool, which has no reason to log in", lambda: java.log().count("Added connection") == 3, 60)
-    # The agent's own lookup would take more than 10 minutes. The slack above 5 s is for stalls.
-    seconds = pool.revoke_behind_agent()
-    print(f"recovery: {seconds:.2f} s")
-    assert seconds < 10
-    java.stop_load()
-    wait_until("the broken connections to close", lambda: len(pool.connected_users()) == 1)
-    java.start_load(pool.insert)
-    pool.wait_for_commit()
-    assert java.stop_load()[1] == 0
-
-
-@pytest.mark.parametrize("idle", [0, 3])
-def test_idle_pool_rotates_without_traffic(pool, java, idle):
-    java.manage(pool, minimumIdle=idle)
-    old = java("query", USER)
+def assert_hooks_see_a_revocation(java, pool):
+    """The pool is full and its session stays open, so only the library's exception hook can notice the revocation."""
+    path = f"{pool.mount}/roles/app"
+    role = {key: value for key, value in pool.vault.read(path)["data"].items() if value}
+    pool.vault.write(path, {
+        **role,
+        "creation_statements": ["""CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}'""",
+                                'GRANT ALL ON ledger, ledger_id_seq TO "{{name}}"'],
+        "revocation_statements": ['REVOKE ALL ON ledger, ledger_id_seq FROM "{{name}}"', 'DROP ROLE IF EXISTS "{{name}}"']})
+    java("query", USER)
     pool.rotate()
-    assert {java("query", USER)} == pool.users() != {old}
+    java.start_load(pool.insert, threads=1)
+    pool.revoke_behind_agent()
+    java.stop_load()
+    assert "the application's hook saw 42" in java.log()
 
 
-def test_old_user_lives_until_its_transaction_ends_across_an_agent_restart(pool, java):
-    java.manage(pool)
-    java("begin", pool.insert)
-    (old,) = pool.users()
-    pool.request_rotation()
-    wait_until("the switch", lambda: java("query", USER) != old)
-    pool.restart_agent()
-    assert_stays(lambda: old in pool.users(), 1)
-    assert pool.agent.stop() == 0
-    java("commit")
-    wait_until("the old connection to close", lambda: old not in pool.connected_users())
-    pool.agent.start()
-    wait_until("the delayed acknowledgement", lambda: old not in pool.users())
-    assert pool.sql("SELECT login FROM ledger") == [[old]]
+@contextlib.contextmanager
+def jvm_with(pool, hikari):
+    with contextlib.closing(Jvm(pool.agent.dir / "java.log", pool.socket, hikari=hikari)) as java:
+        try:
+            yield java
+        finally:
+            print(java.log()[-6000:])
+
+
+def changed_hikari(directory, change):
+    """Return a copy of HikariCP's jar. change(name, content) returns each entry's new content, or None to remove the entry."""
+    (original,) = (jar for jar in libraries() if jar.name.startswith("HikariCP-"))
+    with zipfile.ZipFile(original) as source, zipfile.ZipFile(directory / "hikari.jar", "w") as copy:
+        for name in source.namelist():
+            if (content := change(name, source.read(name))) is not None:
+                copy.writestr(name, content)
+    return directory / "hikari.jar"
+
+
+def manage_faulty_source(java, pool, **properties):
+    java.manage(pool, jdbcUrl=None, dataSourceClassName="example.Faults$Source",
+                **{f"dataSource.{key}": value for key, value in {"url": jdbc_url(pool), **properties}.items()})
+
+
+def test_retry_schedules_error_classes_and_url_forms():
+    result = subprocess.run(["java", *JAVA_OPTIONS, "-cp", classpath(), "leasekeeper.RuleChecks"],
+                            capture_output=True, text=True, timeout=300, check=False)
+    assert result.stdout.endswith("all checks passed\n"), result.stderr
 
 
 def test_connection_that_is_being_set_up_during_the_switch_is_evicted_too(pool, java):
@@ -105,74 +76,41 @@ def test_connection_that_is_being_set_up_during_the_switch_is_evicted_too(pool, 
     old = java("begin", USER)
     pool.sql("INSERT INTO gate VALUES (true)")
     java.start_load(pool.insert, threads=1)
-    wait_until("a connection in its set-up", lambda: pool.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"))
+    wait_until("a connection in its set-up",
+               lambda: pool.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"), 60)
     pool.request_rotation()
-    wait_until("the switch", lambda: java.log().count("new connections use") == 2)
+    wait_until("the switch", lambda: java.log().count("new connections use") == 2, 60)
     java("commit")
-    wait_until("the first eviction", lambda: "evicted" in java.log())
+    wait_until("the first eviction", lambda: "evicted" in java.log(), 60)
     pool.sql("DELETE FROM gate")
-    wait_until("the old user to be dropped", lambda: old not in pool.users())
+    wait_until("the old user to be dropped", lambda: old not in pool.users(), 60)
     assert_no_failure(java, pool)
 
 
-def test_each_of_two_pools_holds_the_old_user(pool, java):
-    java.manage(pool)
-    java.manage(pool, name="other")
-    old = java("begin", USER)
-    java("query", USER, name="other")
-    pool.request_rotation()
-    wait_until("the other pool's switch", lambda: java("query", USER, name="other") != old)
-    assert_stays(lambda: old in pool.users())
-    java("commit")
-    wait_until("the old user to be dropped", lambda: old not in pool.users())
-
-
-def test_refused_version_is_rejected_while_the_old_one_keeps_working(pool, java):
-    java.manage(pool)
-    java.start_load(pool.insert)
-    old = pool.wait_for_commit()
-    role = change_role(pool, creation_statements=["""CREATE ROLE "{{name}}" LOGIN PASSWORD 'other'"""])
-    pool.request_rotation()
-    wait_until("a user that cannot log in", lambda: pool.users() - {old})
-    change_role(pool, **role)
-    pool.wait_for_commit(other_than={old})
-    assert_no_failure(java, pool)
-    assert "the database refused version" in java.log()
-
-
-def test_pool_rotates_when_the_server_has_no_room_for_a_test_login(pool, java):
-    pool.sql(f"ALTER DATABASE {pool.database} CONNECTION LIMIT 3")  # Vault has one of them
-    java.manage(pool, maximumPoolSize=2)
-    old = java("query", USER)
-    wait_until("a full pool", lambda: pool.sql(f"SELECT COUNT(*) FROM pg_stat_activity WHERE usename = '{old}'") == [["2"]])
+def test_threads_survive_an_error_of_the_driver_and_stop_with_the_pool(pool, java):
+    manage_faulty_source(java, pool)
+    java("query", USER)
     pool.rotate()
-    assert {java("query", USER)} == pool.users()
-
-
-def test_pool_starts_although_the_current_version_is_already_revoked(pool, java):
-    pool.vault.write(f"sys/leases/revoke-prefix/{pool.path}", {"sync": True})
-    java.manage(pool)
-    assert {java("query", USER)} == pool.users()
-
-
-def test_pool_waits_for_an_agent_that_starts_late_and_stops_its_threads_when_closed(pool, java):
-    assert pool.agent.stop() == 0
-    java.manage(pool)
-    java.start_load(pool.insert, threads=1)
-    wait_until("the warning", lambda: "cannot watch" in java.log())
-    pool.agent.start()
-    pool.wait_for_commit()
-    assert_no_failure(java, pool)
-    assert java("threads") == "2"
+    assert "the test thread continues after java.lang.NoClassDefFoundError" in java.log()
+    assert "cannot log in with " + pool.agent.ask("GET", "secrets/db").json()["data"]["password"] not in java.log()
+    assert java("threads") == "3"
     java("close")
-    wait_until("the threads to stop", lambda: java("threads") == "0")
+    wait_until("the threads to stop", lambda: java("threads") == "0", 60)
+
+
+def test_working_version_is_kept_while_a_test_login_hangs(pool, java):
+    manage_faulty_source(java, pool, hang="true")
+    old = java("query", USER)
+    pool.request_rotation()
+    wait_until("the hold", lambda: '"keep:' in pool.agent.ask("GET", "status").text, 60)
+    assert java("query", USER) == old
 
 
 def test_static_secret_with_special_characters_and_errors_without_secrets(pool, java):
     user, password = f"{pool.database}_static", "p\"\\ ä€🔑\t{}" + provision.random_password()
     pool.sql(f"CREATE ROLE {user} LOGIN PASSWORD '{password}'")
     secrets = {"good": {"nested": {"password": "other", "version": 1}, "user": user, "password": password},
-               "wrong": {"username": user, "password": password + "x"}, "incomplete": {"password": password}}
+               "wrong": {"username": user, "password": password + "x"}}
     paths = pool.write_static_secrets(secrets)
     pool.stop()
     pool.start_agent(more="\n".join(f'secret "{n}" {{\n path = "{paths[n]}"\n allow {{ user = "@UID" }}\n}}' for n in secrets))
@@ -181,10 +119,9 @@ def test_static_secret_with_special_characters_and_errors_without_secrets(pool, 
                 **{"dataSource.url": jdbc_url(pool)})
     assert java("query", USER) == user
     description = java("describe")
-    for name, message in ("wrong", r'authentication failed for user "\*\*\*"'), ("incomplete", "needs the fields username"):
-        java.manage(pool, name, connectionTimeout=8000 if name == "wrong" else 30000)
-        with pytest.raises(JavaError, match=message):
-            java("query", USER)
+    java.manage(pool, "wrong")
+    java.start_load(USER, threads=1)
+    wait_until("the refusal", lambda: 'authentication failed for user "***"' in java.log(), 60)
     assert "DEBUG" in java.log()
     for secret in user, password[-32:]:
         assert secret not in java.log() + description
@@ -192,10 +129,11 @@ def test_static_secret_with_special_characters_and_errors_without_secrets(pool, 
 
 def test_mistakes_have_clear_errors(pool, java):
     for settings, message in [
-        ({"secret": "missing"}, "cannot get the secret missing from .*agent.sock: the secret is unknown"),
         ({"socket": pool.socket + ".none", "connectionTimeout": 500}, r"cannot get the secret db from .*agent.sock.none: "),
         ({"secret": "db&name=x"}, "invalid secret name"),
-        ({"jdbcUrl": jdbc_url(pool) + "&user=fixed"}, "remove user and password from jdbcUrl"),
+        ({"jdbcUrl": f"jdbc:mysql://(host={pool.host},port={pool.port},user=fixed)/"}, "remove user and password from jdbcUrl"),
+        ({"jdbcUrl": None, "dataSourceClassName": "com.mysql.cj.jdbc.MysqlDataSource",
+          "dataSource.url": f"jdbc:mysql://fixed@{pool.host}:{pool.port}/"}, "remove user and password from the data source's URL"),
     ]:
         with pytest.raises(JavaError, match=message):
             java.manage(pool, **settings)
@@ -208,12 +146,44 @@ def test_mistakes_have_clear_errors(pool, java):
         java("manage-again")
 
 
-def test_documented_spring_boot_bean_rotates(pool, java):
+@pytest.mark.parametrize("release", ["6.2.1", "7.1.0"])
+def test_oldest_and_newest_hikaricp_call_both_hooks(pool, release):
+    with jvm_with(pool, BUILD / f"dependency/HikariCP-{release}.jar") as java:
+        java.manage(pool, maximumPoolSize=1, exceptionOverrideClassName=OWN_HOOK, jdbcUrl=None,
+                    dataSourceClassName="org.postgresql.ds.PGSimpleDataSource", **{"dataSource.url": jdbc_url(pool)})
+        assert_hooks_see_a_revocation(java, pool)
+
+
+def test_manage_names_the_remedy_for_the_hikaricp_of_an_older_spring_boot(pool):
+    with jvm_with(pool, BUILD / "dependency/HikariCP-5.1.0.jar") as java, pytest.raises(JavaError, match="hikaricp.version to 6"):
+        java.manage(pool)
+
+
+def test_manage_names_a_missing_helper_class(pool, tmp_path):
+    hikari = changed_hikari(tmp_path, lambda name, content: None if name.endswith("/DriverDataSource.class") else content)
+    with jvm_with(pool, hikari) as java, pytest.raises(JavaError, match="HikariCP lacks .*DriverDataSource"):
+        java.manage(pool)
+
+
+def test_pool_does_not_start_if_a_replaced_hook_cannot_be_restored(pool, tmp_path):
+    hikari = changed_hikari(tmp_path, lambda name, content: content.replace(b"\x11exceptionOverride", b"\x11exceptionRenamed_"))
+    with jvm_with(pool, hikari) as java:
+        java.manage(pool)
+        java("set-hook", OWN_HOOK)
+        with pytest.raises(JavaError, match="set exceptionOverride or exceptionOverrideClassName before the call"):
+            java("query", USER)
+
+
+def test_documented_spring_boot_bean_rotates_and_keeps_both_hooks(pool, java):
     page = (TOP / "docs/CLIENTS.md").read_text()
     bean = re.search(r"^@Bean\n.*?^}\n", page, re.M | re.S)[0]
     assert textwrap.indent(bean, "    ") in (TOP / "tests/java/src/Application.java").read_text()
-    java("spring", f"--spring.datasource.url={jdbc_url(pool)}", "--spring.datasource.hikari.maximum-pool-size=4")
-    assert java("describe").endswith("size=4")
-    java.start_load(pool.insert)
-    pool.rotate_under_load(2)
+    java("spring", f"--spring.datasource.url={jdbc_url(pool)}", "--spring.datasource.hikari.maximum-pool-size=1",
+         f"--spring.datasource.hikari.exception-override-class-name={OWN_HOOK}")
+    assert java("describe").endswith("size=1")
+    java.start_load(pool.insert, threads=2)
+    old = pool.wait_for_commit()
+    pool.rotate()
+    pool.wait_for_commit(other_than={old})
     assert_no_failure(java, pool)
+    assert_hooks_see_a_revocation(java, pool)

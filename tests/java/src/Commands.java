@@ -59,6 +59,7 @@ public final class Commands {
         switch (verb) {
             case "manage" -> pools.put(name, Leasekeeper.manage(config(args, 2), args[0], Path.of(args[1]), null));
             case "manage-again" -> Leasekeeper.manage(pool, "db");
+            case "set-hook" -> pool.setExceptionOverrideClassName(args[0]);
             case "plain" -> pools.put(name, new HikariDataSource(config(args, 0)));
             case "spring" -> pools.put(name, SpringApplication.run(Application.class, args).getBean(HikariDataSource.class));
             case "close" -> pool.close();
@@ -100,7 +101,7 @@ public final class Commands {
         return new HikariConfig(properties);
     }
 
-    private static String query(Connection connection, String sql) throws SQLException {
+    static String query(Connection connection, String sql) throws SQLException {
         try (Statement statement = connection.createStatement()) {
             if (!statement.execute(sql)) {
                 return "";

@@ -27,6 +27,9 @@ record Agent(Path socket, String secret, String consumer) {
     /** The agent sends a comment every 15 seconds. */
     private static final int WATCH_TIMEOUT_MS = 50_000;
 
+    /** The response to a keep request. Agents up to 0.4.0 do not support it. */
+    enum Kept { YES, REFUSED, UNSUPPORTED }
+
     /** A problem that waiting for the agent does not solve. */
     static final class ConfigurationException extends IOException {
         private static final long serialVersionUID = 1;
@@ -76,18 +79,28 @@ record Agent(Path socket, String secret, String consumer) {
         post("ack", credentials, "");
     }
 
-    void reject(Credentials credentials) throws IOException {
-        post("reject", credentials, ",\"reason\":\"denied\"");
+    void reject(Credentials credentials, String reason) throws IOException {
+        post("reject", credentials, ",\"reason\":\"" + reason + "\"");
     }
 
-    private void post(String action, Credentials credentials, String more) throws IOException {
+    /** Asks the agent not to revoke a replaced version during the next minute. */
+    Kept keep(Credentials credentials) throws IOException {
+        return switch (post("keep", credentials, "")) {
+            case 404 -> Kept.UNSUPPORTED;
+            case 409 -> Kept.REFUSED;
+            default -> Kept.YES;
+        };
+    }
+
+    /** Returns the status, unless repeating the request could help. 409 means that the agent has moved on from this version. */
+    private int post(String action, Credentials credentials, String more) throws IOException {
         try (Exchange exchange = new Exchange(socket, POST_TIMEOUT_MS)) {
             int status = exchange.send("POST /agent/v1/secrets/" + secret + "/" + action,
                     "{\"version\":" + credentials.version() + ",\"consumer\":\"" + consumer + "\"" + more + "}");
-            // 409 means that the agent has moved on from this version, so repeating the request would not help.
-            if (status >= 300 && status != 409) {
+            if (status >= 300 && status != 404 && status != 409) {
                 throw new IOException("the agent returned HTTP status " + status);
             }
+            return status;
         }
     }
 
@@ -104,12 +117,8 @@ record Agent(Path socket, String secret, String consumer) {
         } catch (IOException | NumberFormatException e) {
             throw new IOException("the agent sent an event that cannot be parsed"); // The cause may quote the secret.
         }
-        String username = values.getOrDefault("/data/username", values.get("/data/user"));
-        String password = values.get("/data/password");
-        if (username == null || password == null) {
-            throw new ConfigurationException("the secret needs the fields username (or user) and password");
-        }
-        return new Credentials(version, username, password);
+        return new Credentials(version, values.getOrDefault("/data/username", values.get("/data/user")),
+                values.get("/data/password"), values.containsKey("/grace_ms"));
     }
 
     /** One request and its response. The selector provides the read timeout that a UNIX domain channel lacks. */

@@ -35,6 +35,7 @@ public final class Leasekeeper {
     public static HikariDataSource manage(HikariConfig config, String secret, Path socket, String consumer) {
         Agent agent = new Agent(socket != null ? socket : defaultSocket(), secret,
                 consumer != null ? consumer : "java-" + UUID.randomUUID());
+        HikariSupport.check();
         HikariDataSource pool;
         if (config instanceof HikariDataSource given) {
             pool = given;
@@ -50,7 +51,7 @@ public final class Leasekeeper {
         }
         RotatingDataSource source = new RotatingDataSource(pool, agent);
         pool.setDataSource(source);
-        pool.setExceptionOverride(source.exceptionHook(pool.getExceptionOverride()));
+        pool.setExceptionOverride(source.exceptionHook());
         return pool;
     }
 

@@ -1,6 +1,7 @@
 package leasekeeper;
 
 import com.zaxxer.hikari.HikariDataSource;
+import com.zaxxer.hikari.HikariPoolMXBean;
 import com.zaxxer.hikari.SQLExceptionOverride;
 import com.zaxxer.hikari.util.DriverDataSource;
 import com.zaxxer.hikari.util.PropertyElf;
@@ -9,14 +10,18 @@ import java.io.PrintWriter;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.SQLFeatureNotSupportedException;
+import java.util.function.Consumer;
 import java.util.logging.Logger;
 import javax.sql.DataSource;
 
 /** Connects HikariCP's two extension points, the source of physical connections and the exception hook, to a Rotation. */
 final class RotatingDataSource implements DataSource {
+    private static final String CREDENTIALS_IN_URL = "remove user and password from jdbcUrl; they would override the secret";
+
     private final HikariDataSource pool;
     private final Agent agent;
     private final DataSource givenSource;
+    private final SQLExceptionOverride hook;
     private volatile Rotation rotation;
     private DataSource driver;
 
@@ -24,6 +29,11 @@ final class RotatingDataSource implements DataSource {
         this.pool = pool;
         this.agent = agent;
         givenSource = pool.getDataSource();
+        hook = hookBefore(pool.getExceptionOverride());
+        // Checked before the pool starts as well, because HikariCP then writes the URL to its debug log.
+        if (givenSource == null && pool.getDataSourceClassName() == null && UrlCredentials.areIn(pool.getJdbcUrl())) {
+            throw new IllegalArgumentException(CREDENTIALS_IN_URL);
+        }
     }
 
     /** Builds the source that the pool would have used. This happens late, because Spring configures a bean after creating it. */
@@ -31,19 +41,22 @@ final class RotatingDataSource implements DataSource {
         if (driver != null) {
             return driver;
         }
-        if (givenSource != null) {
-            driver = givenSource;
-        } else if (pool.getDataSourceClassName() != null) {
-            DataSource source = UtilityElf.createInstance(pool.getDataSourceClassName(), DataSource.class);
+        DataSource source = givenSource;
+        if (source == null && pool.getDataSourceClassName() != null) {
+            source = UtilityElf.createInstance(pool.getDataSourceClassName(), DataSource.class);
             PropertyElf.setTargetFromProperties(source, pool.getDataSourceProperties());
-            driver = source;
-        } else if (pool.getJdbcUrl() == null) {
-            throw new SQLException("the pool needs jdbcUrl, dataSourceClassName or dataSource");
-        } else if (pool.getJdbcUrl().matches("(?i).*[?&;](user|password)=.*")) {
-            throw new SQLException("remove user and password from jdbcUrl; they would override the secret");
-        } else {
-            driver = new DriverDataSource(pool.getJdbcUrl(), pool.getDriverClassName(), pool.getDataSourceProperties(), null, null);
         }
+        if (source == null && pool.getJdbcUrl() == null) {
+            throw new SQLException("the pool needs jdbcUrl, dataSourceClassName or dataSource");
+        }
+        if (source != null && UrlCredentials.areIn(source)) {
+            throw new SQLException("remove user and password from the data source's URL; they would override the secret");
+        }
+        if (source == null && UrlCredentials.areIn(pool.getJdbcUrl())) {
+            throw new SQLException(CREDENTIALS_IN_URL);
+        }
+        driver = source != null ? source
+                : new DriverDataSource(pool.getJdbcUrl(), pool.getDriverClassName(), pool.getDataSourceProperties(), null, null);
         return driver;
     }
 
@@ -51,7 +64,11 @@ final class RotatingDataSource implements DataSource {
     public Connection getConnection() throws SQLException {
         synchronized (this) {
             if (rotation == null) {
-                rotation = new Rotation(pool, driver(), agent);
+                // Spring binds exception-override-class-name after manage(), and the starting pool has already copied that hook.
+                SQLExceptionOverride configured = pool.getExceptionOverride();
+                Consumer<HikariPoolMXBean> onStart = configured == hook ? started -> { }
+                        : HikariSupport.hookInstaller(hookBefore(configured));
+                rotation = new Rotation(pool, driver(), agent, onStart);
                 rotation.start();
             }
         }
@@ -64,8 +81,12 @@ final class RotatingDataSource implements DataSource {
         return getConnection();
     }
 
+    SQLExceptionOverride exceptionHook() {
+        return hook;
+    }
+
     /** The sessions of a dropped user can stay open and only lose their privileges, so the pool would never log in again. */
-    SQLExceptionOverride exceptionHook(SQLExceptionOverride next) {
+    private SQLExceptionOverride hookBefore(SQLExceptionOverride next) {
         return new SQLExceptionOverride() {
             @java.lang.Override
             public Override adjudicate(SQLException e) {

@@ -5,44 +5,40 @@ import com.zaxxer.hikari.HikariPoolMXBean;
 import java.io.IOException;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.function.Consumer;
 import javax.sql.DataSource;
+import leasekeeper.SqlErrors.Failure;
+import leasekeeper.Versions.Version;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
  * Moves a pool from one version of a secret to the next: test the version with a login, use it for new connections, evict the
- * old connections, and acknowledge when the last one has closed. Queries do not pass through this class.
+ * old connections, keep their version alive, and acknowledge when the last one has closed. Queries do not pass through this class.
  *
- * <p>One thread follows the agent's stream and another does those steps. All mutable state is guarded by this object's lock, which
- * is never held during I/O.
+ * <p>One thread follows the agent's stream, one tests versions, and one evicts connections and reports to the agent, so that a
+ * hanging login delays no report. All mutable state is guarded by this object's lock, which is never held during I/O.
  */
 final class Rotation {
     private static final Logger LOG = LoggerFactory.getLogger(Leasekeeper.class);
     private static final long RETRY_MS = 1000;
     private static final long RECONNECT_MS = 250;
     private static final long POLL_MS = 50;
-
-    private enum State { UNTESTED, ACCEPTED, REFUSED }
-
-    /** A version, and the result of the last login with it. */
-    private static final class Version {
-        private final Credentials credentials;
-        private State state = State.UNTESTED;
-        private boolean acknowledged;
-        private long nextTest = now();
-
-        Version(Credentials credentials) {
-            this.credentials = credentials;
-        }
-    }
+    private static final long KEEP_MS = 15_000;
 
     /** A physical connection. It counts as open from the moment its version is chosen, while {@code connection} is still null. */
     private static final class Session {
         private final Version version;
-        private Connection connection;
+        private volatile Connection connection;
         private long openedAt;
+        private Failure failure;
 
         Session(Version version) {
             this.version = version;
@@ -60,42 +56,44 @@ final class Rotation {
     private final HikariDataSource pool;
     private final DataSource driver;
     private final Agent agent;
+    private final Versions versions;
     private final List<Session> sessions = new ArrayList<>();
-    /** The last version that the agent sent, and the version that the pool has switched to. */
-    private Version newest;
-    private Version active;
+    /** When to ask again for each replaced version that is still needed. */
+    private final Map<Version, Long> nextKeep = new HashMap<>();
+    private boolean agentCanKeep = true;
     private IOException agentError;
-    private SQLException lastRefusal;
+    /** Whether the reporting thread has something new to look at. */
+    private boolean changed;
     private long switchedAt;
-    /** When the pool was last told to evict for the active version; null if not yet. */
+    /** When the pool was last told to evict for the working version; null if not yet. */
     private Long evictedAt;
+    /** Runs once, on the reporting thread, after the pool has started. */
+    private Consumer<HikariPoolMXBean> onStart;
 
-    Rotation(HikariDataSource pool, DataSource driver, Agent agent) {
+    Rotation(HikariDataSource pool, DataSource driver, Agent agent, Consumer<HikariPoolMXBean> onStart) {
         this.pool = pool;
         this.driver = driver;
         this.agent = agent;
+        this.onStart = onStart;
+        versions = new Versions(agent.secret());
     }
 
     void start() {
-        Thread watcher = startThread("watch", this::watch);
-        startThread("rotate", () -> {
-            try {
-                maintain();
-            } finally {
-                watcher.interrupt();
-            }
-        });
+        Thread watcher = startThread("watch", this::watch, () -> { });
+        startThread("test", this::test, () -> { });
+        startThread("rotate", this::maintain, watcher::interrupt);
     }
 
     /** Opens a connection for the pool. If the credentials are refused, waits for their replacement. */
     Connection connect() throws SQLException {
         // Half the timeout, so that the pool knows the cause by the time a caller gives up.
         long deadline = now() + pool.getConnectionTimeout() / 2;
-        while (true) {
+        for (boolean first = true;; first = false) {
+            Session session = awaitSession(deadline, first);
             try {
-                return logIn(awaitSession(deadline));
+                return logIn(session);
             } catch (SQLException e) {
-                if (!SqlErrors.isRefusal(e) || now() >= deadline || pool.isClosed()) {
+                if (!session.failure.isRefusal() && !(first && hasAlternative(session.version))) {
                     throw e;
                 }
             }
@@ -104,92 +102,147 @@ final class Rotation {
 
     /** Schedules a test login, because a query failed as if the user had been dropped. */
     synchronized void verify() {
-        if (newest.state == State.ACCEPTED) {
-            newest.state = State.UNTESTED;
-            notifyAll();
+        if (versions.verify()) {
+            signal();
         }
     }
 
-    private synchronized Session awaitSession(long deadline) throws SQLException {
-        while (true) {
-            Version version = active != null && active.state != State.REFUSED ? active : newest;
-            if (version != null && version.state != State.REFUSED) {
+    private synchronized boolean hasAlternative(Version version) {
+        Version other = versions.choose(false);
+        return other != null && other != version;
+    }
+
+    private synchronized Session awaitSession(long deadline, boolean first) throws SQLException {
+        while (!pool.isClosed()) {
+            Version version = versions.choose(first);
+            if (version != null && hasTurn(version)) {
                 return addSession(version);
             }
+            Version current = versions.current();
+            if (version == null && current != null && versions.refusal() == null) {
+                throw unavailable("the secret needs the fields username (or user) and password");
+            }
             long remaining = deadline - now();
-            if (remaining <= 0 || pool.isClosed() || version == null && agentError instanceof Agent.ConfigurationException) {
-                throw version != null ? lastRefusal : new SQLException("cannot get the secret " + agent.secret() + " from "
-                        + agent.socket() + ": " + (agentError != null ? agentError.getMessage() : "it has no valid version"), "08001");
+            if (current == null && (remaining <= 0 || agentError instanceof Agent.ConfigurationException)) {
+                throw unavailable(agentError != null ? agentError.getMessage() : "it has no valid version");
+            }
+            if (remaining <= 0) {
+                throw version == null ? versions.refusal() : new SQLException("timed out waiting for another login", "08001");
             }
             try {
-                wait(Math.min(remaining, RETRY_MS));
+                wait(Math.min(remaining, RECONNECT_MS));
             } catch (InterruptedException e) {
                 Thread.currentThread().interrupt();
                 throw new SQLException("interrupted while waiting for the secret " + agent.secret(), e);
             }
         }
+        throw new SQLException("the pool has been closed", "08003");
     }
 
-    private synchronized Session addSession(Version version) {
+    private SQLException unavailable(String cause) {
+        return new SQLException("cannot get the secret " + agent.secret() + " from " + agent.socket() + ": " + cause, "08001");
+    }
+
+    /** Versions without a lease log in one at a time, so that an outdated password costs their account one failure. */
+    private boolean hasTurn(Version version) {
+        return version.credentials().leased() || sessions.stream().allMatch(session -> session.connection != null);
+    }
+
+    private Session addSession(Version version) {
         Session session = new Session(version);
         sessions.add(session);
         return session;
     }
 
     private Connection logIn(Session session) throws SQLException {
-        Credentials credentials = session.version.credentials;
-        Connection connection = null;
-        SQLException error = null;
+        Credentials credentials = session.version.credentials();
         try {
-            connection = driver.getConnection(credentials.username(), credentials.password());
+            Connection connection = open(credentials);
+            recordSuccess(session, connection);
             return connection;
         } catch (SQLException e) {
-            error = SqlErrors.redact(e, credentials);
+            SQLException error = SqlErrors.redact(e, credentials);
+            recordFailure(session, SqlErrors.classify(e, credentials), error);
             throw error;
-        } finally {
-            recordLogin(session, connection, error);
+        } catch (RuntimeException | Error e) {
+            recordFailure(session, Failure.OTHER, new SQLException(describe(e)));
+            throw e;
         }
     }
 
-    private synchronized void recordLogin(Session session, Connection connection, SQLException error) {
-        Version version = session.version;
+    /** MariaDB admits a user whose password has expired and fails only its statements, so a login includes one. */
+    private Connection open(Credentials credentials) throws SQLException {
+        Connection connection = driver.getConnection(credentials.username(), credentials.password());
+        try {
+            int timeoutMs = (int) Math.min(pool.getConnectionTimeout(), Integer.MAX_VALUE);
+            try (Statement statement = connection.createStatement()) {
+                int previousMs = connection.getNetworkTimeout();
+                connection.setNetworkTimeout(Runnable::run, timeoutMs);
+                try {
+                    statement.execute("SELECT 1");
+                } finally {
+                    connection.setNetworkTimeout(Runnable::run, previousMs);
+                }
+            } catch (SQLException e) {
+                // Other databases may lack this statement, and their drivers the timeout.
+                if (SqlErrors.classify(e, credentials).isRefusal() || !connection.isValid(Math.max(1, timeoutMs / 1000))) {
+                    throw e;
+                }
+            }
+            if (!connection.getAutoCommit()) {
+                connection.rollback();
+            }
+            return connection;
+        } catch (SQLException | RuntimeException | Error e) {
+            try (connection) {
+                throw e;
+            }
+        }
+    }
+
+    private synchronized void recordSuccess(Session session, Connection connection) {
+        Version before = versions.working();
         session.connection = connection;
         session.openedAt = now();
-        if (connection != null) {
-            version.state = State.ACCEPTED;
-        } else {
-            sessions.remove(session);
-        }
-        if (error != null && SqlErrors.isRefusal(error)) {
-            if (version.state != State.REFUSED) {
-                LOG.warn("{}: the database refused {}: {}", agent.secret(), version.credentials, error.getMessage());
-            }
-            version.state = State.REFUSED;
-            lastRefusal = error;
-        }
-        // A full server cannot test the new version until old connections make room.
-        if (version == newest && version != active && (connection != null || error != null && SqlErrors.isServerFull(error))) {
-            LOG.info("{}: new connections use {}", agent.secret(), version.credentials);
-            active = version;
+        versions.recordSuccess(session.version, now());
+        if (versions.working() != before) {
             switchedAt = now();
             evictedAt = null;
         }
+        signal();
+    }
+
+    private synchronized void recordFailure(Session session, Failure failure, SQLException error) {
+        session.failure = failure;
+        sessions.remove(session);
+        versions.recordFailure(session.version, failure, error, now());
+        signal();
+    }
+
+    private void signal() {
+        changed = true;
         notifyAll();
     }
 
     private void watch() throws InterruptedException {
-        while (true) {
-            try {
-                agent.watch(() -> setAgentError(null), this::receive);
-            } catch (IOException e) {
-                setAgentError(e);
-                Thread.sleep(e instanceof Agent.ConfigurationException ? 5 * RETRY_MS : RECONNECT_MS);
-            }
+        try {
+            agent.watch(this::streamOpened, this::receive);
+        } catch (IOException e) {
+            streamFailed(e);
+            Thread.sleep(e instanceof Agent.ConfigurationException ? 5 * RETRY_MS : RECONNECT_MS);
         }
     }
 
-    private synchronized void setAgentError(IOException error) {
-        if (error != null && agentError == null && !pool.isClosed()) {
+    /** The agent may have restarted, which ends its holds, and may be another release. */
+    private synchronized void streamOpened() {
+        agentError = null;
+        agentCanKeep = true;
+        nextKeep.values().removeIf(time -> time != Long.MAX_VALUE);
+        signal();
+    }
+
+    private synchronized void streamFailed(IOException error) {
+        if (agentError == null && !pool.isClosed()) {
             LOG.warn("{}: cannot watch {}, retrying: {}", agent.secret(), agent.socket(), error.getMessage());
         }
         agentError = error;
@@ -197,85 +250,89 @@ final class Rotation {
     }
 
     private synchronized void receive(Credentials credentials) {
-        if (newest == null || !newest.credentials.equals(credentials)) {
-            newest = new Version(credentials);
-        }
-        newest.acknowledged = false; // A restarted agent repeats the version, and may have lost the acknowledgement.
-        notifyAll();
+        versions.receive(credentials, now());
+        signal();
     }
 
-    private void maintain() throws InterruptedException {
-        while (!pool.isClosed()) {
-            long pause;
-            try {
-                testNewest();
-                pause = retireOldConnections() ? RETRY_MS : POLL_MS;
-            } catch (IOException | RuntimeException e) {
-                LOG.debug("{}: retrying after {}", agent.secret(), e.getClass().getName());
-                Thread.sleep(RECONNECT_MS);
-                continue;
-            }
-            synchronized (this) {
-                pause = needsTest() ? Math.min(pause, newest.nextTest - now()) : pause;
-                if (pause > 0) {
-                    wait(pause);
-                }
-            }
-        }
-    }
-
-    private synchronized boolean needsTest() {
-        return newest != null && newest.state != State.ACCEPTED;
-    }
-
-    /** Rejects the newest version for as long as it is refused: the agent replaces a valid lease only after a second report. */
-    private void testNewest() throws IOException {
+    private void test() throws InterruptedException {
         Session session;
         synchronized (this) {
-            if (!needsTest() || now() < newest.nextTest) {
+            long pause = versions.untilNextTest(now(), RETRY_MS);
+            if (pause > 0) {
+                wait(pause);
                 return;
             }
-            newest.nextTest = now() + RETRY_MS;
-            session = addSession(newest);
+            Version version = versions.dueForTest(now());
+            if (version == null) {
+                signal(); // The login was skipped, and a reject may be pending instead.
+                return;
+            }
+            if (!hasTurn(version) || pool.isClosed()) {
+                wait(RETRY_MS);
+                return;
+            }
+            session = addSession(version);
         }
         try {
             logIn(session).close();
         } catch (SQLException e) {
-            LOG.debug("{}: the test login with {} failed: {}", agent.secret(), session.version.credentials, e.getMessage());
-            if (SqlErrors.isRefusal(e)) {
-                agent.reject(session.version.credentials);
+            LOG.debug("{}: the test login with {} failed: {}", agent.secret(), session.version.credentials(), e.getMessage());
+        } finally {
+            synchronized (this) {
+                sessions.remove(session);
+                signal();
             }
         }
     }
 
-    /** Evicts the connections of replaced versions, and acknowledges once they have closed. Returns whether they have. */
-    private boolean retireOldConnections() throws IOException {
+    private void maintain() throws InterruptedException {
         HikariPoolMXBean control = pool.getHikariPoolMXBean();
-        Version version;
-        boolean drained;
-        boolean evict;
-        boolean acknowledge;
-        synchronized (this) {
-            sessions.removeIf(Session::isClosed);
-            version = active;
-            List<Session> old = sessions.stream().filter(session -> session.version != version).toList();
-            drained = old.isEmpty();
-            evict = version != null && control != null && old.stream().anyMatch(this::needsEviction);
-            if (evict) {
-                evictedAt = now();
-            }
-            acknowledge = drained && version != null && version.state == State.ACCEPTED && !version.acknowledged;
+        if (control != null && onStart != null) {
+            onStart.accept(control);
+            onStart = null;
         }
-        if (evict) {
+        forgetClosedSessions();
+        if (control != null && takeEviction()) {
             control.softEvictConnections(); // Closes idle connections now, and the others when they return.
         }
-        if (acknowledge) {
-            agent.acknowledge(version.credentials);
-            synchronized (this) {
-                version.acknowledged = true;
+        try {
+            keep();
+            reject();
+            acknowledge();
+        } catch (IOException e) {
+            LOG.debug("{}: cannot report to the agent, retrying: {}", agent.secret(), e.getMessage());
+            Thread.sleep(RECONNECT_MS);
+            return;
+        }
+        synchronized (this) {
+            if (!changed) {
+                wait(oldSessions().isEmpty() ? RETRY_MS : POLL_MS);
             }
         }
-        return drained;
+    }
+
+    private void forgetClosedSessions() {
+        List<Session> closed;
+        synchronized (this) {
+            changed = false;
+            closed = new ArrayList<>(sessions);
+        }
+        closed.removeIf(session -> !session.isClosed());
+        synchronized (this) {
+            sessions.removeAll(closed);
+        }
+    }
+
+    private List<Session> oldSessions() {
+        return sessions.stream().filter(session -> session.version.isOlderThan(versions.working())).toList();
+    }
+
+    private synchronized boolean takeEviction() {
+        if (oldSessions().stream().anyMatch(this::needsEviction)) {
+            evictedAt = now();
+            return true;
+        }
+        return versions.takeNeedForRoom();
     }
 
     /**
@@ -283,25 +340,125 @@ final class Rotation {
      * therefore repeated, at doubling intervals, while a connection that was new at the last eviction stays open.
      */
     private boolean needsEviction(Session session) {
-        return session.connection != null && (evictedAt == null || session.openedAt > evictedAt - pool.getConnectionTimeout()
-                && now() - evictedAt >= Math.max(RETRY_MS, evictedAt - switchedAt));
+        if (session.connection == null || evictedAt == null) {
+            return session.connection != null;
+        }
+        if (session.openedAt > evictedAt) {
+            return now() - session.openedAt >= POLL_MS; // It was certainly missed, and has probably been set up by now.
+        }
+        return session.openedAt > evictedAt - pool.getConnectionTimeout()
+                && now() - evictedAt >= Math.max(RETRY_MS, evictedAt - switchedAt);
     }
 
-    private interface Task {
+    /** Asks the agent to keep each replaced version that has a connection, or whose successor does not work yet. */
+    private void keep() throws IOException {
+        for (Version version = takeKeep(); version != null; version = takeKeep()) {
+            Agent.Kept kept;
+            try {
+                kept = agent.keep(version.credentials());
+            } catch (IOException e) {
+                synchronized (this) {
+                    nextKeep.remove(version);
+                }
+                throw e;
+            }
+            recordKeep(version, kept);
+        }
+    }
+
+    private synchronized Version takeKeep() {
+        Set<Version> needed = new HashSet<>();
+        sessions.forEach(session -> needed.add(session.version));
+        needed.add(versions.working());
+        needed.removeIf(version -> version == null || !version.isOlderThan(versions.current()) || !version.credentials().leased());
+        nextKeep.keySet().retainAll(needed);
+        for (Version version : needed) {
+            if (agentCanKeep && nextKeep.getOrDefault(version, Long.MIN_VALUE) <= now()) {
+                nextKeep.put(version, now() + KEEP_MS);
+                return version;
+            }
+        }
+        return null;
+    }
+
+    private synchronized void recordKeep(Version version, Agent.Kept kept) {
+        if (kept == Agent.Kept.REFUSED) {
+            nextKeep.put(version, Long.MAX_VALUE);
+            LOG.warn("{}: the agent cannot keep {}, which the pool still uses: it is gone, or the secret's keep_limit has passed",
+                    agent.secret(), version.credentials());
+        } else if (kept == Agent.Kept.UNSUPPORTED) {
+            agentCanKeep = false;
+            LOG.warn("{}: the agent is too old to keep a replaced version; transactions must finish within the grace period",
+                    agent.secret());
+        }
+    }
+
+    /** A reject that does not arrive needs no retry here, because its cause repeats it. */
+    private void reject() throws IOException {
+        Version version;
+        String reason;
+        synchronized (this) {
+            version = versions.current();
+            reason = versions.takeReject();
+        }
+        if (reason != null) {
+            agent.reject(version.credentials(), reason);
+        }
+    }
+
+    private void acknowledge() throws IOException {
+        Version version;
+        synchronized (this) {
+            version = versions.current();
+            if (!oldSessions().isEmpty() || !versions.takeAcknowledgement()) {
+                return;
+            }
+        }
+        try {
+            agent.acknowledge(version.credentials());
+        } catch (IOException | RuntimeException | Error e) {
+            synchronized (this) {
+                versions.acknowledgementFailed();
+            }
+            throw e;
+        }
+    }
+
+    private interface Step {
         void run() throws InterruptedException;
     }
 
-    private Thread startThread(String name, Task task) {
+    /** Repeats a step until the pool is closed, whatever the step throws. */
+    private Thread startThread(String name, Step step, Runnable atExit) {
         Thread thread = new Thread(() -> {
-            try {
-                task.run();
-            } catch (InterruptedException e) {
-                LOG.debug("{}: the {} thread has stopped", agent.secret(), name);
+            String lastError = null;
+            while (!pool.isClosed()) {
+                try {
+                    if (lastError != null) {
+                        Thread.sleep(RETRY_MS);
+                    }
+                    step.run();
+                    lastError = null;
+                } catch (InterruptedException e) {
+                    LOG.debug("{}: the {} thread was interrupted", agent.secret(), name);
+                } catch (RuntimeException | Error e) {
+                    if (!describe(e).equals(lastError)) {
+                        LOG.error("{}: the {} thread continues after {}", agent.secret(), name, describe(e));
+                    }
+                    lastError = describe(e);
+                }
             }
+            atExit.run();
         }, "leasekeeper-" + agent.secret() + "-" + name);
         thread.setDaemon(true);
         thread.start();
         return thread;
+    }
+
+    /** Leaves out the message, which may quote the credentials. */
+    private static String describe(Throwable e) {
+        StackTraceElement[] stack = e.getStackTrace();
+        return e.getClass().getName() + (stack.length > 0 ? " at " + stack[0] : "");
     }
 
     private static long now() {

@@ -3,29 +3,77 @@ package leasekeeper;
 import java.sql.SQLException;
 import java.util.Objects;
 import java.util.Set;
+import java.util.regex.Pattern;
 
 /** Classifies the errors of PostgreSQL (by SQLSTATE) and of MySQL and MariaDB (by error code), and removes secrets from them. */
 final class SqlErrors {
-    /** 1524 is how MySQL 8.4 reports some unknown users. */
-    private static final Set<Integer> MYSQL_REFUSED = Set.of(1044, 1045, 1130, 1524, 1698);
-    private static final Set<Integer> MYSQL_FULL = Set.of(1040, 1203);
+    private static final Set<Integer> MYSQL_WRONG_PASSWORD = Set.of(1045, 1698);
+    /** No access to the database or from the host, an unknown user (1524), an expired password, or a locked account. */
+    private static final Set<Integer> MYSQL_REFUSED = Set.of(1044, 1130, 1524, 1820, 1862, 3118, 3955, 4150, 4151);
+    private static final Set<Integer> MYSQL_FULL = Set.of(1040, 1203, 1226);
+    private static final Set<Integer> MYSQL_PRIVILEGE = Set.of(1044, 1045, 1142, 1143, 1370, 1820);
+    private static final Pattern PRIVILEGE_STATE = Pattern.compile("28...|3F000|42501|42704|42883|42P01");
+    /** PgBouncer reports every error as 08P01, so only the text tells them apart. */
+    private static final Pattern REFUSED_TEXT = Pattern.compile(
+            "pg_hba\\.conf|not permitted to log in|role \".*\" does not exist|permission denied for database|no such user");
+    private static final Pattern FULL_TEXT = Pattern.compile("too many (clients|connections)|connection slots are reserved");
+
+    /** Why a login failed. */
+    enum Failure {
+        /** A wrong password on MySQL or MariaDB, which can lock the account after a few of them. */
+        WRONG_PASSWORD_MAY_LOCK,
+        WRONG_PASSWORD,
+        /** Any other refusal of the credentials. */
+        REFUSED,
+        SERVER_FULL,
+        /** An unknown error that mentions the user. */
+        SUSPECT,
+        OTHER;
+
+        boolean isWrongPassword() {
+            return this == WRONG_PASSWORD_MAY_LOCK || this == WRONG_PASSWORD;
+        }
+
+        boolean isRefusal() {
+            return isWrongPassword() || this == REFUSED;
+        }
+    }
 
     private SqlErrors() {
     }
 
-    /** Whether a login failed because of the credentials. */
-    static boolean isRefusal(SQLException e) {
-        return state(e).matches("28...|42501") || MYSQL_REFUSED.contains(e.getErrorCode());
+    /** Classifies a failed login. Drivers wrap the server's error if it occurs in their own first statements. */
+    static Failure classify(SQLException e, Credentials credentials) {
+        for (Throwable cause = e; cause != null; cause = cause.getCause()) {
+            Failure failure = cause instanceof SQLException error ? classify(error) : Failure.OTHER;
+            if (failure != Failure.OTHER) {
+                return failure;
+            }
+        }
+        return String.valueOf(e.getMessage()).contains(credentials.username()) ? Failure.SUSPECT : Failure.OTHER;
     }
 
-    /** Whether a login failed because the server has too many connections. */
-    static boolean isServerFull(SQLException e) {
-        return state(e).equals("53300") || MYSQL_FULL.contains(e.getErrorCode());
+    private static Failure classify(SQLException e) {
+        String state = state(e);
+        String text = state.isEmpty() || state.equals("08P01") ? String.valueOf(e.getMessage()) : "";
+        if (MYSQL_WRONG_PASSWORD.contains(e.getErrorCode())) {
+            return Failure.WRONG_PASSWORD_MAY_LOCK;
+        }
+        if (state.equals("28P01") || text.contains("authentication failed")) {
+            return Failure.WRONG_PASSWORD;
+        }
+        if (state.matches("28...|42501") || MYSQL_REFUSED.contains(e.getErrorCode()) || REFUSED_TEXT.matcher(text).find()) {
+            return Failure.REFUSED;
+        }
+        if (state.equals("53300") || MYSQL_FULL.contains(e.getErrorCode()) || FULL_TEXT.matcher(text).find()) {
+            return Failure.SERVER_FULL;
+        }
+        return Failure.OTHER;
     }
 
     /** Whether a statement failed as it does for a dropped user: access is denied, or a name is no longer visible. */
     static boolean mayMeanRevoked(SQLException e) {
-        return state(e).matches("(28|3F|42)...");
+        return PRIVILEGE_STATE.matcher(state(e)).matches() || MYSQL_PRIVILEGE.contains(e.getErrorCode());
     }
 
     /** Returns the exception itself unless it or a cause quotes the credentials, as servers do when they refuse a login. */

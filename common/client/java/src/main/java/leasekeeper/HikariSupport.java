@@ -1,0 +1,58 @@
+package leasekeeper;
+
+import com.zaxxer.hikari.HikariConfig;
+import com.zaxxer.hikari.HikariPoolMXBean;
+import com.zaxxer.hikari.SQLExceptionOverride;
+import java.lang.reflect.Field;
+import java.sql.SQLException;
+import java.util.Properties;
+import java.util.function.Consumer;
+
+/** Checks and accesses the parts of HikariCP that differ between its releases, or that are not meant for applications. */
+final class HikariSupport {
+    private HikariSupport() {
+    }
+
+    /** Throws IllegalStateException if the HikariCP on the class path lacks something that every managed pool may need. */
+    static void check() {
+        try {
+            HikariConfig.class.getMethod("setExceptionOverride", SQLExceptionOverride.class);
+            // Releases without MUST_EVICT call the hook only for errors that break the connection.
+            SQLExceptionOverride.Override.class.getField("MUST_EVICT");
+        } catch (ReflectiveOperationException e) {
+            throw new IllegalStateException("leasekeeper-hikari needs HikariCP 6.2 or later; with Spring Boot 3.4 or older, "
+                    + "set the property hikaricp.version to 6.3.3", e);
+        }
+        try {
+            load("util.DriverDataSource").getConstructor(String.class, String.class, Properties.class, String.class, String.class);
+            load("util.UtilityElf").getMethod("createInstance", String.class, Class.class, Object[].class);
+            load("util.PropertyElf").getMethod("setTargetFromProperties", Object.class, Properties.class);
+        } catch (ReflectiveOperationException e) {
+            throw new IllegalStateException("this release of HikariCP lacks " + e.getMessage()
+                    + "; upgrade leasekeeper-hikari, or use HikariCP 6.2 to 7.1", e);
+        }
+    }
+
+    /** Returns a function that replaces the exception hook of a running pool, for which HikariCP has no public method. */
+    static Consumer<HikariPoolMXBean> hookInstaller(SQLExceptionOverride hook) throws SQLException {
+        Field field;
+        try {
+            field = load("pool.PoolBase").getDeclaredField("exceptionOverride");
+            field.setAccessible(true);
+        } catch (ReflectiveOperationException | RuntimeException e) {
+            throw new SQLException("the pool's exceptionOverride was set after Leasekeeper.manage, and the library cannot add "
+                    + "its own hook to it; set exceptionOverride or exceptionOverrideClassName before the call", e);
+        }
+        return pool -> {
+            try {
+                field.set(pool, hook);
+            } catch (IllegalAccessException e) {
+                throw new IllegalStateException(e);
+            }
+        };
+    }
+
+    private static Class<?> load(String name) throws ClassNotFoundException {
+        return Class.forName("com.zaxxer.hikari." + name, false, HikariConfig.class.getClassLoader());
+    }
+}
