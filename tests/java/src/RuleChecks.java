@@ -80,7 +80,7 @@ public final class RuleChecks {
     }
 
     private static void errorsAreClassified() {
-        for (int code : new int[] {1044, 1130, 1524, 1820, 1862, 3118, 3955, 4150, 4151}) {
+        for (int code : new int[] {1044, 1130, 1251, 1524, 1820, 1862, 3118, 3955, 4150, 4151}) {
             expect(Failure.REFUSED, classify(new SQLException("", "HY000", code)));
         }
         expect(Failure.REFUSED, classify(new SQLException("Initialization failed", "08000", new SQLException("", "HY000", 1820))));

@@ -8,8 +8,11 @@ import java.util.regex.Pattern;
 /** Classifies the errors of PostgreSQL (by SQLSTATE) and of MySQL and MariaDB (by error code), and removes secrets from them. */
 final class SqlErrors {
     private static final Set<Integer> MYSQL_WRONG_PASSWORD = Set.of(1045, 1698);
-    /** No access to the database or from the host, an unknown user (1524), an expired password, or a locked account. */
-    private static final Set<Integer> MYSQL_REFUSED = Set.of(1044, 1130, 1524, 1820, 1862, 3118, 3955, 4150, 4151);
+    /**
+     * No access to the database or from the host, an expired password, a locked account, or an unknown user. MySQL 8 pretends that
+     * an unknown user has a random authentication plugin, which the server (1524) or the driver (1251) may lack.
+     */
+    private static final Set<Integer> MYSQL_REFUSED = Set.of(1044, 1130, 1251, 1524, 1820, 1862, 3118, 3955, 4150, 4151);
     private static final Set<Integer> MYSQL_FULL = Set.of(1040, 1203, 1226);
     private static final Set<Integer> MYSQL_PRIVILEGE = Set.of(1044, 1045, 1142, 1143, 1370, 1820);
     private static final Pattern PRIVILEGE_STATE = Pattern.compile("28...|3F000|42501|42704|42883|42P01");
