@@ -1,0 +1,3 @@
+module leasekeeper
+
+go 1.23

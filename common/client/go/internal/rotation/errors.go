@@ -1,0 +1,115 @@
+package rotation
+
+import (
+	"errors"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// class is what a login error says about the credentials. docs/PROTOCOL.md lists the codes.
+type class int
+
+const (
+	unrelated class = iota
+	serverFull
+	refused
+	wrongPassword
+)
+
+var (
+	// PgBouncer reports every failure as 08P01, so only the text tells them apart.
+	bouncerRefused = regexp.MustCompile(`pg_hba\.conf|not permitted to log in|role ".*" does not exist|` +
+		`permission denied for database|no such user`)
+	bouncerFull = regexp.MustCompile(`too many clients|too many connections|connection slots are reserved`)
+)
+
+// serverError is an error of PostgreSQL, which has a state, or of MySQL, which has a number.
+type serverError struct {
+	state  string
+	number uint64
+	text   string
+}
+
+// serverErrors returns the server errors in the tree of err. A driver that tries several hosts may report several.
+func serverErrors(err error) (found []serverError) {
+	if err == nil {
+		return nil
+	}
+	if postgres, ok := err.(interface{ SQLState() string }); ok {
+		return []serverError{{state: postgres.SQLState(), text: err.Error()}}
+	}
+	// The error of go-sql-driver/mysql has no method that returns its number, and this module imports no driver.
+	if value := reflect.Indirect(reflect.ValueOf(err)); value.Kind() == reflect.Struct && value.Type().Name() == "MySQLError" {
+		if number := value.FieldByName("Number"); number.CanUint() {
+			return []serverError{{number: number.Uint()}}
+		}
+	}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		for _, cause := range joined.Unwrap() {
+			found = append(found, serverErrors(cause)...)
+		}
+		return found
+	}
+	return serverErrors(errors.Unwrap(err))
+}
+
+func (e serverError) class() class {
+	isBouncer := e.state == "08P01"
+	switch {
+	case e.state == "28P01", e.number == 1045, e.number == 1698, isBouncer && strings.Contains(e.text, "authentication failed"):
+		return wrongPassword
+	case strings.HasPrefix(e.state, "28"), e.state == "42501", isBouncer && bouncerRefused.MatchString(e.text),
+		slices.Contains([]uint64{1044, 1130, 1524, 1820, 1862, 3118, 3955, 4150, 4151}, e.number):
+		return refused
+	case e.state == "53300", e.number == 1040, e.number == 1203, e.number == 1226, isBouncer && bouncerFull.MatchString(e.text):
+		return serverFull
+	}
+	return unrelated
+}
+
+func classify(err error) (c class, isMySQL bool) {
+	for _, e := range serverErrors(err) {
+		if c = e.class(); c != unrelated {
+			return c, e.number != 0
+		}
+	}
+	return unrelated, false
+}
+
+func isRefusal(err error) bool {
+	c, _ := classify(err)
+	return c == refused || c == wrongPassword
+}
+
+// lacksPrivilege reports whether a statement failed in the way that it does in the session of a dropped user.
+func lacksPrivilege(err error) bool {
+	return slices.ContainsFunc(serverErrors(err), func(e serverError) bool {
+		return strings.HasPrefix(e.state, "28") || slices.Contains([]string{"3F000", "42501", "42704", "42P01"}, e.state) ||
+			slices.Contains([]uint64{1044, 1045, 1142, 1143, 1370, 1820}, e.number)
+	})
+}
+
+// redactedError hides a password that a driver has quoted, as some do when they cannot parse a DSN.
+type redactedError struct {
+	error
+	text string
+}
+
+func (e redactedError) Error() string { return e.text }
+func (e redactedError) Unwrap() error { return e.error }
+
+func redact(err error, password string) error {
+	if err == nil || password == "" {
+		return err
+	}
+	text := err.Error()
+	for _, form := range []string{escapeURL(password), escapeKeyword(password), password} {
+		text = strings.ReplaceAll(text, form, "xxxxx")
+	}
+	if text == err.Error() {
+		return err
+	}
+	return redactedError{err, text}
+}

@@ -1,0 +1,377 @@
+package rotation
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"leasekeeper/internal/agent"
+)
+
+const (
+	keepInterval = 15 * time.Second
+	// Servers commonly lock an account at five failed logins.
+	wrongPasswordLimit = 3
+)
+
+// retryDelays is the schedule for testing a version that has failed. The last delay repeats.
+var retryDelays = []time.Duration{time.Second, time.Second, 2 * time.Second, 4 * time.Second, 5 * time.Second}
+
+// version is one version of the secret, and what the pool has learned about it.
+type version struct {
+	id             int64
+	order          int // IDs can be compared only for equality.
+	user, password string
+	invalid        error // Set if a field is missing.
+	leased         bool
+	grace          time.Duration
+
+	refusal  error // Set from a refused login until a successful one.
+	full     bool  // The last login found the server full.
+	failures int   // The position in retryDelays.
+	suspect  bool  // A statement has lacked a privilege since the last test began.
+	testAt   time.Time
+	testedAt time.Time
+
+	wrongPasswords int       // Counted only without a lease.
+	noLoginBefore  time.Time // Protects the account from being locked.
+
+	rejectReason string // The reject that is to be sent.
+	acknowledged bool
+	keepAt       time.Time // Zero if the agent has refused to keep the version.
+}
+
+// request is a request to the agent.
+type request struct {
+	action  string
+	version *version
+	reason  string
+}
+
+// state implements the pool rules of docs/PROTOCOL.md. It does no I/O except logging, and reads no clock.
+type state struct {
+	log *slog.Logger
+
+	current  *version // The last version that the agent sent.
+	working  *version // The newest version with which a login has succeeded.
+	agentErr error
+	connects int
+
+	sessions       map[*Session]struct{}
+	hasTried       bool           // The pool has tried to log in.
+	turn           *Session       // The login without a lease that is in progress.
+	wrongPasswords map[string]int // By user name, as the server counts them.
+	locksAccounts  bool           // The server is MySQL or MariaDB.
+
+	noKeep     bool // The agent does not know the request.
+	retryAfter time.Time
+}
+
+func newState(log *slog.Logger) state {
+	return state{log: log, sessions: map[*Session]struct{}{}, wrongPasswords: map[string]int{}}
+}
+
+func newVersion(secret *agent.Secret) *version {
+	v := &version{id: secret.Version, leased: secret.GraceMs != nil}
+	if v.leased {
+		v.grace = time.Duration(*secret.GraceMs) * time.Millisecond
+	}
+	if v.user, _ = secret.Data["username"].(string); v.user == "" {
+		v.user, _ = secret.Data["user"].(string)
+	}
+	var hasPassword bool
+	if v.password, hasPassword = secret.Data["password"].(string); !hasPassword || v.user == "" {
+		v.invalid = fmt.Errorf("leasekeeper: secret %s is not a database credential: "+
+			"it needs the string fields username (or user) and password", secret.Name)
+	}
+	return v
+}
+
+// update applies the state of the stream, and reports whether a new version has arrived.
+func (s *state) update(now time.Time, stream agent.State) (isNew bool) {
+	s.agentErr = stream.Err
+	if isNew = stream.Secret != nil && (s.current == nil || s.current.id != stream.Secret.Version); isNew {
+		v := newVersion(stream.Secret)
+		if old := s.current; old != nil {
+			v.order = old.order + 1
+			// Most rotations are complete before this time, and then need no keep request.
+			old.keepAt = now.Add(min(time.Second, old.grace/4) / 2)
+			old.testAt = time.Time{}
+		}
+		if v.invalid != nil {
+			s.log.Error("leasekeeper: ignoring a version", "version", v.id, "error", v.invalid)
+		} else if s.hasTried {
+			v.testAt = now
+		}
+		s.current = v
+	}
+	if stream.Connects != s.connects {
+		// A restarted agent has forgotten the holds, may have missed the acknowledgement, and may be a newer release.
+		s.connects, s.noKeep, s.retryAfter = stream.Connects, false, time.Time{}
+		if s.current != nil {
+			s.current.acknowledged = false
+		}
+		for _, v := range s.replacedInUse() {
+			if !v.keepAt.IsZero() {
+				v.keepAt = now
+			}
+		}
+	}
+	return isNew
+}
+
+func (v *version) isUsable() bool {
+	return v != nil && v.invalid == nil && v.refusal == nil
+}
+
+// choose returns the version for an application's login, or nil. Only tests log in with a refused version.
+func (s *state) choose(isFallback bool) *version {
+	switch {
+	case s.current.isUsable() && s.current.full && !isFallback:
+		// The slots that were freed for the current version must not go back to the working one.
+		return s.current
+	case s.working.isUsable():
+		return s.working
+	case s.current.isUsable():
+		return s.current
+	}
+	return nil
+}
+
+// failure explains why choose returns nil, and reports whether waiting is pointless. The error is nil if there is no news yet.
+func (s *state) failure() (isFinal bool, err error) {
+	switch {
+	case s.current == nil:
+		return agent.IsPermanent(s.agentErr), s.agentErr
+	case s.current.invalid != nil:
+		return s.working == nil, s.current.invalid
+	}
+	return false, s.current.refusal
+}
+
+// mustWaitForTurn keeps a burst of logins with an outdated password from locking the account.
+func (s *state) mustWaitForTurn(v *version) bool {
+	return !v.leased && s.turn != nil
+}
+
+// begin registers a login with v.
+func (s *state) begin(v *version) *Session {
+	session := &Session{version: v}
+	session.retired, session.retire = context.WithCancel(context.Background())
+	s.sessions[session] = struct{}{}
+	s.hasTried = true
+	if !v.leased {
+		s.turn = session
+	}
+	return session
+}
+
+// finish applies the result of a login.
+func (s *state) finish(now time.Time, session *Session, err error) {
+	if s.turn == session {
+		s.turn = nil
+	}
+	v := session.version
+	class, isMySQL := classify(err)
+	// Logins that were in progress together count as one step of the schedule.
+	isNewStep := session.isTest || v.failures == 0
+	v.full = class == serverFull
+	switch {
+	case err == nil:
+		s.succeed(v)
+	case isRefusal(err):
+		s.refuse(now, v, err)
+		if class == wrongPassword && !v.leased {
+			s.locksAccounts = isMySQL
+			s.countWrongPassword(now, v)
+		}
+	case v == s.working && v.refusal == nil:
+		isNewStep = false
+	case v.full && session.isTest:
+		s.retireOlderThan(v)
+	}
+	if err != nil && v == s.current && isNewStep {
+		v.scheduleRetry(now)
+	}
+	if session.isSuspicious && v.refusal == nil {
+		v.rejectReason = "suspect"
+	}
+}
+
+func (v *version) scheduleRetry(now time.Time) {
+	v.testAt = now.Add(retryDelays[min(v.failures, len(retryDelays)-1)])
+	v.failures++
+}
+
+func (s *state) succeed(v *version) {
+	if v.refusal != nil {
+		v.refusal, v.rejectReason = nil, ""
+	}
+	v.failures, v.wrongPasswords, v.noLoginBefore = 0, 0, time.Time{}
+	if !v.suspect {
+		v.testAt = time.Time{}
+	}
+	delete(s.wrongPasswords, v.user)
+	if s.current.user == v.user {
+		s.current.noLoginBefore = time.Time{}
+	}
+	if s.working == nil || s.working.order < v.order {
+		s.log.Debug("leasekeeper: a new version works", "version", v.id)
+		s.working = v
+		s.retireOlderThan(v)
+	}
+}
+
+func (s *state) retireOlderThan(v *version) {
+	for session := range s.sessions {
+		if session.version.order < v.order {
+			session.retire()
+		}
+	}
+}
+
+func (s *state) refuse(now time.Time, v *version, err error) {
+	if v.refusal == nil {
+		s.log.Warn("leasekeeper: the database refused a version", "version", v.id, "error", err)
+		if v == s.working && v != s.current && s.current.invalid == nil {
+			// The database may just have been given the current password. The count must allow for v and for the new try.
+			s.current.testAt = now
+			if s.wrongPasswords[s.current.user]+1 < wrongPasswordLimit {
+				s.current.noLoginBefore = time.Time{}
+			}
+		}
+	}
+	// Acknowledging again withdraws the reject, if the version works later.
+	v.refusal, v.rejectReason, v.acknowledged = err, "denied", false
+}
+
+func (s *state) countWrongPassword(now time.Time, v *version) {
+	v.wrongPasswords++
+	s.wrongPasswords[v.user]++
+	count := s.wrongPasswords[v.user]
+	if v.wrongPasswords == 1 && count < wrongPasswordLimit {
+		v.noLoginBefore = now.Add(10 * time.Second)
+	} else {
+		v.noLoginBefore = now.Add(time.Minute)
+	}
+	if v == s.current && s.working.isUsable() && s.working.user == v.user {
+		s.working.testAt = now // A successful login resets the server's count.
+	} else if count == wrongPasswordLimit && s.locksAccounts {
+		s.log.Error("leasekeeper: waiting for a new version, because more failed logins could lock the account", "user", v.user)
+	}
+}
+
+// suspectRevocation has the current version tested, at most once a second.
+func (s *state) suspectRevocation(now time.Time) {
+	if v := s.current; v.isUsable() {
+		v.suspect = true
+		if v.testAt.IsZero() {
+			v.testAt = latest(now, v.testedAt.Add(time.Second))
+		}
+	}
+}
+
+// nextTest begins the test that is due. If there is none, it returns when to ask again, or zero to wait for a change.
+func (s *state) nextTest(now time.Time) (test *Session, wakeAt time.Time) {
+	for _, v := range []*version{s.working, s.current} {
+		if v == nil || v.testAt.IsZero() || s.mustWaitForTurn(v) {
+			continue
+		}
+		if v.testAt.After(now) {
+			wakeAt = earliest(wakeAt, v.testAt)
+			continue
+		}
+		atLimit := v.wrongPasswords > 0 && s.locksAccounts && s.wrongPasswords[v.user] >= wrongPasswordLimit
+		if atLimit || now.Before(v.noLoginBefore) {
+			v.rejectReason, v.testAt = "denied", time.Time{}
+			if v == s.current {
+				v.scheduleRetry(now)
+			}
+			wakeAt = earliest(wakeAt, v.testAt)
+			continue
+		}
+		test = s.begin(v)
+		test.isTest, test.isSuspicious = true, v.suspect
+		v.testAt, v.testedAt, v.suspect = time.Time{}, now, false
+		return test, time.Time{}
+	}
+	return nil, wakeAt
+}
+
+// replacedInUse returns the replaced versions that have a connection, or that new connections still use. They may repeat.
+func (s *state) replacedInUse() (versions []*version) {
+	if s.working.isUsable() && s.working != s.current {
+		versions = append(versions, s.working)
+	}
+	for session := range s.sessions {
+		if session.version != s.current {
+			versions = append(versions, session.version)
+		}
+	}
+	return versions
+}
+
+// nextRequest takes the request that is due. If there is none, it returns when to ask again, or zero to wait for a change.
+func (s *state) nextRequest(now time.Time) (next *request, wakeAt time.Time) {
+	if s.current == nil {
+		return nil, time.Time{}
+	}
+	if now.Before(s.retryAfter) {
+		return nil, s.retryAfter
+	}
+	replaced := s.replacedInUse()
+	for _, v := range replaced {
+		if !v.leased || s.noKeep || v.keepAt.IsZero() {
+			continue
+		}
+		if !v.keepAt.After(now) {
+			v.keepAt = now.Add(keepInterval)
+			return &request{action: "keep", version: v}, time.Time{}
+		}
+		wakeAt = earliest(wakeAt, v.keepAt)
+	}
+	v := s.current
+	if reason := v.rejectReason; reason != "" {
+		v.rejectReason = ""
+		return &request{action: "reject", version: v, reason: reason}, time.Time{}
+	}
+	if !v.acknowledged && v.isUsable() && (v == s.working || !s.hasTried) && len(replaced) == 0 {
+		v.acknowledged = true
+		return &request{action: "ack", version: v}, time.Time{}
+	}
+	return nil, wakeAt
+}
+
+// requestFailed applies the failure of a request. A lost reject is repeated by the next test or the next failed statement.
+func (s *state) requestFailed(now time.Time, failed *request, err error) {
+	v := failed.version
+	switch {
+	case failed.action == "keep" && agent.Status(err) == http.StatusNotFound:
+		s.noKeep = true
+		s.log.Warn("leasekeeper: the agent is too old to keep a version; connections in use have only the grace period", "version", v.id)
+	case failed.action == "keep" && agent.Status(err) == http.StatusConflict:
+		v.keepAt = time.Time{}
+		s.log.Warn("leasekeeper: the agent cannot keep a version that is still in use", "version", v.id, "error", err)
+	case failed.action == "keep":
+		v.keepAt, s.retryAfter = now, now.Add(agent.RetryDelay)
+	case failed.action == "ack" && agent.Status(err) != http.StatusConflict:
+		v.acknowledged, s.retryAfter = false, now.Add(agent.RetryDelay)
+	}
+}
+
+// earliest treats the zero time as never.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
+		return b
+	}
+	return a
+}
+
+func latest(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

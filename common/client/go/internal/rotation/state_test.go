@@ -1,0 +1,290 @@
+package rotation
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"leasekeeper/internal/agent"
+)
+
+type MySQLError struct{ Number uint16 }
+
+func (e *MySQLError) Error() string { return fmt.Sprint("Error ", e.Number) }
+
+type pgError struct{ state, text string }
+
+func (e pgError) Error() string    { return e.text }
+func (e pgError) SQLState() string { return e.state }
+
+// simulation runs the rules on a simulated clock, with a database and an agent that respond at once.
+type simulation struct {
+	state
+	t        *testing.T
+	now      time.Time
+	stream   agent.State
+	database func(v *version) error
+	agent    func(r *request) error
+	events   []string // Each has the form "SECONDS WHAT VERSION".
+	output   bytes.Buffer
+}
+
+var start = time.Unix(1e9, 0)
+
+func newSimulation(t *testing.T) *simulation {
+	s := &simulation{t: t, now: start, stream: agent.State{Connects: 1}}
+	s.state = newState(slog.New(slog.NewTextHandler(&s.output, nil)))
+	s.database = func(*version) error { return nil }
+	s.agent = func(*request) error { return nil }
+	return s
+}
+
+func (s *simulation) publish(id int64, leased bool) {
+	s.stream.Secret = &agent.Secret{Version: id, Data: map[string]any{"username": "app", "password": fmt.Sprint(id)}}
+	if leased {
+		grace := int64(30000)
+		s.stream.Secret.GraceMs = &grace
+	}
+	s.update(s.now, s.stream)
+}
+
+func (s *simulation) record(what string, v *version) {
+	s.events = append(s.events, fmt.Sprintf("%g %s %d", s.now.Sub(start).Seconds(), what, v.id))
+}
+
+func (s *simulation) login(session *Session) *Session {
+	s.record("login", session.version)
+	err := s.database(session.version)
+	s.finish(s.now, session, err)
+	if err != nil || session.isTest {
+		delete(s.sessions, session)
+	}
+	return session
+}
+
+func (s *simulation) connect() *Session {
+	return s.login(s.begin(s.choose(false)))
+}
+
+// runUntil follows the wake-up times that the rules return, so a missing one shows as a missing event.
+func (s *simulation) runUntil(seconds int) {
+	end := start.Add(time.Duration(seconds) * time.Second)
+	for {
+		test, testAt := s.nextTest(s.now)
+		if test != nil {
+			s.login(test)
+			continue
+		}
+		next, requestAt := s.nextRequest(s.now)
+		if next != nil {
+			s.record(strings.TrimSpace(next.action+" "+next.reason), next.version)
+			if err := s.agent(next); err != nil {
+				s.requestFailed(s.now, next, err)
+			}
+			continue
+		}
+		if s.now = earliest(testAt, requestAt); s.now.IsZero() || s.now.After(end) {
+			s.now = end
+			return
+		}
+	}
+}
+
+// expect compares the events that contain filter, and then forgets all events.
+func (s *simulation) expect(filter string, want ...string) {
+	s.t.Helper()
+	got := slices.DeleteFunc(s.events, func(event string) bool { return !strings.Contains(event, filter) })
+	if s.events = nil; !slices.Equal(got, want) {
+		s.t.Fatalf("got %q, want %q", got, want)
+	}
+}
+
+// connected returns a simulation with one connection of version 1, which is acknowledged.
+func connected(t *testing.T, leased bool) (*simulation, *Session) {
+	s := newSimulation(t)
+	s.publish(1, leased)
+	session := s.connect()
+	s.runUntil(0)
+	s.expect("", "0 login 1", "0 ack 1")
+	return s, session
+}
+
+func acceptOnly(id int64, otherwise error) func(*version) error {
+	return func(v *version) error {
+		if v.id == id {
+			return nil
+		}
+		return otherwise
+	}
+}
+
+func TestUnusedPoolAcknowledgesWithoutLogin(t *testing.T) {
+	s := newSimulation(t)
+	s.publish(1, true)
+	s.runUntil(100)
+	s.expect("", "0 ack 1")
+}
+
+func TestOldVersionsAreKeptUntilTheirConnectionsClose(t *testing.T) {
+	s, first := connected(t, true)
+	s.publish(2, true)
+	s.runUntil(20)
+	s.expect("", "0 login 2", "0.5 keep 1", "15.5 keep 1")
+	second := s.connect()
+	if !first.IsRetired() || second.IsRetired() {
+		t.Fatal("only the old connection must be retired")
+	}
+	s.publish(3, true)
+	s.runUntil(31)
+	s.expect("keep", "20.5 keep 2", "30.5 keep 1")
+
+	delete(s.sessions, second)
+	s.stream.Connects++
+	s.update(s.now, s.stream)
+	s.runUntil(40)
+	s.expect("", "31 keep 1")
+	delete(s.sessions, first)
+	s.runUntil(100)
+	s.expect("", "40 ack 3")
+}
+
+func TestLoginInProgressDelaysTheAcknowledgement(t *testing.T) {
+	s, first := connected(t, true)
+	delete(s.sessions, first)
+	slow := s.begin(s.choose(false))
+	s.publish(2, true)
+	s.runUntil(5)
+	s.login(slow)
+	s.runUntil(10)
+	s.expect("ack")
+	if !slow.IsRetired() || s.choose(false).id != 2 {
+		t.Fatal("a late success must not bring the old version back")
+	}
+}
+
+func TestFailedRequestsAreRepeated(t *testing.T) {
+	s, session := connected(t, true)
+	s.agent = func(*request) error { return errors.New("unreachable") }
+	s.publish(2, true)
+	s.runUntil(2)
+	s.expect("keep", "0.5 keep 1", "1.5 keep 1")
+	delete(s.sessions, session)
+	s.runUntil(4)
+	s.expect("", "2.5 ack 2", "3.5 ack 2")
+}
+
+func TestRefusedVersionIsRetriedOnScheduleAndAcknowledgedLater(t *testing.T) {
+	s, session := connected(t, true)
+	delete(s.sessions, session)
+	s.database = acceptOnly(1, &MySQLError{1045})
+	s.publish(2, true)
+	s.runUntil(14)
+	s.expect("reject", "0 reject denied 2", "1 reject denied 2", "2 reject denied 2",
+		"4 reject denied 2", "8 reject denied 2", "13 reject denied 2")
+	s.database = acceptOnly(2, nil)
+	s.runUntil(100)
+	s.expect("", "15.5 keep 1", "18 login 2", "18 ack 2")
+}
+
+func TestFullServerRetiresConnectionsButKeepsTheFallback(t *testing.T) {
+	s, session := connected(t, true)
+	s.database = acceptOnly(1, pgError{state: "53300"})
+	s.publish(2, true)
+	s.runUntil(1)
+	s.expect("", "0 login 2", "0.5 keep 1", "1 login 2")
+	if !session.IsRetired() || s.choose(false).id != 2 || s.choose(true).id != 1 {
+		t.Fatal("the freed slot must be offered to version 2, and then to version 1")
+	}
+}
+
+func TestMissingPrivilegeIsTestedOnceASecond(t *testing.T) {
+	s, _ := connected(t, true)
+	for range 3 {
+		s.suspectRevocation(s.now)
+		s.runUntil(0)
+	}
+	s.runUntil(100)
+	s.expect("", "0 login 1", "0 reject suspect 1", "1 login 1", "1 reject suspect 1")
+}
+
+func TestOutdatedPasswordIsTriedThreeTimesOnMySQL(t *testing.T) {
+	s, _ := connected(t, false)
+	s.database = acceptOnly(3, &MySQLError{1045})
+	s.connect()
+	s.runUntil(3600)
+	s.expect("login", "0 login 1", "13 login 1", "73 login 1")
+	s.runUntil(3610)
+	s.expect("", "3603 reject denied 1", "3608 reject denied 1")
+
+	s.publish(2, false)
+	s.runUntil(7200)
+	s.publish(3, false)
+	s.runUntil(7300)
+	s.expect("login", "3610 login 2", "7200 login 3")
+	if count := strings.Count(s.output.String(), "could lock the account"); count != 1 {
+		t.Fatalf("the error was logged %d times", count)
+	}
+}
+
+func TestOutdatedPasswordIsTriedOnceAMinuteOnPostgreSQL(t *testing.T) {
+	s, _ := connected(t, false)
+	s.database = acceptOnly(0, pgError{state: "28P01"})
+	s.connect()
+	s.runUntil(200)
+	s.expect("login", "0 login 1", "13 login 1", "73 login 1", "133 login 1", "193 login 1")
+}
+
+func TestWorkingPasswordResetsTheCountUntilTheDatabaseChanges(t *testing.T) {
+	s, _ := connected(t, false)
+	s.database = acceptOnly(1, &MySQLError{1045})
+	s.publish(2, false)
+	s.runUntil(5)
+	s.expect("login", "0 login 2", "0 login 1", "1 login 2", "1 login 1", "2 login 2", "2 login 1", "4 login 2", "4 login 1")
+	s.database = acceptOnly(2, &MySQLError{1045})
+	s.connect()
+	s.runUntil(100)
+	s.expect("login", "5 login 1", "5 login 2")
+}
+
+func TestOnlyLoginsWithoutLeaseTakeTurns(t *testing.T) {
+	for _, leased := range []bool{true, false} {
+		s, _ := connected(t, leased)
+		first := s.begin(s.current)
+		if s.mustWaitForTurn(s.current) == leased {
+			t.Fatalf("wrong decision with leased = %v", leased)
+		}
+		if s.login(first); s.mustWaitForTurn(s.current) {
+			t.Fatal("the turn was not given back")
+		}
+	}
+}
+
+func TestErrorsAreClassified(t *testing.T) {
+	var nilPointer *MySQLError
+	for _, test := range []struct {
+		err  error
+		want class
+	}{
+		{errors.New("password authentication failed"), unrelated},
+		{nilPointer, unrelated},
+		{&MySQLError{1049}, unrelated},
+		{&MySQLError{1698}, wrongPassword},
+		{&MySQLError{3118}, refused},
+		{&MySQLError{1226}, serverFull},
+		{pgError{"28000", "kein Eintrag"}, refused},
+		{pgError{"08P01", "SASL authentication failed"}, wrongPassword},
+		{pgError{"08P01", "no such user"}, refused},
+		{pgError{"08P01", "sorry, too many clients already"}, serverFull},
+		{pgError{"08P01", "query_wait_timeout"}, unrelated},
+		{fmt.Errorf("connect: %w", errors.Join(pgError{state: "57P03"}, pgError{state: "28P01"})), wrongPassword},
+	} {
+		if got, _ := classify(test.err); got != test.want {
+			t.Errorf("%#v: got class %d, want %d", test.err, got, test.want)
+		}
+	}
+}

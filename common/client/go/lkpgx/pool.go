@@ -1,0 +1,159 @@
+// Package lkpgx rotates the credentials of a pgxpool.Pool without a failed query.
+package lkpgx
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/multitracer"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"leasekeeper"
+	"leasekeeper/internal/agent"
+	"leasekeeper/internal/rotation"
+)
+
+// Pool is a [pgxpool.Pool] that logs in with the username and password of a secret, and replaces its connections when the
+// secret rotates. The embedded pool can be passed to other code, but call Close on this one.
+type Pool struct {
+	*pgxpool.Pool
+	rotator *rotation.Rotator
+}
+
+// New is like [pgxpool.New]. connString must not contain credentials.
+//
+// New fails if the agent refuses the secret. If the agent is down, the first connection waits for it instead.
+func New(ctx context.Context, client *leasekeeper.Client, name, connString string) (*Pool, error) {
+	// This check comes first, because a parse error quotes the string.
+	if err := rotation.CheckDSN(connString); err != nil {
+		return nil, err
+	}
+	config, err := pgxpool.ParseConfig(connString)
+	if err != nil {
+		return nil, err
+	}
+	return NewWithConfig(ctx, client, name, config)
+}
+
+// NewWithConfig is like [New] and [pgxpool.NewWithConfig]. It does not modify config, whose hooks and tracer stay in effect.
+// The secret overrides any user and password that they, or the environment, set.
+func NewWithConfig(ctx context.Context, client *leasekeeper.Client, name string, config *pgxpool.Config) (*Pool, error) {
+	if err := rotation.CheckDSN(config.ConnString()); err != nil {
+		return nil, err
+	}
+	config = config.Copy()
+	template, beforeConnect := config.ConnConfig, config.BeforeConnect
+	if beforeConnect == nil {
+		beforeConnect = func(context.Context, *pgx.ConnConfig) error { return nil }
+	}
+	rotator, err := rotation.Start(ctx, agent.Client(*client), name, func(ctx context.Context, user, password string) error {
+		connConfig := template.Copy()
+		if err := beforeConnect(ctx, connConfig); err != nil {
+			return err
+		}
+		return tryLogin(ctx, connConfig, user, password)
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	pool := &Pool{rotator: rotator}
+	created := make(chan struct{})
+	defer close(created)
+	config.BeforeConnect = func(ctx context.Context, connConfig *pgx.ConnConfig) error {
+		<-created // With MinConns, the first logins begin before NewWithConfig has returned.
+		if err := beforeConnect(ctx, connConfig); err != nil {
+			return err
+		}
+		return pool.prepareLogin(ctx, connConfig)
+	}
+	if pool.Pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
+		rotator.Close()
+		return nil, err
+	}
+	return pool, nil
+}
+
+// Close closes the pool as [pgxpool.Pool.Close] does, and stops following the secret.
+func (p *Pool) Close() {
+	p.Pool.Close()
+	p.rotator.Close()
+}
+
+// prepareLogin sets the credentials and hooks of one connection. pgxpool hands a refused login straight to the caller, and no
+// hook can retry it, so the credentials are tried here first.
+func (p *Pool) prepareLogin(ctx context.Context, config *pgx.ConnConfig) error {
+	session, err := p.rotator.Connect(ctx, func(ctx context.Context, user, password string) error {
+		return tryLogin(ctx, config, user, password)
+	})
+	if err != nil {
+		return err
+	}
+	// Reset closes idle connections now, and the others, including logins in progress, when they return to the pool.
+	session.OnRetire(p.Reset)
+
+	tracer := sessionTracer{session}
+	if config.Tracer == nil {
+		config.Tracer = tracer
+	} else {
+		config.Tracer = multitracer.New(config.Tracer, tracer)
+	}
+	onPgError := config.OnPgError
+	config.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
+		p.rotator.StatementFailed(err)
+		return onPgError == nil || onPgError(conn, err)
+	}
+	return nil
+}
+
+// tryLogin puts the credentials into config and tests them.
+func tryLogin(ctx context.Context, config *pgx.ConnConfig, user, password string) error {
+	config.User, config.Password = user, password
+	conn, err := pgconn.ConnectConfig(ctx, config.Config.Copy())
+	if err != nil {
+		return err
+	}
+	defer conn.Close(ctx)
+	if err := conn.Exec(ctx, "SELECT 1").Close(); err != nil {
+		return err
+	}
+	// The server closes its end once it has freed the connection slot, which the next login may need.
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	conn.Frontend().Send(&pgproto3.Terminate{})
+	if conn.Frontend().Flush() == nil {
+		conn.ReceiveMessage(ctx)
+	}
+	return nil
+}
+
+// sessionTracer closes a session when its login fails or its connection closes. The pool's own hooks miss failed logins and
+// hijacked connections.
+type sessionTracer struct {
+	session *rotation.Session
+}
+
+func (t sessionTracer) TraceConnectEnd(_ context.Context, data pgx.TraceConnectEndData) {
+	if data.Conn == nil {
+		t.session.Close()
+		return
+	}
+	closed := data.Conn.PgConn().CleanupDone()
+	go func() {
+		<-closed
+		t.session.Close()
+	}()
+}
+
+func (sessionTracer) TraceConnectStart(ctx context.Context, _ pgx.TraceConnectStartData) context.Context {
+	return ctx
+}
+
+func (sessionTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	return ctx
+}
+
+func (sessionTracer) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}

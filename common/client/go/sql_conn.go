@@ -1,0 +1,245 @@
+package leasekeeper
+
+import (
+	"context"
+	"database/sql/driver"
+	"errors"
+	"sync"
+
+	"leasekeeper/internal/rotation"
+)
+
+// driverConn is what a driver's connection must implement.
+type driverConn interface {
+	driver.Conn
+	driver.ConnBeginTx
+	driver.ConnPrepareContext
+	driver.ExecerContext
+	driver.QueryerContext
+	driver.Pinger
+	driver.SessionResetter
+}
+
+// conn is the connection that database/sql sees.
+//
+// database/sql has no way to close particular idle connections, so conn closes the driver's connection itself when that is
+// retired while idle. It logs in again at its next use. Returning driver.ErrBadConn instead would fail some queries, because
+// database/sql tries only three connections, and does not retry at all on a new sql.Conn.
+type conn struct {
+	connector *Connector
+
+	// database/sql calls one method at a time. The lock excludes closeIfIdle.
+	mu      sync.Mutex
+	inner   driverConn
+	session *rotation.Session // Nil if inner is closed.
+	inUse   bool              // Set from the first use until the return to the pool. A new connection may go there unused.
+}
+
+func (c *conn) open(ctx context.Context) error {
+	var inner driverConn
+	session, err := c.connector.rotator.Connect(ctx, func(ctx context.Context, user, password string) (err error) {
+		inner, err = c.connector.login(ctx, user, password)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	c.inner, c.session = inner, session
+	c.mu.Unlock()
+	session.OnRetire(c.closeIfIdle)
+	return nil
+}
+
+// claim marks c as in use, and reports whether the driver's connection is open.
+func (c *conn) claim() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closeIfIdleLocked()
+	c.inUse = true
+	return c.session != nil
+}
+
+// use returns the driver's connection, which stays open until c returns to the pool.
+func (c *conn) use(ctx context.Context) (driverConn, error) {
+	if !c.claim() {
+		if err := c.open(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return c.inner, nil
+}
+
+func (c *conn) closeIfIdle() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closeIfIdleLocked()
+}
+
+func (c *conn) closeIfIdleLocked() {
+	if !c.inUse && c.session != nil && c.session.IsRetired() {
+		c.closeLocked()
+	}
+}
+
+func (c *conn) Close() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.closeLocked()
+}
+
+func (c *conn) closeLocked() error {
+	if c.session == nil {
+		return nil
+	}
+	err := c.inner.Close()
+	c.session.Close()
+	c.session = nil
+	return err
+}
+
+// ResetSession is called when a used connection leaves the pool.
+func (c *conn) ResetSession(ctx context.Context) error {
+	if !c.claim() {
+		return nil
+	}
+	return c.inner.ResetSession(ctx)
+}
+
+// IsValid is called when the connection returns to the pool.
+func (c *conn) IsValid() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.session == nil || c.session.IsRetired() {
+		return false
+	}
+	c.inUse = false
+	validator, ok := c.inner.(driver.Validator)
+	return !ok || validator.IsValid()
+}
+
+// call runs f on the driver's connection, and reports its error, which may reveal a revocation.
+func call[T any](ctx context.Context, c *conn, f func(driverConn) (T, error)) (result T, err error) {
+	inner, err := c.use(ctx)
+	if err != nil {
+		return result, err
+	}
+	if result, err = f(inner); err != nil && err != driver.ErrSkip {
+		c.connector.rotator.StatementFailed(err)
+	}
+	return result, err
+}
+
+func (c *conn) Ping(ctx context.Context) error {
+	_, err := call(ctx, c, func(inner driverConn) (any, error) { return nil, inner.Ping(ctx) })
+	return err
+}
+
+func (c *conn) Begin() (driver.Tx, error) {
+	return c.BeginTx(context.Background(), driver.TxOptions{})
+}
+
+func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
+	return call(ctx, c, func(inner driverConn) (driver.Tx, error) { return inner.BeginTx(ctx, options) })
+}
+
+func (c *conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	return call(ctx, c, func(inner driverConn) (driver.Result, error) { return inner.ExecContext(ctx, query, args) })
+}
+
+func (c *conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	return call(ctx, c, func(inner driverConn) (driver.Rows, error) { return inner.QueryContext(ctx, query, args) })
+}
+
+func (c *conn) CheckNamedValue(value *driver.NamedValue) error {
+	if checker, ok := c.inner.(driver.NamedValueChecker); ok {
+		return checker.CheckNamedValue(value)
+	}
+	return driver.ErrSkip
+}
+
+func (c *conn) Prepare(query string) (driver.Stmt, error) {
+	return c.PrepareContext(context.Background(), query)
+}
+
+func (c *conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
+	return call(ctx, c, func(inner driverConn) (driver.Stmt, error) {
+		s := &stmt{conn: c, query: query}
+		if err := s.prepare(ctx, inner); err != nil {
+			return nil, err
+		}
+		return s, nil
+	})
+}
+
+// stmt is a prepared statement. It is prepared again if its conn has logged in again.
+type stmt struct {
+	driver.Stmt
+	conn    *conn
+	query   string
+	session *rotation.Session // The session in which Stmt was prepared.
+}
+
+func (s *stmt) prepare(ctx context.Context, inner driverConn) error {
+	if s.session == s.conn.session {
+		return nil
+	}
+	prepared, err := inner.PrepareContext(ctx, s.query)
+	if err == nil {
+		s.Stmt, s.session = prepared, s.conn.session
+	}
+	return err
+}
+
+// Close may be called while the connection is idle.
+func (s *stmt) Close() error {
+	s.conn.mu.Lock()
+	defer s.conn.mu.Unlock()
+	if s.session != s.conn.session {
+		return nil
+	}
+	return s.Stmt.Close()
+}
+
+func (s *stmt) CheckNamedValue(value *driver.NamedValue) error {
+	if checker, ok := s.Stmt.(driver.NamedValueChecker); ok {
+		return checker.CheckNamedValue(value)
+	}
+	return s.conn.CheckNamedValue(value)
+}
+
+func (s *stmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
+	return call(ctx, s.conn, func(inner driverConn) (driver.Result, error) {
+		if err := s.prepare(ctx, inner); err != nil {
+			return nil, err
+		}
+		if execer, ok := s.Stmt.(driver.StmtExecContext); ok {
+			return execer.ExecContext(ctx, args)
+		}
+		return withoutContext(s.Exec, args)
+	})
+}
+
+func (s *stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
+	return call(ctx, s.conn, func(inner driverConn) (driver.Rows, error) {
+		if err := s.prepare(ctx, inner); err != nil {
+			return nil, err
+		}
+		if queryer, ok := s.Stmt.(driver.StmtQueryContext); ok {
+			return queryer.QueryContext(ctx, args)
+		}
+		return withoutContext(s.Query, args)
+	})
+}
+
+// withoutContext calls the older form of a statement's method, as database/sql would.
+func withoutContext[T any](method func([]driver.Value) (T, error), args []driver.NamedValue) (result T, err error) {
+	values := make([]driver.Value, len(args))
+	for i, arg := range args {
+		if arg.Name != "" {
+			return result, errors.New("leasekeeper: the driver does not support named parameters")
+		}
+		values[i] = arg.Value
+	}
+	return method(values)
+}
