@@ -167,6 +167,7 @@ Tests that .ci/run runs (PYTEST_ARGS='-k NAME' selects tests in any pytest suite
   test-mysql        test the app on MySQL, with MariaDB's and with Oracle's client library
   test-java         test the Java library with HikariCP and Spring Boot (installs a JDK and Maven)
   test-pools        test every pool library against the same scenarios on PostgreSQL and MariaDB (CI: PYTEST_ARGS=--ci)
+  test-go           lint and test the Go modules (needs micromamba)
   test-deploy       test the package under systemd, and the containers (needs root)
 
 Tests that .ci/nightly runs

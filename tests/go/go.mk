@@ -1,0 +1,3 @@
+.PHONY: test-go
+test-go: deps all
+	$(Q)tests/go/run.sh $(PYTEST_ARGS)
