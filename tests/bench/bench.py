@@ -1,6 +1,6 @@
 """make bench: notesd beside what others would write, and leasekeeperd beside `bao agent`, on this machine, in one run.
 
-bench.py [app] [agent] [templates] [delivery] [python] [java] [image]     all if none is named
+bench.py [app] [agent] [templates] [delivery] [python] [java] [go] [image]     all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
 BENCH_ROUNDS=5 BENCH_SECONDS=3 BENCH_ONLY=go,axum    what they say
 VAULT=vault|PATH           runs Vault, with `vault agent` as the reference
@@ -29,6 +29,7 @@ from programs import is_mysql, is_vault  # noqa: E402
 import agent_bench  # noqa: E402
 import app_bench  # noqa: E402
 import delivery_bench  # noqa: E402
+import go_bench  # noqa: E402
 import image_bench  # noqa: E402
 import java_bench  # noqa: E402
 import peers  # noqa: E402
@@ -103,7 +104,7 @@ def measure_part(name, module, a_plan):
 
 
 MODULES = {"agent": agent_bench, "templates": template_bench, "delivery": delivery_bench, "python": python_bench,
-           "java": java_bench, "image": image_bench}
+           "java": java_bench, "go": go_bench, "image": image_bench}
 PARTS = {"app": app, **{name: functools.partial(measure_part, name, module) for name, module in MODULES.items()}}
 
 
