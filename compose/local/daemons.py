@@ -11,7 +11,7 @@ import subprocess
 import tempfile
 
 # servers.py makes provision importable: it stands first.
-from servers import TOP, Failed, Process, free_port, write_private
+from servers import DEADLINE_SECONDS, TOP, Failed, Process, free_port, write_private
 import provision
 
 
@@ -60,7 +60,7 @@ state_dir = "/run/state"
 class UnixConnection(http.client.HTTPConnection):
     """http.client over a UNIX socket."""
 
-    def __init__(self, path, timeout=10):
+    def __init__(self, path, timeout=30):
         super().__init__("localhost", timeout=timeout)
         self._path = path
 
@@ -240,12 +240,12 @@ state_dir = "{self.state}"
     def is_ready(self):
         return self.health() == 200
 
-    def wait_ready(self, seconds=30):
+    def wait_ready(self, seconds=DEADLINE_SECONDS):
         self.process.wait_for("the agent's required secrets", self.is_ready, seconds)
         self.process.when_ready = self.process.when_ready or self.process.usage()
 
     def metrics(self):
-        return ask(http.client.HTTPConnection("127.0.0.1", self.metrics_port, timeout=10), "GET", "/metrics").text
+        return ask(http.client.HTTPConnection("127.0.0.1", self.metrics_port, timeout=30), "GET", "/metrics").text
 
     def status(self):
         return self.ask("GET", "/agent/v1/status").json()
@@ -303,7 +303,7 @@ class App:
             self.wait_ready()
         return self
 
-    def connection(self, tls=False, timeout=5):
+    def connection(self, tls=False, timeout=30):
         if tls:
             return http.client.HTTPSConnection("127.0.0.1", self.tls_port, timeout=timeout, context=self.tls)
         return http.client.HTTPConnection("127.0.0.1", self.port, timeout=timeout)
@@ -318,12 +318,12 @@ class App:
         except (OSError, http.client.HTTPException):
             return False
 
-    def wait_ready(self, seconds=30):
+    def wait_ready(self, seconds=DEADLINE_SECONDS):
         self.process.wait_for("notesd to be ready", self.is_ready, seconds)
         self.process.when_ready = self.process.when_ready or self.process.usage()
 
     def metrics(self):
-        return ask(self.connection(timeout=10), "GET", "/metrics").text
+        return ask(self.connection(timeout=30), "GET", "/metrics").text
 
     def add(self, text, tls=False):
         """Return: the note. Raises Failed unless it was made."""

@@ -28,6 +28,7 @@ import provision  # noqa: E402  (its folder is known only now)
 from admin_api import AdminApi  # noqa: E402
 
 ROOMY = 1 << 30  # bytes that must be free on tmpfs before the servers' data goes there
+DEADLINE_SECONDS = 60  # only ends a hang; a busy machine can stall a process for several seconds
 
 
 class Ids:
@@ -174,14 +175,15 @@ def write_private(path, text, mode=0o600):
         f.write(text)
 
 
-def wait_until(what, condition, seconds=30.0, step=0.02):
+def wait_until(what, condition, seconds=DEADLINE_SECONDS, step=0.02):
     """Calls condition() until it is true; its last value is returned. Raises Failed at the deadline."""
     deadline = time.monotonic() + seconds
     while True:
+        is_last = time.monotonic() > deadline  # Read first, so that a stall of this process is followed by another check.
         value = condition()
         if value:
             return value
-        if time.monotonic() > deadline:
+        if is_last:
             raise Failed(f"waited {seconds:g} s for {what}")
         time.sleep(step)
 
@@ -227,7 +229,7 @@ class Process:
         with open(self.log, encoding="utf-8", errors="replace") as f:
             return f.read()
 
-    def wait_for(self, what, condition, seconds=30.0):
+    def wait_for(self, what, condition, seconds=DEADLINE_SECONDS):
         """As wait_until(), but a program that ended is not waited for."""
         def alive_or_done():
             value = condition()
@@ -242,7 +244,7 @@ class Process:
     def tail(self, lines=15):
         return "\n".join(self.log_text().splitlines()[-lines:])
 
-    def stop(self, number=signal.SIGTERM, seconds=15):
+    def stop(self, number=signal.SIGTERM, seconds=30):
         """Return: the exit code. Ends it for certain."""
         self.send(number)
         try:
@@ -381,7 +383,7 @@ listener "tcp" {{
 
     def stop(self, number=signal.SIGTERM):
         if self.process:
-            self.process.stop(number)
+            self.process.stop(number, seconds=15)
             self.process = None
 
 

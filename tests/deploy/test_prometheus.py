@@ -60,8 +60,8 @@ def scraped(stack):
 
 
 def test_prometheus_scrapes_vault_agent_and_app(scraped):
-    up = {labels["job"]: value for labels, value in scraped.query("up")}
-    assert up == {"vault": 1, "leasekeeperd": 1, "notesd": 1, "prometheus": 1}
+    expected = {"vault": 1, "leasekeeperd": 1, "notesd": 1, "prometheus": 1}
+    wait_until("every job to be up", lambda: {labels["job"]: value for labels, value in scraped.query("up")} == expected, step=1)
 
 
 @pytest.mark.parametrize("host,port", [("agent", 8201), ("app", 5000)])

@@ -12,7 +12,7 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(TOP, path) for path in ("compose/local", "tests/fakes", "tests/integration")]
 
 # servers.py makes provision importable: it stands first.
-from servers import Process, free_port, wait_until, write_private  # noqa: E402
+from servers import DEADLINE_SECONDS, Process, free_port, wait_until, write_private  # noqa: E402
 from daemons import Agent, AgentConfig, UnixConnection, ask, base_env, bin_dir  # noqa: E402
 from vault import Authority, FakeVault  # noqa: E402
 import oracle  # noqa: E402
@@ -118,13 +118,13 @@ class Scene:
     def stop(self):
         """Ends the agent, and waits until its Vaults have dealt with all that it sent."""
         self.agent.stop()
-        wait_until("its connections to end", lambda: not any(v.connections() for v in [self.vault, *self._others]), 10)
+        wait_until("its connections to end", lambda: not any(v.connections() for v in [self.vault, *self._others]))
 
-    def relaunch(self, env=None, seconds=20):
+    def relaunch(self, env=None, seconds=DEADLINE_SECONDS):
         self.agent.launch(env)
         self.agent.wait_ready(seconds)
 
-    def ask(self, method, path, body=None, timeout=10):
+    def ask(self, method, path, body=None, timeout=30):
         return ask(UnixConnection(self.agent.socket, timeout), method, path, body)
 
     def read(self, name):
@@ -149,18 +149,18 @@ class Scene:
     def status_of(self, name):
         return next(s for s in self.agent.status()["secrets"] if s["name"] == name)
 
-    def wait_other(self, name, before, seconds=20):
+    def wait_other(self, name, before, seconds=DEADLINE_SECONDS):
         """Return: the version of a secret once it is there and not `before`."""
         return wait_until(f"another version of {name} than {before}",
                           lambda: v if (v := self.versions()[name]) not in (0, before) else None, seconds, 0.05)
 
-    def wait_status(self, name, what, test, seconds=20):
+    def wait_status(self, name, what, test, seconds=DEADLINE_SECONDS):
         return wait_until(f"{name}: {what}", lambda: s if test(s := self.status_of(name)) else None, seconds, 0.05)
 
-    def wait_log(self, text, seconds=15):
+    def wait_log(self, text, seconds=DEADLINE_SECONDS):
         wait_until(f"'{text}' in the log", lambda: text in self.agent.process.log_text(), seconds, 0.1)
 
-    def wait_good(self, seconds=20):
+    def wait_good(self, seconds=DEADLINE_SECONDS):
         wait_until("health to be ok", lambda: self.health()["status"] == "ok", seconds, 0.1)
 
     def health(self):

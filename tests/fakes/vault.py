@@ -746,7 +746,7 @@ class FakeVault:
         with self._lock:
             self._log.clear()
 
-    def wait_for(self, path, count=1, timeout=10.0):
+    def wait_for(self, path, count=1, timeout=60.0):
         """Waits until that many requests for a path were made; returns them, or raises."""
         end = time.monotonic() + timeout
         with self._lock:

@@ -7,13 +7,16 @@ import os
 import re
 import subprocess
 import threading
-import time
 
 from daemons import App, base_env, bin_dir
 from load import Load
-from servers import wait_until
+from servers import DEADLINE_SECONDS, wait_until
 
 CALM = {"default_ttl": "1h", "max_ttl": "24h", "quota": False}
+# A lease or token is renewed by 70 % of its TTL, so this one survives a stall of almost 5 s at the worst moment.
+SHORT = {"default_ttl": "16s", "max_ttl": "1h", "quota": False}
+# A deadline that tells an immediate login from the retry 60 s after a refusal. tests/sim checks the exact times (rule 8).
+BEFORE_LOGIN_RETRY = 40
 NAMES = ("db", "dbinfo", "tls")
 
 
@@ -86,7 +89,7 @@ def daemon_command(agent, program, uid=None):
             agent.scratch.program(os.path.join(bin_dir(), program), uid)]
 
 
-def run_leasekeeperd(agent, *words, seconds=20):
+def run_leasekeeperd(agent, *words, seconds=DEADLINE_SECONDS):
     """A second leasekeeperd on the agent's own configuration. Return: (exit code, what it said)."""
     run = subprocess.run([*daemon_command(agent, "leasekeeperd"), "-config", agent.config_file, *words],
                          capture_output=True, text=True, check=False, cwd="/", env=base_env(), timeout=seconds)
@@ -116,7 +119,7 @@ def block(stand, name, path, *lines, user=None):
     return f'secret "{name}" {{\n  {body}\n}}\n'
 
 
-def relaunch(agent, seconds=30):
+def relaunch(agent, seconds=DEADLINE_SECONDS):
     agent.launch()
     agent.wait_ready(seconds)
 
@@ -129,7 +132,7 @@ def version_of(stand, name="db"):
     return stand.agent.versions()[name]
 
 
-def wait_for_other_version(stand, before, name="db", seconds=30):
+def wait_for_other_version(stand, before, name="db", seconds=DEADLINE_SECONDS):
     """Return: the version of a secret once it is there and another one than before."""
     def other():
         version = version_of(stand, name)
@@ -141,18 +144,16 @@ def status_of(agent, name):
     return next(s for s in agent.status()["secrets"] if s["name"] == name)
 
 
-@contextlib.contextmanager
-def within(agent, seconds):
-    """The block takes less than so long, not counting what the agent waits for Vault's answers: that is Vault's time."""
-    def waited():
-        return float(re.search(r"^leasekeeper_vault_request_duration_seconds_sum (\S+)$", agent.metrics(), re.M)[1])
-    began, before = time.monotonic(), waited()
-    yield
-    took, at_vault = time.monotonic() - began, waited() - before
-    assert took - at_vault < seconds, f"{took:.2f} s, {at_vault:.2f} s of them at Vault"
+def most_connections(agent):
+    """
+    Return how many connections to Vault the agent may have had at once. It sends 8 requests at a time, but up to 32 that have taken
+    over 2 s no longer count (agent/client/vault_queue.h). The rest is for the probe and for connections that are closing.
+    """
+    buckets = dict(re.findall(r'^leasekeeper_vault_request_duration_seconds_bucket{le="(\S+)"} (\d+)$', agent.metrics(), re.M))
+    return 12 + min(32, int(buckets["+Inf"]) - int(buckets["1"]))
 
 
-def wait_for_log(agent, text, seconds=15):
+def wait_for_log(agent, text, seconds=DEADLINE_SECONDS):
     wait_until(f"'{text}' in the agent's log", lambda: text in agent.process.log_text(), seconds, step=0.1)
 
 
@@ -180,7 +181,7 @@ def user_of(stand):
     return stand.secret("db")["data"]["username"]
 
 
-def wait_for_only_user(stand, user, seconds=30):
+def wait_for_only_user(stand, user, seconds=DEADLINE_SECONDS):
     wait_until(f"{user} to be the only one", lambda: stand.users() == {user}, seconds, step=0.1)
 
 

@@ -26,7 +26,7 @@ class Client(threading.Thread):
         while not self.load.ended.is_set():
             turn += 1
             if connection is None:
-                connection = self.load.app.connection(self.tls, timeout=5)
+                connection = self.load.app.connection(self.tls, timeout=30)
             try:
                 self._one(connection, turn)
             except (OSError, http.client.HTTPException) as e:
@@ -86,7 +86,7 @@ class Load:
     def __exit__(self, *error):
         self.ended.set()
         for client in self.clients:
-            client.join(15)
+            client.join(40)
         print(self.summary())
 
     @property

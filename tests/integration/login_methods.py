@@ -24,8 +24,8 @@ class Method:
     def __init__(self, stand):
         self.stand = stand
         self.mount = f"{stand.names.prefix}{self.kind}"
-        self.token = {"token_policies": [stand.names.policy], "token_no_default_policy": True, "token_ttl": "10s",
-                      "token_max_ttl": "15s"}
+        self.token = {"token_policies": [stand.names.policy], "token_no_default_policy": True, "token_ttl": "16s",
+                      "token_max_ttl": "24s"}
         stand.vault.write(f"sys/auth/{self.mount}", {"type": self.engine or self.kind})
         self.set_up(stand.vault)
 

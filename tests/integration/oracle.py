@@ -20,7 +20,7 @@ GROWTH_MB = 24 if not SANITIZED else 300  # after a crowd of a thousand connecti
 DESCRIPTORS = 50
 MORE_DESCRIPTORS = 6  # the pool of database sessions and the ways to Vault breathe
 CALM_AGAIN = 20  # seconds: idle connections of clients that are gone
-RECOVERY = 30  # seconds: two steps of the longest back-off of what is asked for at once (docs/LEASES.md, rule 4)
+RECOVERY = 60  # seconds: four steps of the longest back-off of what is asked for at once (docs/LEASES.md, rule 4)
 NEVER_SAID = ("AddressSanitizer", "runtime error", "BEGIN PRIVATE KEY", "BEGIN EC PRIVATE KEY", "BEGIN RSA PRIVATE KEY")
 TOKEN = re.compile(r"\b(?:hv[sb]\.[\w-]{20,}|[sb]\.[A-Za-z0-9]{24}\b)")
 SECRET_KEYS = {"value", "kept", "wrapping", "password", "private_key"}
@@ -65,7 +65,8 @@ def check_metrics(process, read_metrics):
 def at_once(app, *routes):
     """
     In the block notesd answers these routes within a second, and no turn of its loop takes longer. By its own clock: the test's
-    also counts the time that the test itself waits for a processor.
+    also counts the time that the test itself waits for a processor. A late sample is excused only if notesd's loop waited that
+    long for a processor.
     """
     series = [("notesd_loop_stall_seconds", ""), *(("notesd_http_request_duration_seconds", f'route="{r}",') for r in routes)]
 
@@ -73,9 +74,9 @@ def at_once(app, *routes):
         samples = dict(line.rsplit(" ", 1) for line in app.metrics().splitlines() if line)
         return {name + " " + labels: int(samples[f'{name}_bucket{{{labels}le="+Inf"}}']) -
                 int(samples[f'{name}_bucket{{{labels}le="1"}}']) for name, labels in series}
-    before = late()
+    before, waited = late(), run_queue_seconds(app.process.pid)
     yield
-    assert late() == before, "some took more than a second"
+    assert late() == before or run_queue_seconds(app.process.pid) - waited > 0.9, "some took more than a second"
 
 
 def check_daemon(part, recovers):

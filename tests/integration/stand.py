@@ -114,7 +114,7 @@ class Watch:
                 versions[e["data"]["version"]]["expires_at"] = e["data"]["expires_at"]
         return list(versions.values())
 
-    def wait_for_version(self, name, count, seconds=30):
+    def wait_for_version(self, name, count, seconds=60):
         """Waits until count versions of a secret have come. Return: the newest."""
         return wait_until(f"{count} versions of {name} on the watch",
                           lambda: self.secrets(name)[-1] if len(self.secrets(name)) >= count else None, seconds)
@@ -152,7 +152,7 @@ class Stand:
     def provision(self, **settings):
         settings.setdefault("dbinfo", self.dbinfo())
         # A lease is renewed by 70 % of its TTL and replaced at 90 %. A test that relies on a renewal therefore needs a TTL of
-        # about 10 s to survive a stall of 2 s. Shorter leases belong in the simulation (tests/sim).
+        # 16 s to survive a stall of 4 s. Shorter leases belong in the simulation (tests/sim).
         settings = {"default_ttl": "1h", "max_ttl": "24h", **settings}
         self.settings = provision.Settings(connection=self.mariadb.connection, database_kind=self.mariadb.kind, **settings)
         provision.provision(self.vault, self.names, self.settings, self.mariadb.sql, schema(), policy_text(self.names))

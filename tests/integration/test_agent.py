@@ -73,19 +73,19 @@ def test_a_wrapped_secret_id_that_somebody_unwrapped_first_is_told(stand):
     # The words that docs/TROUBLESHOOTING.md tells operators to take for an intrusion.
     said = wait_until("the agent to say so", lambda: [
         line for line in agent.process.log_text()[size:].splitlines()
-        if "the wrapping token was already used or has expired" in line], 15)
+        if "the wrapping token was already used or has expired" in line])
     assert len(said) == 1 and " error " in said[0] and "somebody else may have the secret-id" in said[0]
     assert agent.health() == 503
     assert agent.process.running()
 
 
 def test_the_token_is_renewed(stand):
-    """A token of 10 s that may live on is renewed, not replaced by a login."""
+    """A token of 16 s that may live on is renewed, not replaced by a login."""
     made = Made(stand)
-    stand.provision(**CALM, token_ttl="10s", token_max_ttl="1h").start_agent()
+    stand.provision(**CALM, token_ttl="16s", token_max_ttl="1h").start_agent()
     version = stand.secret("db")["version"]
     wait_until("two renewals", lambda: sum(e["type"] == "response" and e["request"]["path"] == "auth/token/renew-self"
-                                           for e in made.entries()) >= 2, 30)
+                                           for e in made.entries()) >= 2)
     assert stand.secret("db")["version"] == version
     assert stand.agent.health() == 200
 
@@ -98,8 +98,8 @@ def test_a_login_that_vault_refuses_is_told_and_does_not_hammer(stand):
     agent._own(os.path.join(agent.conf, "secret-id"), "00000000-0000-0000-0000-000000000000")
     before = len(stand.bao.audit_entries())
     agent.launch()
-    wait_until("the refusal in the log", lambda: "secret" in agent.process.log_text().lower(), 15)
-    wait_until("the socket", lambda: agent.health() == 503, 15)
+    wait_until("the refusal in the log", lambda: "secret" in agent.process.log_text().lower())
+    wait_until("the socket", lambda: agent.health() == 503)
     time.sleep(3)
     tries = [e for e in stand.bao.audit_entries()[before:] if e["request"].get("path") == "auth/approle/login"
              and e["type"] == "request"]
@@ -145,7 +145,7 @@ def test_after_waits_for_another_version(stand, agent):
     began = time.monotonic()
     target = f"/agent/v1/secrets/db?after={version}&wait=1s&consumer=a"
     assert stand.app_peer.ask(agent.socket, "GET", target).status == 304
-    assert 0.9 < time.monotonic() - began < 5
+    assert 0.9 < time.monotonic() - began < 20
     other = stand.app_peer.ask(agent.socket, "GET", "/agent/v1/secrets/db?after=1&wait=30s&consumer=a")
     assert (other.status, other.json()["version"]) == (200, version)
 
@@ -181,7 +181,7 @@ def test_a_reject_of_a_living_lease_looks_it_up_and_keeps_it(stand, agent):
     body = {"version": version, "consumer": "looker", "reason": "a try"}
     made = Made(stand)
     assert stand.app_peer.ask(agent.socket, "POST", "/agent/v1/secrets/db/reject", body).status == 202
-    wait_until("the look-up", lambda: made.asked("sys/leases/lookup"), 10)
+    wait_until("the look-up", lambda: made.asked("sys/leases/lookup"))
     assert stand.secret("db")["version"] == version
 
 
@@ -190,13 +190,13 @@ def test_a_reject_of_a_dead_lease_replaces_it(stand, agent):
     stand.vault.write("sys/leases/revoke-prefix/" + stand.names.creds_path, {"sync": True})
     body = {"version": first["version"], "consumer": "looker", "reason": "denied"}
     assert stand.app_peer.ask(agent.socket, "POST", "/agent/v1/secrets/db/reject", body).status == 202
-    wait_until("the next version", lambda: agent.versions()["db"] != first["version"], 10)
+    wait_until("the next version", lambda: agent.versions()["db"] != first["version"])
     assert stand.secret("db")["data"]["username"] in stand.users()
 
 
 def test_health_and_metrics_on_the_tcp_listener_and_nothing_else(stand, agent):
     def get(target):
-        return ask(http.client.HTTPConnection("127.0.0.1", agent.metrics_port, timeout=5), "GET", target)
+        return ask(http.client.HTTPConnection("127.0.0.1", agent.metrics_port, timeout=30), "GET", target)
     assert get("/agent/v1/health").status == 200
     assert get("/agent/v1/health").json()["status"] == "ok"
     metrics = get("/metrics").text
@@ -252,7 +252,7 @@ def test_a_static_secret_is_read_again_and_published_when_it_changed(stand):
     time.sleep(2.5)
     assert len(watch.secrets("dbinfo")) == 1
     provision.write_dbinfo(stand.vault, stand.names, {"host": "elsewhere", "port": 3306, "database": "x"})
-    assert watch.wait_for_version("dbinfo", 2, 10)["data"]["host"] == "elsewhere"
+    assert watch.wait_for_version("dbinfo", 2)["data"]["host"] == "elsewhere"
 
 
 # The command line
@@ -333,7 +333,7 @@ def test_ready_is_told_once_all_required_secrets_are_published(stand):
         agent.process.send(signal.SIGTERM)
         while "STOPPING=1" not in said:
             said += s.recv(4096).decode().splitlines()
-    assert agent.process.popen.wait(15) == 0
+    assert agent.process.popen.wait(40) == 0
 
 
 @pytest.mark.fault(43)

@@ -131,7 +131,7 @@ def test_live_ready_metrics_version(stand, app):
 @pytest.mark.fault(55)
 @pytest.mark.filterwarnings("ignore:ssl.TLSVersion:DeprecationWarning")
 def test_tls_is_modern_and_the_certificate_is_vaults(stand, app):
-    with socket.create_connection(("127.0.0.1", app.tls_port), 5) as raw:
+    with socket.create_connection(("127.0.0.1", app.tls_port), 30) as raw:
         with app.tls.wrap_socket(raw, server_hostname="notes.localhost") as tls:
             assert tls.version() in ("TLSv1.2", "TLSv1.3")
             names = dict(tls.getpeercert()["subjectAltName"])
@@ -140,7 +140,7 @@ def test_tls_is_modern_and_the_certificate_is_vaults(stand, app):
     old.check_hostname, old.verify_mode = False, ssl.CERT_NONE
     old.set_ciphers("ALL:@SECLEVEL=0")
     old.minimum_version = old.maximum_version = ssl.TLSVersion.TLSv1_1
-    with socket.create_connection(("127.0.0.1", app.tls_port), 5) as raw:
+    with socket.create_connection(("127.0.0.1", app.tls_port), 30) as raw:
         with pytest.raises((ssl.SSLError, ConnectionError)):
             old.wrap_socket(raw, server_hostname="localhost")
 
@@ -185,13 +185,13 @@ def test_another_dbinfo_is_proved_before_it_is_used(stand):
     provision.write_dbinfo(stand.vault, stand.names, {"socket": "/nonexistent/sock", "database": "nothing"})
     version = stand.agent.versions()["dbinfo"]
     wait_until("the wrong one to be published", lambda: stand.agent.versions()["dbinfo"] != version or
-               stand.secret("dbinfo")["data"]["database"] == "nothing", 10)
+               stand.secret("dbinfo")["data"]["database"] == "nothing")
     for _ in range(10):
         stand.app.add("still works")
     provision.write_dbinfo(stand.vault, stand.names, stand.dbinfo())
-    wait_until("the right one", lambda: stand.secret("dbinfo")["data"] == stand.dbinfo(), 10)
+    wait_until("the right one", lambda: stand.secret("dbinfo")["data"] == stand.dbinfo())
     stand.app.add("works again")
-    wait_until("readiness", stand.app.is_ready, 10)
+    wait_until("readiness", stand.app.is_ready)
 
 
 @pytest.mark.smoke

@@ -70,7 +70,7 @@ def test_health_and_metrics_tell_strangers_no_names(stand):
     agent.config.secrets += f'template {{ contents = "x"  destination = "{agent.out}/x" }}\n'
     agent.start()
     said = wait_until("the refusal", lambda: [r for r in agent.ask("GET", "/agent/v1/health").json()["reasons"]
-                                              if r.startswith("gone: ") and "permission denied" in r], 20, 0.1)
+                                              if r.startswith("gone: ") and "permission denied" in r], step=0.1)
     assert "403" in said[0] or "permission denied" in said[0]
     stranger = Peer(stand.ids, stand.ids.stranger, [stand.ids.app_group])  # may connect, and has no rule
     for who, names in ((stand.app_peer, {"db", "dbinfo", "tls"}), (stranger, set())):
@@ -236,7 +236,7 @@ def test_no_secret_in_log(stand):
     watch.wait_for_version("db", 3)
     watch.wait_for_version("tls", 2)
     stand.vault.write("sys/leases/revoke-prefix/" + stand.names.creds_path, {"sync": True})
-    wait_until("the app to work again", lambda: stand.app.ask("GET", "/api/v1/notes").status == 200, 20)
+    wait_until("the app to work again", lambda: stand.app.ask("GET", "/api/v1/notes").status == 200)
 
     secrets |= {provision.role_id(stand.vault, stand.names), saved_secret_id(stand)}
     if stand.ids.enforced:
@@ -303,7 +303,7 @@ def test_what_was_replaced_is_gone_from_the_memory(stand):
     stand.vault.write("auth/token/revoke-accessor", {"accessor": token})
     assert agent.ask("POST", "/agent/v1/rotate").status == 202
     wait_until("the next ones", lambda: accessor(stand) != token and saved_secret_id(stand).encode() != old["secret-id"]
-               and all(agent.versions()[n] != versions[n] for n in ("db", "tls")), 20)
+               and all(agent.versions()[n] != versions[n] for n in ("db", "tls")))
     wait_until("the old user's end", lambda: len(stand.users()) == 1)
     for name, pid in pids.items():
-        wait_until(f"the last piece to go from the {name}", lambda pid=pid: not what_is_left(pid, old), 10, 0.5)
+        wait_until(f"the last piece to go from the {name}", lambda pid=pid: not what_is_left(pid, old), step=0.5)

@@ -13,8 +13,8 @@ from test_templates import Run, cases
 CALM = {"default_ttl": "1h", "max_ttl": "24h"}
 # Tells its user and its signals; lives until TERM.
 SERVICE = "trap 'echo usr1' USR1; trap 'echo term; exit 3' TERM; echo started $DB_USER; while :; do sleep 0.05; done"
-# As real programs, it takes its time to end.
-SLOW = "trap 'echo ending; sleep 1.5; exit 3' TERM; echo started $DB_USER; while :; do sleep 0.05; done"
+# As real programs, it takes its time to end: until the file GATE exists.
+SLOW = "trap 'echo ending; until [ -e GATE ]; do sleep 0.05; done; exit 3' TERM; echo started $DB_USER; while :; do sleep 0.05; done"
 
 
 def hcl(text):
@@ -70,11 +70,14 @@ def program_of(agent):
 
 @pytest.mark.quick
 def test_the_program_of_exec_is_started_anew_with_another_login(stand, child):
-    agent = child(SLOW)
+    gate = os.path.join(stand.scratch.top, f"{stand.tag}-gate")
+    agent = child(SLOW.replace("GATE", gate))
     old = stand.users()
     rotate(agent)
     wait_for_line(agent, "ending")
+    time.sleep(1.5)  # longer than the grace period
     assert old < stand.users(), "the program has not ended yet, and its user is gone"
+    cases.write(gate, "")
     new = wait_for_line(agent, "started v-", 2)[1].split()[1]
     wait_until("the new user alone", lambda: stand.users() == {new})
 

@@ -45,7 +45,7 @@ class Client:
 
 @pytest.mark.quick
 def test_the_example_consumer_swaps_and_acknowledges(stand):
-    agent = stand.provision(**CALM).start_agent()
+    agent = stand.provision(**CALM).start_agent(grace="5m")
     with open(os.path.join(TOP, "docs", "examples", "consumer.py"), encoding="utf-8") as program:
         consumer = Client(stand, ["/usr/bin/python3", "-I", "-", agent.socket, "db", "example-1"], program)
     try:
@@ -54,8 +54,8 @@ def test_the_example_consumer_swaps_and_acknowledges(stand):
         before = stand.users()
         assert agent.ask("POST", "/agent/v1/rotate/db").status == 202
         wait_until("the next version", lambda: consumer.versions() == [first, first + 1])
-        # It is the only reader and has acknowledged: the old user goes long before its grace of 30 s is over.
-        wait_until("the old user gone", lambda: not before & stand.users(), seconds=10)
+        # It is the only reader and has acknowledged: the old user goes long before its grace period is over.
+        wait_until("the old user gone", lambda: not before & stand.users())
         agent.stop(signal.SIGKILL)
         agent.launch()
         agent.wait_ready()
@@ -67,7 +67,7 @@ def test_the_example_consumer_swaps_and_acknowledges(stand):
 @pytest.mark.smoke
 def test_the_minimal_program_lives_on_a_rotating_login(stand):
     """Three sessions of 160 lines of C, under the sanitizers: rotations and a killed agent cost them no query."""
-    agent = stand.provision(**CALM).start_agent(mint_burst=12)
+    agent = stand.provision(**CALM).start_agent(mint_burst=12, grace="5m")
     clients = [Client(stand, [MINIMAL, agent.socket, "db", "dbinfo", f"minimal-{n}"]) for n in range(3)]
     try:
         first = agent.versions()["db"]
@@ -76,7 +76,7 @@ def test_the_minimal_program_lives_on_a_rotating_login(stand):
             before = stand.users()
             assert agent.ask("POST", "/agent/v1/rotate/db").status in (202, 429)  # what has to wait comes by itself
             wait_until("the next version", lambda: all(c.versions()[-1] == first + turn for c in clients))
-            wait_until("the old user gone", lambda: not before & stand.users(), seconds=10)
+            wait_until("the old user gone", lambda: not before & stand.users())
             if turn == 1:
                 wait_until("the agent to know it gone", lambda: status_of(agent, "db")["state"] == "valid")
                 agent.stop(signal.SIGKILL)

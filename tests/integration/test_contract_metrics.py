@@ -51,7 +51,7 @@ SAMPLE = re.compile(r"(\w+)(?:\{(.*)\})? [-+.\dA-Za-z]+$")
 
 
 def page(port):
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=5) as answer:
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=30) as answer:
         return answer.read().decode()
 
 

@@ -29,10 +29,8 @@ def test_a_crowd_that_has_given_up_is_in_nobodys_way(stand):
     note = app.add("the one")
     crowd = ask_and_wait_not(app, [f"/api/v1/notes/{10_000 + i}" for i in range(CROWD)])
     time.sleep(6)  # --db-wait is 5 s
-    begin = time.monotonic()
     answer = app.ask("GET", f"/api/v1/notes/{note['id']}")
-    assert answer.status == 200
-    assert time.monotonic() - begin < 2
+    assert answer.status == 200  # Behind the crowd, whose reads take 20 s, it would get 503.
     statuses = [s.recv(4096).split()[1] for s in crowd]
     assert set(statuses) <= {b"404", b"503"} and statuses.count(b"404") > 20, {s: statuses.count(s) for s in set(statuses)}
     for s in crowd:
@@ -66,7 +64,7 @@ def test_the_end_waits_ten_seconds_for_a_request_and_no_longer(stand):
     process, connection = app.process, app.connection()
     stand.mariadb.sql(f"DROP TABLE `{stand.names.database}`.notes")
     connection.request("GET", "/api/v1/notes")
-    process.wait_for("the request to wait for its table", lambda: "1146:" in process.log_text(), 10)
+    process.wait_for("the request to wait for its table", lambda: "1146:" in process.log_text())
     began = time.monotonic()
     process.popen.terminate()
     assert process.popen.wait(20) == 0

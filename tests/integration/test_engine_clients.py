@@ -87,7 +87,7 @@ def test_status_says_who_holds_the_old_version_and_what_failed(stand, agent):
     assert re.search(r"^db .*slow", shown, re.M), shown
     stand.vault.call("DELETE", stand.names.kv1_path)
     agent.ask("POST", "/agent/v1/rotate/dbinfo")
-    wait_until("the error", lambda: status_of(agent, "dbinfo")["last_error"], 10, 0.1)
+    wait_until("the error", lambda: status_of(agent, "dbinfo")["last_error"], step=0.1)
     shown = operator(agent, "status").stdout
     assert "404" in shown, shown
 
@@ -117,13 +117,13 @@ def test_watch_prints_a_line_for_each_version(stand, agent):
             def lines():
                 with open(out, encoding="utf-8") as shown:
                     return [json.loads(line.split(" ", 1)[1]) for line in shown if line.startswith("secret ")]
-            wait_until("the first line", lines, 10)
+            wait_until("the first line", lines)
             agent.ask("POST", "/agent/v1/rotate/db")
-            wait_until("the second line", lambda: len(lines()) == 2, 10)
+            wait_until("the second line", lambda: len(lines()) == 2)
             assert lines()[0]["version"] == version
             assert lines()[1]["version"] == version_of(stand)
             assert agent.stop() == 0
-            assert watching.wait(10) == 1
+            assert watching.wait(40) == 1
         finally:
             watching.kill()
             watching.wait()

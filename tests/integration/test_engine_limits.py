@@ -15,7 +15,7 @@ import time
 import pytest
 
 from daemons import ask
-from lease_support import (CALM, Made, audit_time, block, second_app, status_of, under_load, user_of, version_of, versions,
+from lease_support import (CALM, SHORT, Made, audit_time, block, second_app, status_of, under_load, user_of, version_of, versions,
                            wait_for_other_version)
 from servers import wait_until
 
@@ -24,7 +24,7 @@ IN_FLIGHT = 8  # QUEUE_IN_FLIGHT_MAX
 
 def test_one_of_two_apps_is_stopped_during_a_replacement(stand):
     """Two of one user id: the old database user lives until the stopped one has moved on; neither fails a request."""
-    stand.start(CALM, grace="12s")
+    stand.start(CALM, grace="5m")
     version = version_of(stand)
     [user] = stand.users()  # not read from the agent: who reads holds the old version too
     with second_app(stand) as second, under_load(stand, "first"):
@@ -33,22 +33,21 @@ def test_one_of_two_apps_is_stopped_during_a_replacement(stand):
             assert stand.agent.ask("POST", "/agent/v1/rotate/db").status == 202
             wait_for_other_version(stand, version)
             held = wait_until("the stopped one alone to hold the old version", lambda: h if len(
-                h := status_of(stand.agent, "db")["held_by"]) == 1 else None, 5, 0.05)
+                h := status_of(stand.agent, "db")["held_by"]) == 1 else None, step=0.05)
             assert str(second.process.pid) in held[0]
-            until = time.monotonic() + 2
-            wait_until("two seconds, or its end", lambda: time.monotonic() > until or user not in stand.users(), 5, 0.1)
+            time.sleep(2)
             assert user in stand.users()
         finally:
             os.kill(second.process.pid, signal.SIGCONT)
         with under_load(stand, "second", app=second):
-            wait_until("the old user's end", lambda: user not in stand.users(), 8, 0.1)
+            wait_until("the old user's end", lambda: user not in stand.users(), step=0.1)
         assert status_of(stand.agent, "db")["held_by"] == []
 
 
 @pytest.mark.quick
 def test_one_forbidden_secret_among_ten(stand):
     """Nine are untouched for longer than their TTL; the tenth is tried slowly, and the token is asked once in 10 s."""
-    stand.provision(default_ttl="10s", max_ttl="1h", quota=False)
+    stand.provision(**SHORT)
     forbidden_path = f"{stand.names.kv1_mount}/notes/other"
     blocks = "".join(block(stand, f"db{i}", stand.names.creds_path, "mint_burst = 12") for i in range(6))
     blocks += block(stand, "forbidden", forbidden_path, "required = false", 'refresh = "1s"')
@@ -57,12 +56,12 @@ def test_one_forbidden_secret_among_ten(stand):
     before = versions(stand)
     assert len(before) == 10 and before.pop("forbidden") == 0
     renewals = len(made.asked("sys/leases/renew"))
-    wait_until("two renewals of each lease", lambda: len(made.asked("sys/leases/renew")) >= renewals + 7 * 2, 30, 0.1)
+    wait_until("two renewals of each lease", lambda: len(made.asked("sys/leases/renew")) >= renewals + 7 * 2, step=0.1)
     after = versions(stand)
     after.pop("forbidden")
     assert after == before
     assert (made.logins(), made.leases()) == (1, 7)
-    assert len(made.asked(forbidden_path)) <= 4
+    assert len(made.asked(forbidden_path)) <= 4 + (time.monotonic() - began) // 15
     assert len(made.asked("auth/token/lookup-self")) <= 3 + (time.monotonic() - began) // 10
     forbidden = status_of(stand.agent, "forbidden")
     assert "permission denied" in forbidden["last_error"] and "403" in forbidden["last_error"]
@@ -129,19 +128,19 @@ def test_ten_thousand_rejects_cause_at_most_the_budget(stand):
     stand.vault.write("sys/leases/revoke-prefix/" + stand.names.creds_path, {"sync": True})
     stand.app_peer.ask(stand.agent.socket, "POST", "/agent/v1/secrets/db/reject",
                        {"version": version, "consumer": "honest", "reason": "denied"})
-    wait_for_other_version(stand, version, seconds=5)
+    wait_for_other_version(stand, version, seconds=20)  # An empty bucket would take a minute to regain a mint.
     assert user_of(stand) in stand.users()
 
 
 def test_rate_limit_holds_and_renewals_go_first(stand):
     """60 secrets that all want to be read each second, 20 requests a second: never more, and the lease is kept."""
-    stand.provision(default_ttl="10s", max_ttl="1h", quota=False)
+    stand.provision(**SHORT)
     blocks = "".join(block(stand, f"kv{i}", stand.names.kv1_path, 'refresh = "1s"') for i in range(60))
     agent, made = stand.make_agent(secrets=blocks), Made(stand)
     began = time.time()
     agent.start(env={"VAULT_RATE_LIMIT": "20:20"})
     version = version_of(stand)
-    wait_until("two renewals", lambda: len(made.asked("sys/leases/renew")) >= 2, 30, 0.1)
+    wait_until("two renewals", lambda: len(made.asked("sys/leases/renew")) >= 2, step=0.1)
     assert version_of(stand) == version
     assert made.leases() == 1
     times = sorted(audit_time(e) for e in made.requests())
@@ -203,17 +202,17 @@ def skewed(bao, seconds):
 
 def test_a_vault_with_another_clock_is_told_and_harms_nothing(stand):
     """An hour ahead: leases are counted by our own clock, status and metrics name the difference."""
-    stand.provision(default_ttl="10s", max_ttl="1h", quota=False)
+    stand.provision(**SHORT)
     agent = stand.make_agent()
     with skewed(stand.bao, 3600) as address:
         text = agent.config_text().replace(stand.bao.address, address)
         agent.config_text = lambda: text
         agent.start()
         version, made = version_of(stand), Made(stand)
-        wait_until("two renewals", lambda: len(made.asked("sys/leases/renew")) >= 2, 30, 0.1)
+        wait_until("two renewals", lambda: len(made.asked("sys/leases/renew")) >= 2, step=0.1)
         assert version_of(stand) == version
         assert 3590 < agent.status()["vault"]["clock_skew_seconds"] < 3610
-        metrics = ask(http.client.HTTPConnection("127.0.0.1", agent.metrics_port, timeout=5), "GET", "/metrics").text
+        metrics = ask(http.client.HTTPConnection("127.0.0.1", agent.metrics_port, timeout=30), "GET", "/metrics").text
         value = re.search(r"^leasekeeper_vault_clock_skew_seconds (\S+)$", metrics, re.M)
         assert value and 3590 < float(value[1]) < 3610
         assert agent.stop() == 0

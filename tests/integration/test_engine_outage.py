@@ -8,7 +8,7 @@ import time
 import pytest
 
 from conftest import LOG_DIR, finish
-from lease_support import CALM, Made, relaunch, under_load, user_of, version_of, versions, within
+from lease_support import CALM, Made, relaunch, under_load, user_of, version_of, versions
 from load import Client, Load
 from servers import wait_until
 from stand import Pair, Stand
@@ -33,7 +33,7 @@ def stand(request, scratch, servers):
 @pytest.fixture
 def short(request, scratch, servers):
     """A second stand, whose lease does not outlive the outage."""
-    stand = Stand(scratch, servers, LOG_DIR).provision(default_ttl="8s", max_ttl="1h", quota=False)
+    stand = Stand(scratch, servers, LOG_DIR).provision(default_ttl="16s", max_ttl="1h", quota=False)
     stand.start_agent(grace="1s")
     yield stand
     finish(request, stand)
@@ -46,28 +46,27 @@ def asked(stand, name="db"):
 @pytest.mark.fault(2)
 def test_sealed_for_longer_than_half_a_lease_and_beyond_the_end_of_another(stand, short):
     """
-    20 s: renewed after the unseal, nothing minted, no failed request. 8 s: not served after its end, with the reason;
-    again within 2 s of the unseal and what Vault takes, with one lease. Neither logs in.
+    40 s: renewed after the unseal, nothing minted, no failed request. 16 s: not served after its end, with the reason;
+    served again after the unseal, with one lease. Neither logs in.
     An agent killed meanwhile serves what it saved.
     """
     made, made_short = Made(stand), Made(short)
-    stand.start({"default_ttl": "20s", "max_ttl": "1h", "quota": False})
+    stand.start({"default_ttl": "40s", "max_ttl": "1h", "quota": False})
     version = version_of(stand)
     with under_load(stand, "sealed"):
         stand.bao.seal()
         began = time.monotonic()
-        gone = wait_until("the end of the short one", lambda: a if (a := asked(short)).status == 503 else None, 15, 0.1)
+        gone = wait_until("the end of the short one", lambda: a if (a := asked(short)).status == 503 else None, step=0.1)
         assert "sealed" in gone.text, gone.text
         assert "retry-after" in gone.headers
         assert short.agent.health() == 503
         stand.agent.stop(signal.SIGKILL)
-        relaunch(stand.agent, 3)
-        wait_until("more than half of a lease", lambda: time.monotonic() > began + 10.5, 15)
+        relaunch(stand.agent)
+        time.sleep(max(0, began + 20.5 - time.monotonic()))
         stand.bao.unseal()
-        with within(short.agent, 2):
-            wait_until("the short one to be served", short.agent.is_ready, 5)  # rule 9. Not by a peer: its start would count
+        short.agent.wait_ready()  # How soon is checked in tests/sim: rule_4_serves_again_within_two_seconds_of_the_unseal.
         assert asked(short).status == 200
-        wait_until("the long one to be renewed", lambda: made.asked("sys/leases/renew"), 15, 0.1)
+        wait_until("the long one to be renewed", lambda: made.asked("sys/leases/renew"), step=0.1)
         assert version_of(stand) == version
     assert (made.logins(), made.leases()) == (1, 1)
     assert (made_short.logins(), made_short.leases()) == (0, 1)
@@ -78,17 +77,17 @@ def test_sealed_for_longer_than_half_a_lease_and_beyond_the_end_of_another(stand
 @pytest.mark.quick
 def test_openbao_restarted(stand):
     """No login, no lease, no failed request; and the agent is not asked to be patient for long."""
-    stand.start({"default_ttl": "12s", "max_ttl": "1h", "quota": False}, refresh="1s")
+    stand.start({"default_ttl": "30s", "max_ttl": "1h", "quota": False}, refresh="1s")
     before, made = versions(stand), Made(stand)
     with under_load(stand, "bao-restart"):
         stand.bao.stop()
-        wait_until("the agent to notice", lambda: not stand.agent.status()["vault"]["reachable"], 5, 0.1)
+        wait_until("the agent to notice", lambda: not stand.agent.status()["vault"]["reachable"], step=0.1)
         assert stand.agent.health() == 200
         stand.bao.start()
-        wait_until("the agent to notice", lambda: stand.agent.status()["vault"]["reachable"], 7, 0.1)
+        wait_until("the agent to notice", lambda: stand.agent.status()["vault"]["reachable"], step=0.1)
         renewals = len(made.asked("sys/leases/renew"))
-        wait_until("a renewal", lambda: len(made.asked("sys/leases/renew")) > renewals, 15, 0.1)
-        wait_until("its answer", lambda: not asked(stand).json()["stale"], 6, 0.1)  # before the next renewal
+        wait_until("a renewal", lambda: len(made.asked("sys/leases/renew")) > renewals, step=0.1)
+        wait_until("its answer", lambda: not asked(stand).json()["stale"], 15, 0.1)  # before the next renewal
     assert versions(stand) == before
     assert (made.logins(), made.leases()) == (0, 0)
 
@@ -120,7 +119,7 @@ class PatientConnections:
         self._app = app
 
     def connection(self, tls, timeout):
-        return self._app.connection(tls, timeout=15)
+        return self._app.connection(tls, timeout=40)
 
 
 class PatientLoad(Load):
@@ -138,19 +137,19 @@ def test_mariadb_restarted(stand, number):
     stand.start_app("--db-wait", "1s")
     before, made = versions(stand), Made(stand)
     with PatientLoad(stand.app, f"mariadb-{number.name}") as load:
-        wait_until("some notes", lambda: len(load.written) > 20, 20)
+        wait_until("some notes", lambda: len(load.written) > 20)
         stand.mariadb.stop(number)
-        wait_until("refused requests", lambda: load.refused > 4, 20)
+        wait_until("refused requests", lambda: load.refused > 4)
         stand.mariadb.start()
         written = len(load.written)
-        wait_until("notes again", lambda: len(load.written) > written + 50, 20)
+        wait_until("notes again", lambda: len(load.written) > written + 50)
     load.check(stand)
     assert (made.logins(), made.leases()) == (0, 0)
     assert versions(stand) == before
 
 
 def test_a_hung_vault_does_not_hold_up_the_end(stand):
-    """on_stop = revoke, and nobody answers: 10 s at most; the files are removed, and the state is kept."""
+    """on_stop = revoke, and nobody answers: the agent exits, the files are removed, and the state is kept."""
     stand.provision(**CALM)
     agent = stand.make_agent()
     agent.config.top_extra = 'on_stop = "revoke"'
@@ -162,10 +161,8 @@ def test_a_hung_vault_does_not_hold_up_the_end(stand):
     assert os.path.exists(path)
     os.kill(stand.bao.process.pid, signal.SIGSTOP)
     try:
-        began = time.monotonic()
         agent.process.send(signal.SIGTERM)
-        assert agent.process.popen.wait(15) == 0
-        assert time.monotonic() - began < 10
+        assert agent.process.popen.wait(40) == 0  # The limit of 10 s is in tests/sim: rule_16_exits_in_time_though_vault_hangs.
     finally:
         os.kill(stand.bao.process.pid, signal.SIGCONT)
     assert [lost["reason"] for lost in watch.of("lost", "db")] == ["agent stopping"]
@@ -177,14 +174,14 @@ def test_a_hung_vault_does_not_hold_up_the_end(stand):
 @pytest.mark.fault(3)
 def test_a_hung_vault_is_no_outage(stand):
     """Requests end at their deadline; what is valid is served, and renewed once Vault answers again."""
-    stand.start({"default_ttl": "30s", "max_ttl": "1h", "quota": False})
+    stand.start({"default_ttl": "60s", "max_ttl": "1h", "quota": False})
     version, made = version_of(stand), Made(stand)
     with under_load(stand, "hung"):
         os.kill(stand.bao.process.pid, signal.SIGSTOP)
         try:
-            wait_until("the secret to be stale", lambda: asked(stand).json()["stale"], 30, 0.1)
+            wait_until("the secret to be stale", lambda: asked(stand).json()["stale"], 90, 0.1)
         finally:
             os.kill(stand.bao.process.pid, signal.SIGCONT)
-        wait_until("the secret to be fresh", lambda: not asked(stand).json()["stale"], 10, 0.1)
+        wait_until("the secret to be fresh", lambda: not asked(stand).json()["stale"], step=0.1)
     assert version_of(stand) == version
     assert (made.logins(), made.leases()) == (0, 0)

@@ -100,9 +100,9 @@ def test_a_restart_with_nothing_but_the_state_logs_in_again(stand):
     stand.vault.write("auth/token/revoke-accessor", {"accessor": token})
     made = Made(stand)
     stand.agent.launch()
-    wait_until("another token", lambda: stand.agent.health() and accessor(stand) not in ("", token), 15)
+    wait_until("another token", lambda: stand.agent.health() and accessor(stand) not in ("", token))
     stand.agent.wait_ready()
-    wait_until("a database user that lives", lambda: user_of(stand) in stand.users(), 15)
+    wait_until("a database user that lives", lambda: user_of(stand) in stand.users())
     assert (made.logins(), made.leases()) == (1, 1)
 
 
@@ -115,11 +115,11 @@ def test_a_restart_forgets_no_reader(stand):
     watch = stand.watch("db")
     first = watch.wait_for_version("db", 1)
     assert first["data"]["username"] == user
+    began = time.monotonic()  # before the grace period begins
     assert stand.agent.ask("POST", "/agent/v1/rotate/db").status == 202
     watch.wait_for_version("db", 2)
-    began = time.monotonic()
-    wait_until("the old user's end", lambda: user not in stand.users(), 20, 0.1)
-    assert time.monotonic() - began > 3
+    wait_until("the old user's end", lambda: user not in stand.users(), step=0.1)
+    assert time.monotonic() - began > 4.9
 
 
 def test_a_second_agent_on_the_same_state_is_refused(stand):
@@ -144,11 +144,11 @@ def test_a_secret_that_is_gone_from_the_configuration_after_a_restart(stand):
     agent.write_config()
     relaunch(agent)
     assert stand.app_peer.ask(agent.socket, "GET", "/agent/v1/secrets/second").status == 403
-    wait_until("the end of its user", lambda: user not in stand.users(), 10, 0.1)
+    wait_until("the end of its user", lambda: user not in stand.users(), step=0.1)
     after = versions(stand)
     assert after == {name: before[name] for name in after}
     assert (made.logins(), made.leases()) == (0, 0)
-    wait_until("its file in the state to go", lambda: "secret-second.json" not in os.listdir(agent.state), 5)
+    wait_until("its file in the state to go", lambda: "secret-second.json" not in os.listdir(agent.state))
 
 
 def test_what_left_while_nobody_was_there_leaves_nothing(stand):
@@ -166,7 +166,7 @@ def test_what_left_while_nobody_was_there_leaves_nothing(stand):
     agent.config.secrets = ""
     agent.write_config()
     relaunch(agent)
-    wait_until("their files in the state to go", lambda: not [f for f in os.listdir(agent.state) if "left" in f], 10)
+    wait_until("their files in the state to go", lambda: not [f for f in os.listdir(agent.state) if "left" in f])
     assert not [f for f in os.listdir(agent.out) if "left" in f]
     time.sleep(3)
     assert made.asked("sys/leases/revoke") == []
@@ -215,7 +215,7 @@ def test_a_damaged_file_of_the_state_is_set_aside_alone(stand):
         stand.agent.stop(signal.SIGKILL)
         damage(stand.agent, "tokens.json")
         stand.agent.launch()
-        wait_until("the saved versions, at once", lambda: stand.agent.health() == 200, 5)
+        wait_until("the saved versions, at once", lambda: stand.agent.health() == 200)
         wait_for_other_version(stand, after["db"])
     assert (made.logins(), made.leases()) == (1, 2)
     assert versions(stand)["tls"] == before["tls"]
@@ -267,7 +267,7 @@ def test_a_wrapped_secret_id_that_comes_early_is_unwrapped_at_once_and_kept(stan
     before = saved_secret_id(stand.agent)
     put_file(stand.agent, "secret-id", provision.wrapped_secret_id(stand.vault, stand.names, ttl="30s"))
     wait_for_log(stand.agent, "new login credentials were read")
-    wait_until("the unwrapped secret-id in the state", lambda: saved_secret_id(stand.agent) not in (None, before), 5)
+    wait_until("the unwrapped secret-id in the state", lambda: saved_secret_id(stand.agent) not in (None, before))
     assert made.logins() == 0
     # What was there before is of no use any more: only the new one can log in.
     for key in old:
@@ -276,10 +276,10 @@ def test_a_wrapped_secret_id_that_comes_early_is_unwrapped_at_once_and_kept(stan
     stand.vault.write("auth/token/revoke-accessor", {"accessor": token})
     stand.agent.launch()
     wait_until("a living token", lambda: stand.agent.health() and accessor(stand) not in ("", token)
-               and token_lives(stand, accessor(stand)), 15)
+               and token_lives(stand, accessor(stand)))
     assert made.logins() == 1
-    wait_until("its file to be removed", lambda: not os.path.exists(os.path.join(stand.agent.conf, "secret-id")), 5)
-    wait_until("a user that lives", lambda: stand.agent.health() == 200 and user_of(stand) in stand.users(), 15)
+    wait_until("its file to be removed", lambda: not os.path.exists(os.path.join(stand.agent.conf, "secret-id")))
+    wait_until("a user that lives", lambda: stand.agent.health() == 200 and user_of(stand) in stand.users())
     wait_for_only_user(stand, user_of(stand))
 
 

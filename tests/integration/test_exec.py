@@ -60,7 +60,7 @@ class Shell:
 @pytest.fixture
 def shell(stand):
     """An agent with db and dbinfo for the app's user."""
-    stand.provision(**CALM).start_agent(mint_burst=12)
+    stand.provision(**CALM).start_agent(mint_burst=12, grace="5m")
     shell = Shell(stand)
     yield shell
     shell.stop()
@@ -111,8 +111,8 @@ def follow(shell, heading):
 
 def test_a_sqlalchemy_program_lives_through_rotations_under_exec(shell):
     process, old, new = follow(shell, "A program under leasekeeper exec")
-    # The new program was acknowledged: the old user goes long before its grace of 30 s is over.
-    wait_until("the old user gone", lambda: shell.stand.users() == new, seconds=10)
+    # The new program was acknowledged: the old user goes long before its grace period is over.
+    wait_until("the old user gone", lambda: shell.stand.users() == new)
     wait_until("the agent to know it gone", lambda: status_of(shell.stand.agent, "db")["state"] == "valid")
     shell.stand.agent.stop(signal.SIGKILL)
     shell.stand.agent.launch()

@@ -25,11 +25,6 @@ from preload import preload  # noqa: E402
 from servers import wait_until  # noqa: E402
 
 
-def passed(seconds):
-    end = time.monotonic() + seconds
-    wait_until(f"{seconds} s", lambda: time.monotonic() > end, seconds + 5, 0.1)
-
-
 # Descriptors and signals
 
 def fill(path, number):
@@ -50,7 +45,7 @@ def fill(path, number):
 @pytest.mark.fault(29)
 def test_no_descriptors_left(scene):
     """40 descriptors and 100 clients: no busy loop, no lease lost, one line in the log, and well again when they are gone."""
-    scene.model.lease_ttl = 10
+    scene.model.lease_ttl = 16
     scene.agent.before = ["prlimit", "--nofile=40:40"]
     scene.start(secret("db"))
     before, renewals = scene.versions(), scene.count("sys/leases/renew")
@@ -58,10 +53,10 @@ def test_no_descriptors_left(scene):
     assert len(held) > 50
     scene.wait_log("no connection can be accepted")
     with scene.calm(0.05 if not SANITIZED else 0.1):
-        wait_until("a renewal", lambda: scene.count("sys/leases/renew") > renewals, 20, 0.1)
+        wait_until("a renewal", lambda: scene.count("sys/leases/renew") > renewals, step=0.1)
     for s in held:
         s.close()
-    wait_until("the agent to answer", lambda: scene.agent.health() == 200, 10)
+    wait_until("the agent to answer", lambda: scene.agent.health() == 200)
     assert scene.versions() == before
     log = scene.agent.process.log_text()
     assert "no longer served" not in log and log.count("no connection can be accepted") <= 2
@@ -97,9 +92,9 @@ def test_a_storm_of_sighup(scene):
         time.sleep(0.002)
     assert scene.read("db").status == 200
     scene.agent.process.send(signal.SIGHUP)
-    passed(1)
+    time.sleep(1)
     with scene.calm(), scene.at_most(5):
-        passed(1)
+        time.sleep(1)
     # Three at a time, one kept back; one an hour's lease and a minute later.
     assert scene.count("database/creds/db") <= 3 and scene.count("pki/sign/notes") <= 3
     assert scene.health()["status"] == "ok"
@@ -164,11 +159,11 @@ def test_the_state_cannot_be_written(scene):
             used = fill_up(folder)
             with open(os.path.join(folder, "secret-db.json"), "rb"):  # Otherwise its removal would make room.
                 scene.ask("POST", "/agent/v1/rotate/db")
-                version = scene.wait_other("db", version, 20)
-                wait_until("the alarm", lambda: "state: cannot be written" in str(scene.health()["reasons"]), 10, 0.05)
+                version = scene.wait_other("db", version)
+                wait_until("the alarm", lambda: "state: cannot be written" in str(scene.health()["reasons"]), step=0.05)
             renewed = scene.count("sys/leases/renew")
             with scene.calm():
-                wait_until("a renewal", lambda: scene.count("sys/leases/renew") > renewed, 10, 0.1)
+                wait_until("a renewal", lambda: scene.count("sys/leases/renew") > renewed, step=0.1)
             for path in used:
                 os.unlink(path)
             scene.wait_good()
@@ -199,7 +194,7 @@ def test_an_output_cannot_be_written(scene):
         def written():
             with open(path, encoding="ascii") as f:
                 return "second" in f.read()
-        wait_until("the file to be written", written, 15, 0.1)
+        wait_until("the file to be written", written, step=0.1)
         assert os.listdir(folder) == ["info.json"]
 
 
@@ -269,7 +264,7 @@ def replace_directories(scene, count, after_each=lambda: None):
         assert scene.ask("POST", "/agent/v1/rotate").status == 202
         wait_until("new ones", lambda: scene.model.counts["ready"] >= made + len(names), 30, 0.002)
         after_each()
-    wait_until("the files", lambda: scene.health()["status"] == "ok", 5)
+    wait_until("the files", lambda: scene.health()["status"] == "ok")
     for reader in readers:
         reader.done = True
         reader.join(10)
@@ -278,7 +273,7 @@ def replace_directories(scene, count, after_each=lambda: None):
     assert scene.model.counts["ready"] >= count * ROUNDS
     for name in names:
         # The current one, and the one before for a reader that opened it. The last may just be written.
-        wait_until(f"two directories of {name}", lambda: len([f for f in os.listdir(out) if f.startswith(f".{name}.")]) == 2, 5)
+        wait_until(f"two directories of {name}", lambda: len([f for f in os.listdir(out) if f.startswith(f".{name}.")]) == 2)
 
 
 @pytest.mark.fault(34)
@@ -341,7 +336,7 @@ def test_a_machine_that_slept(scene):
     scene.agent.stop()
     scene.agent.before = ["unshare", "-T", "--boottime", str(43 * 60)]
     scene.relaunch()
-    scene.vault.wait_for("sys/leases/renew", renewals + 1, 5)
+    scene.vault.wait_for("sys/leases/renew", renewals + 1)
     assert scene.versions() == before and scene.count("auth/approle/login") == 1
     scene.agent.stop()
     scene.agent.before = ["unshare", "-T", "--boottime", str(2 * 3600)]
@@ -396,17 +391,17 @@ def test_the_wall_clock_is_set(scene):
         for number, seconds in enumerate((3600, -3600)):
             asked = scene.count("sys/leases/lookup")
             clock.set(seconds)
-            scene.vault.wait_for("sys/leases/lookup", asked + 1, 10)
+            scene.vault.wait_for("sys/leases/lookup", asked + 1)
             text = f"the wall clock jumped by {seconds - (3600 if number else 0)} s"
             assert text in re.sub(r"by (-?\d+) s", lambda m: f"by {round(int(m[1]), -1)} s", scene.agent.process.log_text())
-            passed(0.5)
+            time.sleep(0.5)
             assert scene.versions() == before and scene.count("sys/leases/lookup") == asked + 1
         clock.set(10 * 365 * 86400)
-        wait_until("the certificate to have ended", lambda: scene.read("tls").status == 503, 10, 0.1)
+        wait_until("the certificate to have ended", lambda: scene.read("tls").status == 503, step=0.1)
         assert scene.data("db")["version"] == before["db"]
-        scene.wait_status("tls", "the reason", lambda s: "clock" in (s["last_error"] or ""), 10)
+        scene.wait_status("tls", "the reason", lambda s: "clock" in (s["last_error"] or ""))
         clock.set(0)
-        scene.wait_other("tls", before["tls"], 30)
+        scene.wait_other("tls", before["tls"])
         assert scene.versions()["db"] == before["db"] and scene.count("auth/approle/login") == 1
         scene.wait_good()
     finally:

@@ -61,7 +61,7 @@ def test_what_an_unusable_mint_made_is_revoked(scene):
         scene.vault.script(f"database/creds/{name}", forever(reply))
     scene.rotate(*MINTS)
     for name in MINTS:
-        scene.vault.wait_for(f"database/creds/{name}", 3, 30)
+        scene.vault.wait_for(f"database/creds/{name}", 3)
         most = 0
         for _ in range(20):
             most = max(most, len(alive(scene, name)))
@@ -71,8 +71,8 @@ def test_what_an_unusable_mint_made_is_revoked(scene):
     for name in MINTS:
         scene.vault.script(f"database/creds/{name}", [])
     for name in MINTS:
-        scene.wait_other(name, before[name], 40)
-    wait_until("one lease each", lambda: all(len(alive(scene, name)) <= 2 for name in MINTS), 20, 0.1)
+        scene.wait_other(name, before[name])
+    wait_until("one lease each", lambda: all(len(alive(scene, name)) <= 2 for name in MINTS), step=0.1)
 
 
 def test_lease_of_an_oversized_response_is_revoked(scene):
@@ -92,8 +92,8 @@ def test_what_an_unusable_login_made_is_revoked(scene):
         scene.vault.script("auth/approle/login", [reply, *forever({"status": 500})])
         asked = scene.count("auth/approle/login")
         scene.start(secret("db"), ready=False)
-        scene.vault.wait_for("auth/approle/login", asked + 1, 20)
-        wait_until(f"{name}: no token to be left", lambda: not scene.model.tokens, 10, 0.05)
+        scene.vault.wait_for("auth/approle/login", asked + 1)
+        wait_until(f"{name}: no token to be left", lambda: not scene.model.tokens, step=0.05)
         assert not scene.versions().get("db")
         scene.stop()
         os.unlink(os.path.join(scene.agent.state, "tokens.json"))  # and with it how long a refused login has to wait
@@ -107,8 +107,7 @@ def test_lives_of_decades_are_taken_for_long_ones(scene):
     scene.model.token_ttl = scene.model.token_max_ttl = 876000 * HOUR
     scene.start(secret("db"))
     before = scene.versions()["db"]
-    began = time.monotonic()
-    wait_until("four seconds", lambda: time.monotonic() > began + 4, 6)
+    time.sleep(4)
     assert (scene.model.counts["login"], scene.model.counts["mint"]) == (1, 1)
     assert scene.versions()["db"] == before and scene.health()["status"] == "ok"
 
@@ -120,7 +119,6 @@ def test_a_login_that_wants_a_second_factor_is_refused_once(scene):
             "mfa_request_id": "d0c9eec7", "mfa_constraints": {"x": {"any": [{"type": "totp", "id": "1"}]}}}}}}))
     scene.start(secret("db"), ready=False)
     scene.wait_log("second factor")
-    began = time.monotonic()
-    wait_until("four seconds", lambda: time.monotonic() > began + 4, 6)
+    time.sleep(4)
     assert scene.count("auth/approle/login") == 1
     assert "MFA enforcement" in scene.agent.status()["token"]["error"]

@@ -23,7 +23,7 @@ PAGES = {
     "moved": {"status": 301, "headers": {"Location": "https://login.example/"}, "body": ""},
     "nothing": {"status": 204},
 }
-BACK_SECONDS = 5
+BACK_SECONDS = 12  # less than the shortest back-off after a refusal, 15 s; tests/sim/test_outage.c has the exact times
 
 
 def test_pages_in_front_of_vault_cost_no_login_and_no_lease(scene):
@@ -35,9 +35,8 @@ def test_pages_in_front_of_vault_cost_no_login_and_no_lease(scene):
         content = scene.data(name)["data"]
         scene.vault.script("*", forever(page))
         scene.rotate(name)
-        scene.vault.wait_for("sys/health", 1, 10)
-        began = time.monotonic()
-        wait_until("a second of pages", lambda: time.monotonic() > began + 1, 3)
+        scene.vault.wait_for("sys/health", 1)
+        time.sleep(1)
         assert scene.data(name)["data"] == content
         scene.vault.script("*", [])
         scene.wait_other(name, before, BACK_SECONDS)
@@ -53,7 +52,7 @@ def test_pages_while_the_agent_boots_are_no_refused_login(scene):
         scene.vault.script("*", forever(PAGES[name]))
         asked = scene.count("sys/health")
         scene.start(secret("db"), ready=False)
-        wait_until(f"{name}: its health asked for twice", lambda a=asked: scene.count("sys/health") >= a + 2, 20)
+        wait_until(f"{name}: its health asked for twice", lambda a=asked: scene.count("sys/health") >= a + 2)
         scene.vault.script("*", [])
         wait_until(f"{name}: the first login", lambda: scene.versions()["db"], BACK_SECONDS)
         assert scene.metric('leasekeeper_logins_total{method="approle",outcome="refused"}') in (None, 0.0)
@@ -63,14 +62,14 @@ def test_pages_while_the_agent_boots_are_no_refused_login(scene):
 
 def test_pages_to_a_renewal_of_the_token_keep_it(scene):
     """A page on that path alone: Vault is there, so only that is tried again."""
-    scene.model.token_ttl = 12
+    scene.model.token_ttl = 30
     scene.vault.script("auth/token/*", forever(PAGES["unauthorized"]))
     scene.start(secret("db"), ready=False)
     scene.wait_log("db: version")
     version = scene.versions()["db"]
-    scene.vault.wait_for("auth/token/renew-self", 1, 20)
+    scene.vault.wait_for("auth/token/renew-self", 1)
     scene.vault.script("auth/token/*", [])
-    scene.vault.wait_for("auth/token/renew-self", 2, 10)
+    scene.vault.wait_for("auth/token/renew-self", 2)
     assert scene.versions()["db"] == version
     assert scene.count("auth/approle/login") == 1
 
@@ -85,8 +84,8 @@ def test_a_page_tells_nothing_of_a_mount(scene):
     scene.agent.blocks.append(secret("odd", "kv/odd"))
     scene.agent.write_config()
     assert scene.ask("POST", "/agent/v1/reload").status == 200
-    scene.vault.wait_for("sys/internal/ui/mounts/kv/odd", 1, 10)
-    scene.vault.wait_for("sys/health", 1, 10)
+    scene.vault.wait_for("sys/internal/ui/mounts/kv/odd", 1)
+    scene.vault.wait_for("sys/health", 1)
     scene.vault.script("*", [])
     scene.wait_other("odd", 0, BACK_SECONDS)
     assert scene.data("odd")["data"] == content

@@ -86,7 +86,7 @@ def refuse_and_heal(scene, bad, paths):
         scene.vault.script(paths[name], forever(reply))
     scene.rotate(*bad, "good", "sign-good")
     for name, (_, text) in bad.items():
-        scene.wait_status(name, f"an error with '{text}'", lambda s, text=text: s["last_error"] and text in s["last_error"], 20)
+        scene.wait_status(name, f"an error with '{text}'", lambda s, text=text: s["last_error"] and text in s["last_error"])
     for name in ("good", "sign-good"):
         scene.wait_other(name, before[name])
     after = scene.versions()
@@ -96,7 +96,7 @@ def refuse_and_heal(scene, bad, paths):
     for name in bad:
         scene.vault.script(paths[name], [])
     for name in bad:
-        scene.wait_other(name, before[name], 40)
+        scene.wait_other(name, before[name])
     scene.wait_good()
 
 

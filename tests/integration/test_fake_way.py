@@ -44,15 +44,15 @@ def test_a_read_follows_one_redirect_within_its_node(scene):
 
 def test_the_next_address_is_asked(scene):
     """The first is dead from the start, the second dies, and the state is good for whatever is left."""
-    scene.model.lease_ttl = 8
+    scene.model.lease_ttl = 20
     scene.agent.address = f"https://127.0.0.1:1, {scene.vault.address}/,https://127.0.0.1:2"
     scene.start(secret("db"), secret("info", "kv/notes/dbinfo", 'refresh = "1s"'))  # notices it long before the lease ends
     before = scene.versions()
     scene.vault.down()
-    wait_until("Vault to be away", lambda: not scene.agent.status()["vault"]["reachable"], 10, 0.05)
+    wait_until("Vault to be away", lambda: not scene.agent.status()["vault"]["reachable"], step=0.05)
     renewals = scene.count("sys/leases/renew")
     scene.vault.up()
-    wait_until("a renewal", lambda: scene.count("sys/leases/renew") > renewals, scene.model.lease_ttl, 0.05)
+    wait_until("a renewal", lambda: scene.count("sys/leases/renew") > renewals, step=0.05)
     scene.agent.stop()
     scene.agent.address = scene.vault.address
     scene.agent.write_config()

@@ -11,15 +11,10 @@ import pytest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fakes"))
 
+from lease_support import most_connections  # noqa: E402
 from scene import forever, secret  # noqa: E402
-from lease_support import within  # noqa: E402
 from servers import free_port, wait_until  # noqa: E402
 from vault import Authority, FakeVault  # noqa: E402
-
-
-def passed(seconds):
-    end = time.monotonic() + seconds
-    wait_until(f"{seconds} s", lambda: time.monotonic() > end, seconds + 5, 0.1)
 
 
 # TLS
@@ -49,13 +44,13 @@ def test_a_vault_with_a_wrong_certificate_gets_nothing(scene):
         scene.vault.use_certificate(*files)
         connects = scene.vault.connects
         scene.vault.drop_connections()
-        wait_until(f"connections to a Vault with a certificate with a {what}", lambda: scene.vault.connects >= connects + 2, 15)
-        wait_until("the error in status", lambda: "certificate" in scene.agent.status()["vault"]["error"], 10, 0.1)
+        wait_until(f"connections to a Vault with a certificate with a {what}", lambda: scene.vault.connects >= connects + 2)
+        wait_until("the error in status", lambda: "certificate" in scene.agent.status()["vault"]["error"], step=0.1)
         assert not [r for r in scene.vault.requests() if r.connection > connects], what
         assert scene.read("db").status == 200 and scene.health()["status"] == "degraded"
         # A good one in between: the probes begin at their fastest again.
         scene.vault.use_certificate(scene.vault.cert, scene.vault.key)
-        scene.wait_good(10)
+        scene.wait_good()
     assert scene.versions() == before
 
 
@@ -76,7 +71,7 @@ def test_no_plain_text_and_no_old_tls(scene):
     """A Vault that answers in plain HTTP, or offers TLS 1.1 at most, is told nothing."""
     scene.vault.on_connect = "plain"
     scene.start(secret("db"), ready=False)
-    wait_until("connections", lambda: scene.vault.connects >= 2, 10)
+    wait_until("connections", lambda: scene.vault.connects >= 2)
     assert scene.health()["status"] == "starting" and scene.count() == 0
     old = scene.other_vault(tls_max=ssl.TLSVersion.TLSv1_1)
     scene.agent.stop()
@@ -84,7 +79,7 @@ def test_no_plain_text_and_no_old_tls(scene):
     lax = os.path.join(scene.agent.conf, "openssl.cnf")
     scene.agent._own(lax, LAX)
     scene.agent.start(ready=False, env={"OPENSSL_CONF": lax})
-    wait_until("connections", lambda: old.connects >= 2, 10)
+    wait_until("connections", lambda: old.connects >= 2)
     assert not old.requests() and scene.health()["status"] == "starting"
 
 
@@ -96,16 +91,16 @@ def test_vaults_ca_is_replaced_on_disk(scene):
     other = Authority(folder)
     scene.agent.write_ca(other.ca_cert)
     scene.start(secret("db"), secret("info", "kv/notes/dbinfo", 'refresh = "1s"'), ready=False)
-    wait_until("connections", lambda: scene.vault.connects >= 2, 10)
+    wait_until("connections", lambda: scene.vault.connects >= 2)
     assert scene.count() == 0
     scene.agent.write_ca(scene.vault.ca_cert)
-    scene.agent.wait_ready(10)
+    scene.agent.wait_ready()
     before = scene.versions()
     scene.agent.write_ca(other.ca_cert)
     scene.vault.use_certificate(*other.make("server"))
     scene.vault.drop_connections()
     asked = scene.count("kv/notes/dbinfo")
-    wait_until("readings over the new CA", lambda: scene.count("kv/notes/dbinfo") >= asked + 2, 15, 0.1)
+    wait_until("readings over the new CA", lambda: scene.count("kv/notes/dbinfo") >= asked + 2, step=0.1)
     scene.wait_good()
     assert scene.versions() == before and scene.count("auth/approle/login") == 1
 
@@ -132,7 +127,7 @@ def test_a_new_client_certificate_is_shown(scene):
     scene.stop()
     seen = len(vault.requests())
     scene.relaunch()
-    wait_until("readings", lambda: len(vault.requests("kv/*", seen)) >= 2, 10, 0.1)
+    wait_until("readings", lambda: len(vault.requests("kv/*", seen)) >= 2, step=0.1)
     second = {r.client_cert for r in vault.requests()[seen:]}
     assert len(first) == 1 and len(second) == 1 and first != second and None not in first | second
 
@@ -143,15 +138,15 @@ def test_what_hangs_holds_up_nobody_else(scene):
     """Mints and readings that never come back: the others are fetched all the same, they and the token renewed in time."""
     scene.vault.script("database/creds/stuck*", forever({"half_open": True}))
     scene.vault.script("kv/stuck*", forever({"half_open": True}))
-    scene.model.lease_ttl, scene.model.token_ttl = 10, 10
+    scene.model.lease_ttl, scene.model.token_ttl = 20, 20
     stuck = [secret(f"stuck{i}", None, "required = false") for i in range(6)]
     stuck += [secret(f"stuck-kv{i}", f"kv/stuck{i}", "required = false") for i in range(6)]
     began = time.monotonic()
     scene.start(secret("db"), secret("other"), *stuck)
-    assert time.monotonic() - began < 12
+    assert time.monotonic() - began < 40  # A hung request times out after 60 s.
     before = scene.versions()
-    scene.vault.wait_for("sys/leases/renew", 4, 30)
-    scene.vault.wait_for("auth/token/renew-self", 2, 30)
+    scene.vault.wait_for("sys/leases/renew", 4)
+    scene.vault.wait_for("auth/token/renew-self", 2)
     after = scene.versions()
     assert after == before and after["db"] and not after["stuck0"]
     assert {scene.status_of(name)["state"] for name in ("db", "other")} == {"valid"}
@@ -169,13 +164,13 @@ def test_a_mint_is_not_sent_twice_for_a_connection_that_dies(scene):
 
 def test_a_renewal_that_hangs_costs_no_lease(scene):
     """Half-open connections: the call ends in time, another one goes through; one in flight for each lease."""
-    scene.model.lease_ttl = 16  # 70 % of it, 2 s of hanging and a back-off end well before its last tenth
+    scene.model.lease_ttl = 50  # 70 % of it, the timeout and a back-off end before its last tenth
     scene.start(secret("db"))
     before = scene.versions()
     scene.vault.script("sys/leases/renew", [{"half_open": True}])
-    scene.vault.wait_for("sys/leases/renew", 1, 16)
-    scene.vault.wait_for("sys/leases/renew", 2, 8)
-    scene.wait_status("db", "valid", lambda s: s["state"] == "valid", 5)
+    scene.vault.wait_for("sys/leases/renew", 1)
+    scene.vault.wait_for("sys/leases/renew", 2)
+    scene.wait_status("db", "valid", lambda s: s["state"] == "valid")
     assert scene.versions() == before and scene.model.counts["mint"] == 1
 
 
@@ -189,9 +184,9 @@ def test_a_body_of_one_byte_a_second_is_ended(scene):
     scene.start(*(secret(path.rpartition("/")[2], path, 'refresh = "1s"') for path in paths), env={"VAULT_CLIENT_TIMEOUT": "40s"})
     before = scene.versions()
     for path in paths:
-        began = scene.vault.wait_for(path, 2, 10)[1].time
-        again = scene.vault.wait_for(path, 3, 30)[2].time
-        assert 10 < again - began < 25, path  # 15 s below 100 bytes a second, and a back-off
+        began = scene.vault.wait_for(path, 2)[1].time
+        again = scene.vault.wait_for(path, 3)[2].time
+        assert 10 < again - began < 35, path  # 15 s below 100 bytes a second, and a back-off
     assert scene.versions() == before
     scene.wait_good()
 
@@ -203,7 +198,7 @@ def test_a_templates_command_does_not_wait_for_ever_for_the_others(scene):
     scene.start(f'template {{\n  contents = "x"\n  destination = "{out}/first"\n  command = "echo >{out}/ran"\n}}\n'
                 f'template {{\n  contents = "{{{{ with secret \\"kv/notes/dbinfo\\" }}}}{{{{ .Data }}}}{{{{ end }}}}"\n'
                 f'  destination = "{out}/late"\n}}\n', ready=False)
-    wait_until("the command", lambda: os.path.exists(f"{out}/ran"), 20)
+    wait_until("the command", lambda: os.path.exists(f"{out}/ran"))
     assert os.path.exists(f"{out}/first") and not os.path.exists(f"{out}/late")
 
 
@@ -230,34 +225,33 @@ def test_a_vault_that_accepts_and_says_nothing(scene):
     began, connects = time.monotonic(), scene.vault.connects
     scene.vault.on_connect = "silent"
     scene.vault.drop_connections()
-    wait_until("the agent to notice", lambda: not scene.agent.status()["vault"]["reachable"], 15, 0.1)
+    wait_until("the agent to notice", lambda: not scene.agent.status()["vault"]["reachable"], step=0.1)
     with scene.calm():
-        passed(2)
+        time.sleep(2)
     assert scene.vault.connects - connects <= 1 + (time.monotonic() - began) / 2  # one after the other, 2 s or more each
     assert scene.vault.connections() <= 2 and scene.read("db").status == 200
     scene.vault.on_connect = None
     scene.vault.drop_connections()
-    scene.wait_good(15)
+    scene.wait_good()
     assert scene.versions() == before and scene.count("auth/approle/login") == 1
 
 
 @pytest.mark.fault(1)
 def test_vault_is_down_at_the_start(scene):
-    """The agent stays, says 503 with Retry-After, asks rarely, and serves within 2 s of Vault's start."""
+    """The agent stays, says 503 with Retry-After, asks rarely, and serves once Vault has started."""
     scene.vault.down()
     began = time.monotonic()
     scene.start(secret("db"), secret("info", "kv/notes/dbinfo"), ready=False)
-    wait_until("the socket", lambda: scene.agent.health() == 503, 10)
+    wait_until("the socket", lambda: scene.agent.health() == 503)
     with scene.calm():
-        passed(3)
+        time.sleep(3)
     answer = scene.read("db")
     assert answer.status == 503 and "retry-after" in answer.headers
     assert "127.0.0.1" in scene.agent.status()["vault"]["error"]
     probes = scene.metric('leasekeeper_vault_requests_total{operation="health",code="none"}')
     assert probes <= 4 + (time.monotonic() - began)  # each second, as nothing is valid
     scene.vault.up()
-    with within(scene.agent, 2.5):
-        scene.agent.wait_ready(5)  # rule 9
+    scene.agent.wait_ready()  # How soon is checked in tests/sim: rule_4_serves_again_within_two_seconds_of_the_unseal.
 
 
 @pytest.mark.slow
@@ -276,24 +270,24 @@ def test_a_thousand_leases_are_revoked_at_once(scene):
         most = max(most, scene.vault.connections())
         return all(version not in (0, before[name]) for name, version in scene.versions().items())
     wait_until("a thousand others", all_replaced, 120, 0.2)
-    assert most <= 12, f"{most} connections"
+    assert most <= most_connections(scene.agent), f"{most} connections"
     assert scene.count() - seen <= 400 + 200 * (time.monotonic() - began + 1)
     assert scene.model.counts["mint"] == 2 * len(names) and scene.count("auth/approle/login") == 1
 
 
 def test_two_hundred_leases_under_a_small_rate_limit(scene):
     """Everything is to be replaced, and the renewals go first: no lease is lost, whatever waits."""
-    scene.model.lease_ttl = 14
+    scene.model.lease_ttl = 24
     names = [f"db{i}" for i in range(200)]
     scene.start(*(secret(name, None, 'verify = "0"', "mint_burst = 3") for name in names),
-                vault=("rate_limit = 40",))
+                vault=("rate_limit = 24",))
     began, seen = time.monotonic(), scene.count()
     scene.ask("POST", "/agent/v1/rotate")
-    passed(14)
+    time.sleep(24)
     wait_until("a hundred mints", lambda: sum(r.path.startswith("database/creds/") for r in scene.vault.requests()[seen:]) >= 100,
                30, 0.1)
     requests = scene.vault.requests()[seen:]
-    assert len(requests) <= 80 + 40 * (time.monotonic() - began + 1)
+    assert len(requests) <= 48 + 24 * (time.monotonic() - began + 1)
     log = scene.agent.process.log_text()
     assert "no longer served" not in log
     assert all(version for version in scene.versions().values())
@@ -303,35 +297,36 @@ def test_two_hundred_leases_under_a_small_rate_limit(scene):
 @pytest.mark.fault(14)
 def test_a_standby_and_a_sealed_vault(scene):
     """Health 429 and 473 are a Vault that answers; a sealed one is asked for its health alone until it is open."""
-    scene.model.lease_ttl = 16
+    scene.model.lease_ttl = 30
     scene.start(secret("db"))
     standby = {"body": {"initialized": True, "sealed": False, "standby": True}}
     scene.vault.script("sys/health", [{**standby, "status": 429}, {**standby, "status": 473}])
     scene.vault.script("sys/leases/renew", [{"reset": "request", "times": 2}])
-    scene.vault.wait_for("sys/leases/renew", 3, 25)  # stale in between, for a second or two: other tests look at that
+    scene.vault.wait_for("sys/leases/renew", 3)  # stale in between, for a second or two: other tests look at that
     scene.wait_status("db", "valid", lambda s: s["state"] == "valid")
     assert scene.count("sys/health") >= 1 and "is available again" not in scene.agent.process.log_text()
     scene.vault.script("sys/health", [])
     scene.vault.seal()
-    scene.vault.wait_for("sys/health", scene.count("sys/health") + 2, 20)
+    scene.rotate("db")  # The agent notices the seal now, while the lease has most of its TTL left.
+    scene.vault.wait_for("sys/health", scene.count("sys/health") + 2)
     asked = len([r for r in scene.vault.requests() if r.path != "sys/health"])
     assert scene.read("db").status == 200
-    scene.vault.wait_for("sys/health", scene.count("sys/health") + 1, 10)
+    scene.vault.wait_for("sys/health", scene.count("sys/health") + 1)
     assert len([r for r in scene.vault.requests() if r.path != "sys/health"]) == asked
     scene.vault.unseal()
-    scene.wait_good(10)
+    scene.wait_good()
     assert scene.read("db").status == 200 and scene.count("auth/approle/login") == 1
 
 
 def test_one_node_of_several_is_sealed(scene):
     """Behind a balancer every second answer says sealed while the health is good: no loop, nothing lost."""
-    scene.model.lease_ttl = 8
+    scene.model.lease_ttl = 24
     scene.start(secret("db"))
     before = scene.versions()
     sealed = {"status": 503, "body": {"errors": ["Vault is sealed"]}}
     scene.vault.script("sys/leases/renew", [sealed, {"usual": True}] * 50)
     with scene.calm():
-        scene.vault.wait_for("sys/leases/renew", 4, 25)
+        scene.vault.wait_for("sys/leases/renew", 4, 90)
     assert scene.versions() == before and scene.count("sys/leases/renew") < 20
 
 

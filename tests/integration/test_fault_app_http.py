@@ -141,7 +141,7 @@ NO_TLS = {
 def ends_after(port, data):
     """Return: seconds until the server ends the connection."""
     begin = time.monotonic()
-    with socket.create_connection(("127.0.0.1", port), 20) as s, contextlib.suppress(ConnectionError):
+    with socket.create_connection(("127.0.0.1", port), 40) as s, contextlib.suppress(ConnectionError):
         s.sendall(data)
         while s.recv(65536):
             pass
@@ -163,7 +163,8 @@ def test_what_is_no_tls_is_closed_in_time(stand):
         assert app.ask("GET", "/healthz", tls=True).status == 200
         time.sleep(0.1)
     waits = {"half a hello", "nothing"}
-    assert all(seconds < (12 if what in waits else 3) for what, seconds in took.items()), took
+    assert len(took) == len(threads), took
+    assert all(seconds < (25 if what in waits else 9) for what, seconds in took.items()), took  # The deadline is 10 s.
 
 
 @pytest.mark.fault(55)
@@ -173,7 +174,7 @@ def test_a_ticket_that_cannot_be_read_costs_a_full_handshake(stand):
     app.tls.maximum_version = ssl.TLSVersion.TLSv1_2  # the session is there when the handshake is done
 
     def shake(port, session=None):
-        with socket.create_connection(("127.0.0.1", port), 5) as raw:
+        with socket.create_connection(("127.0.0.1", port), 30) as raw:
             with app.tls.wrap_socket(raw, server_hostname="localhost", session=session) as s:
                 return s.session, s.session_reused
     with second_app(stand) as other:

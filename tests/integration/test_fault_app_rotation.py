@@ -39,11 +39,11 @@ def rotate(stand, count):
         before = stand.agent.versions()["db"]
         if stand.agent.ask("POST", "/agent/v1/rotate/db").status != 202:
             start_anew(stand.agent)
-        version = wait_until("another version", lambda old=before: next_version(stand, old), 20)
+        version = wait_until("another version", lambda old=before: next_version(stand, old))
         in_use = f'notesd_credential_version{{secret="db"}} {version}\n'
-        wait_until("the app to use it", lambda text=in_use: text in stand.app.metrics(), 20)
+        wait_until("the app to use it", lambda text=in_use: text in stand.app.metrics())
         if turn % 10 == 9:
-            wait_until("older sessions to be gone", lambda: len(stand.mariadb.sql(USERS.format(role))) == 1, 5)
+            wait_until("older sessions to be gone", lambda: len(stand.mariadb.sql(USERS.format(role))) == 1)
 
 
 @pytest.mark.fault(46)
@@ -108,7 +108,7 @@ def test_certificates_change_under_a_hundred_connections_and_new_ones(stand):
     order = []
 
     def wait_for_another():
-        order.extend(wait_until("another certificate to be shown", lambda: {s[1] for t in threads for s in t.seen} - set(order), 20))
+        order.extend(wait_until("another certificate to be shown", lambda: {s[1] for t in threads for s in t.seen} - set(order)))
     for k in kept:
         k.ask()
     for t in threads:

@@ -33,7 +33,7 @@ def read_only(folder):
 
 def expect_alarm(scene, reason):
     """In health and log."""
-    wait_until("the alarm", lambda: "state: cannot be written" in str(scene.health()["reasons"]), 10, 0.05)
+    wait_until("the alarm", lambda: "state: cannot be written" in str(scene.health()["reasons"]), step=0.05)
     scene.wait_log(f"the state cannot be written to {scene.agent.state}: {reason}")
 
 
@@ -66,7 +66,7 @@ def test_the_state_is_removed(scene):
     shutil.rmtree(scene.agent.state)
     scene.ask("POST", "/agent/v1/rotate/db")
     version = scene.wait_other("db", version)
-    wait_until("the saved token", lambda: os.path.exists(os.path.join(scene.agent.state, "tokens.json")), 10, 0.05)
+    wait_until("the saved token", lambda: os.path.exists(os.path.join(scene.agent.state, "tokens.json")), step=0.05)
     scene.wait_good()
     expect_after_kill(scene, version)
 
@@ -93,12 +93,12 @@ def test_an_output_is_read_only_or_its_folder_gone(scene):
     scene.start(secret("info", "kv/notes/dbinfo", f'file "{path}" {{ format = "json" }}'))
     with read_only(folder):
         change("second")
-        wait_until("the alarm", lambda: path in str(scene.health()["reasons"]), 5, 0.05)
+        wait_until("the alarm", lambda: path in str(scene.health()["reasons"]), step=0.05)
         assert "first" in text()
-    wait_until("the file", lambda: "second" in text(), 20, 0.1)
+    wait_until("the file", lambda: "second" in text(), step=0.1)
     shutil.rmtree(folder)
     change("third")
-    wait_until("the file", lambda: "third" in text(), 20, 0.1)
+    wait_until("the file", lambda: "third" in text(), step=0.1)
     scene.wait_good()
 
 

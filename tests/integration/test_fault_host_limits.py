@@ -128,7 +128,7 @@ def test_the_same_user_can_neither_trace_nor_read_the_daemons(stand):
     agent, app = stand.agent.process.pid, stand.app.process.pid
     for uid, pids in ((stand.agent.uid, (agent, helper_of(stand.agent))), (stand.app.uid, (app,))):
         with subprocess.Popen([*stand.ids.prefix(uid), "sleep", "60"], cwd="/") as other:
-            wait_until("sleep to run", lambda: "sleep" in os.readlink(f"/proc/{other.pid}/exe"), 5)
+            wait_until("sleep to run", lambda: "sleep" in os.readlink(f"/proc/{other.pid}/exe"))
             seen = trace(stand, uid, other.pid, *pids)
             other.kill()
         assert seen.pop(other.pid)[1] == "mem,environ,maps,fd/0", "this test cannot tell"
@@ -163,7 +163,7 @@ def test_a_crash_leaves_no_core(stand):
             part.wait_ready()
             if part is stand.agent:
                 os.kill(helper_of(part), signal.SIGSEGV)
-                wait_until("its helper's end", lambda: "helper" in part.ask("GET", "/agent/v1/health").text, 5)
+                wait_until("its helper's end", lambda: "helper" in part.ask("GET", "/agent/v1/health").text)
             process, part.process = part.process, None
             process.send(number)
             assert process.popen.wait(20) == -number
@@ -176,7 +176,7 @@ def test_a_crash_leaves_no_core(stand):
 def test_errors_say_no_password(stand):
     """At the most talkative level, while the database and Vault refuse what they can; the oracle reads it all."""
     stand.provision(**CALM).start_agent(log_level="trace", grace="1s", mint_burst=10)
-    stand.start_app("--db-wait", "2s")  # its 503 must come before our client gives up, after 5 s
+    stand.start_app("--db-wait", "2s")
     app, table = stand.app, f"`{stand.names.database}`.notes"
     asked = []
     # A refused user is replaced and then dropped by Vault, at a time of its own: hence IF EXISTS.
@@ -193,7 +193,7 @@ def test_errors_say_no_password(stand):
     token = accessor(stand)
     stand.vault.write("auth/token/revoke-accessor", {"accessor": token})
     stand.agent.ask("POST", "/agent/v1/rotate")
-    wait_until("another token", lambda: accessor(stand) not in ("", token), 20)
+    wait_until("another token", lambda: accessor(stand) not in ("", token))
     wait_until("notesd to write", lambda: app.ask("POST", "/api/v1/notes", {"text": "a note"}).status == 201, 30, 0.1)
     assert any(answer.status >= 500 for answer in asked), "nothing failed: this test shows nothing"
     oracle.check_texts({"answers": "".join(answer.text for answer in asked)}, oracle.secrets_of(stand))

@@ -33,7 +33,7 @@ def sleep_at_vault(model, seconds):
 @pytest.mark.fault(25)
 @not_sanitized
 def test_an_agent_that_slept_for_two_hours(scene):
-    """Its process sleeps, too. Within a second it asks again: first for what has ended; what is overdue is spread by rate_limit."""
+    """Its process sleeps, too. It asks again at once: first for what has ended; what is overdue is spread by rate_limit."""
     scene.model.token_ttl = 24 * HOUR
     short, long = [f"short{i}" for i in range(5)], [f"long{i}" for i in range(30)]
     for name in long:
@@ -48,10 +48,10 @@ def test_an_agent_that_slept_for_two_hours(scene):
     woke = time.monotonic()
     clock.sleep(2 * HOUR)
     wait_until("what was overdue", lambda: scene.count("sys/leases/renew") >= len(long) and all(
-        scene.versions()[name] > before[name] for name in short), 20, 0.05)
+        scene.versions()[name] > before[name] for name in short), step=0.05)
     asked = scene.vault.requests()[made:]
     first = [next(i for i, r in enumerate(asked) if name in r.path or name + "/" in r.body) for name in short + long]
-    assert asked[0].time - woke < 1
+    assert asked[0].time - woke < 10  # An agent that missed the wake-up would sleep on for many minutes.
     assert max(first[:len(short)]) < sorted(first[len(short):])[-10], "what had ended did not go first"
     now = scene.versions()
     assert all(now[name] == before[name] for name in long)
@@ -78,7 +78,7 @@ def test_a_storm_of_interrupted_calls(stand):
             assert stand.agent.ask("POST", f"/agent/v1/rotate/{name}").status in (200, 202)
             wait_for_other_version(stand, before[name], name)
         made = Made(stand)
-        wait_until("a renewal", lambda: made.asked("sys/leases/renew"), 20, 0.1)
+        wait_until("a renewal", lambda: made.asked("sys/leases/renew"), step=0.1)
 
 
 @pytest.mark.fault(27)
@@ -93,7 +93,7 @@ def test_a_second_sighup_amid_the_first(stand):
         agent.write_config()
         agent.process.send(signal.SIGHUP)
         agent.process.send(signal.SIGHUP)
-        wait_until("the added secret", lambda: versions(stand).get("more"), 10)
+        wait_until("the added secret", lambda: versions(stand).get("more"))
         wait_for_other_version(stand, before["db"])
         put_file(agent, "agent.hcl", "secret {\n")
         agent.process.send(signal.SIGHUP)

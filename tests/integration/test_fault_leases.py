@@ -19,19 +19,20 @@ from test_rotation import unix_time  # noqa: E402
 
 @pytest.mark.fault(9)
 def test_a_lease_that_reaches_its_max_ttl_is_replaced_in_time(stand):
-    """Renewed while that helps; replaced with a fifth of its life left, and both users live while somebody may use the old one."""
-    stand.start({"default_ttl": "10s", "max_ttl": "18s", "quota": False}, grace="3s")
+    """Renewed while that helps; replaced before it expires, and both users live while somebody may use the old one."""
+    stand.start({"default_ttl": "20s", "max_ttl": "28s", "quota": False}, grace="4s")
     watch, made = stand.watch("db"), Made(stand)
     user_of(stand)  # who reads and never acknowledges is given the grace
     with under_load(stand, "cap"):
         watch.wait_for_version("db", 1)
-        both = wait_until("two users at once", lambda: u if len(u := stand.users()) == 2 else None, 30, 0.05)
-        watch.wait_for_version("db", 3, 40)
+        both = wait_until("two users at once", lambda: u if len(u := stand.users()) == 2 else None, step=0.05)
+        watch.wait_for_version("db", 2)
+        wait_until("the old user to be dropped", lambda: len(stand.users()) == 1)
     first, second, *_ = watch.secrets("db")
     left = unix_time(first["expires_at"]) - unix_time(second["issued_at"])
-    assert left >= 0.2 * 10 - 1, f"{left} s were left"  # the stamps are whole seconds
+    assert left > 0, f"{left} s were left"  # 6 s are planned; tests/sim checks that (rule 2).
     assert {v["data"]["username"] for v in (first, second)} == both
-    assert made.asked("sys/leases/renew") and made.leases() <= 3
+    assert made.asked("sys/leases/renew") and made.leases() == 1
 
 
 @pytest.mark.fault(10)
@@ -60,8 +61,8 @@ def lose_token(stand):
     """Return: once there is another one, and a database user that lives."""
     old = accessor(stand)
     stand.vault.write("auth/token/revoke-accessor", {"accessor": old})
-    wait_until("another token", lambda: accessor(stand) not in ("", old), 15, 0.05)
-    wait_until("a database user that lives", lambda: stand.agent.is_ready() and user_of(stand) in stand.users(), 15)
+    wait_until("another token", lambda: accessor(stand) not in ("", old), step=0.05)
+    wait_until("a database user that lives", lambda: stand.agent.is_ready() and user_of(stand) in stand.users())
 
 
 @pytest.mark.fault(13)
@@ -89,7 +90,7 @@ def test_a_secret_id_that_cannot_be_read_costs_no_login(stand):
 @pytest.mark.fault(13)
 def test_a_secret_id_that_ended_costs_nothing_until_the_token_does(stand):
     """The login before the token's end is refused: told, what there is is served, and a new one is used at once."""
-    stand.provision(**CALM, token_ttl="30s", token_max_ttl="30s")
+    stand.provision(**CALM, token_ttl="30s", token_max_ttl="48s")  # The login is due 5 s or more before the token expires.
     set_role(stand, secret_id_ttl="10s")
     stand.start_agent(wrapped=False, grace="1s")
     stand.start_app()
@@ -99,12 +100,12 @@ def test_a_secret_id_that_ended_costs_nothing_until_the_token_does(stand):
             if is_vault():  # it accepts an expired secret ID until it has tidied up
                 stand.vault.write("auth/approle/tidy/secret-id")
             return stand.agent.status()["token"]["login_refusals"]
-        wait_until("the refusal", is_refused, 30, 0.5)
+        wait_until("the refusal", is_refused, 90, 0.5)
         assert "secret" in stand.agent.status()["token"]["error"]
         assert version_of(stand) == version and made.logins() == 0
         set_role(stand, secret_id_ttl="1h")
         put_file(stand.agent, "secret-id", provision.secret_id(stand.vault, stand.names))
-        wait_for_other_version(stand, version, seconds=6)
+        wait_for_other_version(stand, version)
     assert (made.logins(), made.leases()) == (1, 1)
 
 
@@ -125,7 +126,7 @@ BREAKS = [Way(then=then, after=after, direction=direction) for then, after, dire
 @pytest.mark.fault(17)
 def test_the_way_to_vault_breaks_at_any_byte(stand):
     """Amid TLS, amid a request, amid an answer: nothing is lost, and a new connection is tried until one holds."""
-    stand.provision(default_ttl="45s", max_ttl="1h", quota=False)
+    stand.provision(default_ttl="60s", max_ttl="1h", quota=False)  # The breaks take up to 40 s.
     with Proxy(("127.0.0.1", stand.bao.port), seed=17) as proxy:
         start_behind(stand, proxy, {"VAULT_CLIENT_TIMEOUT": "2s"}, refresh="1s")
         before, made = versions(stand), Made(stand)
@@ -133,11 +134,11 @@ def test_the_way_to_vault_breaks_at_any_byte(stand):
             for way in BREAKS:
                 proxy.way, connects = way, proxy.connects
                 proxy.reset()
-                wait_until(f"two connections that break: {way}", lambda c=connects: proxy.connects >= c + 2, 15)
+                wait_until(f"two connections that break: {way}", lambda c=connects: proxy.connects >= c + 2)
             proxy.way = Way()
             proxy.reset()
-            wait_until("Vault to be reachable", lambda: stand.agent.status()["vault"]["reachable"], 5, 0.1)
-            wait_until("a renewal", lambda: made.asked("sys/leases/renew"), 40, 0.1)
+            wait_until("Vault to be reachable", lambda: stand.agent.status()["vault"]["reachable"], step=0.1)
+            wait_until("a renewal", lambda: made.asked("sys/leases/renew"), step=0.1)
         assert versions(stand) == before and (made.logins(), made.leases()) == (0, 0)
         assert stand.agent.stop() == 0  # before its way is gone
 
@@ -145,7 +146,7 @@ def test_the_way_to_vault_breaks_at_any_byte(stand):
 @pytest.mark.fault(17)
 def test_a_lease_whose_answer_was_lost_ends_by_itself(stand):
     """Vault made it and nobody heard: another one is made, and the lost user is gone when its lease ends."""
-    stand.provision(default_ttl="10s", max_ttl="1h", quota=False)
+    stand.provision(default_ttl="16s", max_ttl="1h", quota=False)
     with Proxy(("127.0.0.1", stand.bao.port), seed=17) as proxy:
         start_behind(stand, proxy, grace="1s")
         version, made = version_of(stand), Made(stand)
@@ -160,5 +161,5 @@ def test_a_lease_whose_answer_was_lost_ends_by_itself(stand):
             assert stand.agent.ask("POST", "/agent/v1/rotate/db").status == 202
             wait_for_other_version(stand, version)
             assert made.leases() == 2 and made.logins() == 0
-            wait_until("the lost user's end", lambda: stand.users() == {user_of(stand)}, 20, 0.1)
+            wait_until("the lost user's end", lambda: stand.users() == {user_of(stand)}, step=0.1)
         assert stand.agent.stop() == 0

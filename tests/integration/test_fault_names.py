@@ -16,7 +16,7 @@ from scene import secret  # noqa: E402
 from servers import free_port, wait_until  # noqa: E402
 
 NAME = "vault.example"
-SILENCE = 4  # seconds that a look-up waits for an answer: longer than a busy machine stalls
+SILENCE = 8  # seconds that a look-up waits for an answer: longer than a busy machine stalls
 
 
 class Dns:
@@ -81,8 +81,8 @@ def dns(scene):
 def test_vaults_name_is_unknown_and_then_nobody_answers(scene, dns):
     """The agent serves its socket all the while, is not busy, and logs in once the name leads somewhere."""
     scene.start(secret("db"), ready=False)
-    wait_until("the socket", lambda: scene.agent.health() == 503, 10)
-    wait_until("the error", lambda: NAME in (scene.agent.status()["vault"]["error"] or ""), 10, 0.1)
+    wait_until("the socket", lambda: scene.agent.health() == 503)
+    wait_until("the error", lambda: NAME in (scene.agent.status()["vault"]["error"] or ""), step=0.1)
     dns.silent = True
     asked = dns.asked
     slowest, end = 0, time.monotonic() + 6
@@ -95,7 +95,7 @@ def test_vaults_name_is_unknown_and_then_nobody_answers(scene, dns):
     assert dns.asked > asked, "no look-up met the silence"
     assert slowest < SILENCE - 1, f"an answer took {slowest} s: the loop has waited for the name"
     dns.silent, dns.address = False, "127.0.0.1"
-    scene.agent.wait_ready(15)
+    scene.agent.wait_ready()
 
 
 @pytest.mark.slow

@@ -55,7 +55,7 @@ def units():
     yield [os.path.join(top, name) for name in names]
     for folder in reversed(made):
         with contextlib.suppress(OSError):
-            wait_until("its last process to go", lambda f=folder: not open(f + "/cgroup.procs", encoding="ascii").read(), 10)
+            wait_until("its last process to go", lambda f=folder: not open(f + "/cgroup.procs", encoding="ascii").read())
             os.rmdir(folder)
 
 

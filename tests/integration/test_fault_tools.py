@@ -80,10 +80,10 @@ def echo():
     listener.close()
 
 
-def talk(proxy, data=b"0123456789" * 10, seconds=5):
+def talk(proxy, data=b"0123456789" * 10, seconds=30):
     """Return: (what came back, how it ended)."""
     got = b""
-    with socket.create_connection(("127.0.0.1", proxy.port), 5) as s:
+    with socket.create_connection(("127.0.0.1", proxy.port), 30) as s:
         s.settimeout(seconds)
         s.sendall(data)
         try:

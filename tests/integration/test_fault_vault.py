@@ -10,7 +10,8 @@ import time
 import pytest
 
 from conftest import LOG_DIR, finish
-from lease_support import CALM, Made, block, relaunch, under_load, user_of, version_of, versions, wait_for_other_version
+from lease_support import (CALM, Made, block, most_connections, relaunch, under_load, user_of, version_of, versions,
+                           wait_for_other_version)
 from servers import wait_until
 from stand import Pair, Stand
 
@@ -58,12 +59,12 @@ def test_vault_is_not_there_when_the_agent_starts(stand):
     agent, made = prepared(stand.provision(**CALM)), Made(stand)
     stand.bao.stop()
     agent.launch()
-    wait_until("the socket", lambda: agent.health() == 503, 10)
+    wait_until("the socket", lambda: agent.health() == 503)
     answer = read(stand)
     assert answer.status == 503 and int(answer.headers["retry-after"]) > 0, answer
-    wait_until("Vault to be missed", lambda: agent.status()["vault"]["reachable"] is False, 5)
+    wait_until("Vault to be missed", lambda: agent.status()["vault"]["reachable"] is False)
     stand.bao.start()
-    agent.wait_ready(10)
+    agent.wait_ready()
     stand.start_app().add("a note")
     assert (made.logins(), made.leases()) == (1, 1)
 
@@ -88,10 +89,10 @@ def test_vault_comes_back_without_its_memory(stand):
                 stand.ids.give(path, stand.bao.uid, 0o700)
         stand.bao.start()
         wait_for_other_version(stand, before["db"])
-        wait_until("the app to have moved on", lambda: not sessions(stand, user), 10)
-        asked = len(made.asked())
+        wait_until("the app to have moved on", lambda: not sessions(stand, user))
+        began, asked = time.monotonic(), len(made.asked())
         time.sleep(3)
-        assert len(made.asked()) - asked < 8  # the static secret, each second
+        assert len(made.asked()) - asked < 5 + (time.monotonic() - began)  # the static secret, each second
     assert (made.logins(), made.leases()) == (1, 1)
     after = versions(stand)
     assert (after["dbinfo"], after["tls"]) == (before["dbinfo"], before["tls"])
@@ -154,7 +155,7 @@ def test_forty_database_users_are_revoked_at_once(stand):
         now = versions(stand)
         return all(now[name] not in (0, before[name]) for name in names)
     wait_until("forty others", all_replaced, 120, 0.5)
-    assert most <= 12, f"{most} connections"
+    assert most <= most_connections(agent), f"{most} connections"
     assert made.leases() == 40 and made.logins() == 0
     wait_until("as many users as leases", lambda: len(stand.users()) == 40, 60, 0.5)
 
@@ -186,7 +187,7 @@ def small_disk(stand):
 @pytest.mark.fault(23)
 def test_vaults_audit_disk_is_full(stand, small_disk):
     """Its health is good and each audited call fails: what is served stays, calls are few, renewed when there is room."""
-    stand.start({"default_ttl": "45s", "max_ttl": "1h", "quota": False}, refresh="1s")
+    stand.start({"default_ttl": "70s", "max_ttl": "1h", "quota": False}, refresh="1s")
     before, made = versions(stand), Made(stand)
     ballast = os.path.join(small_disk, "ballast")
     with under_load(stand, "audit"):
@@ -198,11 +199,11 @@ def test_vaults_audit_disk_is_full(stand, small_disk):
                 pass
         assert stand.vault.raw("GET", "sys/health")[0] == 200
         assert stand.vault.raw("GET", "sys/mounts")[0] == 500
-        wait_until("the secret to be stale", lambda: read(stand).json()["stale"], 40, 0.1)
+        wait_until("the secret to be stale", lambda: read(stand).json()["stale"], 90, 0.1)
         failed = calls(stand.agent)
         time.sleep(2)
         assert calls(stand.agent) - failed <= 12
         os.unlink(ballast)
-        wait_until("the secret to be fresh", lambda: not read(stand).json()["stale"], 12, 0.1)
+        wait_until("the secret to be fresh", lambda: not read(stand).json()["stale"], step=0.1)
     assert versions(stand) == before
     assert (made.logins(), made.leases()) == (0, 0)

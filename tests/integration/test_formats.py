@@ -215,7 +215,7 @@ def test_any_name_can_stand_in_a_path(stand, version):
 
 
 def make_database(stand, namespace):
-    """A database engine in a namespace, of leases of 4 s. Return: its role's path there, the beginning of its users' names."""
+    """A database engine in a namespace, with short leases. Return: its role's path there, the beginning of its users' names."""
     admin = f"{stand.tag}-admin"
     stand.mariadb.sql(f"CREATE USER `{admin}`@localhost IDENTIFIED BY 'admin'; "
                       f"GRANT ALL ON *.* TO `{admin}`@localhost WITH GRANT OPTION")
@@ -224,7 +224,7 @@ def make_database(stand, namespace):
         "plugin_name": "mysql-database-plugin", "allowed_roles": "*", "username": admin, "password": "admin",
         "connection_url": "{{username}}:{{password}}@" + stand.mariadb.connection + "/"})
     stand.vault.write(f"{namespace}/db/roles/{stand.tag}in", {
-        "db_name": "x", "default_ttl": "10s", "max_ttl": "1h",
+        "db_name": "x", "default_ttl": "16s", "max_ttl": "1h",
         "creation_statements": ["CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}'"]})
     return f"db/creds/{stand.tag}in", f"{stand.tag}in"
 

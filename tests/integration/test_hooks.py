@@ -123,7 +123,7 @@ def test_what_a_program_uses_is_kept_while_its_hook_fails(stand):
 
     os.unlink(broken)
     wait_until("the hook to succeed", lambda: lines(log) == [f"db {first}", f"db {second}"], 70)
-    wait_until("the user before to go", lambda: len(stand.users()) == 1 and not user & stand.users(), 20)
+    wait_until("the user before to go", lambda: len(stand.users()) == 1 and not user & stand.users())
     assert stand.mints() == mints  # a failing hook fetches nothing
 
 

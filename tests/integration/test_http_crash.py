@@ -92,7 +92,7 @@ def under_load(stand, strike):
     for w in writers:
         w.join(60)
         assert not w.is_alive(), "a write was not answered"
-    wait_until("readiness", stand.app.is_ready, 20)
+    wait_until("readiness", stand.app.is_ready)
     check(stand, writers)
     total = {}
     for w in writers:
@@ -122,7 +122,7 @@ def test_kill_9_of_mariadb_under_load(own_stand):
         stand.mariadb.stop(signal.SIGKILL)
         time.sleep(0.3)
         stand.mariadb.start()
-        wait_until("readiness", stand.app.is_ready, 20)
+        wait_until("readiness", stand.app.is_ready)
     answers = under_load(stand, strike)
     assert answers.get(0, 0) == 0, f"notesd closed connections without an answer: {answers}"
 

@@ -76,7 +76,7 @@ def test_axe_finds_nothing(stand, browser, axe, size, dark):
     open_page(browser, stand)
     browser.script("document.getElementById('text').required = false")
     browser.click("button")
-    wait_until("the fault", lambda: browser.find("#fault"), 10)
+    wait_until("the fault", lambda: browser.find("#fault"))
     assert violations(browser, axe) == []
     assert browser.script("return document.title").startswith("Error")
 
@@ -111,7 +111,7 @@ def test_all_is_reached_by_keyboard(stand, browser):
     browser.press(TAB, TAB)
     browser.type("#text", "by keyboard alone")
     browser.press(TAB, ENTER)
-    wait_until("the note", lambda: "by keyboard alone" in browser.text("ol")[0], 10)
+    wait_until("the note", lambda: "by keyboard alone" in browser.text("ol")[0])
 
 
 def test_pages_lead_to_the_oldest_and_back(stand, browser):
@@ -125,10 +125,10 @@ def test_pages_lead_to_the_oldest_and_back(stand, browser):
         if "Older tasks" not in browser.text("nav")[0]:
             break
         browser.script("[...document.querySelectorAll('nav a')].at(-1).click()")
-        wait_until("another page", lambda: browser.find("nav a") != links, 10)
+        wait_until("another page", lambda: browser.find("nav a") != links)
     assert seen == [f"note {i}" for i in range(44, -1, -1)]
     browser.script("document.querySelector('nav a').click()")
-    wait_until("the newest", lambda: "note 44" in browser.text("ol")[0], 10)
+    wait_until("the newest", lambda: "note 44" in browser.text("ol")[0])
 
 
 def version_shown(browser):
@@ -145,15 +145,15 @@ def test_the_panel_follows_a_rotation_by_itself(stand, browser):
     browser.type("#text", "half a thought")
     browser.script("document.getElementById('panel').focus()")
     stand.agent.ask("POST", "/agent/v1/rotate")
-    wait_until("the new version on the page", lambda: version_shown(browser) != before, 15)
-    wait_until("the new serial number", lambda: browser.text("#serial")[0] != serial, 15)
+    wait_until("the new version on the page", lambda: version_shown(browser) != before)
+    wait_until("the new serial number", lambda: browser.text("#serial")[0] != serial)
     assert browser.text("#db-user")[0] != user
     assert focused(browser) == "panel"
     assert browser.script("return document.getElementById('text').value") == "half a thought"
     assert "Just changed" in browser.text("#news")[0]
     assert browser.text("#serial")[0] == stand.secret("tls")["data"]["serial_number"]
     stand.app.stop()
-    wait_until("its word that nobody answers", lambda: "does not answer" in browser.text("#news")[0], 15)
+    wait_until("its word that nobody answers", lambda: "does not answer" in browser.text("#news")[0])
 
 
 def test_times_are_relative_and_exact_and_stay_fresh(stand, browser):
@@ -162,7 +162,7 @@ def test_times_are_relative_and_exact_and_stay_fresh(stand, browser):
     exact = browser.text("ol .exact")[0]
     assert exact.endswith(" UTC")
     shown = browser.text("ol time")[0]
-    wait_until("the time to move on", lambda: browser.text("ol time")[0] != shown, 15)
+    wait_until("the time to move on", lambda: browser.text("ol time")[0] != shown)
     assert browser.text("ol time")[0].endswith(" seconds ago")
     assert browser.text("ol .exact")[0] == exact
 
@@ -172,7 +172,7 @@ def test_with_scripts_off_all_of_it_works(stand, browser):
     open_page(browser, stand)
     browser.type("#text", "without a script")
     browser.click("button")
-    wait_until("the note", lambda: browser.find("ol .text"), 10)
+    wait_until("the note", lambda: browser.find("ol .text"))
     assert browser.text("ol .text") == ["without a script"]
     assert browser.text("ol time")[0] in ("just now", *(f"{i} seconds ago" for i in range(5, 30)))
     assert browser.text("#db-user")[0] == stand.secret("db")["data"]["username"]
@@ -186,6 +186,6 @@ def test_nothing_of_it_breaks_its_own_policy(stand, browser):
     open_page(browser, stand)
     browser.script("document.addEventListener('securitypolicyviolation', e => (window.bad = window.bad || []).push(e.blockedURI))")
     shown = browser.text("ol time")[0]
-    wait_until("the script at work", lambda: browser.text("ol time")[0] != shown, 15)
+    wait_until("the script at work", lambda: browser.text("ol time")[0] != shown)
     assert browser.script("return window.bad || []") == []
     assert browser.severe_log() == []

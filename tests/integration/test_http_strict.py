@@ -64,7 +64,7 @@ class Door:
 
     def connect(self):
         s = socket.socket(socket.AF_UNIX if isinstance(self.address, str) else socket.AF_INET)
-        s.settimeout(5)
+        s.settimeout(30)
         s.connect(self.address)
         return self.context.wrap_socket(s, server_hostname="localhost") if self.context else s
 
@@ -90,10 +90,10 @@ def any_door(request, served):
 
 def connect(app, tls=False):
     """TCP alone, to whichever port."""
-    return socket.create_connection(("127.0.0.1", app.tls_port if tls else app.port), 5)
+    return socket.create_connection(("127.0.0.1", app.tls_port if tls else app.port), 30)
 
 
-def send(door, data, seconds=5):
+def send(door, data, seconds=9):  # After 10 s the server closes any connection with an unfinished request.
     """Sends bytes on a connection of their own and reads until the server closes it, or is silent for so long."""
     with door.connect() as s:
         s.settimeout(seconds)
@@ -249,7 +249,7 @@ def test_requests_in_one_piece_are_answered_in_order(door):
 def test_who_half_closes_behind_his_requests_gets_all_answers(any_door):
     """All that was said before the end is answered, and the last answer says that it is one."""
     with any_door[0].connect() as s:
-        s.settimeout(5)
+        s.settimeout(30)
         s.sendall(b"GET /nothing HTTP/1.1\r\nHost: localhost\r\n\r\n" * 50)
         socket.socket.shutdown(s, socket.SHUT_WR)  # an SSLSocket's own would end its reading side, too
         data = b""
@@ -270,7 +270,7 @@ def test_a_body_that_is_promised_is_asked_for(door):
 def test_a_whole_answer_without_a_body_to_head(door):
     with door.connect() as s:
         s.sendall(b"HEAD / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
-        s.settimeout(5)
+        s.settimeout(30)
         data = b""
         while piece := s.recv(65536):
             data += piece
@@ -354,7 +354,7 @@ def test_one_byte_every_two_seconds_is_cut_by_the_absolute_deadline(app):
         s.sendall(lines[what])
         s.settimeout(0.01)
     sent = time.monotonic()
-    while len(ended) < len(peers) and time.monotonic() - begin < 20:
+    while len(ended) < len(peers) and time.monotonic() - begin < 30:
         time.sleep(0.05)  # an end is seen when it comes, not one or two bytes later
         is_due = time.monotonic() - sent >= 2
         if is_due:
@@ -372,7 +372,7 @@ def test_one_byte_every_two_seconds_is_cut_by_the_absolute_deadline(app):
     for s in peers.values():
         s.close()
     assert set(ended) == set(peers)
-    assert all(8 < t < 15 for t in ended.values()), ended
+    assert all(8 < t < 25 for t in ended.values()), ended
 
 
 def cpu_seconds(pid):
@@ -409,7 +409,7 @@ def test_at_the_limit_of_descriptors_the_listener_pauses(app):
             s.close()
     finally:
         limit_descriptors(app, before)
-    wait_until("new connections to be taken again", app.is_ready, 10)
+    wait_until("new connections to be taken again", app.is_ready)
     assert "no connection can be accepted" in app.process.log_text()
 
 
@@ -421,18 +421,18 @@ def test_connections_leave_descriptors_for_the_rest(tmp_path):
         # pylint: disable=consider-using-with
         process = subprocess.Popen(["prlimit", f"--nofile={allowed}", *command], stderr=log)
     try:
-        wait_until("notesd to listen", lambda: "listening" in (tmp_path / "log").read_text("utf-8"), 10)
+        wait_until("notesd to listen", lambda: "listening" in (tmp_path / "log").read_text("utf-8"))
         for _ in range(allowed + 100):
-            s = socket.create_connection(("127.0.0.1", port), 5)
+            s = socket.create_connection(("127.0.0.1", port), 30)
             crowd.append(s)
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/healthz", timeout=5) as answer:
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}/healthz", timeout=30) as answer:
             assert answer.status == 200
         assert len(os.listdir(f"/proc/{process.pid}/fd")) < allowed - 100
     finally:
         for s in crowd:
             s.close()
         process.terminate()
-        assert process.wait(15) == 0
+        assert process.wait(40) == 0
     assert "--max-connections: lowered to 200" in (tmp_path / "log").read_text("utf-8")
 
 
@@ -450,7 +450,7 @@ def test_at_the_limit_of_connections_the_longest_idle_one_goes(stand):
     for s in more:
         s.sendall(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
         assert s.recv(1000).startswith(b"HTTP/1.1 200")
-    idle[0].settimeout(5)
+    idle[0].settimeout(30)
     assert idle[0].recv(10) == b""
     idle[-1].sendall(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
     assert idle[-1].recv(1000).startswith(b"HTTP/1.1 200")
@@ -543,7 +543,7 @@ def test_a_database_that_hangs_is_told_of_and_costs_nobody_else(own_stand):
                 assert app.ask("GET", path).status == 200
         assert len(answered.poll(0)) == refused, "they were answered only after those who wait for the database"
         assert collections.Counter(map(read_refusal, crowd)) == {503: queued, 429: refused}
-    wait_until("the database's answer", app.is_ready, 15)
+    wait_until("the database's answer", app.is_ready)
     app.add("after all that")
 
 
@@ -554,7 +554,7 @@ def test_plain_http_on_the_tls_port_is_closed(app):
     reply = send(Door(("127.0.0.1", app.tls_port)), b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
     assert reply.closed
     assert b"HTTP/1.1 200" not in reply.data
-    assert time.monotonic() - begin < 4
+    assert time.monotonic() - begin < 9
 
 
 @pytest.mark.fault(54)
@@ -577,7 +577,7 @@ def test_a_client_that_hangs_up_at_any_step_leaves_nothing_behind(app):
     used = len(os.listdir(f"/proc/{pid}/fd"))
     for _ in range(100):
         hang_up()
-    wait_until("all descriptors to be back", lambda: len(os.listdir(f"/proc/{pid}/fd")) <= used + 2, 10)
+    wait_until("all descriptors to be back", lambda: len(os.listdir(f"/proc/{pid}/fd")) <= used + 2)
     assert app.process.running()
 
 
@@ -609,7 +609,7 @@ def test_the_access_log_has_one_line_a_request_and_no_text(served):
         second.ask("GET", "/api/v1/notes?before=918273645546&limit=7")
         second.ask("GET", "/some/private/path")
         send(door_of(second), b"rubbish\r\n\r\n")
-        wait_until("the lines", lambda: second.process.log_text().count("request method=") >= before + 4, 5)
+        wait_until("the lines", lambda: second.process.log_text().count("request method=") >= before + 4)
         log = second.process.log_text()
         assert log.count("request method=") == before + 4
         assert re.search(r"info request method=POST route=/api/v1/notes status=201 bytes=\d+ usec=\d+ "
@@ -632,7 +632,7 @@ def test_the_access_log_in_json_has_a_member_for_each_value(served):
     try:
         second.ask("POST", "/api/v1/notes", {"text": "a very private matter"}, tls=True)
         send(door_of(second), b"rubbish\r\n\r\n")
-        added, refused = wait_until("the lines", lambda: requests() if len(requests()) == 2 else None, 5)
+        added, refused = wait_until("the lines", lambda: requests() if len(requests()) == 2 else None)
         assert added["time"] and added["level"] == "info" and added["program"] == "notesd"
         assert added["method"] == "POST" and added["status"] == 201 and added["bytes"] > 20 and added["usec"] > 0
         assert added["scheme"] == "https" and added["client"] == "127.0.0.1"

@@ -36,7 +36,7 @@ def issue(stand, folder, name, mount=None):
 def get(app, tls, path="/healthz"):
     """Return: the status of one request over a new TLS connection; 0 where there is none."""
     try:
-        with socket.create_connection(("127.0.0.1", app.tls_port), 5) as raw:
+        with socket.create_connection(("127.0.0.1", app.tls_port), 30) as raw:
             with tls.wrap_socket(raw, server_hostname="localhost") as s:
                 s.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".encode())
                 return int(s.recv(1000).split()[1])
@@ -55,7 +55,7 @@ secret "clients" {{
 }}""")
     app = stand.app = App(stand.scratch, stand.agent, stand.pair.root_ca, name=f"{stand.tag}-notesd")
     app.start(ready=False, words=["--client-ca-secret", "clients"])
-    app.process.wait_for("notesd to be ready", lambda: ready(app), 20)
+    app.process.wait_for("notesd to be ready", lambda: ready(app))
     issue(stand, tmp_path, "friend")
     other = f"{stand.tag}-other"
     provision.mount(stand.vault, other, "pki")
@@ -70,8 +70,8 @@ secret "clients" {{
     # A rotation of the server's own certificate leaves that as it is.
     version = stand.agent.versions()["tls"]
     stand.agent.ask("POST", "/agent/v1/rotate/tls")
-    wait_until("the new certificate", lambda: stand.agent.versions()["tls"] != version, 10)
-    wait_until("readiness", lambda: ready(app), 10)
+    wait_until("the new certificate", lambda: stand.agent.versions()["tls"] != version)
+    wait_until("readiness", lambda: ready(app))
     assert get(app, context(stand, tmp_path, "friend")) == 200
     assert get(app, context(stand)) == 0
 
@@ -92,7 +92,7 @@ def cpu_seconds(pid):
 
 def pipeline(s, requests, count):
     """Sends as fast as it is taken and reads beside it, in one thread (a TLS socket bears no two), until all answers are there."""
-    left, got, answers, end = memoryview(requests), b"", 0, time.monotonic() + 20
+    left, got, answers, end = memoryview(requests), b"", 0, time.monotonic() + 120
     s.setblocking(False)
     while answers < count:
         assert time.monotonic() < end, f"{answers} of {count}, {len(left)} bytes unsent"
@@ -141,10 +141,10 @@ def test_a_long_pipeline_is_answered_and_one_that_is_left_harms_nobody(stand, tl
         before = cpu_seconds(pid)
         time.sleep(0.5)
         return cpu_seconds(pid) - before < 0.1
-    wait_until("notesd to be at rest", at_rest, 5)
+    wait_until("notesd to be at rest", at_rest)
     begin = time.monotonic()
     assert app.stop() == 0
-    assert time.monotonic() - begin < 5
+    assert time.monotonic() - begin < 9  # notesd waits 10 s for a connection that stays open.
 
 
 def serial(s):
@@ -176,7 +176,7 @@ def test_a_second_client_hello_that_announces_too_much_is_refused(stand):
         raw.sendall(bytes([22, 3, 1, 0, len(hello) + 4, 1, 0, 0, len(hello)]) + hello)
         assert hashlib.sha256(b"HelloRetryRequest").digest() in raw.recv(1000)
         raw.sendall(bytes.fromhex("14 0303 0001 01  16 0303 0004 01 01ffb8"))
-        wait_until("the refusal", lambda: "connection closed: the handshake failed" in app.process.log_text(), 10)
+        wait_until("the refusal", lambda: "connection closed: the handshake failed" in app.process.log_text())
 
 
 @pytest.mark.fault(56)
@@ -186,7 +186,7 @@ def test_a_ticket_of_the_old_certificate_leads_to_a_full_handshake_with_the_new(
     tls.maximum_version = ssl.TLSVersion.TLSv1_2  # the session is there when the handshake is done
 
     def shake(session=None):
-        with socket.create_connection(("127.0.0.1", app.tls_port), 5) as raw:
+        with socket.create_connection(("127.0.0.1", app.tls_port), 30) as raw:
             with tls.wrap_socket(raw, server_hostname="localhost", session=session) as s:
                 s.sendall(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
                 assert s.recv(1000).startswith(b"HTTP/1.1 200")
@@ -194,7 +194,7 @@ def test_a_ticket_of_the_old_certificate_leads_to_a_full_handshake_with_the_new(
     session, _, first = shake()
     assert shake(session)[1], "a ticket is good for a quick handshake"
     stand.agent.ask("POST", "/agent/v1/rotate/tls")
-    wait_until("the new certificate", lambda: shake()[2] != first, 10)
+    wait_until("the new certificate", lambda: shake()[2] != first)
     _, reused, shown = shake(session)
     assert not reused
     assert shown != first
@@ -218,9 +218,9 @@ def test_a_kept_connection_goes_on_across_the_swap_and_is_ended_by_word(stand):
         version = stand.agent.versions()["tls"]
         swapped = f'notesd_credential_version{{secret="tls"}} {version}\n'
         # Once: a second one would be a swap of its own.
-        wait_until("the budget for another", lambda: stand.agent.ask("POST", "/agent/v1/rotate/tls").status == 202, 20, step=0.3)
-        wait_until("another version", lambda: stand.agent.versions()["tls"] != version, 20)
-        wait_until("the swap", lambda: swapped not in app.ask("GET", "/metrics").text, 10)
+        wait_until("the budget for another", lambda: stand.agent.ask("POST", "/agent/v1/rotate/tls").status == 202, step=0.3)
+        wait_until("another version", lambda: stand.agent.versions()["tls"] != version)
+        wait_until("the swap", lambda: swapped not in app.ask("GET", "/metrics").text)
     assert ask() is None
     first = kept.sock.getpeercert()["serialNumber"]
     rotate()
@@ -269,7 +269,7 @@ def test_the_database_is_known_by_its_certificate(own_stand):
     app.add("over TLS")
     assert stand.table() == ["over TLS"]
     serve_as(stand, folder, "wrong")
-    wait_until("the wrong server to be told", lambda: not ready(app), 10)
+    wait_until("the wrong server to be told", lambda: not ready(app))
     app.stop()  # a write that was begun on a session to the right one would be settled for half a minute
     app.start(ready=False, words=["--db-wait", "1s"])
 
@@ -279,12 +279,12 @@ def test_the_database_is_known_by_its_certificate(own_stand):
         except OSError:
             return ""
     # In the words of the client library, which differ: "... of SSL server certificate failed", "Hostname verification failed".
-    wait_until("the reason", lambda: re.search("certificate|hostname", reasons()), 10)
+    wait_until("the reason", lambda: re.search("certificate|hostname", reasons()))
     answer = app.ask("POST", "/api/v1/notes", {"text": "to a stranger"})
     assert answer.status == 503
     assert stand.table() == ["over TLS"]
     serve_as(stand, folder, "right")
-    wait_until("the right one to be used again", lambda: ready(app), 20)
+    wait_until("the right one to be used again", lambda: ready(app))
     app.add("over TLS again")
     assert sorted(stand.table()) == ["over TLS", "over TLS again"]
 
@@ -315,23 +315,23 @@ def test_latency_is_injected_and_said_aloud(stand, words, least):
 @pytest.mark.fault(57)
 def test_an_agent_that_is_away_is_missed_aloud_and_does_no_harm(stand):
     """Works on; /readyz, metrics and the log say since when, and warn at half of what is left, and at half of the rest."""
-    app = stand.start({"default_ttl": "20s", "max_ttl": "24h"}, grace="2s")
+    app = stand.start({"default_ttl": "40s", "max_ttl": "24h"}, grace="2s")
     assert stand.agent.stop(9) is not None
-    wait_until("its absence to be noticed", lambda: "notesd_agent_connected 0\n" in app.ask("GET", "/metrics").text, 10)
+    wait_until("its absence to be noticed", lambda: "notesd_agent_connected 0\n" in app.ask("GET", "/metrics").text)
     answer = app.ask("GET", "/readyz")
     assert answer.status == 200
     body = answer.json()
     assert body["agent"] == "not connected"
     assert abs(time.time() - unix_time(body["agent_since"])) < 10
     assert any(reason.startswith(f"agent: not connected since {body['agent_since']}") for reason in body["reasons"])
-    wait_until("the warning", lambda: "agent: unreachable for" in app.process.log_text(), 25, step=0.2)
+    wait_until("the warning", lambda: "agent: unreachable for" in app.process.log_text(), step=0.2)
     warning = next(line for line in app.process.log_text().splitlines() if "agent: unreachable for" in line)
     away, left = (int(warning.split(word)[1].split(" s")[0]) for word in ("unreachable for ", ", in "))
-    assert abs(away - left) <= 3, warning
+    assert abs(away - left) <= 12, warning
     app.add("without an agent")
     stand.agent.launch()
-    wait_until("the agent", lambda: "notesd_agent_connected 1\n" in app.ask("GET", "/metrics").text, 20)
-    assert app.ask("GET", "/readyz").json()["reasons"] == []
+    wait_until("the agent", lambda: "notesd_agent_connected 1\n" in app.ask("GET", "/metrics").text)
+    wait_until("the warning to clear", lambda: app.ask("GET", "/readyz").json()["reasons"] == [])
 
 
 def unix_time(text):

@@ -65,7 +65,7 @@ def test_large_secrets_are_served_saved_and_adopted(roomy):
     assert agent.versions() == versions
     for name, value in values.items():
         assert agent.ask("GET", f"/agent/v1/secrets/{name}").json()["data"] == value
-        wait_until("the file", Path(agent.out, name).exists, 20)
+        wait_until("the file", Path(agent.out, name).exists)
         assert json.loads(Path(agent.out, name).read_text()) == value
 
 

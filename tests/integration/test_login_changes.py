@@ -5,7 +5,8 @@ import os
 from pathlib import Path
 
 import pytest
-from lease_support import CALM, accessor, put_file, relaunch, reload, run_leasekeeperd, token_lives, user_of, wait_for_log
+from lease_support import (BEFORE_LOGIN_RETRY, CALM, accessor, put_file, relaunch, reload, run_leasekeeperd, token_lives, user_of,
+                           wait_for_log)
 from login_methods import Cert, Jwt, Kubernetes, UserPass
 from servers import wait_until
 from test_logins import lasting, logins, make
@@ -44,9 +45,9 @@ def use_second_role(agent):
 
 
 def assert_second_role_takes_over(stand, old_accessor, old_user):
-    wait_until("a new database user", lambda: user_of(stand) != old_user, 20)
+    wait_until("a new database user", lambda: user_of(stand) != old_user)
     assert token_meta(stand)["role"] == "second"
-    wait_until("the old token to be revoked", lambda: not token_lives(stand, old_accessor), 20)
+    wait_until("the old token to be revoked", lambda: not token_lives(stand, old_accessor))
 
 
 @pytest.mark.quick
@@ -59,7 +60,7 @@ def test_corrected_wrapping_token_is_used_after_a_refusal(stand):
     agent.launch()
     wait_for_log(agent, "next try in 60")
     agent.write_credentials()
-    agent.wait_ready(20)
+    agent.wait_ready(BEFORE_LOGIN_RETRY)
     assert agent.process.log_text().count("somebody else may have the secret-id") == 1
 
 
@@ -71,7 +72,7 @@ def test_kubernetes_login_recovers_from_a_token_review_failure(stand):
     agent.launch()
     wait_for_log(agent, "next try in 1.0 s")
     method.server.good.add(token)
-    agent.wait_ready(20)
+    agent.wait_ready()
 
 
 def test_new_role_at_reload_logs_in_again_but_a_new_jwt_does_not(stand):
@@ -94,7 +95,7 @@ def test_token_saved_without_fingerprint_is_checked_against_its_metadata(stand):
     remove_fingerprints(agent)
     lookups = len(made.asked("sys/leases/lookup"))
     relaunch(agent)
-    wait_until("the saved lease to be looked up", lambda: len(made.asked("sys/leases/lookup")) > lookups, 20)
+    wait_until("the saved lease to be looked up", lambda: len(made.asked("sys/leases/lookup")) > lookups)
     assert (accessor(stand), user_of(stand), logins(made, method)) == (first, user, 1)
 
     agent.stop()
@@ -108,7 +109,7 @@ def test_password_keeps_its_trailing_space(stand):
     method, agent, _ = make(stand, lasting(UserPass))
     stand.vault.write(f"auth/{method.mount}/users/notes", {"password": "ends in a space "})
     method.put(agent, "ends in a space \r\n")
-    relaunch(agent, 10)
+    relaunch(agent)
 
 
 def test_template_renews_the_one_pem_file_that_logs_in(stand):
@@ -129,8 +130,8 @@ EOT
     policy += f'\npath "{stand.names.issue_path}" {{ capabilities = ["update"] }}\n'
     stand.vault.write(f"sys/policies/acl/{stand.names.policy}", {"policy": policy})
     put_file(agent, "credential", method.good())
-    relaunch(agent, 20)
-    wait_until("a login with the renewed certificate", lambda: logins(made, method) == 2, 20)
+    relaunch(agent)
+    wait_until("a login with the renewed certificate", lambda: logins(made, method) == 2)
     assert "identity has changed" not in agent.process.log_text()
 
     agent.config.top_extra = f'log_file = "{path}"'

@@ -1,12 +1,12 @@
 """Login methods on the real server: wrong credentials, a changed file, renewals, the end at max_ttl, nothing left behind."""
 
+import mmap
 import os
 import re
-import time
 
 import pytest
 
-from lease_support import CALM, Made, accessor, reload, token_lives, user_of, wait_for_log
+from lease_support import BEFORE_LOGIN_RETRY, CALM, Made, accessor, reload, token_lives, user_of, wait_for_log
 from login_methods import Cert, Jwt, Kubernetes, Ldap, UserPass
 from servers import wait_until
 from test_boundary import memory, read_bytes
@@ -44,16 +44,14 @@ def lives_on(stand, kind):
     wait_for_log(agent, method.refusal)
     assert f"login to Vault ({method.kind})" in agent.process.log_text()
     method.put(agent, method.good())
-    began = time.monotonic()
-    agent.wait_ready(10)
-    assert time.monotonic() - began < 4
+    agent.wait_ready(BEFORE_LOGIN_RETRY)
     assert logins(made, method) == 1
     first = accessor(stand)
-    wait_until("a renewal", lambda: made.asked("auth/token/renew-self"), 20, 0.1)
+    wait_until("a renewal", lambda: made.asked("auth/token/renew-self"), step=0.1)
     assert accessor(stand) == first
     method.put(agent, method.good())
-    wait_until("another token", lambda: accessor(stand) != first, 20, 0.05)
-    wait_until("the old one to be gone", lambda: not token_lives(stand, first), 10, 0.05)
+    wait_until("another token", lambda: accessor(stand) != first, step=0.05)
+    wait_until("the old one to be gone", lambda: not token_lives(stand, first), step=0.05)
     assert user_of(stand) and agent.health() == 200
     # Vault counts whole seconds: with so short a life a renewal may fall behind max_ttl.
     assert not re.search("renewing the Vault token failed: (?!past the max TTL)", agent.process.log_text())
@@ -65,7 +63,7 @@ def leaves_nothing(stand, kind):
     credential = method.good()
     method.put(agent, credential)
     agent.launch()
-    agent.wait_ready(10)
+    agent.wait_ready()
     needle = method.needle(credential).encode()
     for _ in range(2):  # a reload reads all files again, but not this one: no login is due
         found = memory(agent.process.pid)
@@ -82,14 +80,14 @@ def outlives_its_file(stand, kind):
     credential = method.good()
     method.put(agent, credential)
     agent.launch()
-    agent.wait_ready(10)
+    agent.wait_ready()
     assert method.needle(credential).encode() in read_bytes(os.path.join(agent.state, "tokens.json"))
-    wait_until("the file to be gone", lambda: not os.path.exists(os.path.join(agent.conf, "credential")), 5)
+    wait_until("the file to be gone", lambda: not os.path.exists(os.path.join(agent.conf, "credential")))
     first = accessor(stand)
     agent.stop()
     stand.vault.write("auth/token/revoke-accessor", {"accessor": first})
     agent.launch()
-    wait_until("another token", lambda: agent.health() == 200 and accessor(stand) != first, 10, 0.05)
+    wait_until("another token", lambda: agent.health() == 200 and accessor(stand) != first, step=0.05)
     assert logins(made, method) == 2
 
 
@@ -170,13 +168,13 @@ def test_cert_that_ends(stand):
     stand.vault.write(f"auth/{method.mount}/certs/notes", {"token_ttl": "1h", "token_max_ttl": "24h"})
     method.put(agent, method.good(ttl="20s"))  # 50 s with those that lie before its making
     agent.launch()
-    agent.wait_ready(10)
+    agent.wait_ready()
     first = accessor(stand)
-    wait_until("the word of it", lambda: "put a new certificate there" in agent.ask("GET", "/agent/v1/health").text, 15, 0.1)
+    wait_until("the word of it", lambda: "put a new certificate there" in agent.ask("GET", "/agent/v1/health").text, step=0.1)
     assert accessor(stand) == first and agent.health() == 200 and logins(made, method) == 1
     method.put(agent, method.good())
-    wait_until("another token", lambda: accessor(stand) != first, 5, 0.05)
-    wait_until("the old one to be gone", lambda: not token_lives(stand, first), 15, 0.1)
+    wait_until("another token", lambda: accessor(stand) != first, 12, 0.05)  # before the certificate expires
+    wait_until("the old one to be gone", lambda: not token_lives(stand, first), step=0.1)
     assert "put a new certificate there" not in agent.ask("GET", "/agent/v1/health").text
     assert logins(made, method) == 2
 
@@ -188,10 +186,10 @@ def test_cert_that_reloads(stand):
     stand.vault.write(f"auth/{method.mount}/certs/notes", {"token_ttl": "1h", "token_max_ttl": "24h"})
     method.put(agent, method.good(ttl="2h"))
     agent.launch()
-    agent.wait_ready(10)
+    agent.wait_ready()
     first = accessor(stand)
     method.put(agent, method.good(ttl="1h"))
-    wait_until("another token", lambda: accessor(stand) != first, 5, 0.05)
+    wait_until("another token", lambda: accessor(stand) != first, step=0.05)
 
 
 def test_another_user_after_a_refusal_is_tried_at_once(stand):
@@ -205,36 +203,48 @@ def test_another_user_after_a_refusal_is_tried_at_once(stand):
     wait_for_log(agent, method.refusal)
     agent.config.method = right
     assert reload(agent).status == 200
-    agent.wait_ready(5)
+    agent.wait_ready(BEFORE_LOGIN_RETRY)
     assert logins(made, method) == 1
+
+
+def test_read_period_finds_a_change_that_the_kernel_does_not_report(stand):
+    """inotify reports no write to a shared mapping while the file is open, just as it reports no remote write on NFS."""
+    method, agent, _ = make(stand, lasting(UserPass), UserPass.keep + '  password_read_period = "200ms"')
+    password = method.good()
+    method.put(agent, "x" * len(password))
+    with open(os.path.join(agent.conf, "credential"), "r+b") as f, mmap.mmap(f.fileno(), 0) as content:
+        agent.launch()
+        wait_for_log(agent, method.refusal)
+        content[:len(password)] = password.encode()
+        agent.wait_ready(BEFORE_LOGIN_RETRY)
 
 
 def test_cert_of_the_vault_block_after_a_restart(stand):
     """The pair is the one that all requests show; a token that was adopted is still renewed over the one that it was made with."""
     method, agent, made = make(stand, Cert)
-    stand.vault.write(f"auth/{method.mount}/certs/notes", {"token_ttl": "10s", "token_max_ttl": "24h"})
+    stand.vault.write(f"auth/{method.mount}/certs/notes", {"token_ttl": "16s", "token_max_ttl": "24h"})
     agent.config.method = f'method "cert" {{ mount_path = "auth/{method.mount}" }}'
     agent.write_config()
     path = os.path.join(agent.conf, "credential")
     env = {"VAULT_CLIENT_CERT": path, "VAULT_CLIENT_KEY": f"{path}-key"}
-    other = method.good()  # not while the token's 10 s run
+    other = method.good()  # not while the token's 16 s run
     method.put(agent, method.good())
     agent.launch(env)
-    agent.wait_ready(10)
+    agent.wait_ready()
     first = accessor(stand)
     agent.stop()
     method.put(agent, other)
     agent.launch(env)
-    agent.wait_ready(10)
+    agent.wait_ready()
     renewals = len(made.asked("auth/token/renew-self"))
-    wait_until("two renewals", lambda: len(made.asked("auth/token/renew-self")) >= renewals + 2, 30, 0.1)
+    wait_until("two renewals", lambda: len(made.asked("auth/token/renew-self")) >= renewals + 2, step=0.1)
     assert accessor(stand) == first and logins(made, method) == 1
     assert "renewing the Vault token failed" not in agent.process.log_text()
 
 
 @pytest.mark.quick
 def test_cert_behind_a_link_to_a_folder(stand):
-    """No file there changes when the link is turned to another folder: a period notices."""
+    """No file there changes when the link is turned to another folder."""
     method, agent, _ = make(stand, Cert, "reload = true")
     stand.vault.write(f"auth/{method.mount}/certs/notes", {"token_ttl": "1h", "token_max_ttl": "24h"})
     path = os.path.join(agent.conf, "pair")
@@ -246,8 +256,8 @@ def test_cert_behind_a_link_to_a_folder(stand):
         method.put(agent, method.good(), f"{name}/")
     os.symlink("one", path)
     agent.launch()
-    agent.wait_ready(10)
+    agent.wait_ready()
     first = accessor(stand)
     os.symlink("two", path + ".new")
     os.rename(path + ".new", path)
-    wait_until("another token", lambda: accessor(stand) != first, 10, 0.05)
+    wait_until("another token", lambda: accessor(stand) != first, step=0.05)

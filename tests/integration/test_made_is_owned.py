@@ -41,10 +41,10 @@ def test_a_token_that_somebody_else_made_is_never_revoked(stand):
     user = user_of(stand)
     second = put_token(stand)
     wait_until("a user of the other token's", lambda: users(stand) - {user}, 30)
-    wait_until("the first user gone", lambda: user not in users(stand), 10)
+    wait_until("the first user gone", lambda: user not in users(stand))
     assert token_lives(stand, first), "the replaced token had no lease left, and 20 s of life"
     assert agent.stop() == 0
-    wait_until("no database user", lambda: not users(stand), 10)
+    wait_until("no database user", lambda: not users(stand))
     assert token_lives(stand, second)
 
 

@@ -21,7 +21,7 @@ def agent(stand):
 
 def samples(agent):
     """Return: {series as it is written: value} of the metrics port."""
-    connection = http.client.HTTPConnection("127.0.0.1", agent.metrics_port, timeout=5)
+    connection = http.client.HTTPConnection("127.0.0.1", agent.metrics_port, timeout=30)
     text = ask(connection, "GET", "/metrics").text
     return {name: float(value) for name, value in re.findall(r"^([^#\s]\S*) (\S+)$", text, re.M)}
 

@@ -32,7 +32,7 @@ def new_key(stand):
 
 
 def test_an_ssh_certificate_is_made_again_before_it_ends(stand):
-    mount = make_ssh(stand, ttl="12s")
+    mount = make_ssh(stand, ttl="20s")
     stand.start_agent(secrets=f"""
 secret "ssh" {{
   path = "{mount}/sign/ops"
@@ -49,7 +49,7 @@ secret "ssh" {{
     said = subprocess.run(["ssh-keygen", "-L", "-f", "-"], input=first["data"]["signed_key"], capture_output=True, text=True,
                           check=True).stdout
     assert "user certificate" in said and "permit-pty" in said and "\n                ops\n" in said, said
-    second = stand.secret("ssh", f"?consumer=looker&after={first['version']}&wait=12s")
+    second = stand.secret("ssh", f"?consumer=looker&after={first['version']}&wait=30s")
     assert second["data"]["serial_number"] != first["data"]["serial_number"]
     assert second["issued_at"] < first["expires_at"], "nobody is left without one"
 

@@ -39,7 +39,7 @@ def test_a_living_session_ends_at_revocation(stand, token):
 
     assert creds["data"]["username"] not in stand.users()
     sessions = f"SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = '{creds['data']['username']}'"
-    wait_until("the session to be gone", lambda: stand.mariadb.sql(sessions) == [["0"]], 5)
+    wait_until("the session to be gone", lambda: stand.mariadb.sql(sessions) == [["0"]])
     living.stdin.write("SELECT 'still here';\n")
     out, _ = living.communicate(timeout=10)
     assert "still here" not in out

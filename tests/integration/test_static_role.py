@@ -29,8 +29,8 @@ secret "fixed" {{
 """)
     first = stand.secret("fixed")
     assert first["data"]["ttl"] > 100 * 86400
-    wait_until("three readings", lambda: sum(e["type"] == "response" for e in stand.audit(path)) >= 3, 15)
+    wait_until("three readings", lambda: sum(e["type"] == "response" for e in stand.audit(path)) >= 3)
     assert stand.secret("fixed")["version"] == first["version"], "only the ttl counted down"
     stand.vault.call("POST", path.replace("/static-creds/", "/rotate-role/"), {})
-    wait_until("the new password", lambda: stand.secret("fixed")["data"]["password"] != first["data"]["password"], 10)
+    wait_until("the new password", lambda: stand.secret("fixed")["data"]["password"] != first["data"]["password"])
     assert stand.secret("fixed")["data"]["password"] == stand.vault.read(path)["data"]["password"]

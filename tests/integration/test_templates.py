@@ -85,7 +85,7 @@ class Run(cases.Case):
     def stat(self, name, form):
         return subprocess.check_output(["stat", "--printf", form, os.path.join(self.folder, "out", name)], text=True)
 
-    def wait_for(self, name, seconds=30):
+    def wait_for(self, name, seconds=60):
         try:
             return wait_until(name, lambda: self.read(name), seconds)
         except Failed as e:
@@ -184,7 +184,7 @@ def test_a_command_that_was_owed_runs_after_a_restart(run):
     agent.stop(signal.SIGKILL)
     cases.write(os.path.join(agent.folder, "allowed"), "")
     agent.start()
-    assert agent.wait_for("ran", 10) == agent.wait_for("told", 10) == "done\n"
+    assert agent.wait_for("ran") == agent.wait_for("told") == "done\n"
     wait_until("the state to forget them", lambda: not glob.glob(os.path.join(agent.folder, "run/state-*/outputs.jsonl")))
 
 
@@ -234,7 +234,7 @@ def test_a_file_that_changes_during_its_first_reading_is_followed(run):
     text = ('{{ $x := file "@DIR@/source" }}'
             '{{ if eq $x "one" }}{{ "two" | writeToFile "@DIR@/source" "" "" "0600" }}{{ end }}[{{ $x }}]')
     agent = run(template("copy", text), before="printf one >../source")
-    wait_until("the change", lambda: agent.wait_for("copy") == "[two]", 10)
+    wait_until("the change", lambda: agent.wait_for("copy") == "[two]")
 
 
 def test_backup_keeps_what_was_there(run, servers):

@@ -117,7 +117,7 @@ def test_content_that_looks_like_a_static_roles_is_content(scene):
     before = scene.versions()
     scene.model.kv["kv/like"]["ttl"] = scene.model.kv2["kv2/data/like"]["ttl"] = 60
     for name in ("one", "two"):
-        scene.wait_other(name, before[name], 10)
+        scene.wait_other(name, before[name])
         assert scene.data(name)["data"]["ttl"] == 60
 
 
@@ -209,10 +209,10 @@ def test_what_a_mount_is_comes_from_the_mount(stand):
         for name, path in (("one", names.kv1_path), ("two", names.kv2_path)):
             def given(where):
                 return member(exact(stand.app_peer.ask(agent.socket, "GET", where).text), "data")
-            wait_until(f"{name}: {text}", lambda: given(f"/agent/v1/secrets/{name}") == exact(text), 10, 0.1)
+            wait_until(f"{name}: {text}", lambda: given(f"/agent/v1/secrets/{name}") == exact(text), step=0.1)
             def inside(whole, name=name):
                 return whole if name == "one" else member(whole, "data")
-            wait_until(f"/v1, {name}: {text}", lambda: inside(given(f"/v1/{path}")) == exact(text), 10, 0.1)
+            wait_until(f"/v1, {name}: {text}", lambda: inside(given(f"/v1/{path}")) == exact(text), step=0.1)
     assert member(member(given(f"/v1/{names.kv2_path}"), "metadata"), "deletion_time") != ""
 
 

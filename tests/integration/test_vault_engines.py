@@ -74,7 +74,7 @@ state_dir = "{self.dir}/state"
 
     def until(self, what, condition):
         try:
-            return wait_until(what, condition, 20)
+            return wait_until(what, condition)
         except Failed as e:
             raise Failed(f"{e}:\n{self.read('log')}") from None
 
