@@ -136,23 +136,40 @@ def test_state_of_this_release_at_the_old_default_is_never_adopted(new_agent, va
     assert (snapshot(unit.state), logins_and_leases(vault)) == (before, (2, 2))
 
 
-@pytest.mark.root
-def test_pod_keeps_the_token_out_of_shared_directories(agent, vault):
+def start_in_pod(agent, prepare=""):
     """The agent gets a /dev/shm and /run of its own, as in a pod. Its own directory is bound into them."""
     if subprocess.run(["unshare", "--mount", "true"], check=False).returncode:
         pytest.skip("needs a mount namespace")
-    agent.configure(DB, state_dir=False)
     wrapper = agent.dir / "in-pod"
     wrapper.write_text(f"""set -e; cd {agent.dir}
         mount -t tmpfs pod /dev/shm; mount -t tmpfs pod /run
         mkdir -p {agent.dir}; mount --no-canonicalize --bind . {agent.dir}
+        {prepare}
         exec {agent.program} "$@"
     """)
     agent.prefix, agent.program = [*agent.prefix, "unshare", "--mount", "sh"], str(wrapper)
     agent.start(POD)
+
+
+def assert_token_is_not_shared(agent, vault):
     (token,) = vault.model.tokens
     shared = [f"/proc/{agent.process.pid}/root{path}/" for path in ("/dev/shm", "/run")]
     assert subprocess.run(["grep", "-rlF", "-f-", *shared], input=token.encode(), check=False).returncode == 1
+
+
+@pytest.mark.root
+def test_pod_moves_the_old_default_state_into_memory(agent, vault):
+    thaw_at_old_default("0.2.0", agent, vault)
+    start_in_pod(agent, f"mkdir /run/leasekeeper; mv {agent.state} /run/leasekeeper/state")
+    assert "moved the state from /run/leasekeeper/state to memory" in agent.log()
+    assert logins_and_leases(vault) == (0, 0)
+    assert_token_is_not_shared(agent, vault)
+
+
+@pytest.mark.root
+def test_pod_keeps_the_token_out_of_shared_directories(agent, vault):
+    start_in_pod(agent.configure(DB, state_dir=False))
+    assert_token_is_not_shared(agent, vault)
     assert "nothing is saved" in agent.log()
     assert agent.ask("POST", "reload").status == 200
     assert agent.ask("GET", "status").json()["health"]["status"] == "ok"

@@ -213,6 +213,13 @@ def test_check_applies_the_limits_of_an_execution(agent):
     assert not (agent.dir / "copy").exists()
 
 
+def test_check_executes_with_the_environment(agent):
+    text = '{{ if eq (env "STAGE") "prod" }}' + RUNAWAY["output"][0] + "{{ end }}"
+    assert_refused(agent.check(text), "48 MiB")
+    agent.env["STAGE"] = "test"
+    assert agent.check(text).code == 0
+
+
 OVERSIZED_TEMPLATES = {
     "size": ("x" * (MIB + 1), "1 MiB"),
     "if": ("{{if 1}}" * 100000, "deeper than 200"),
