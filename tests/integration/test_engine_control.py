@@ -163,7 +163,7 @@ def test_a_removed_secret_is_lost_unlinked_and_revoked(stand):
     assert watch.of("lost", "second")[0]["reason"] == "removed"
     assert not os.path.exists(path)
     assert stand.app_peer.ask(agent.socket, "GET", "/agent/v1/secrets/second").status == 403
-    wait_until("the end of its user", lambda: user not in stand.users(), step=0.05)
+    wait_until("the end of its user", lambda: user not in stand.users(), 20, 0.05)  # before the default grace period ends
     assert audit_time(made.requests()[0]) - removed > 1.5
     wait_until("its file in the state to go", lambda: "secret-second.json" not in os.listdir(agent.state))
     after = versions(stand)

@@ -144,7 +144,7 @@ def test_a_secret_that_is_gone_from_the_configuration_after_a_restart(stand):
     agent.write_config()
     relaunch(agent)
     assert stand.app_peer.ask(agent.socket, "GET", "/agent/v1/secrets/second").status == 403
-    wait_until("the end of its user", lambda: user not in stand.users(), step=0.1)
+    wait_until("the end of its user", lambda: user not in stand.users(), 20, 0.1)  # before the default grace period ends
     after = versions(stand)
     assert after == {name: before[name] for name in after}
     assert (made.logins(), made.leases()) == (0, 0)

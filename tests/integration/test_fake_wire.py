@@ -198,7 +198,7 @@ def test_a_templates_command_does_not_wait_for_ever_for_the_others(scene):
     scene.start(f'template {{\n  contents = "x"\n  destination = "{out}/first"\n  command = "echo >{out}/ran"\n}}\n'
                 f'template {{\n  contents = "{{{{ with secret \\"kv/notes/dbinfo\\" }}}}{{{{ .Data }}}}{{{{ end }}}}"\n'
                 f'  destination = "{out}/late"\n}}\n', ready=False)
-    wait_until("the command", lambda: os.path.exists(f"{out}/ran"))
+    wait_until("the command", lambda: os.path.exists(f"{out}/ran"), 40)  # before the secret comes
     assert os.path.exists(f"{out}/first") and not os.path.exists(f"{out}/late")
 
 

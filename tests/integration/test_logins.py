@@ -170,7 +170,7 @@ def test_cert_that_ends(stand):
     agent.launch()
     agent.wait_ready()
     first = accessor(stand)
-    wait_until("the word of it", lambda: "put a new certificate there" in agent.ask("GET", "/agent/v1/health").text, step=0.1)
+    wait_until("the word of it", lambda: "put a new certificate there" in agent.ask("GET", "/agent/v1/health").text, 15, 0.1)
     assert accessor(stand) == first and agent.health() == 200 and logins(made, method) == 1
     method.put(agent, method.good())
     wait_until("another token", lambda: accessor(stand) != first, 12, 0.05)  # before the certificate expires
