@@ -38,8 +38,9 @@ CI = [
      [Suite("sanitize-build", f"nice {BUILD} SAN=address,undefined binaries", 20, has_no_count=True)]],
     [[Suite("test", f"UNIT_FULL=1 {MAKE} test", 20)]],
     [[Suite("integration", f"{FEWER_WORKERS} {INTEGRATION} -m '{REMAINING}'", 25), target("test-vault", 20, FEWER_WORKERS),
-      target("test-mysql", 20, FEWER_WORKERS), target("test-java", 15),  # It shares build/java with test-pools.
-      target("test-pools", 30, f"{FEWER_WORKERS} PYTEST_ARGS=--ci")],
+      target("test-mysql", 20, FEWER_WORKERS),
+      # These three share their builds, so they must not run at the same time.
+      target("test-java", 15), target("test-go", 20), target("test-pools", 30, f"{FEWER_WORKERS} PYTEST_ARGS=--ci")],
      [target("test-deploy", 40, "PYTEST_ARGS=\"-m 'not nightly'\""),
       Suite("scenarios", f"{MAKE} compat COMPAT_ARGS=--quick", 10)]],
     [[target("sanitize", 30)],
