@@ -723,7 +723,7 @@ struct http_call *http_client_send(struct http_client *c, const struct http_clie
         if (request->timeout_usec && request->timeout_usec < c->timeout_usec)
                 call->timeout_usec = request->timeout_usec;
         call->keep_header = request->keep_header ? mem_strdup(request->keep_header) : NULL;
-        call->body = secret_new(HTTP_CLIENT_BODY_MAX);
+        call->body = secret_new(request->response_max ? request->response_max : HTTP_CLIENT_BODY_MAX);
         call->timer = loop_timer_new(c->loop, on_deadline, call);
         LIST_INSERT_HEAD(&c->calls, call, entry);
 

@@ -36,6 +36,7 @@ struct http_client_request { /* borrowed until http_client_send() returns */
         const struct secret *identity;      /* PEM: a client certificate with its chain, and its key, in place of the client's own; NULL. On a connection of its own */
         const struct secret *body;          /* NULL: none. Sent as application/json unless headers say otherwise */
         uint64_t timeout_usec;              /* the client's where that is shorter, or this is 0 */
+        size_t response_max;                /* bytes of the response's body; 0: HTTP_CLIENT_BODY_MAX */
         bool once;                          /* it makes something: on a kept connection that dies it is not sent again, and none is used that was idle for a second or two */
 };
 

@@ -44,6 +44,8 @@ struct http_handler {
         enum http_rank (*rank)(const struct peer *peer, void *arg);
         /* Does the request ask whether all is well? Such ones are answered on kept places too; others get 503 there. May be NULL. */
         bool (*is_vital)(const struct http_request *req, void *arg);
+        /* Returns the limit for this request's body, in place of body_max. Only its head has arrived. May be NULL. */
+        size_t (*body_max)(const struct http_request *req, void *arg);
         /* Returns the start ("POST /path ") of the only request whose head may have bare LF line ends on this connection, or NULL.
          * Such a request is the connection's last, so no other request can hide behind it. May be NULL. */
         const char *(*hand_written)(const struct http_conn *conn, void *arg);

@@ -50,7 +50,7 @@ enum conn_turn { /* for a handshake: there are only so many at once */
 
 struct http_request {
         struct http_head head;
-        size_t head_len, body_len;
+        size_t head_len, body_len, body_max;
         size_t total_len;    /* what it takes up in conn.in once it is whole */
         uint64_t start_usec; /* CLOCK_MONOTONIC */
         bool open;           /* the handler has it and owes an answer */

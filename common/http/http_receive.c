@@ -26,7 +26,8 @@ void receive_drop(struct http_conn *c)
 static bool make_room(struct http_conn *c)
 {
         struct conn_in *in = &c->in;
-        size_t most = c->server->limits.head_max + c->server->limits.body_max + IN_FIRST;
+        size_t body_max = c->state == CONN_BODY ? c->request.body_max : c->server->limits.body_max;
+        size_t most = c->server->limits.head_max + body_max + IN_FIRST;
         size_t cap;
         char *bytes;
 
@@ -160,11 +161,14 @@ static enum http_scan read_head(struct http_conn *c, struct http_fault *fault)
                 *fault = (struct http_fault){414, "the request target is too long"};
                 return HTTP_SCAN_REFUSED;
         }
-        if (r->head.length > l->body_max) {
+        end_strings(c->in.bytes + c->in.start, &r->head);
+        r->body_max = l->body_max;
+        if (c->server->handler.body_max && (r->head.chunked || r->head.length > l->body_max))
+                r->body_max = c->server->handler.body_max(r, c->server->arg);
+        if (r->head.length > r->body_max) {
                 *fault = (struct http_fault){413, "the request's body is too large"};
                 return HTTP_SCAN_REFUSED;
         }
-        end_strings(c->in.bytes + c->in.start, &r->head);
         r->body_len = 0;
         r->total_len = r->head_len;
         c->chunked = (struct http_chunked){0};
@@ -179,8 +183,8 @@ static enum http_scan read_chunks(struct http_conn *c, struct http_fault *fault)
         char *body = c->in.bytes + c->in.start + r->head_len, *end = c->in.bytes + c->in.end;
         char *out = body + r->body_len;
         size_t used, made;
-        enum http_scan got = http_chunked_feed(&c->chunked, out, (size_t)(end - out), out,
-                                               c->server->limits.body_max - r->body_len, &used, &made, fault);
+        enum http_scan got = http_chunked_feed(&c->chunked, out, (size_t)(end - out), out, r->body_max - r->body_len,
+                                               &used, &made, fault);
 
         if (got == HTTP_SCAN_REFUSED)
                 return got;
