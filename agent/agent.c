@@ -11,6 +11,8 @@
 #include "agent/login/auth.h"
 #include "agent/config/config.h"
 #include "agent/output/output.h"
+#include "agent/proxy/proxy.h"
+#include "agent/rules/token.h"
 #include "agent/runner/runner.h"
 #include "agent/keeper/keepers.h"
 #include "agent/state/state.h"
@@ -42,6 +44,7 @@ static void tell_output_trouble(const struct agent *a)
         cleanup_json json_t *reasons = NULL;
 
         outputs_troubles(a->outputs, &h);
+        proxy_troubles(a->proxy, &h);
         reasons = health_reasons(&h);
         if (json_array_size(reasons) > 0)
                 sdnotify_status("waiting for %s", json_string_value(json_array_get(reasons, 0)));
@@ -70,7 +73,8 @@ static void on_look(void *arg)
                 sdnotify_status("waiting for %s", missing);
                 return;
         }
-        if ((a->options.exit_after_auth && !is_final(a)) || !outputs_are_current(a->outputs)) {
+        if ((a->options.exit_after_auth && !is_final(a)) || !outputs_are_current(a->outputs) ||
+            !proxy_is_ready(a->proxy)) {
                 tell_output_trouble(a);
                 loop_timer_in(a->look_timer, LOOK_USEC * 5);
                 a->looking = true;
@@ -125,6 +129,7 @@ static void on_gate(bool open, void *arg)
         if (open)
                 auth_vault_back(a->auth);
         keepers_on_gate(a->keepers);
+        proxy_on_gate(a->proxy);
 }
 
 static void on_token(struct token *t, void *arg)
@@ -132,6 +137,7 @@ static void on_token(struct token *t, void *arg)
         struct agent *a = arg;
 
         keepers_on_token(a->keepers, t);
+        proxy_on_token(a->proxy, t->is_new_identity);
 }
 
 static void on_token_moved(struct token *t, void *arg)
@@ -146,6 +152,7 @@ static void on_token_dead(struct token *t, void *arg)
         struct agent *a = arg;
 
         keepers_on_token_dead(a->keepers, t);
+        proxy_on_gate(a->proxy);
 }
 
 static void on_refused(const char *error, void *arg)
@@ -167,6 +174,7 @@ static void rotate_all(struct agent *a)
         uint64_t wait;
 
         keepers_rotate(a->keepers, NULL, LIFE_WHY_SIGNAL, &body, &wait);
+        proxy_refresh(a->proxy);
 }
 
 static void on_hup(void *arg)
@@ -246,6 +254,14 @@ static int open_parts(struct agent *a)
         agent_configure_keepers(a);
         auth_load(a->auth);
         keepers_load(a->keepers, a->config);
+        a->proxy = proxy_new(&(struct proxy_context){.loop = a->loop,
+                                                     .link = a->link,
+                                                     .auth = a->auth,
+                                                     .keepers = a->keepers,
+                                                     .store = a->store,
+                                                     .state = a->state,
+                                                     .metrics = a->metrics,
+                                                     .config = a->config});
         return 0;
 }
 
@@ -255,6 +271,7 @@ static int start_outputs(struct agent *a)
                                            .store = a->store,
                                            .metrics = a->metrics,
                                            .config = a->config,
+                                           .proxy = a->proxy,
                                            .runner = a->options.runner,
                                            .ends_once_current = a->options.exit_after_auth,
                                            .on_program_end = agent_on_program_end,
@@ -265,12 +282,14 @@ static int start_outputs(struct agent *a)
                 return err;
         store_subscribe(a->store, on_store, a);
         keepers_begin(a->keepers);
+        proxy_begin(a->proxy);
         return 0;
 }
 
 static void close_parts(struct agent *a)
 {
         outputs_stop(a->outputs);
+        proxy_free(a->proxy);
         keepers_free(a->keepers);
         auth_free(a->auth);
         vault_link_free(a->link);

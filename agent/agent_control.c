@@ -7,6 +7,7 @@
 #include "agent/config/config.h"
 #include "agent/keeper/keepers.h"
 #include "agent/output/output.h"
+#include "agent/proxy/proxy.h"
 #include "agent/runner/runner.h"
 #include "agent/store/health.h"
 #include "agent/store/store.h"
@@ -27,13 +28,22 @@ static void on_wake(const char *name, void *arg)
 
 static int on_rotate(const char *name, json_t **ret_body, uint64_t *ret_retry_after_usec, void *arg)
 {
+        cleanup_json json_t *revoking = NULL;
         struct agent *a = arg;
+        int status;
 
         if (a->ending) {
                 *ret_body = json_pack("{s:[s]}", "errors", "the agent is shutting down");
                 return 503;
         }
-        return keepers_rotate(a->keepers, name, LIFE_WHY_ROTATE, ret_body, ret_retry_after_usec);
+        status = keepers_rotate(a->keepers, name, LIFE_WHY_ROTATE, ret_body, ret_retry_after_usec);
+        revoking = proxy_rotate(a->proxy, name);
+        if (json_array_size(revoking) == 0)
+                return status;
+        if (status == 404)
+                *ret_body = json_pack("{s:[], s:[]}", "rotating", "waiting");
+        json_object_set(*ret_body, "revoking", revoking);
+        return 202;
 }
 
 static int on_reload(json_t **ret_body, void *arg)
@@ -86,6 +96,7 @@ static void tell_common_reasons(struct agent *a, struct health *h)
         if (a->options.runner && runner_trouble(a->options.runner))
                 health_of_agent(h, "hooks", "programs cannot be started", runner_trouble(a->options.runner));
         outputs_troubles(a->outputs, h);
+        proxy_troubles(a->proxy, h);
 }
 
 /* No failure: it does not change the status. */
@@ -106,7 +117,7 @@ static int on_health(struct health *h, const char **ret_status, void *arg)
         const char *status = "ok";
         int code = 200;
 
-        if (keepers_any_required_lost(a->keepers, told)) {
+        if (keepers_any_required_lost(a->keepers, told) || !proxy_is_ready(a->proxy)) {
                 status = a->ready ? "failing" : "starting";
                 code = 503;
         } else if (!keepers_all_good(a->keepers, told)) {

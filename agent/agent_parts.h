@@ -33,10 +33,13 @@ struct agent {
         struct auth *auth;
         struct store *store;
         struct keepers *keepers;
+        struct proxy *proxy;
         struct outputs *outputs; /* NULL until they start */
         struct loop_timer *look_timer, *extend_timer, *end_timer;
         uint64_t start_usec;
         uint64_t consumers_until_usec; /* at shutdown: when the wait for consumers ends; 0: it has not begun */
+        unsigned unfinished;           /* at shutdown: the parts whose requests are still in flight */
+        void (*on_finished)(void *agent);
         unsigned idle_checks;          /* consecutive checks during that wait that found no consumer */
         bool ready, looking, ending;
         bool revoke_requested; /* by `token revoke -self`, which overrides on_stop */

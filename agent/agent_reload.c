@@ -6,6 +6,7 @@
 #include "agent/login/auth.h"
 #include "agent/api/listener.h"
 #include "agent/output/output.h"
+#include "agent/proxy/proxy.h"
 #include "agent/render/render_config.h"
 #include "agent/state/state.h"
 #include "common/log.h"
@@ -101,6 +102,7 @@ static void apply(struct agent *a, struct config *next)
         auth_set_config(a->auth, &next->auth);
         agent_configure_keepers(a);
         keepers_reconfigure(a->keepers, next);
+        proxy_reconfigure(a->proxy, next);
         outputs_reconfigure(a->outputs, next);
         config_free(old);
         if (a->ready)

@@ -6,6 +6,7 @@
 #include "agent/keeper/keepers.h"
 #include "agent/login/auth.h"
 #include "agent/output/output.h"
+#include "agent/proxy/proxy.h"
 #include "agent/state/state.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
@@ -40,6 +41,7 @@ void agent_save(void *agent)
                 a->saving.is_lost = false;
                 (void)auth_save(a->auth);
                 keepers_save(a->keepers);
+                proxy_save(a->proxy);
                 outputs_forget_saved(a->outputs);
                 r = state_flush(a->state);
         }

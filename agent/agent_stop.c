@@ -7,6 +7,7 @@
 #include "agent/keeper/keepers.h"
 #include "agent/login/auth.h"
 #include "agent/output/output.h"
+#include "agent/proxy/proxy.h"
 #include "agent/state/state.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
@@ -74,6 +75,7 @@ static void revoke_all(struct agent *a)
                 keepers_stop(a->keepers);
         state_on_trouble(a->state, NULL, NULL); /* What is being revoked must not be saved again. */
         loop_timer_cancel(a->saving.timer);
+        proxy_hand_over(a->proxy);
         keepers_leave(a->keepers);
         next_step_in(a, on_revoked, REVOKE_WAIT_USEC);
         keepers_revoke_rest(a->keepers, on_leases_revoked, a);
@@ -122,11 +124,22 @@ static void on_mints_saved(void *arg)
         next_step_in(a, check_consumers, 0);
 }
 
+static void on_part_finished(void *arg)
+{
+        struct agent *a = arg;
+
+        if (--a->unfinished == 0)
+                a->on_finished(a);
+}
+
 /* Nothing new is requested; done(a) is called when the leases that are being issued are saved. */
 static void finish_mints(struct agent *a, loop_fn done)
 {
         agent_save(a);
-        if (keepers_finish(a->keepers, done, a) == 0)
+        a->on_finished = done;
+        a->unfinished = (unsigned)(keepers_finish(a->keepers, on_part_finished, a) +
+                                   proxy_finish(a->proxy, on_part_finished, a));
+        if (a->unfinished == 0)
                 done(a);
         else
                 next_step_in(a, done, MINT_WAIT_USEC);

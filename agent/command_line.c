@@ -10,12 +10,13 @@
 #include "common/mem.h"
 
 static const char usage[] =
-        "usage: leasekeeperd [agent] -config PATH [-config PATH...] [OPTION...]\n"
-        "       leasekeeperd [agent] policy -config PATH [-config PATH...]\n"
+        "usage: leasekeeperd [agent|proxy] -config PATH [-config PATH...] [OPTION...]\n"
+        "       leasekeeperd [agent|proxy] policy -config PATH [-config PATH...]\n"
         "       leasekeeperd token revoke -self\n"
         "       leasekeeperd --help | --version\n"
         "\n"
         "  agent              follow Vault Agent's conventions; a link named vault or bao replaces `vault agent`\n"
+        "  proxy              the same for `vault proxy`\n"
         "  policy             print the minimal policy that the agent's token needs, for `vault policy write NAME -`\n"
         "  token revoke -self make the agent whose sink is ~/.vault-token revoke its token and leases, and exit\n"
         "\n"
@@ -211,7 +212,8 @@ static int parse_subcommand(int argc, char **argv, struct command_line *cl)
                 cl->command = COMMAND_REVOKE;
                 return 2;
         }
-        if (is_at(argc, argv, 1, "agent")) {
+        cl->flags.is_proxy = is_at(argc, argv, 1, "proxy");
+        if (cl->flags.is_proxy || is_at(argc, argv, 1, "agent")) {
                 cl->flags.compat = true;
                 words++;
         }
@@ -232,8 +234,8 @@ int command_line_parse(int argc, char **argv, struct command_line *ret)
                                      .flags.log_level = LOG_LEVEL_INFO};
         words = parse_subcommand(argc, argv, ret);
         if (words == 0 && argc > 1 && *argv[1] != '-' && (strcmp(name, "vault") == 0 || strcmp(name, "bao") == 0))
-                return usage_error("this %s is a link to leasekeeperd, which has only agent and token revoke -self",
-                                   name);
+                return usage_error(
+                        "this %s is a link to leasekeeperd, which has only agent, proxy and token revoke -self", name);
         code = parse_options(&p, argc - words, argv + words);
         if (code != 0)
                 return code;

@@ -6,6 +6,7 @@
 
 #include "agent/config/config.h"
 #include "agent/config/config_method.h"
+#include "agent/proxy/proxy_rules.h"
 #include "agent/render/render_config.h"
 #include "agent/template/template.h"
 #include "agent/vault/vault_api.h"
@@ -13,13 +14,11 @@
 #include "common/json/json.h"
 #include "common/mem.h"
 
-enum { CAN_CREATE = 1, CAN_READ = 2, CAN_UPDATE = 4, CAN_LIST = 8 };
-static const char *const capabilities[] = {"create", "read", "update", "list"};
-
 struct needs {
         json_t *paths;      /* path: CAN_..., in the order in which they were first named */
         struct buf unknown; /* comments: what is to be added by hand */
         char *top;          /* the namespace that is looked at: "team/"; "": the login's own */
+        json_t *patterns;   /* those of the paths that proxy blocks grant, and whose wildcards are meant: CAN_... */
         json_t *leases;     /* namespaces in which something may come with a lease */
 };
 
@@ -233,6 +232,44 @@ static void allow_secret(struct needs *n, const char *base, const struct config_
         n->top = mem_free(n->top);
 }
 
+/* --- what proxy blocks grant --- */
+
+/* Vault wants sys/leases/ of the namespace that a lease is in. A rule does not show where a namespace ends, so none is assumed. */
+static void allow_proxy(struct needs *n, const struct config_proxy *proxy)
+{
+        if (proxy->allows_anybody) {
+                buf_str(&n->unknown, "# use_auto_auth_token forwards whatever the policy allows; add the paths that "
+                                     "its clients use\n");
+                expect_leases(n);
+                return;
+        }
+        for (size_t i = 0; i < proxy->paths_len; i++) {
+                const char *pattern = proxy->paths[i].pattern;
+                const struct verb *verb = verb_of(pattern);
+                cleanup_free char *whole = mem_printf("%s%s", n->top, pattern);
+
+                allow(n, pattern, proxy->paths[i].capabilities);
+                json_object_set(n->patterns, whole, json_object_get(n->paths, whole));
+                if (verb ? verb->leases || may_be_pki(pattern, verb)
+                         : kv_mount_len(pattern) == 0 && !strstr(pattern, "/data/") && !strstr(pattern, "/metadata/"))
+                        expect_leases(n);
+        }
+}
+
+/* A proxy's rules add up, but Vault applies only the most specific rule. So each path also gets what a wider rule grants. */
+static json_int_t add_wider_rules(const struct needs *n, const char *path, json_int_t can)
+{
+        const char *pattern;
+        json_t *granted;
+
+        json_object_foreach (n->patterns, pattern, granted)
+                if (proxy_pattern_matches(pattern, path) && (!strchr(path, '*') || strchr(pattern, '*')))
+                        can |= json_integer_value(granted);
+        return can;
+}
+
+/* --- the agent's own requests --- */
+
 static void allow_call(struct needs *n, enum vault_op op)
 {
         struct vault_request r;
@@ -282,19 +319,19 @@ static bool is_pattern(const char *path)
         return len > 0 && path[len - 1] == '*';
 }
 
-static void write_rule(struct buf *b, const char *path, json_int_t can)
+static void write_rule(struct buf *b, const char *path, json_int_t can, bool may_be_pattern)
 {
         const char *separator = "";
 
-        if (is_pattern(path))
+        if (!may_be_pattern && is_pattern(path))
                 buf_str(b, "# This would also grant access to other paths; remove the # if that is acceptable:\n# ");
         buf_str(b, "path ");
         buf_json_str(b, path, strlen(path));
         buf_str(b, " { capabilities = [");
-        for (size_t i = 0; i < array_len(capabilities); i++) {
+        for (size_t i = 0; i < CAPABILITIES; i++) {
                 if (!(can >> i & 1))
                         continue;
-                buf_printf(b, "%s\"%s\"", separator, capabilities[i]);
+                buf_printf(b, "%s\"%s\"", separator, config_capabilities[i]);
                 separator = ", ";
         }
         buf_str(b, "] }\n");
@@ -332,8 +369,8 @@ static char *namespace_below_login(const struct config *c, struct buf *notes)
 
 char *vault_policy_text(const struct config *c)
 {
-        cleanup_json json_t *paths = json_object(), *leases = json_object();
-        struct needs needs = {.paths = paths, .leases = leases};
+        cleanup_json json_t *paths = json_object(), *patterns = json_object(), *leases = json_object();
+        struct needs needs = {.paths = paths, .patterns = patterns, .leases = leases};
         cleanup_free char *base = namespace_below_login(c, &needs.unknown);
         struct buf text = BUF_INIT;
         const char *path;
@@ -343,12 +380,15 @@ char *vault_policy_text(const struct config *c)
                 allow_secret(&needs, base, &c->secrets[i]);
         needs.top = mem_strdup(base);
         allow_templates(&needs, c);
+        for (size_t i = 0; i < c->proxies_len; i++)
+                allow_proxy(&needs, &c->proxies[i]);
         *needs.top = '\0';
         allow_own_calls(&needs, c);
         needs.top = mem_free(needs.top);
         allow_lease_calls(&needs);
         json_object_foreach (paths, path, can)
-                write_rule(&text, path, json_integer_value(can));
+                write_rule(&text, path, add_wider_rules(&needs, path, json_integer_value(can)),
+                           json_object_get(patterns, path) != NULL);
         buf_str(&text, buf_text(&needs.unknown));
         buf_done(&needs.unknown);
         return buf_take(&text);

@@ -78,6 +78,16 @@ static void say_ignored(struct config_reader *r, const struct listener_block *bl
                 config_warn(r, node, "\"%s\" in listener \"%s\" is ignored: %s", node->key, block->l.kind->name, why);
 }
 
+static void read_proxy_api(struct config_reader *r, const struct hcl_node *value, void *allows_quit)
+{
+        if (config_flags()->is_proxy)
+                read_api(r, value, allows_quit);
+        else
+                config_warn(
+                        r, value,
+                        "\"proxy_api\" in listener is ignored: it applies only to `leasekeeperd proxy`; use agent_api");
+}
+
 #define AT(field)     offsetof(struct listener_block, field)
 #define NO_TLS_WHY    "listeners do not support TLS; the socket is local, and metrics use plain HTTP"
 #define BY_KERNEL_WHY "the kernel identifies the peer; remove it"
@@ -131,7 +141,7 @@ static const struct config_key keys[] = {
         {"max_token_header_size", BOUNDED},
         {"disable_request_limiter", BOUNDED},
         {"agent_api", CONFIG_KEY_REPEATS, read_api, AT(l.allows_quit), NULL},
-        {"proxy_api", NO_API},
+        {"proxy_api", CONFIG_KEY_REPEATS, read_proxy_api, AT(l.allows_quit), NULL},
         {"profiling", NO_API},
         {"telemetry", NO_API},
         {"cluster_address", NO_API},

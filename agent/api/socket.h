@@ -9,6 +9,7 @@
 
 #include "agent/output/output.h"
 #include "agent/api/socket_metrics.h"
+#include "agent/proxy/proxy.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
 #include "common/json/json.h"
@@ -65,6 +66,7 @@ void socket_serve_metrics_port(struct output_socket *o, int fd, const struct soc
 
 /* --- socket_port.c --- */
 bool socket_port_is_local(const char *host); /* "localhost", 127.0.0.0/8 or [::1], with or without a port */
+bool socket_port_is_quit(const char *path);
 bool socket_port_admits(const struct socket_port *port, const struct socket_call *call); /* false: it is answered, and dead */
 
 /* --- socket_reply.c: each answers the call, counts it, and ends it --- */
@@ -79,6 +81,7 @@ void socket_reply_error(const struct socket_call *call, int status, const char *
         __attribute__((format(printf, 3, 4)));
 void socket_reply_denied(const struct socket_call *call, const char *name); /* 403: unknown and forbidden look alike */
 void socket_reply_nothing(const struct socket_call *call, const struct store_secret *s); /* 503: no valid version */
+void socket_retry_after(const struct socket_call *call, uint64_t usec);                  /* sets that header */
 char *socket_error_body(const char *text);                                               /* new: {"errors":["TEXT"]} */
 struct secret *socket_version_text(const struct store_secret *s, const struct store_version *v); /* new */
 void socket_time_json(uint64_t wall_usec, char text[CLOCK_TEXT_LEN + 2]); /* "\"2026-...Z\"" or "null" */
@@ -123,5 +126,13 @@ void socket_watch_on_change(struct socket_watch *w, struct store_secret *s, enum
 
 /* --- socket_vault.c: /v1/ --- */
 void socket_vault(const struct socket_call *call);
+
+/* --- socket_local.c: the requests to Vault's own endpoints that the agent answers. Return: false if it is not one of them. --- */
+bool socket_local(const struct socket_call *call, struct policy_view *view);
+
+/* --- socket_proxy.c: hands a call to the API proxy, and sends its reply --- */
+void socket_proxy(const struct socket_call *call, struct policy_view *view, struct proxy_request *request); /* steals its members */
+void socket_proxy_lease(const struct socket_call *call, struct policy_view *view, enum proxy_lease_call what, const char *id);
+bool socket_proxy_admits(const struct socket_call *call); /* false: its headers were refused, and the call is dead */
 
 #endif

@@ -1,9 +1,7 @@
 /* agent/api/socket_control.c: the calls about the agent itself: health and metrics for all, status, rotate, reload and relogin for operators. */
 #include "agent/api/socket.h"
 
-#include <inttypes.h>
 #include <signal.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -95,15 +93,6 @@ void socket_status(const struct socket_call *call)
                 socket_report_start(socket_report_new(call, SOCKET_JSON, status_piece));
 }
 
-/* Retry-After is in whole seconds and never 0: RFC 9110 10.2.3. */
-static void set_retry_after(const struct socket_call *call, uint64_t usec)
-{
-        char text[24];
-
-        snprintf(text, sizeof(text), "%" PRIu64, usec / USEC_PER_SEC + (usec % USEC_PER_SEC || usec == 0));
-        http_reply_header(call->req, "Retry-After", text);
-}
-
 /**
  * socket_rotate() - POST /agent/v1/rotate and /agent/v1/rotate/NAME
  * @call: dead afterwards
@@ -120,7 +109,7 @@ void socket_rotate(const struct socket_call *call)
                 return;
         status = control->rotate(call->name, &body, &retry_after_usec, arg);
         if (status == 429)
-                set_retry_after(call, retry_after_usec);
+                socket_retry_after(call, retry_after_usec);
         if (body)
                 socket_reply_json(call, status, body);
         else
@@ -154,7 +143,7 @@ static void on_relogin_done(struct store_relogin *request, int status, const cha
         cleanup_free struct relogin *r = (struct relogin *)request;
 
         if (status == 429)
-                set_retry_after(&r->call, retry_after_usec);
+                socket_retry_after(&r->call, retry_after_usec);
         if (error)
                 socket_reply_error(&r->call, status, "%s", error);
         else
@@ -190,7 +179,7 @@ void socket_relogin(const struct socket_call *call)
 /* POST /agent/v1/quit. As in Vault Agent, whoever can connect to a listener with enable_quit may stop the agent. */
 void socket_quit(const struct socket_call *call)
 {
-        log_info("uid %u requested a shutdown through /agent/v1/quit", (unsigned)call->peer->uid);
+        log_info("uid %u requested a shutdown through %s", (unsigned)call->peer->uid, http_request_path(call->req));
         socket_reply_json(call, 200, json_object());
         (void)kill(getpid(), SIGTERM);
 }

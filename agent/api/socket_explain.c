@@ -91,7 +91,6 @@ static char *explain_entry(struct socket_report *r, const struct store_secret *s
 
 static bool last_piece(struct socket_report *r)
 {
-        buf_char(&r->body, ']');
         if (r->view.peer)
                 buf_printf(&r->body, ",\"operator\":%s",
                            policy_is_operator(r->call.o->ctx.config, r->view.peer) ? "true" : "false");
@@ -105,7 +104,15 @@ static bool last_piece(struct socket_report *r)
 
 static bool piece_of_all(struct socket_report *r)
 {
-        return socket_report_secrets(r, explain_entry) && last_piece(r);
+        cleanup_json json_t *proxies = NULL;
+        cleanup_free char *text = NULL;
+
+        if (!socket_report_secrets(r, explain_entry))
+                return false;
+        proxies = explain_proxies(r->call.o->ctx.config, r->view.peer ? &r->view : NULL);
+        text = json_write(proxies, false);
+        buf_printf(&r->body, "],\"proxies\":%s", text);
+        return last_piece(r);
 }
 
 /* only: NULL: all. about: what it owns is taken; NULL: nobody. */
@@ -121,7 +128,7 @@ static void answer(const struct socket_call *call, const struct store_secret *on
         }
         if (only)
                 entry = explain_entry(r, only);
-        buf_printf(&r->body, "{\"secrets\":[%s", entry ? entry : "");
+        buf_printf(&r->body, "{\"secrets\":[%s%s", entry ? entry : "", entry ? "]" : "");
         socket_report_start(r);
 }
 

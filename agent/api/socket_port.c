@@ -42,6 +42,11 @@ bool socket_port_is_local(const char *host)
                (inet_pton(AF_INET, name, &four) == 1 && ntohl(four.s_addr) >> 24 == 127);
 }
 
+bool socket_port_is_quit(const char *path)
+{
+        return strcmp(path, "/agent/v1/quit") == 0 || strcmp(path, "/proxy/v1/quit") == 0;
+}
+
 /* A page can name this port as its own host (DNS rebinding), or send a visitor's browser here; a proxy brings others' requests. */
 static const char *find_stranger(const struct http_request *req)
 {
@@ -55,8 +60,7 @@ static const char *find_stranger(const struct http_request *req)
                 return "X-Forwarded-...";
         if (site && strcasecmp(site, "none") != 0) /* none: a person typed the address */
                 return "Sec-Fetch-Site";
-        if (!host &&
-            strcmp(http_request_path(req), "/agent/v1/quit") == 0) /* hand-written HTTP/1.0; browsers send one */
+        if (!host && socket_port_is_quit(http_request_path(req))) /* hand-written HTTP/1.0; browsers send one */
                 return NULL;
         return host && socket_port_is_local(host) ? NULL : "a Host header that is not a loopback name or address";
 }
@@ -67,7 +71,7 @@ static bool is_for_probes(const struct http_request *req)
 
         /* Vault Agent does not require the header for quit either. */
         return strcmp(path, "/agent/v1/health") == 0 || strcmp(path, "/agent/v1/metrics") == 0 ||
-               strcmp(path, "/agent/v1/quit") == 0;
+               strcmp(path, "/proxy/v1/metrics") == 0 || socket_port_is_quit(path);
 }
 
 bool socket_port_admits(const struct socket_port *port, const struct socket_call *call)

@@ -2,6 +2,7 @@
 #include "agent/api/socket.h"
 #include "agent/api/socket_audit.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -111,8 +112,7 @@ void socket_reply_error(const struct socket_call *call, int status, const char *
 }
 
 #define NOT_A_PROXY                                                                                                    \
-        "; this is leasekeeperd, which never forwards a request to Vault and serves only the secret blocks that "      \
-        "allow the caller"
+        "; this is leasekeeperd, which forwards a request to Vault only with use_auto_auth_token or a proxy block"
 
 static bool is_read(const struct socket_call *call)
 {
@@ -128,7 +128,8 @@ static bool is_read(const struct socket_call *call)
  */
 void socket_reply_denied(const struct socket_call *call, const char *name)
 {
-        bool is_for_proxy = call->endpoint == ENDPOINT_VAULT && call->o->ctx.config->expects_proxy;
+        bool is_for_proxy = call->endpoint == ENDPOINT_VAULT && call->o->ctx.config->expects_proxy &&
+                            call->o->ctx.config->proxies_len == 0;
         cleanup_free char *text = mem_printf("%s: permission denied%s", name, is_for_proxy ? NOT_A_PROXY : "");
         cleanup_free char *body = socket_error_body(text);
 
@@ -149,6 +150,15 @@ void socket_reply_nothing(const struct socket_call *call, const struct store_sec
         snprintf(seconds, sizeof(seconds), "%d", SOCKET_RETRY_AFTER_S);
         http_reply_header(call->req, "Retry-After", seconds);
         socket_reply_error(call, 503, "%s: no valid version is available: %s", store_name(s), store_reason(s));
+}
+
+/* Retry-After is in whole seconds and never 0: RFC 9110 10.2.3. */
+void socket_retry_after(const struct socket_call *call, uint64_t usec)
+{
+        char text[24];
+
+        snprintf(text, sizeof(text), "%" PRIu64, usec / USEC_PER_SEC + (usec % USEC_PER_SEC || usec == 0));
+        http_reply_header(call->req, "Retry-After", text);
 }
 
 /**

@@ -58,6 +58,7 @@ static const struct route unix_routes[] = {
         {"/agent/v1/watch", ENDPOINT_WATCH, "GET", answer_watch},
         {"/agent/v1/health", ENDPOINT_HEALTH, "GET, HEAD", socket_health},
         {"/agent/v1/metrics", ENDPOINT_METRICS, "GET, HEAD", socket_metrics},
+        {"/proxy/v1/metrics", ENDPOINT_METRICS, "GET, HEAD", socket_metrics},
         {"/agent/v1/status", ENDPOINT_STATUS, "GET", socket_status},
         {"/agent/v1/explain", ENDPOINT_EXPLAIN, "GET", socket_explain},
         {"/agent/v1/explain/*", ENDPOINT_EXPLAIN, "GET", socket_explain},
@@ -67,10 +68,14 @@ static const struct route unix_routes[] = {
         {"/agent/v1/relogin", ENDPOINT_RELOGIN, "POST", socket_relogin},
 };
 
-static const struct route quit_route = {"/agent/v1/quit", ENDPOINT_QUIT, "POST", socket_quit};
+static const struct route quit_routes[] = {
+        {"/agent/v1/quit", ENDPOINT_QUIT, "POST", socket_quit},
+        {"/proxy/v1/quit", ENDPOINT_QUIT, "POST", socket_quit},
+};
 
 static const struct route metrics_routes[] = {
         {"/metrics", ENDPOINT_METRICS, "GET, HEAD", socket_metrics},
+        {"/proxy/v1/metrics", ENDPOINT_METRICS, "GET, HEAD", socket_metrics},
         {"/agent/v1/metrics", ENDPOINT_METRICS, "GET, HEAD", socket_metrics},
         {"/agent/v1/health", ENDPOINT_HEALTH, "GET, HEAD", socket_health},
 };
@@ -157,8 +162,8 @@ static void on_unix_request(struct http_request *req, void *arg)
 
         if (port && port != &unix_with_quit && !socket_port_admits(port, &call))
                 return;
-        if (port && port->allows_quit && strcmp(path, quit_route.path) == 0) {
-                dispatch(&call, &quit_route, 1);
+        if (port && port->allows_quit && socket_port_is_quit(path)) {
+                dispatch(&call, quit_routes, array_len(quit_routes));
                 return;
         }
         if (strncmp(path, "/v1/", 4) == 0) {
@@ -222,19 +227,34 @@ static char *refusal(const struct http_conn *conn, int status, const char *detai
         return socket_error_body(detail);
 }
 
+/* Only a user of the proxy can make the agent hold a large request. */
+static size_t body_max(const struct http_request *req, void *arg)
+{
+        struct policy_view view = {.peer = http_conn_peer(http_request_conn(req))};
+        const struct output_socket *o = arg;
+        bool is_proxied =
+                strncmp(http_request_path(req), "/v1/", 4) == 0 && policy_view_uses_proxy(&view, o->ctx.config);
+
+        policy_view_done(&view);
+        return is_proxied ? PROXY_BODY_MAX : unix_limits.body_max;
+}
+
 /* Jobs without curl stop their sidecar with echo and nc. That request reads no secret. */
 static const char *hand_written(const struct http_conn *conn, void *arg)
 {
         const struct socket_port *port = http_conn_data(conn);
 
         (void)arg;
-        return port && port->allows_quit ? "POST /agent/v1/quit " : NULL;
+        if (!port || !port->allows_quit)
+                return NULL;
+        return config_flags()->is_proxy ? "POST /proxy/v1/quit " : "POST /agent/v1/quit ";
 }
 
 static const struct http_handler unix_handler = {
         .on_request = on_unix_request,
         .refusal = refusal,
         .rank = rank,
+        .body_max = body_max,
         .hand_written = hand_written,
 };
 

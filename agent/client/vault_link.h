@@ -9,9 +9,9 @@
 #include <stdint.h>
 
 #include "agent/vault/vault_api.h"
+#include "common/http/http_client.h"
 
 struct config_vault;
-struct http_client_config;
 struct link_call;
 struct loop;
 struct metrics;
@@ -48,6 +48,15 @@ struct link_call *vault_link_send(struct vault_link *link, enum link_class class
                                   struct token *token, uint64_t timeout_usec, link_fn fn, void *arg);
 void vault_link_cancel(struct link_call *call); /* takes NULL; no callback any more */
 bool vault_link_is_queued(const struct link_call *call); /* it waits for its turn: cancelled now, it makes nothing */
+
+/*
+ * For the API proxy: sends a request at once, past the queue and the rate limit, on one of VAULT_LINK_DIRECT_MAX connections that
+ * the queue does not count on. The request has at most two headers. Pass each response to vault_link_observe(), so that the link
+ * notices an outage. It returns true if Vault rejected a header of the link before it looked at the request, which can be sent again.
+ */
+#define VAULT_LINK_DIRECT_MAX 16
+struct http_call *vault_link_send_direct(struct vault_link *link, const struct http_client_request *request, http_reply_fn fn, void *arg);
+bool vault_link_observe(struct vault_link *link, const struct http_client_reply *http);
 
 /*
  * The gate (rule 4): an answer that says unreachable or sealed makes sys/health be asked, for it may be the fault of one path, or of

@@ -196,15 +196,21 @@ static bool is_index(const char *text)
         return len > 0 && len <= INDEX_MAX && strspn(text, BASE64) == len;
 }
 
+void vault_nodes_keep_index(struct vault_nodes *n, const struct http_client_reply *http)
+{
+        if (!is_index(http->kept_header))
+                return;
+        mem_free(n->index);
+        n->index = mem_printf("X-Vault-Index: %s", http->kept_header);
+}
+
 bool vault_nodes_learn(struct vault_nodes *n, unsigned from, enum vault_op op, const struct http_client_reply *http,
                        const struct vault_reply *reply)
 {
         if (!is_write(op, reply))
                 return false;
-        if (reply->outcome == VAULT_OK && is_index(http->kept_header)) {
-                mem_free(n->index);
-                n->index = mem_printf("X-Vault-Index: %s", http->kept_header);
-        }
+        if (reply->outcome == VAULT_OK)
+                vault_nodes_keep_index(n, http);
         if (from != n->used)
                 return false;
         if (reply->outcome == VAULT_OK)

@@ -42,6 +42,7 @@ void vault_nodes_stop_forwarding(struct vault_nodes *n);
  */
 bool vault_nodes_learn(struct vault_nodes *n, unsigned from, enum vault_op op, const struct http_client_reply *http,
                        const struct vault_reply *reply);
+void vault_nodes_keep_index(struct vault_nodes *n, const struct http_client_reply *http); /* The part of that for a successful write. */
 /* The path of a redirect that stays at the node in use; NULL: it leads elsewhere. Borrowed from location. */
 const char *vault_nodes_path_of(const struct vault_nodes *n, const char *location);
 

@@ -78,7 +78,6 @@ static void read_state_dir(struct config_reader *r, const struct hcl_node *value
 #define IGNORED(why) CONFIG_KEY_IGNORED, NULL, 0, why
 #define AT(field)    offsetof(struct config, process.field)
 #define LOG_ROTATION CONFIG_KEY_BUILT, config_read_log_rotation, offsetof(struct config, process), NULL
-#define NO_PROXY     "no request is ever forwarded to Vault, so a program that relies on the proxy will fail"
 #define CONNECTIONS  "the agent keeps only a few connections and reuses them; remove it"
 static const struct config_key top_keys[] = {
         {"vault", CONFIG_KEY_BUILT, config_read_vault, 0, NULL},
@@ -89,8 +88,9 @@ static const struct config_key top_keys[] = {
         {"on_stop", CONFIG_KEY_BUILT, read_on_stop, 0, NULL},
         {"on_hup", CONFIG_KEY_BUILT, read_on_hup, 0, NULL},
         {"state_dir", CONFIG_KEY_BUILT, read_state_dir, 0, NULL},
-        {"cache", IGNORED(NO_PROXY)},
-        {"api_proxy", IGNORED(NO_PROXY)},
+        {"proxy", CONFIG_KEY_REPEATS, config_read_proxy, 0, NULL},
+        {"cache", CONFIG_KEY_REPEATS, config_read_token_user, 0, NULL},
+        {"api_proxy", CONFIG_KEY_REPEATS, config_read_token_user, 0, NULL},
         {"exit_after_auth", CONFIG_KEY_BUILT, config_read_bool, AT(exit_after_auth), NULL},
         {"pid_file", CONFIG_KEY_BUILT, config_read_string, AT(pid_file), NULL},
         {"log_level", CONFIG_KEY_BUILT, config_read_log_level, offsetof(struct config, process), NULL},
@@ -99,7 +99,7 @@ static const struct config_key top_keys[] = {
         {"log_rotate_bytes", LOG_ROTATION},
         {"log_rotate_duration", LOG_ROTATION},
         {"log_rotate_max_files", LOG_ROTATION},
-        {"log_requests_level", IGNORED("no request is forwarded, so none is logged; remove it")},
+        {"log_requests_level", IGNORED("forwarded requests are logged with log_level = \"debug\"; remove it")},
         {"disable_idle_connections", IGNORED(CONNECTIONS)},
         {"disable_keep_alives", IGNORED(CONNECTIONS)},
         {"disable_mlock",

@@ -11,6 +11,7 @@
 #include "common/log.h"
 
 #define MINT_BURST_MAX       100
+#define CONFIG_PLACEHOLDER   "leasekeeper-placeholder" /* What a sink and lookup-self give instead of a token. */
 #define CONFIG_REVOKE_SOCKET "/.vault-token.sock" /* In the directory of a sink named .vault-token. */
 
 struct buf;
@@ -96,6 +97,7 @@ struct config_hooks {
 enum secret_origin {
         ORIGIN_BLOCK,    /* a secret or certificate block */
         ORIGIN_IMPLICIT, /* only templates name it */
+        ORIGIN_PROXY,    /* a lease that clients of the API proxy share */
 };
 
 struct config_secret {
@@ -121,6 +123,35 @@ struct config_secret {
         char *where; /* while the configuration is checked; NULL then */
 };
 
+enum { CAN_CREATE = 1, CAN_READ = 2, CAN_UPDATE = 4, CAN_LIST = 8, CAN_PATCH = 16, CAN_DELETE = 32 };
+#define CAPABILITIES 6
+extern const char *const config_capabilities[CAPABILITIES]; /* The names of the CAN_ bits, lowest first. */
+
+struct config_proxy_path {
+        char *pattern; /* as in a Vault policy */
+        unsigned capabilities;
+        uint64_t cache_usec; /* 0: nothing is cached */
+        bool share;
+};
+
+struct config_proxy { /* A proxy block, or what use_auto_auth_token stands for. */
+        char *name;
+        struct config_allow *allow;
+        size_t allow_len;
+        bool allows_anybody;
+        struct config_proxy_path *paths;
+        size_t paths_len;
+        double rate_limit; /* requests per second; 0: none */
+        char *where;
+};
+
+struct config_sink { /* It gets the placeholder. */
+        char *path;
+        uid_t uid; /* (uid_t)-1: leave */
+        gid_t gid; /* (gid_t)-1: leave */
+        mode_t mode;
+};
+
 struct config_process {
         char *pid_file, *log_file; /* NULL: none */
         bool exit_after_auth, log_json, has_log_level;
@@ -136,6 +167,11 @@ struct config {
         struct config_auth auth;
         struct config_secret *secrets; /* certificates too, in the order of the files */
         size_t secrets_len;
+        struct config_proxy *proxies;
+        size_t proxies_len;
+        struct config_sink *sinks;
+        size_t sinks_len;
+        bool refuses_tokens;   /* use_auto_auth_token = true: the proxy refuses a request that has a token of its own */
         float lease_threshold; /* template_config.lease_renewal_threshold, for implicit secrets; 0: not set */
         bool has_operators_gid;
         gid_t operators_gid;
@@ -143,7 +179,7 @@ struct config {
         bool keep_if_connected; /* on_stop = "auto" */
         bool rotate_on_hup;  /* on_hup = "rotate" (the default, except in compatibility mode) */
         bool compat;         /* compatibility mode */
-        bool expects_proxy;  /* programs may expect a listener to forward requests, as Vault Agent's does */
+        bool expects_proxy;  /* programs may expect a listener to forward every request, as Vault Agent's does */
         char *state_dir;     /* NULL: the state is kept in memory only */
         char *old_state_dir; /* the default before 0.3.0, if it is to be checked for this configuration's state; or NULL */
         void **parts; /* what the outputs add: config_part() */

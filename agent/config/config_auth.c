@@ -1,4 +1,4 @@
-/* agent/config/config_auth.c: the auto_auth block: one method, and no sink. */
+/* agent/config/config_auth.c: the auto_auth block: the login method. */
 #include "agent/config/config_method.h"
 
 #include <errno.h>
@@ -351,11 +351,18 @@ static void read_method(struct config_reader *r, const struct hcl_node *value, v
                 config_error(r, value, "\"method\" is empty; write method \"approle\" { ... }");
 }
 
-static const char no_sink[] = "a token is never written anywhere, so a program that reads it from the sink will fail";
+/* config_find_token_users() has read the sinks. */
+static void skip_sink(struct config_reader *r, const struct hcl_node *value, void *unused)
+{
+        (void)r;
+        (void)value;
+        (void)unused;
+}
+
 static const struct config_key auto_auth_keys[] = {
         {"method", CONFIG_KEY_BUILT, read_method, 0, NULL},
-        {"sink", CONFIG_KEY_IGNORED, NULL, 0, no_sink},
-        {"sinks", CONFIG_KEY_IGNORED, NULL, 0, no_sink},
+        {"sink", CONFIG_KEY_REPEATS, skip_sink, 0, NULL},
+        {"sinks", CONFIG_KEY_REPEATS, skip_sink, 0, NULL},
         {"enable_reauth_on_new_credentials", CONFIG_KEY_IGNORED, NULL, 0,
          "a changed credential file is always detected; remove it"},
         CONFIG_KEY_OTHERS,

@@ -107,23 +107,45 @@ static bool is_given(const struct config_secret *s, bool has_socket)
         return s->outputs_len > 0 || s->is_credential || (s->allow_len > 0 && has_socket);
 }
 
+#define ADD_LISTENER "listener \"tcp\" { address = \"127.0.0.1:8100\"  tls_disable = true }"
+
+/* The only output is a sink, or a proxy that cannot act. */
+static void refuse_token_output(struct config_reader *r)
+{
+        const char *proxy =
+                !r->compat
+                        ? "proxy \"NAME\" { allow { user = \"...\" }  path \"MOUNT/*\" { capabilities = [\"read\"] } }"
+                : r->auto_token ? ""
+                                : "api_proxy { use_auto_auth_token = \"force\" }";
+
+        if (r->config->process.exit_after_auth)
+                config_error_at(r, r->top,
+                                "the only output is %s, but this agent never writes its token, and its proxy ends with "
+                                "exit_after_auth; keep the agent running, or add template or secret blocks",
+                                r->has_sink ? "a sink" : "a proxy");
+        else
+                config_error_at(
+                        r, r->top,
+                        "the only output is %s, but this agent never writes its token, and forwards only requests "
+                        "that use its own; add %s%s%s, and set the program's VAULT_ADDR to %s",
+                        r->has_sink ? "a sink" : "a proxy", proxy, *proxy && !r->has_socket ? " and " : "",
+                        r->has_socket ? "" : ADD_LISTENER, r->has_socket ? "the listener" : "http://127.0.0.1:8100");
+}
+
 /* A configuration that gives nobody anything is a mistake; one secret among others may be a draft. */
 static void check_somebody_gets_something(struct config_reader *r)
 {
         const struct config *c = r->config;
-        bool has_socket = r->has_socket, anybody = false;
+        bool has_socket = r->has_socket, anybody = c->proxies_len > 0 && !c->process.exit_after_auth;
 
         if (r->has_templates)
                 return;
 
         for (size_t i = 0; i < c->secrets_len; i++)
                 anybody = anybody || is_given(&c->secrets[i], has_socket);
-        if (c->secrets_len == 0 && (r->has_sink || c->expects_proxy))
-                config_error_at(r, r->top,
-                                "the only output is %s, but this agent never writes its token to a sink and never "
-                                "forwards a request to Vault; add template or secret blocks, or keep Vault Agent",
-                                r->has_sink ? "a sink" : "a proxy");
-        else if (c->secrets_len == 0)
+        if (!anybody && c->secrets_len == 0 && (r->has_sink || c->expects_proxy || c->proxies_len > 0))
+                refuse_token_output(r);
+        else if (!anybody && c->secrets_len == 0)
                 config_error_at(r, r->top,
                                 "no secret or certificate is configured; add secret \"NAME\" { path = \"...\" allow { "
                                 "user = \"...\" } }");
@@ -146,13 +168,14 @@ static void check_listener_use(struct config_reader *r)
 {
         struct config *c = r->config;
 
-        if (!r->compat || !r->has_listener || c->secrets_len > 0 || c->expects_proxy)
+        if (!r->compat || !r->has_listener || c->secrets_len > 0 || c->proxies_len > 0 || c->expects_proxy)
                 return;
         c->expects_proxy = true;
         if (r->has_templates)
-                config_warn_at(r, r->top,
-                               "the listener never forwards a request to Vault, so a program that relies on it as a "
-                               "proxy will fail");
+                config_warn_at(
+                        r, r->top,
+                        "the listener forwards no request to Vault without use_auto_auth_token, so a program that "
+                        "relies on it as a proxy will fail");
 }
 
 /* As in Vault Agent: a flag or variable applies to everything; the method's namespace applies to the login, and is the default. */
@@ -183,6 +206,7 @@ void config_check(struct config_reader *r)
         config_check_process(r);
         config_parts_check(r);
         config_drop_shared_state_dir(r);
+        config_check_token_users(r);
         check_listener_use(r);
         check_names(r);
         check_budgets(r);

@@ -21,6 +21,18 @@ static void secret_done(struct config_secret *s)
         config_hooks_done(&s->hooks);
 }
 
+static void proxy_done(struct config_proxy *p)
+{
+        mem_free(p->name);
+        mem_free(p->where);
+        for (size_t i = 0; i < p->allow_len; i++)
+                mem_free(p->allow[i].unit);
+        mem_free(p->allow);
+        for (size_t i = 0; i < p->paths_len; i++)
+                mem_free(p->paths[i].pattern);
+        mem_free(p->paths);
+}
+
 static void vault_done(struct config_vault *v)
 {
         mem_free(v->address);
@@ -43,6 +55,12 @@ struct config *config_free(struct config *c)
         for (size_t i = 0; i < c->secrets_len; i++)
                 secret_done(&c->secrets[i]);
         mem_free(c->secrets);
+        for (size_t i = 0; i < c->proxies_len; i++)
+                proxy_done(&c->proxies[i]);
+        mem_free(c->proxies);
+        for (size_t i = 0; i < c->sinks_len; i++)
+                mem_free(c->sinks[i].path);
+        mem_free(c->sinks);
         mem_free(c->state_dir);
         mem_free(c->old_state_dir);
         mem_free(c->process.pid_file);

@@ -157,8 +157,8 @@ static void note_key(char **list, const char *name)
 
 static bool is_own_block(const char *key)
 {
-        static const char *const blocks[] = {"secret",     "certificate", "operators",
-                                             "credential", "on_change",   "on_failure"};
+        static const char *const blocks[] = {"secret",    "certificate", "operators", "credential",
+                                             "on_change", "on_failure",  "proxy"};
 
         for (size_t i = 0; i < array_len(blocks); i++)
                 if (strcmp(key, blocks[i]) == 0)

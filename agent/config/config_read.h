@@ -46,9 +46,12 @@ struct config_reader {
         char *memory_folder;          /* the last that was found to lie in memory; NULL: none */
         bool has_socket;              /* programs can read secrets through a listener */
         bool has_templates;           /* they name secrets that stand in no block */
-        bool has_api_proxy;           /* there is such a block, which is ignored */
+        bool has_api_proxy;           /* there is such a block */
         bool has_sink, has_listener;  /* likewise; a listener counts even if it stays closed */
         bool is_state_in_volume;      /* state_dir was chosen among the volumes of a pod */
+        const struct hcl_node *cache, *auto_token; /* the cache block, and a use_auto_auth_token that is on; or NULL */
+        const struct hcl_node *static_cache;       /* cache_static_secrets, if it is true */
+        const struct hcl_node *sink;               /* the first sink block; NULL: none */
         char *persist_dir;            /* the path of cache.persist; NULL: none */
         char **outputs;               /* of config_note_output() */
         size_t outputs_len;
@@ -160,6 +163,12 @@ void config_read_log_rotation(struct config_reader *r, const struct hcl_node *va
 const char *config_parse_rotation(enum config_flag flag, const char *text, struct log_rotation *ret);
 void config_apply_flags(struct config_reader *r);       /* those about the process; config_variable() covers the others */
 void config_find_token_users(struct config_reader *r, const struct hcl_node *root); /* sinks, cache and api_proxy */
+void config_read_token_user(struct config_reader *r, const struct hcl_node *value, void *config); /* cache or api_proxy */
+void config_check_token_users(struct config_reader *r); /* decides whether they act, once the listeners are known */
+void config_read_proxy(struct config_reader *r, const struct hcl_node *value, void *config);
+void config_add_proxy(struct config *c, const struct config_proxy *proxy); /* steals its members */
+/* Appends the allow blocks of one key to *allow. */
+void config_read_allow(struct config_reader *r, const struct hcl_node *value, struct config_allow **allow, size_t *allow_len);
 bool config_is_injected(void); /* the injector of Vault or OpenBao started this container */
 void config_check_process(struct config_reader *r);
 void config_read_secret(struct config_reader *r, const struct hcl_node *value, void *config);

@@ -62,22 +62,39 @@ static const struct config_key allow_keys[] = {
 };
 static const struct config_schema allow_schema = {allow_keys, array_len(allow_keys)};
 
+struct allow_list {
+        struct config_allow *items;
+        size_t len;
+};
+
 static void read_allow_body(struct config_reader *r, const char *label, const struct hcl_node *body, void *arg)
 {
         struct config_allow a = {.uid = (uid_t)-1, .gid = (gid_t)-1};
-        struct config_secret *s = arg;
+        struct allow_list *list = arg;
 
         (void)label;
         if (body->items_len == 0)
                 config_error(r, body, "an empty allow block would let everybody in; name a user, a group or a unit");
         config_read_members(r, body, &allow_schema, "allow", &a);
-        s->allow = mem_resize(s->allow, s->allow_len + 1, sizeof(*s->allow));
-        s->allow[s->allow_len++] = a;
+        list->items = mem_resize(list->items, list->len + 1, sizeof(*list->items));
+        list->items[list->len++] = a;
+}
+
+void config_read_allow(struct config_reader *r, const struct hcl_node *value, struct config_allow **allow,
+                       size_t *allow_len)
+{
+        struct allow_list list = {*allow, *allow_len};
+
+        config_each_body(r, value, false, NULL, read_allow_body, &list);
+        *allow = list.items;
+        *allow_len = list.len;
 }
 
 static void read_allow(struct config_reader *r, const struct hcl_node *value, void *secret)
 {
-        config_each_body(r, value, false, NULL, read_allow_body, secret);
+        struct config_secret *s = secret;
+
+        config_read_allow(r, value, &s->allow, &s->allow_len);
 }
 
 /* A block as it is read; what only certificates have is kept where it is one. */

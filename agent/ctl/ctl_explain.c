@@ -108,30 +108,76 @@ static const char *failure_text(const json_t *rule, const struct ctl_who *who, c
         return unit ? "the process is in another unit" : "the process is not in a system unit";
 }
 
-static void print_rules(const json_t *secret, const struct ctl_who *who, const char *unit)
+/* verb: what a rule lets its callers do. */
+static void print_allow(const json_t *rules, const char *verb, const struct ctl_who *who, const char *unit)
 {
-        const json_t *rules = json_object_get(secret, "rules");
         json_t *rule;
         size_t i;
 
-        if (who)
-                ctl_print("  %s %s read it", who->label, json_flag(secret, "may_read") ? "may" : "may not");
-        if (who && json_flag(secret, "may_read") && !json_flag(secret, "has_version"))
-                puts("  but no version is available to it now");
-        if (json_array_size(rules) == 0)
-                puts("  no allow rule: nobody may read it on the socket");
         json_array_foreach (rules, i, rule) {
                 cleanup_buf struct buf text = BUF_INIT;
 
                 add_rule(&text, rule);
                 if (!who)
-                        ctl_print("  may read: %s", buf_text(&text));
+                        ctl_print("  may %s: %s", verb, buf_text(&text));
                 else if (json_flag(rule, "holds"))
                         ctl_print("    allowed by the rule: %s", buf_text(&text));
                 else
                         ctl_print("    not allowed by the rule: %s: %s", buf_text(&text),
                                   failure_text(rule, who, unit));
         }
+}
+
+static void print_rules(const json_t *secret, const struct ctl_who *who, const char *unit)
+{
+        const json_t *rules = json_object_get(secret, "rules");
+        const char *name = json_str(secret, "name");
+
+        if (name && strncmp(name, "proxy:", strlen("proxy:")) == 0) {
+                puts("  a lease of the proxy; its name shows the block and the user that share it");
+                return;
+        }
+        if (who)
+                ctl_print("  %s %s read it", who->label, json_flag(secret, "may_read") ? "may" : "may not");
+        if (who && json_flag(secret, "may_read") && !json_flag(secret, "has_version"))
+                puts("  but no version is available to it now");
+        if (json_array_size(rules) == 0)
+                puts("  no allow rule: nobody may read it on the socket");
+        print_allow(rules, "read", who, unit);
+}
+
+static void print_proxy_path(const json_t *path)
+{
+        cleanup_buf struct buf text = BUF_INIT;
+        uint64_t cache_ms = 0;
+        json_t *capability;
+        size_t i;
+
+        json_array_foreach (json_object_get(path, "capabilities"), i, capability)
+                buf_printf(&text, "%s%s", i > 0 ? ", " : "", json_string_value(capability));
+        if (json_u64(path, "cache_ms", &cache_ms) && cache_ms > 0)
+                buf_printf(&text, "; KV reads are cached for %g s", (double)cache_ms / 1000);
+        if (!json_flag(path, "share"))
+                buf_str(&text, "; each read gets its own lease");
+        ctl_print("  path %s: %s", json_str(path, "path"), buf_text(&text));
+}
+
+static void print_proxy(const json_t *proxy, const struct ctl_who *who, const char *unit)
+{
+        const json_t *rules = json_object_get(proxy, "rules");
+        json_t *path;
+        size_t i;
+
+        ctl_print("proxy %s:", json_str(proxy, "name"));
+        if (who)
+                ctl_print("  %s %s use it", who->label, json_flag(proxy, "may_use") ? "may" : "may not");
+        if (json_flag(proxy, "anybody"))
+                puts("  anybody who can connect to a listener may use it");
+        else if (json_array_size(rules) == 0)
+                puts("  no allow rule: nobody may use it");
+        print_allow(rules, "use", who, unit);
+        json_array_foreach (json_object_get(proxy, "paths"), i, path)
+                print_proxy_path(path);
 }
 
 static void print_files(const json_t *secret)
@@ -196,13 +242,15 @@ static void print_who(const char *socket, const struct ctl_who *who, const json_
 
 static void print_all(const char *socket, const json_t *told, const struct ctl_who *who)
 {
-        json_t *secret;
+        json_t *secret, *proxy;
         size_t i;
 
         if (who)
                 print_who(socket, who, told);
         json_array_foreach (json_object_get(told, "secrets"), i, secret)
                 print_secret(secret, who, json_str(told, "unit"));
+        json_array_foreach (json_object_get(told, "proxies"), i, proxy)
+                print_proxy(proxy, who, json_str(told, "unit"));
 }
 
 static int explain(const char *socket, const struct ctl_who *who, const char *name)

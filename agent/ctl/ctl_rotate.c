@@ -173,6 +173,16 @@ static void print_waiting(const char *socket, const json_t *waiting)
         fflush(stdout);
 }
 
+static void print_revoking(const json_t *names)
+{
+        json_t *name;
+        size_t i;
+
+        json_array_foreach (names, i, name)
+                ctl_print("%s: being revoked; the next read through the proxy gets a new lease",
+                          json_string_value(name));
+}
+
 /**
  * ctl_rotate() - leasekeeper rotate [-no-wait] [NAME]
  * @socket: the agent's
@@ -210,6 +220,7 @@ int ctl_rotate(const char *socket, const char *name, bool wait)
                 code = ctl_refused(&r);
         ctl_reply_done(&r);
         waiting = json_object_get(body, "waiting");
+        print_revoking(json_object_get(body, "revoking"));
         print_waiting(socket, waiting);
         rotating = json_object_get(body, "rotating");
         if (code != CTL_DONE || !wait)

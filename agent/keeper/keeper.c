@@ -48,6 +48,12 @@ static const struct mount *mount_of(const struct keeper *k)
         return fetch_mount(&k->fetch, &k->all->mounts, k->cfg);
 }
 
+/* The names of the proxy's secrets depend on its clients, so they would add counters without end. */
+static const char *label_of(const struct keeper *k)
+{
+        return k->origin == ORIGIN_PROXY ? "(proxy)" : k->name;
+}
+
 static bool has_lease(const struct keeper *k)
 {
         return k->life.has_current && *k->life.current.id != '\0';
@@ -152,7 +158,7 @@ static void warn_if_in_use(const struct keeper *k, uint64_t number, const char *
 /* The leases of a removed block are revoked whoever holds them (LEASES.md, rule 14). */
 static void follow_holds(struct keeper *k, const struct lease *lease)
 {
-        bool counts = k->cfg || (k->state == KEEPER_LEAVING && k->origin == ORIGIN_IMPLICIT);
+        bool counts = k->cfg || (k->state == KEEPER_LEAVING && k->origin != ORIGIN_BLOCK);
         bool held = counts && *lease->id != '\0' &&
                     (holds_of(k->all->ctx.store, k->name, lease->number) ||
                      keeper_kept_until_usec(k, lease) > clock_boottime_usec());
@@ -324,11 +330,13 @@ static void need_budget(struct keeper *k)
 {
         if (!life_mints(&k->life) || !k->cfg || k->budget)
                 return;
-        k->budget = mint_budget_get(&k->all->budgets, k->cfg->spec.path, k->cfg->mint_burst);
+        /* A client of the proxy must not use up what a configured secret of the same path needs. */
+        k->budget = mint_budget_get(&k->all->budgets, k->cfg->origin == ORIGIN_PROXY ? k->name : k->cfg->spec.path,
+                                    k->cfg->mint_burst);
         k->life.bucket = &k->budget->bucket;
         /* From 0 on: Prometheus sees no rise in a counter's first appearance. */
-        metric_inc(k->all->mints, 0, k->name);
-        metric_inc(k->all->budget_waits, 0, k->name);
+        metric_inc(k->all->mints, 0, label_of(k));
+        metric_inc(k->all->budget_waits, 0, label_of(k));
 }
 
 static void set_kind(struct keeper *k, enum secret_kind kind)
@@ -710,7 +718,7 @@ static void renewed(struct keeper *k, const struct vault_reply *reply)
         uint64_t number = k->life.in_flight_number;
         const struct lease *lease;
 
-        metric_inc(k->all->renewals, 1, k->name, vault_outcome_text(reply->outcome));
+        metric_inc(k->all->renewals, 1, label_of(k), vault_outcome_text(reply->outcome));
         if (reply->outcome == VAULT_OK) {
                 succeed(k);
                 life_on_renewed(&k->life, keeper_now(), reply->asked_usec, reply->lease_usec, reply->renewable);
@@ -961,7 +969,7 @@ static void take_content(struct keeper *k, const struct vault_reply *reply, cons
                                       .warnings = warnings_of(k, reply),
                                       .lease_usec = c->grant.duration_usec},
               KEEPER_ACTIVE);
-        metric_inc(k->all->rotations, 1, k->name, life_why_text(k->why));
+        metric_inc(k->all->rotations, 1, label_of(k), life_why_text(k->why));
         log_info("%s: version %llu (%s, %s)%s", k->name, (unsigned long long)k->life.current.number,
                  secret_kind_text(c->kind), life_why_text(k->why),
                  k->life.replaced_len > 0 ? "; the previous version will be revoked once its consumers have switched"
@@ -1116,7 +1124,7 @@ static void request_content(struct keeper *k, struct instant now)
                 if (life_mints(&k->life)) {
                         keeper_save(k); /* A crash loop must not get a new budget each time. */
                         request.once = true;
-                        metric_inc(k->all->mints, 1, k->name);
+                        metric_inc(k->all->mints, 1, label_of(k));
                 }
                 if (k->budget)
                         k->budget->known = true;
@@ -1228,7 +1236,8 @@ static void lose(struct keeper *k, enum life_why why)
 
         free_unpublished(k);
         set_state(k, KEEPER_ACTIVE);
-        log_warn("%s: version %llu is no longer served: %s", k->name, (unsigned long long)number, text);
+        log_msg(k->origin == ORIGIN_PROXY && !k->error ? LOG_LEVEL_INFO : LOG_LEVEL_WARN,
+                "%s: version %llu is no longer served: %s", k->name, (unsigned long long)number, text);
         publish_loss(k, is_deleted ? LOSS_DELETED : LOSS_ENDED, text);
         life_lost(&k->life, why);
         store_forget_version(k->secret, number);
@@ -1242,7 +1251,8 @@ static void drop(struct keeper *k, uint64_t number)
 
         warn_if_in_use(k, number, lease->gone ? "is gone at Vault" : "has expired",
                        "no lease outlives its max_ttl or its token");
-        if (lease->held && holds_of(k->all->ctx.store, k->name, number))
+        /* The proxy holds each of its leases until it expires. */
+        if (lease->held && k->origin != ORIGIN_PROXY && holds_of(k->all->ctx.store, k->name, number))
                 log_warn("%s: the lease of version %llu has %s, although a program may still use it; "
                          "`leasekeeper status` shows which file or action is failing",
                          k->name, (unsigned long long)number, lease->gone ? "been revoked" : "expired");
@@ -1258,7 +1268,7 @@ static void tell_wait(struct keeper *k, const struct life_action *action, struct
                          "next attempt in %.1f s",
                          k->name, life_why_text(action->why), k->budget->path,
                          (double)(action->at_usec - now.boot_usec) / 1e6);
-                metric_inc(k->all->budget_waits, 1, k->name);
+                metric_inc(k->all->budget_waits, 1, label_of(k));
         }
         k->said_budget = action->budget;
 }
@@ -1481,6 +1491,8 @@ static void take_name(struct keeper *k, const char *saved)
                 k->name = mem_strdup(saved);
         }
         k->origin = parse_is_name(k->name, strlen(k->name)) ? ORIGIN_BLOCK : ORIGIN_IMPLICIT;
+        if (strncmp(k->name, KEEPERS_PROXY_PREFIX, strlen(KEEPERS_PROXY_PREFIX)) == 0)
+                k->origin = ORIGIN_PROXY;
 }
 
 /* Return: 0; -ENOENT if nothing is saved. */
@@ -1547,13 +1559,13 @@ static struct keeper *create(struct keepers *all, const char *name, const struct
         bool is_loaded;
 
         *k = (struct keeper){.all = all, .name = mem_strdup(name), .cfg = cfg, .next = all->first};
+        k->origin = cfg ? cfg->origin : ORIGIN_BLOCK;
         k->timer = loop_timer_new(all->ctx.loop, on_due, k);
         life_init(&k->life, &config, cfg ? kind_by_mount(k) : KIND_DYNAMIC, NULL, clock_realtime_usec() / 1000 - 1);
         need_budget(k);
         k->life.away = !all->can_ask;
         set_state(k, cfg ? KEEPER_ACTIVE : KEEPER_LEAVING);
         if (cfg) {
-                k->origin = cfg->origin;
                 k->secret = store_add(all->ctx.store, cfg, k->life.kind, k->life.last_number + 1);
                 store_set_tag(k->secret, k);
                 all->nothing_valid++;
@@ -1646,6 +1658,24 @@ void keepers_reread(struct store_secret *s, uint64_t at_usec)
         k->life.refresh_usec = usec_min(k->life.refresh_usec, at_usec);
         if (k->all->phase == KEEPERS_RUNNING)
                 loop_timer_in(k->timer, 0);
+}
+
+uint64_t keeper_take_lease(struct keeper *k, const struct lease_grant *grant, const struct store_version *v)
+{
+        struct instant now = keeper_now();
+        uint64_t number;
+
+        keeper_cancel(k); /* A renewal or revocation of an older lease is repeated. */
+        k->kind_known = true;
+        set_kind(k, KIND_DYNAMIC);
+        bucket_take(k->life.bucket, now.boot_usec);
+        number = life_on_content(&k->life, now, grant);
+        succeed(k);
+        stage(k, v, KEEPER_ACTIVE);
+        metric_inc(k->all->mints, 1, label_of(k));
+        log_info("%s: version %llu", k->name, (unsigned long long)number);
+        publish(k);
+        return number;
 }
 
 void keeper_use_in_template(struct keeper *k)

@@ -106,6 +106,8 @@ void keeper_retry_now(struct keeper *k); /* ends the back-off after a failed fet
 void keeper_save(struct keeper *k);
 void keeper_set_config(struct keeper *k, const struct config_secret *cfg); /* after a reload; of the same name */
 void keeper_set_refresh(struct keeper *k, uint64_t refresh_usec);          /* of an implicit secret */
+/* Publishes a lease that the proxy has fetched. Steals the members of v. Return: its version. */
+uint64_t keeper_take_lease(struct keeper *k, const struct lease_grant *grant, const struct store_version *v);
 void keeper_use_in_template(struct keeper *k);
 /* Bring life.retiring, `required` and each lease's `held` up to date with the store's dependents and holds. */
 void keeper_follow_outputs(struct keeper *k);

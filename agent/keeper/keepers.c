@@ -502,7 +502,7 @@ void keepers_refresh_implicit(struct keepers *all, uint64_t refresh_usec)
                 return;
         all->implicit_refresh_usec = refresh_usec;
         for (struct keeper *k = all->first; k; k = k->next)
-                if (k->implicit)
+                if (k->implicit && k->origin == ORIGIN_IMPLICIT)
                         keeper_set_refresh(k, refresh_usec);
 }
 

@@ -14,11 +14,13 @@ struct health;
 struct loop;
 struct metrics;
 struct keepers;
+struct secret;
 struct spec;
 struct state;
 struct store;
 struct store_found_certificate;
 struct store_secret;
+struct store_version;
 struct token;
 struct vault_link;
 
@@ -95,6 +97,21 @@ void keepers_refresh_implicit(struct keepers *all, uint64_t refresh_usec); /* ho
 const char *keepers_trouble(const struct store_secret *s, unsigned *ret_tries);
 
 void keepers_adopt_certificate(struct store_secret *s, const struct store_found_certificate *found); /* as in store_control */
+
+/* --- keepers_proxy.c: leases that the API proxy has fetched. They are renewed while they are held, and never replaced. --- */
+
+#define KEEPERS_PROXY_PREFIX "proxy:" /* of their names */
+
+void keepers_claim(struct keepers *all, const char *name, const char *path); /* loads a saved one; before keepers_begin() */
+/* Steals the members of v. Return: the lease's version, which the caller must hold before it returns to the loop. */
+uint64_t keepers_take_lease(struct keepers *all, const char *name, const char *path, const struct lease_grant *grant,
+                            const struct store_version *v);
+const struct lease *keepers_find_lease(const struct keepers *all, const char *name, uint64_t version); /* borrowed; NULL */
+uint64_t keepers_mint_wait_usec(const struct keepers *all, const char *name); /* until its rate limit allows a new lease */
+void keepers_discard(struct keepers *all, const struct lease_grant *grant);   /* revokes a lease that nobody has */
+/* Calls fn for each saved lease of the proxy that was not claimed. Between keepers_begin() and the loop. */
+void keepers_each_unclaimed(const struct keepers *all, void (*fn)(const char *name, const struct lease *lease, void *arg), void *arg);
+void keepers_revoke_token(struct keepers *all, const struct secret *token); /* one that a response contained */
 
 /* --- what operators ask --- */
 

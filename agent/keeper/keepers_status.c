@@ -88,8 +88,11 @@ static void add_holder(json_t *holders, const struct keeper *k, const struct lea
 /* `held_by` lists the readers of replaced leases, and the kinds of output that hold them. `holders` names every holder. */
 static void add_holders(const struct keeper *k, const struct lease *lease, json_t *held_by, json_t *holders)
 {
-        static const char *const kinds[][2] = {
-                {"secret:", "(hook)"}, {"template:", "(template)"}, {"exec", "(child)"}, {"file:", "(file)"}};
+        static const char *const kinds[][2] = {{"secret:", "(hook)"},
+                                               {"template:", "(template)"},
+                                               {"exec", "(child)"},
+                                               {"file:", "(file)"},
+                                               {"proxy:", "(proxy)"}};
         bool is_replaced = lease != &k->life.current;
         cleanup_json json_t *readers = is_replaced ? store_holders(k->secret, lease->number) : NULL;
         json_t *outputs = lease->held ? holds_of(k->all->ctx.store, k->name, lease->number) : NULL, *item;

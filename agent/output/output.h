@@ -12,6 +12,7 @@ struct health;
 struct loop;
 struct metrics;
 struct outputs;
+struct proxy;
 struct runner;
 struct store;
 struct targets;
@@ -21,6 +22,7 @@ struct output_context { /* borrowed for the output's life */
         struct store *store;
         struct metrics *metrics;
         const struct config *config;
+        struct proxy *proxy;   /* for the listeners */
         struct runner *runner; /* runs programs */
         bool ends_once_current; /* -exit-after-auth */
         struct targets *targets; /* set by outputs_start() */

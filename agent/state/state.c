@@ -19,6 +19,7 @@
 #define SECRET_PREFIX "secret-"
 #define SUFFIX        ".json"
 #define TOKENS_FILE   "tokens" SUFFIX
+#define PROXY_FILE    "proxy" SUFFIX
 
 struct state {
         char *dir, *identity;
@@ -284,6 +285,16 @@ int state_save_tokens(struct state *st, json_t *content)
 int state_load_tokens(struct state *st, json_t **ret_content)
 {
         return load(st, TOKENS_FILE, ret_content);
+}
+
+int state_save_proxy(struct state *st, json_t *content)
+{
+        return save(st, PROXY_FILE, content);
+}
+
+int state_load_proxy(struct state *st, json_t **ret_content)
+{
+        return load(st, PROXY_FILE, ret_content);
 }
 
 int state_remove_all(struct state *st)

@@ -6,6 +6,7 @@
 #include "agent/config/config.h"
 #include "agent/store/policy.h"
 #include "agent/store/store.h"
+#include "common/clock.h"
 
 /* Would a secret with this block alone be readable? */
 static bool holds(struct policy_view *view, struct config_allow a)
@@ -74,4 +75,35 @@ void explain_secret(json_t *j, const struct store_secret *s, struct policy_view 
                 return;
         json_object_set_new(j, "may_read", json_boolean(policy_view_may_read(view, cfg)));
         json_object_set_new(j, "has_version", json_boolean(v && policy_view_may_have(view, cfg, v->before)));
+}
+
+static json_t *explain_path(const struct config_proxy_path *path)
+{
+        json_t *capabilities = json_array();
+
+        for (unsigned i = 0; i < CAPABILITIES; i++)
+                if (path->capabilities >> i & 1)
+                        json_array_append_new(capabilities, json_string(config_capabilities[i]));
+        return json_pack("{s:s, s:o, s:I, s:b}", "path", path->pattern, "capabilities", capabilities, "cache_ms",
+                         (json_int_t)(path->cache_usec / USEC_PER_MSEC), "share", path->share);
+}
+
+json_t *explain_proxies(const struct config *c, struct policy_view *view)
+{
+        json_t *proxies = json_array();
+
+        for (size_t i = 0; i < c->proxies_len; i++) {
+                const struct config_proxy *proxy = &c->proxies[i];
+                json_t *rules = json_array(), *paths = json_array();
+
+                for (size_t k = 0; k < proxy->allow_len; k++)
+                        json_array_append_new(rules, explain_rule(&proxy->allow[k], view));
+                for (size_t k = 0; k < proxy->paths_len; k++)
+                        json_array_append_new(paths, explain_path(&proxy->paths[k]));
+                json_array_append_new(proxies,
+                                      json_pack("{s:s, s:b, s:o, s:o, s:o*}", "name", proxy->name, "anybody",
+                                                proxy->allows_anybody, "rules", rules, "paths", paths, "may_use",
+                                                view ? json_boolean(policy_view_may_use(view, proxy)) : NULL));
+        }
+        return proxies;
 }

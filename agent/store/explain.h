@@ -4,6 +4,7 @@
 
 #include "common/json/json.h"
 
+struct config;
 struct policy_view;
 struct store_secret;
 
@@ -13,5 +14,7 @@ struct store_secret;
  * view NULL: nobody.
  */
 void explain_secret(json_t *j, const struct store_secret *s, struct policy_view *view);
+/* Return: new: the proxy blocks, each with "name", "rules", "paths" and, with somebody in view, "may_use". */
+json_t *explain_proxies(const struct config *c, struct policy_view *view);
 
 #endif

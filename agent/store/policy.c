@@ -95,6 +95,19 @@ bool policy_view_may_have(struct policy_view *v, const struct config_secret *s, 
         return policy_view_may_read(v, s) && (!before || any_matches(v, before->allow, before->allow_len));
 }
 
+bool policy_view_may_use(struct policy_view *v, const struct config_proxy *proxy)
+{
+        return proxy->allows_anybody || any_matches(v, proxy->allow, proxy->allow_len);
+}
+
+bool policy_view_uses_proxy(struct policy_view *v, const struct config *c)
+{
+        for (size_t i = 0; i < c->proxies_len; i++)
+                if (policy_view_may_use(v, &c->proxies[i]))
+                        return true;
+        return false;
+}
+
 /**
  * policy_view_done() - frees what was looked up
  * @v: may be used again for the same peer
@@ -122,14 +135,14 @@ bool policy_may_read(const struct config_secret *s, const struct peer *p)
 }
 
 /**
- * policy_has_rule() - may this peer read any secret at all?
+ * policy_has_rule() - may this peer read any secret, or use the proxy?
  * @c: the configuration
  * @p: the peer
  */
 bool policy_has_rule(const struct config *c, const struct peer *p)
 {
         struct policy_view v = {.peer = p};
-        bool has = false;
+        bool has = policy_view_uses_proxy(&v, c);
 
         for (size_t i = 0; i < c->secrets_len && !has; i++)
                 has = policy_view_may_read(&v, &c->secrets[i]);

@@ -125,6 +125,7 @@ struct vault_reply {
         json_t *warnings;           /* of a successful response: a list of strings, not empty; NULL: none */
         char *mount_type;           /* "" where the server does not say */
         char *mount_path;           /* MOUNT: "kv/"; NULL otherwise */
+        char *mount_accessor;       /* MOUNT: NULL if the response has none */
         unsigned kv_version;        /* MOUNT: 1, 2; 0: no KV */
         json_t *data;               /* READ, LIST, WRITE, PUT (empty), ISSUE, UNWRAP: an object; NULL otherwise */
         struct secret *data_text;   /* READ, LIST, WRITE, PUT: the same as Vault wrote it, compact: this is what goes out. NULL otherwise */

@@ -288,6 +288,7 @@ static const char *read_mount(const json_t *body, struct vault_reply *r)
         if (!there(data, "type") || !text(data, "type", &r->mount_type))
                 return "type is missing or not a string";
         r->mount_path = mem_strdup(path);
+        r->mount_accessor = mem_strdup(json_str(data, "accessor"));
         if (strcmp(r->mount_type, "kv") == 0 || strcmp(r->mount_type, "generic") == 0)
                 r->kv_version = version && strcmp(version, "2") == 0 ? 2 : 1;
         return NULL;

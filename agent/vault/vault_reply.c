@@ -432,6 +432,7 @@ void vault_reply_done(struct vault_reply *r)
         mem_free(r->lease_id);
         mem_free(r->mount_type);
         mem_free(r->mount_path);
+        mem_free(r->mount_accessor);
         mem_free(r->creation_path);
         mem_free(r->cluster_id);
         mem_free(r->auth.accessor);

@@ -367,7 +367,8 @@ class Model:
             raise Refusal(403, "preflight capability check returned 403, please ensure client's policies grant access to "
                                f'path "{path}/"')
         kind, version = self.mounts[mount]
-        return 200, self._shape(data={"path": mount, "type": kind, "options": {"version": version} if version else None})
+        return 200, self._shape(data={"path": mount, "type": kind, "accessor": f"{kind}_0123abcd",
+                                      "options": {"version": version} if version else None})
 
     def _engine(self, request, path, body, token):
         parts = path.split("/")

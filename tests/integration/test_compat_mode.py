@@ -239,7 +239,7 @@ def test_sink_and_proxy_beside_a_template_are_explained(agent, vault):
     agent.start()
     assert "reads it from the sink will fail" in agent.log() and not (agent.dir / ".vault-token").exists()
     answer = ask_port(port, "GET", "/v1/kv/other")
-    assert answer.status == 403 and "never forwards a request" in answer.text
+    assert answer.status == 403 and "only with use_auto_auth_token or a proxy block" in answer.text
     assert not vault.requests("kv/other")
 
 
@@ -335,7 +335,7 @@ def test_token_revoke_leaves_the_agent_alone_if_another_token_is_meant(agent, va
 
 def test_other_vault_commands_are_refused(agent):
     result = agent.command("kv", "get", "secret/app")
-    assert result.returncode == 2 and "only agent and token revoke -self" in result.stdout
+    assert result.returncode == 2 and "only agent, proxy and token revoke -self" in result.stdout
     assert agent.command("version").stdout.startswith("leasekeeperd ")
 
 

@@ -33,13 +33,15 @@ FLOORS = {
     "agent/login": "common common/http agent/vault agent/pki agent/rules agent/config agent/state agent/client",
     "agent/keeper": "common common/http agent/vault agent/pki agent/rules agent/config agent/state agent/client agent/login "
                     "agent/store",
+    "agent/proxy": "common common/http agent/vault agent/rules agent/config agent/state agent/client agent/login agent/keeper "
+                   "agent/store",
     "agent/runner": "common",
     "agent/output": "common agent/rules agent/format agent/config agent/state agent/store agent/runner",
-    "agent/api": "common common/http agent/rules agent/format agent/config agent/store agent/output",
+    "agent/api": "common common/http agent/rules agent/format agent/config agent/store agent/output agent/proxy",
     "agent/render": "common agent/vault agent/rules agent/template agent/config agent/state agent/store agent/runner agent/output",
     "agent/ctl": "common common/client",
     "agent": "common common/http agent/vault agent/rules agent/config agent/state agent/client agent/login agent/keeper agent/store "
-             "agent/runner agent/output agent/api agent/template agent/render",
+             "agent/runner agent/output agent/api agent/template agent/render agent/proxy",
     "app/db": "common",
     "app/service": "common common/http common/client app/db",
     "app/http": "common common/http app/db app/service",
@@ -63,9 +65,10 @@ LIBRARY_USERS = {
 
 # Headers through which the Vault token can be reached, and who may: what logs in, mints and renews, and the way to Vault.
 # The store and all that stands behind it (outputs, socket, status, policy) is not among them.
-TOKEN_HEADERS = ["agent/client/*.h", "agent/login/*.h", "agent/rules/token.h", "agent/keeper/keeper.h", "agent/state/*.h"]
+TOKEN_HEADERS = ["agent/client/*.h", "agent/login/*.h", "agent/rules/token.h", "agent/keeper/keeper.h", "agent/state/*.h",
+                 "agent/proxy/proxy_queue.h", "agent/proxy/proxy_parts.h"]
 TOKEN_FREE_HEADERS = ["agent/state/records.h"]
-TOKEN_FOLDERS = ["agent/client", "agent/login", "agent/state", "agent/keeper", "agent/rules", "agent", "tests"]
+TOKEN_FOLDERS = ["agent/client", "agent/login", "agent/state", "agent/keeper", "agent/proxy", "agent/rules", "agent", "tests"]
 
 # Calls that open, create or remove a path without common/fs/fs_path.c, and the files of the agent that may make them. Their
 # paths are in /proc or /dev, in state_dir, or are inputs that the configuration names and only the operator can influence.

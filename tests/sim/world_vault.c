@@ -265,9 +265,9 @@ static struct answer mount_of(const char *path, unsigned token)
                 return refuse(403,
                               "preflight capability check returned 403, please ensure client's policies grant access");
         return (struct answer){.status = 200,
-                               .body = json_pack("{s:s, s:{s:s#, s:s, s:{s:s}}}", "request_id", "r", "data", "path",
-                                                 path, (int)len + 1, "type", is_kv ? "kv" : "database", "options",
-                                                 "version", is_kv ? "1" : "")};
+                               .body = json_pack("{s:s, s:{s:s, s:s#, s:s, s:{s:s}}}", "request_id", "r", "data",
+                                                 "accessor", "engine_1", "path", path, (int)len + 1, "type",
+                                                 is_kv ? "kv" : "database", "options", "version", is_kv ? "1" : "")};
 }
 
 /* A token of limited use is gone with its last one. */

@@ -148,7 +148,7 @@ static void the_token_is_not_shown(void **state)
         const json_t *data = json_object_get(body, "data");
 
         assert_true(json_is_object(data));
-        assert_null(json_object_get(data, "id"));
+        assert_string_equal(json_str(data, "id"), "leasekeeper-placeholder");
         assert_null(json_object_get(data, "accessor"));
 }
 
@@ -210,8 +210,8 @@ static void anything_else_is_403(void **state)
         assert_403(w, "GET", "database/creds");
         assert_403(w, "LIST", "database/creds/notes");
         assert_403(w, "POST", "database/creds/notes");
-        assert_403(w, "PUT", "auth/token/revoke-self");
-        assert_403(w, "POST", "auth/token/revoke-self");
+        assert_403(w, "PUT", "auth/token/revoke-accessor");
+        assert_403(w, "POST", "sys/leases/revoke-prefix/database");
         assert_403(w, "GET", "sys/mounts");
         assert_403(w, "GET", "sys/internal/ui/mounts/pki/sign/notes");
         assert_403(w, "GET", "sys/internal/ui/mounts/none");

@@ -1,0 +1,214 @@
+/* agent/api/socket_local.c: answers what Vault clients ask about the server, their token and their leases, without asking Vault. */
+#include "agent/api/socket.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "agent/config/config.h"
+#include "agent/rules/instant.h"
+#include "agent/store/policy.h"
+#include "common/buf.h"
+#include "common/http/http_server.h"
+#include "common/mem.h"
+
+#define VERSION_MEMBER "\"version\":\"leasekeeper " LEASEKEEPER_VERSION "\""
+
+static void reply_text(const struct socket_call *call, const char *text)
+{
+        socket_reply(call, 200, SOCKET_JSON, text, strlen(text));
+}
+
+/* --- the server and the token --- */
+
+static void reply_health(const struct socket_call *call)
+{
+        cleanup_free char *body =
+                mem_printf("{\"initialized\":true,\"sealed\":false,\"standby\":false,\"performance_standby\":false,"
+                           "\"server_time_utc\":%" PRIu64 "," VERSION_MEMBER "}",
+                           clock_realtime_usec() / USEC_PER_SEC);
+
+        reply_text(call, body);
+}
+
+static void reply_seal_status(const struct socket_call *call)
+{
+        reply_text(call, "{\"type\":\"shamir\",\"initialized\":true,\"sealed\":false,\"t\":1,\"n\":1,\"progress\":0,"
+                         "\"nonce\":\"\"," VERSION_MEMBER ",\"migration\":false,\"recovery_seal\":false}");
+}
+
+static void reply_leader(const struct socket_call *call)
+{
+        reply_text(call,
+                   "{\"ha_enabled\":false,\"is_self\":false,\"leader_address\":\"\",\"leader_cluster_address\":\"\","
+                   "\"performance_standby\":false}");
+}
+
+static void reply_envelope(const struct socket_call *call, const char *rest)
+{
+        cleanup_buf struct buf b = BUF_INIT;
+
+        proxy_response_begin(&b, "", false, 0, NULL);
+        buf_str(&b, rest);
+        reply_text(call, b.data);
+}
+
+/* Without an ID, `vault login` stores nothing. */
+static void reply_lookup_self(const struct socket_call *call)
+{
+        reply_envelope(call,
+                       "{\"creation_time\":0,\"creation_ttl\":0,\"display_name\":\"leasekeeper\",\"entity_id\":\"\","
+                       "\"expire_time\":null,\"explicit_max_ttl\":0,\"id\":\"" CONFIG_PLACEHOLDER
+                       "\",\"issue_time\":null,"
+                       "\"meta\":null,\"num_uses\":0,\"orphan\":true,\"path\":\"leasekeeper\",\"policies\":[],"
+                       "\"renewable\":false,\"ttl\":0,\"type\":\"service\"}" PROXY_RESPONSE_END);
+}
+
+static void reply_renew_self(const struct socket_call *call)
+{
+        reply_envelope(
+                call,
+                "null,\"wrap_info\":null,\"auth\":{\"client_token\":\"" CONFIG_PLACEHOLDER "\",\"accessor\":\"\","
+                "\"policies\":[],\"token_policies\":[],\"metadata\":null,\"lease_duration\":0,\"renewable\":false,"
+                "\"entity_id\":\"\",\"token_type\":\"service\",\"orphan\":true,\"num_uses\":0}}");
+}
+
+static void reply_revoke_self(const struct socket_call *call)
+{
+        socket_reply_empty(call, 204);
+}
+
+static void refuse_child_token(const struct socket_call *call)
+{
+        socket_reply_error(
+                call, 403,
+                "%s: permission denied: the agent never hands out tokens; in Terraform's vault provider, set "
+                "skip_child_token = true",
+                call->name);
+}
+
+/* --- leases --- */
+
+/* Return: new: the lease ID in the body, or else in the rest of the path; NULL if there is none. */
+static char *lease_id_of(const struct socket_call *call, const char *rest)
+{
+        struct json_text body, id;
+        char unused[1], *text;
+        size_t len;
+        const char *bytes = http_request_body(call->req, &len);
+
+        if (json_text_read(bytes, len, &body, unused, 0) < 0 || !json_text_find(body, "lease_id", &id) ||
+            id.kind != JSON_TEXT_STRING || id.len <= 2)
+                return *rest == '/' && rest[1] ? mem_strdup(rest + 1) : NULL;
+        text = mem_new(id.len);
+        (void)json_text_decode(id, text);
+        return text;
+}
+
+/* The agent renews and revokes a configured secret's lease itself, so a client's request changes nothing. */
+static bool reply_configured_lease(const struct socket_call *call, struct policy_view *view, enum proxy_lease_call what,
+                                   const char *id)
+{
+        const struct store_secret *s;
+
+        for (size_t i = 0; (s = store_nth(call->o->ctx.store, i)); i++) {
+                const struct store_version *v = store_current(s);
+                uint64_t now_usec;
+                cleanup_free char *text = NULL;
+
+                if (!v || !v->lease_id || strcmp(v->lease_id, id) != 0 ||
+                    !policy_view_may_have(view, store_config(s), v->before))
+                        continue;
+                now_usec = clock_boottime_usec();
+                text = proxy_response_of_lease(
+                        what, &(struct proxy_lease_view){.id = id,
+                                                         .issued_wall_usec = v->issued_usec,
+                                                         .left_usec = v->end_boot_usec != USEC_NEVER
+                                                                              ? usec_sub(v->end_boot_usec, now_usec)
+                                                                              : 0,
+                                                         .is_renewable = v->renewable});
+                reply_text(call, text);
+                return true;
+        }
+        return false;
+}
+
+static void serve_lease(const struct socket_call *call, struct policy_view *view, enum proxy_lease_call what,
+                        const char *rest)
+{
+        cleanup_free char *id = lease_id_of(call, rest);
+
+        if (!id)
+                socket_reply_error(call, 400, "missing lease ID");
+        else if (what == PROXY_LEASE_REVOKE || !reply_configured_lease(call, view, what, id))
+                socket_proxy_lease(call, view, what, id);
+}
+
+/* --- the routes --- */
+
+/* A program that has nothing to do with the agent must not be told that its own token or lease was renewed or revoked. */
+static bool admits_write(const struct socket_call *call)
+{
+        if (policy_has_rule(call->o->ctx.config, call->peer))
+                return socket_proxy_admits(call);
+        socket_reply_denied(call, call->name);
+        return false;
+}
+
+static bool serve_write(const struct socket_call *call, struct policy_view *view)
+{
+        static const struct {
+                const char *path;
+                void (*reply)(const struct socket_call *call);
+        } tokens[] = {{"auth/token/renew-self", reply_renew_self},
+                      {"auth/token/revoke-self", reply_revoke_self},
+                      {"auth/token/create", refuse_child_token}};
+        static const struct {
+                const char *path;
+                enum proxy_lease_call what;
+        } leases[] = {{"sys/leases/renew", PROXY_LEASE_RENEW},
+                      {"sys/renew", PROXY_LEASE_RENEW},
+                      {"sys/leases/revoke", PROXY_LEASE_REVOKE},
+                      {"sys/revoke", PROXY_LEASE_REVOKE},
+                      {"sys/leases/lookup", PROXY_LEASE_LOOKUP}};
+
+        for (size_t i = 0; i < array_len(tokens); i++) {
+                if (strcmp(call->name, tokens[i].path) != 0)
+                        continue;
+                if (admits_write(call))
+                        tokens[i].reply(call);
+                return true;
+        }
+        for (size_t i = 0; i < array_len(leases); i++) {
+                size_t len = strlen(leases[i].path);
+
+                if (strncmp(call->name, leases[i].path, len) != 0 || (call->name[len] && call->name[len] != '/'))
+                        continue;
+                if (admits_write(call))
+                        serve_lease(call, view, leases[i].what, call->name + len);
+                return true;
+        }
+        return false;
+}
+
+bool socket_local(const struct socket_call *call, struct policy_view *view)
+{
+        static const struct {
+                const char *path;
+                void (*reply)(const struct socket_call *call);
+        } reads[] = {{"sys/health", reply_health},
+                     {"sys/seal-status", reply_seal_status},
+                     {"sys/leader", reply_leader},
+                     {"auth/token/lookup-self", reply_lookup_self}};
+        const char *method = http_request_method(call->req);
+
+        if (strcmp(method, "PUT") == 0 || strcmp(method, "POST") == 0)
+                return serve_write(call, view);
+        for (size_t i = 0; i < array_len(reads); i++) {
+                if (strcmp(call->name, reads[i].path) != 0 ||
+                    (strcmp(method, "GET") != 0 && (strcmp(method, "HEAD") != 0 || reads[i].reply != reply_health)))
+                        continue;
+                reads[i].reply(call);
+                return true;
+        }
+        return false;
+}

@@ -1,0 +1,80 @@
+/*
+ * agent/proxy/proxy.h: the API proxy (PROXY.md). It checks a caller's request, makes its own request to Vault, and checks the
+ * response. No token can be reached through this header, so the socket API may include it.
+ */
+#ifndef AGENT_PROXY_H
+#define AGENT_PROXY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "agent/proxy/proxy_request.h"
+#include "agent/proxy/proxy_response.h"
+
+#define PROXY_BODY_MAX ((size_t)1 << 20)
+
+struct health;
+struct policy_view;
+struct proxy;
+struct proxy_job;
+
+struct proxy_context { /* borrowed for the proxy's life; config only until proxy_reconfigure() */
+        struct loop *loop;
+        struct vault_link *link;
+        struct auth *auth;
+        struct keepers *keepers;
+        struct store *store;
+        struct state *state;
+        struct metrics *metrics;
+        const struct config *config;
+};
+
+/* --- for the agent --- */
+
+struct proxy *proxy_new(const struct proxy_context *ctx); /* after keepers_load(); it claims the saved leases */
+void proxy_begin(struct proxy *p);                        /* right after keepers_begin() */
+struct proxy *proxy_free(struct proxy *p);                /* after the listeners are closed, and before the keepers are freed */
+void proxy_reconfigure(struct proxy *p, const struct config *config);
+void proxy_save(struct proxy *p);
+void proxy_on_token(struct proxy *p, bool is_new_identity);
+void proxy_on_gate(struct proxy *p); /* The circuit breaker has changed, or a token has died. */
+bool proxy_is_ready(const struct proxy *p); /* false while the proxy is the only output and there is no token */
+void proxy_troubles(const struct proxy *p, struct health *h);
+
+/* An operator's rotation revokes the shared leases of one name, or with NULL of all. Return: new: the list of those names. */
+json_t *proxy_rotate(struct proxy *p, const char *name);
+void proxy_refresh(struct proxy *p); /* A signal's rotation: the next reads get new leases and values, but nothing is revoked. */
+
+/* Refuses new requests. Return: 0 if none is in progress; 1 if done will be called when the last one has been answered. */
+int proxy_finish(struct proxy *p, void (*done)(void *arg), void *arg);
+void proxy_hand_over(struct proxy *p); /* With on_stop = "revoke": the keepers get all leases, to revoke them. */
+
+/* --- for the listeners --- */
+
+struct proxy_reply { /* borrowed while the callback runs */
+        int status;
+        const char *error; /* the text of the agent's own error; NULL if the rest is the response */
+        const char *type;
+        const char *before, *after; /* The body is between these two. */
+        const struct secret *body;  /* NULL: there is only `before` */
+        uint64_t retry_after_usec;
+        bool is_stale;
+        bool is_denied; /* by the agent, which is logged as a denial */
+};
+
+struct proxy_call { /* borrowed until the call returns */
+        struct policy_view *view;
+        const char *body;
+        size_t body_len;
+        bool is_merge_patch;
+        void (*reply)(const struct proxy_reply *reply, void *arg); /* called once, unless the job is abandoned */
+        void *arg;
+        struct proxy_job **ret_job; /* set first; the job is borrowed until the reply */
+};
+
+/* Each may reply before it returns. */
+void proxy_serve(struct proxy *p, const struct proxy_call *call, struct proxy_request *request); /* steals its members */
+void proxy_serve_lease(struct proxy *p, const struct proxy_call *call, enum proxy_lease_call what, const char *id);
+void proxy_abandon(struct proxy_job *job); /* The caller has gone. A lease that its request creates is revoked. */
+
+#endif

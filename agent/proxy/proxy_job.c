@@ -1,0 +1,739 @@
+/*
+ * agent/proxy/proxy_job.c: one request on its way through the proxy. It is granted by a rule, answered from the cache or a shared
+ * lease if possible, and otherwise sent to Vault once its mount is known to be a secrets engine.
+ */
+#include "agent/proxy/proxy_parts.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "agent/client/vault_link.h"
+#include "agent/config/config.h"
+#include "agent/keeper/keepers.h"
+#include "agent/login/entrance.h"
+#include "agent/proxy/proxy_audit.h"
+#include "agent/proxy/proxy_cache.h"
+#include "agent/proxy/proxy_leases.h"
+#include "agent/proxy/proxy_queue.h"
+#include "agent/proxy/proxy_rules.h"
+#include "agent/store/policy.h"
+#include "agent/store/store.h"
+#include "common/buf.h"
+#include "common/log.h"
+#include "common/loop/loop.h"
+#include "common/mem.h"
+#include "common/secret.h"
+#include "common/sys/unixsock.h"
+
+#define UNKNOWN_LEASE_USEC (86400 * USEC_PER_SEC) /* how long to try to revoke a lease of unknown duration */
+#define TOO_MANY_LEASES    "the caller's user already has 256 leases; revoke some, or let them expire"
+#define NOT_AN_ENGINE      "permission denied: the proxy reaches only secrets engines"
+
+enum job_kind {
+        JOB_REQUEST,
+        JOB_MOUNT, /* The client asks which mount a path is in. */
+        JOB_LEASE, /* It renews, looks up or revokes a lease of its own. */
+};
+
+struct proxy_job { /* It copies what it needs of the configuration, which a reload may replace. */
+        TAILQ_ENTRY(proxy_job) link;
+        struct proxy *proxy;
+        enum job_kind kind;
+        struct proxy_request request;
+        char *target; /* as it is sent */
+        struct secret *body;
+        bool is_merge_patch;
+
+        uid_t uid;
+        pid_t pid;
+        char *unit, *block, *rule;
+        uint64_t cache_usec;
+        struct config_proxy *rules; /* JOB_MOUNT: the caller's path rules, as one block */
+        enum proxy_lease_call lease_call;
+        char *lease_id; /* JOB_LEASE */
+
+        char *name;               /* of the lease that this read would share; NULL: it shares none */
+        struct proxy_job *leader; /* the identical read that it waits for */
+        bool is_leader;
+        char *subject;    /* the KV secret that it reads or changes; NULL on other mounts */
+        bool is_outdated; /* That secret has changed since the read was sent. */
+
+        struct proxy_message message;
+        char *lookup, *correlation_header;
+        void (*reply)(const struct proxy_reply *reply, void *arg); /* NULL: the caller has gone */
+        void *arg;
+};
+
+/* --- the end of a job --- */
+
+static void job_free(struct proxy_job *job)
+{
+        struct proxy *p = job->proxy;
+
+        TAILQ_REMOVE(&p->jobs, job, link);
+        proxy_queue_cancel(&job->message);
+        proxy_request_done(&job->request);
+        for (size_t i = 0; job->rules && i < job->rules->paths_len; i++)
+                mem_free(job->rules->paths[i].pattern);
+        if (job->rules)
+                mem_free(job->rules->paths);
+        mem_free(job->rules);
+        secret_free(job->body);
+        mem_free(job->target);
+        mem_free(job->unit);
+        mem_free(job->block);
+        mem_free(job->rule);
+        mem_free(job->lease_id);
+        mem_free(job->name);
+        mem_free(job->subject);
+        mem_free(job->lookup);
+        mem_free(job->correlation_header);
+        mem_free(job);
+        if (p->finish_timer && TAILQ_EMPTY(&p->jobs))
+                loop_timer_in(p->finish_timer, 0);
+}
+
+static struct proxy_event event_of(const struct proxy_job *job)
+{
+        return (struct proxy_event){.block = job->block,
+                                    .rule = job->rule,
+                                    .path = job->request.path,
+                                    .operation = job->request.operation,
+                                    .uid = job->uid,
+                                    .pid = job->pid,
+                                    .unit = job->unit};
+}
+
+/* Replies and frees the job, which must have no followers. */
+static void finish(struct proxy_job *job, enum proxy_source source, const struct proxy_reply *reply)
+{
+        const struct proxy_event event = event_of(job);
+
+        if (job->block && !reply->is_denied)
+                proxy_audit_request(job->proxy->audit, &event, source, reply->status);
+        if (job->reply)
+                job->reply(reply, job->arg);
+        job_free(job);
+}
+
+static void fail(struct proxy_job *job, int status, uint64_t retry_after_usec, const char *text)
+{
+        cleanup_free char *error = mem_printf("%s: %s", job->request.path, text);
+
+        finish(job, PROXY_FROM_AGENT,
+               &(struct proxy_reply){.status = status,
+                                     .error = error,
+                                     .retry_after_usec = retry_after_usec,
+                                     .is_denied = status == 403});
+}
+
+static void finish_with_text(struct proxy_job *job, enum proxy_source source, char *text)
+{
+        finish(job, source,
+               &(struct proxy_reply){.status = text ? 200 : 204, .type = PROXY_JSON, .before = text ? text : ""});
+        mem_free(text);
+}
+
+static void pass_on(struct proxy_job *job, const struct http_client_reply *http)
+{
+        finish(job, PROXY_FROM_VAULT,
+               &(struct proxy_reply){.status = (int)http->status,
+                                     .type = *http->content_type ? http->content_type : NULL,
+                                     .before = "",
+                                     .body = http->body,
+                                     .after = "",
+                                     .retry_after_usec = http->retry_after_usec});
+}
+
+/* --- what the agent has already. Each returns true if it has finished the job. --- */
+
+static bool serve_cached(struct proxy_job *job, bool may_be_stale)
+{
+        uint64_t age_usec = may_be_stale ? usec_add(job->cache_usec, PROXY_STALE_USEC) : job->cache_usec;
+        const struct secret *body =
+                job->cache_usec > 0 ? proxy_cache_get(job->proxy->cache, job->target, age_usec) : NULL;
+
+        if (body)
+                finish(job, PROXY_FROM_CACHE,
+                       &(struct proxy_reply){.status = 200,
+                                             .type = PROXY_JSON,
+                                             .before = "",
+                                             .body = body,
+                                             .after = "",
+                                             .is_stale = may_be_stale});
+        return body != NULL;
+}
+
+static void give_lease(struct proxy_job *job, struct proxy_lease *lease, enum proxy_source source)
+{
+        const struct store_version *v = job->reply ? proxy_lease_give(lease) : NULL;
+        cleanup_buf struct buf head = BUF_INIT;
+
+        if (!v) {
+                fail(job, 502, 0, "the lease had expired when it arrived");
+                return;
+        }
+        proxy_response_begin(&head, v->lease_id, true, proxy_lease_view(lease).left_usec, v->warnings);
+        finish(job, source,
+               &(struct proxy_reply){.status = 200,
+                                     .type = PROXY_JSON,
+                                     .before = head.data,
+                                     .body = v->data,
+                                     .after = PROXY_RESPONSE_END,
+                                     .is_stale = v->stale});
+}
+
+static bool serve_shared(struct proxy_job *job, bool may_be_old)
+{
+        bool is_fresh = false;
+        struct proxy_lease *lease = job->name ? proxy_leases_offer(job->proxy->leases, job->name, &is_fresh) : NULL;
+
+        if (!lease || !(is_fresh || may_be_old))
+                return false;
+        give_lease(job, lease, PROXY_FROM_LEASE);
+        return true;
+}
+
+static void describe_mount(struct proxy_job *job, const struct mount *mount)
+{
+        size_t skip = job->request.namespace_len, len = strlen(mount->path);
+
+        if (len > skip && proxy_has_rule_in(job->rules, mount->path))
+                finish_with_text(
+                        job, PROXY_FROM_AGENT,
+                        proxy_response_of_mount(mount->path + skip, len - skip, mount->type, mount->kv_version));
+        else
+                fail(job, 403, 0, "permission denied: no proxy block grants the caller a path in this mount");
+}
+
+/* Vault is not available, so something old is better than an error. */
+static bool serve_in_outage(struct proxy_job *job)
+{
+        const struct mount *mount = job->kind == JOB_MOUNT ? mounts_find(&job->proxy->mounts, job->request.path) : NULL;
+
+        if (mount)
+                describe_mount(job, mount);
+        return mount || serve_cached(job, true) || serve_shared(job, true);
+}
+
+/* --- Vault's response --- */
+
+static struct proxy_job *take_follower(const struct proxy_job *leader)
+{
+        struct proxy_job *job = leader->is_leader ? TAILQ_FIRST(&leader->proxy->jobs) : NULL;
+
+        while (job && job->leader != leader)
+                job = TAILQ_NEXT(job, link);
+        if (job)
+                job->leader = NULL;
+        return job;
+}
+
+/* Ends a job and its followers with the agent's error, or with Vault's if text is NULL. */
+static void fail_all(struct proxy_job *leader, int status, const char *text, const struct http_client_reply *http,
+                     bool is_outage)
+{
+        for (bool is_last = false; !is_last;) {
+                struct proxy_job *job = take_follower(leader);
+
+                is_last = !job;
+                job = is_last ? leader : job;
+                if (is_outage && serve_in_outage(job))
+                        continue;
+                if (text)
+                        fail(job, status, status == 503 ? USEC_PER_SEC : 0, text);
+                else
+                        pass_on(job, http);
+        }
+}
+
+static struct lease_grant grant_of(const struct proxy_result *result, const struct proxy_response *response)
+{
+        return (struct lease_grant){.id = response->lease_id,
+                                    .token = result->token,
+                                    .asked_usec = result->asked_usec,
+                                    .duration_usec = response->lease_usec ? response->lease_usec : UNKNOWN_LEASE_USEC,
+                                    .renewable = response->is_renewable};
+}
+
+static bool reveals_token(const struct proxy *p, const struct http_client_reply *http)
+{
+        return entrance_refuses_json(p->ctx.auth, http->body) ||
+               (strcmp(http->content_type, PROXY_JSON) != 0 &&
+                entrance_refuses(p->ctx.auth, NULL, http->content_type, strlen(http->content_type)));
+}
+
+/* Every response passes here, errors included. Return: false if it must not be used; the job has then ended. */
+static bool accept_response(struct proxy_job *job, const struct proxy_result *result, struct proxy_response *ret)
+{
+        const struct http_client_reply *http = result->http;
+        struct proxy *p = job->proxy;
+
+        *ret = (struct proxy_response){0};
+        if (!http) {
+                fail_all(job, 503, result->refusal, NULL, !vault_link_is_open(p->ctx.link));
+                return false;
+        }
+        proxy_response_read(http, ret);
+        if (ret->verdict == PROXY_PASS && !reveals_token(p, http))
+                return true;
+        if (ret->token && !entrance_refuses(p->ctx.auth, NULL, secret_bytes(ret->token), secret_len(ret->token)))
+                keepers_revoke_token(p->ctx.keepers, ret->token);
+        if (ret->lease_id && job->kind == JOB_REQUEST) {
+                const struct lease_grant grant = grant_of(result, ret);
+
+                keepers_discard(p->ctx.keepers, &grant);
+        }
+        if (http->error)
+                log_debug("proxy: %s: %s", job->request.path, http->error_text);
+        if (ret->verdict == PROXY_UNUSABLE)
+                fail_all(job, 502, ret->fault, NULL, http->error != -EMSGSIZE);
+        else
+                fail_all(job, 403,
+                         "permission denied: the response contains a Vault token, and the agent never hands out tokens",
+                         NULL, false);
+        proxy_response_done(ret);
+        return false;
+}
+
+static struct secret *copy_json(struct json_text value)
+{
+        struct secret *text = secret_new(value.len);
+
+        (void)json_text_compact(value, text);
+        return text;
+}
+
+static void share_lease(struct proxy_job *job, const struct proxy_holder *holder, const struct lease_grant *grant,
+                        const struct proxy_response *response)
+{
+        const struct store_version v = {.data = copy_json(response->data),
+                                        .warnings = response->warnings.kind == JSON_TEXT_LIST
+                                                            ? mem_strndup(response->warnings.p, response->warnings.len)
+                                                            : NULL};
+        struct proxy_lease *lease = proxy_leases_share(job->proxy->leases, holder, job->name, grant, &v);
+
+        for (struct proxy_job *follower; (follower = take_follower(job));)
+                give_lease(follower, lease, PROXY_FROM_LEASE);
+        give_lease(job, lease, PROXY_FROM_VAULT);
+        proxy_lease_settle(lease);
+}
+
+/* Return: true if the job has ended. Otherwise the lease belongs to the caller, who is to get the response as it is. */
+static bool take_lease(struct proxy_job *job, const struct proxy_result *result, const struct proxy_response *response)
+{
+        const struct proxy_holder holder = {job->block, job->uid, job->request.path};
+        const struct lease_grant grant = grant_of(result, response);
+        struct proxy *p = job->proxy;
+
+        if (proxy_leases_are_full(p->leases, job->uid, NULL)) {
+                keepers_discard(p->ctx.keepers, &grant);
+                fail_all(job, 429, TOO_MANY_LEASES, NULL, false);
+                return true;
+        }
+        if (job->name && response->is_renewable && response->lease_usec > 0 &&
+            response->data.kind == JSON_TEXT_OBJECT) {
+                share_lease(job, &holder, &grant, response);
+                return true;
+        }
+        if (job->reply)
+                proxy_leases_record(p->leases, &holder, &grant);
+        else
+                keepers_discard(p->ctx.keepers, &grant);
+        return false;
+}
+
+void proxy_jobs_outdate(struct proxy *p, const char *subject)
+{
+        struct proxy_job *job;
+
+        TAILQ_FOREACH (job, &p->jobs, link)
+                if (!subject || (job->subject && strcmp(job->subject, subject) == 0))
+                        job->is_outdated = true;
+}
+
+/* A write may have happened even if its response was lost. */
+static void forget_changed(const struct proxy_job *job, const struct proxy_result *result)
+{
+        if (!job->subject || !result->http || job->request.operation == PROXY_READ ||
+            job->request.operation == PROXY_LIST)
+                return;
+        proxy_cache_drop_subject(job->proxy->cache, job->subject);
+        proxy_jobs_outdate(job->proxy, job->subject);
+}
+
+static void send_request(struct proxy_job *job);
+
+static void on_response(const struct proxy_result *result, void *arg)
+{
+        const struct http_client_reply *http = result->http;
+        struct proxy_job *job = arg;
+        struct proxy_response response;
+
+        forget_changed(job, result);
+        if (!accept_response(job, result, &response))
+                return;
+        if (http->status == 403 || http->status == 404)
+                proxy_cache_drop(job->proxy->cache, job->target);
+        if (http->status >= 400) {
+                fail_all(job, 0, NULL, http, http->status >= 500);
+        } else if (!response.lease_id || !take_lease(job, result, &response)) {
+                if (job->subject && job->cache_usec > 0 && !job->is_outdated && http->status == 200 &&
+                    !response.lease_id)
+                        proxy_cache_put(job->proxy->cache, job->target, job->subject, http->body, job->cache_usec);
+                for (struct proxy_job *follower; (follower = take_follower(job));) /* There is no lease to share. */
+                        send_request(follower);
+                pass_on(job, http);
+        }
+        proxy_response_done(&response);
+}
+
+/* --- the way to Vault --- */
+
+static void enqueue(struct proxy_job *job, const char *method, const char *target, bool is_repeatable,
+                    void (*done)(const struct proxy_result *result, void *arg))
+{
+        const struct proxy_event event = event_of(job);
+        bool is_own = target == job->target;
+
+        if (!job->correlation_header)
+                job->correlation_header = proxy_audit_header(&event);
+        job->message = (struct proxy_message){.uid = job->uid,
+                                              .method = method,
+                                              .target = target,
+                                              .correlation_header = job->correlation_header,
+                                              .body = is_own ? job->body : NULL,
+                                              .is_merge_patch = is_own && job->is_merge_patch,
+                                              .is_repeatable = is_repeatable,
+                                              .done = done,
+                                              .arg = job};
+        proxy_queue_send(job->proxy->queue, &job->message);
+}
+
+static void send_request(struct proxy_job *job)
+{
+        enum proxy_operation operation = job->request.operation;
+
+        job->is_outdated = false;
+        enqueue(job, job->request.method, job->target,
+                operation == PROXY_LIST || (operation == PROXY_READ && job->subject), on_response);
+}
+
+/* On KV version 2, a secret's data, metadata and versions are under different endpoints of its mount. */
+static char *subject_of(const struct mount *mount, const char *path)
+{
+        const char *rest = path + strnlen(path, strlen(mount->path));
+
+        return mem_printf("%s%s", mount->path, mount->kv_version == 2 ? strchrnul(rest, '/') : rest);
+}
+
+/* Identical reads that may create a lease wait for the first. */
+static bool follow(struct proxy_job *job)
+{
+        struct proxy_job *other;
+
+        TAILQ_FOREACH (other, &job->proxy->jobs, link)
+                if (other->is_leader && strcmp(other->name, job->name) == 0)
+                        break;
+        job->leader = other;
+        job->is_leader = !other;
+        return other != NULL;
+}
+
+/* Return: true if the job has ended, or waits for another, instead of being sent. */
+static bool hold_back(struct proxy_job *job)
+{
+        struct proxy *p = job->proxy;
+        uint64_t wait_usec = job->name ? keepers_mint_wait_usec(p->ctx.keepers, job->name) : 0;
+        bool is_full = proxy_leases_are_full(p->leases, job->uid, job->request.path);
+
+        if (serve_shared(job, wait_usec > 0 || is_full))
+                return true;
+        if (is_full)
+                fail(job, 429, 0, TOO_MANY_LEASES);
+        else if (wait_usec > 0)
+                fail(job, 429, wait_usec, "new leases from this path were requested too often; try again later");
+        return is_full || wait_usec > 0 || (job->name && follow(job));
+}
+
+static void enter_mount(struct proxy_job *job, const struct mount *mount)
+{
+        if (job->kind == JOB_MOUNT) {
+                describe_mount(job, mount);
+                return;
+        }
+        if (mount->kv_version > 0) {
+                job->subject = subject_of(mount, job->request.path);
+                job->name = mem_free(job->name);
+        }
+        if (job->subject || !hold_back(job))
+                send_request(job);
+}
+
+static void on_mount(const struct proxy_result *result, void *arg)
+{
+        struct proxy_job *job = arg;
+        struct mounts *mounts = &job->proxy->mounts;
+        const char *path = job->request.path;
+        struct proxy_response response;
+        struct vault_reply reply;
+
+        if (!accept_response(job, result, &response))
+                return;
+        proxy_response_done(&response);
+        vault_reply_read(VAULT_MOUNT, result->http, &reply);
+        if (!job->reply) {
+                job_free(job);
+        } else if (reply.status >= 500 || reply.status == 429 || reply.status == 412) {
+                fail_all(job, 0, NULL, result->http, reply.status >= 500);
+        } else if (reply.outcome != VAULT_OK) {
+                proxy_cache_drop(job->proxy->cache, job->target);
+                fail(job, 403, 0,
+                     "permission denied: nothing is mounted there, or the agent's Vault policy allows no path in that "
+                     "mount");
+        } else if (!proxy_mount_is_engine(reply.mount_type, reply.mount_accessor) ||
+                   !mounts_learn(mounts, path, reply.mount_path, reply.mount_type, reply.kv_version)) {
+                fail(job, 403, 0, NOT_AN_ENGINE);
+        } else {
+                (void)mounts_may_recheck(mounts, path,
+                                         clock_boottime_usec()); /* starts the time until the next lookup */
+                enter_mount(job, mounts_find(mounts, path));
+        }
+        vault_reply_done(&reply);
+}
+
+static void find_mount(struct proxy_job *job)
+{
+        struct mounts *mounts = &job->proxy->mounts;
+        const char *path = job->request.path;
+        const struct mount *mount = proxy_path_needs_lookup(path) ? NULL : mounts_find(mounts, path);
+        struct buf lookup = BUF_INIT;
+
+        if (mount && !mounts_may_recheck(mounts, path, clock_boottime_usec())) {
+                enter_mount(job, mount);
+                return;
+        }
+        buf_str(&lookup, "/v1/" PROXY_MOUNTS_PATH);
+        buf_percent(&lookup, path, "/");
+        job->lookup = buf_take(&lookup);
+        enqueue(job, "GET", job->lookup, true, on_mount);
+}
+
+/* --- the start of a job --- */
+
+static struct proxy_job *job_new(struct proxy *p, const struct proxy_call *call, enum job_kind kind)
+{
+        struct proxy_job *job = mem_new(sizeof(*job));
+
+        *job = (struct proxy_job){.proxy = p,
+                                  .kind = kind,
+                                  .uid = call->view->peer->uid,
+                                  .pid = call->view->peer->pid,
+                                  .reply = call->reply,
+                                  .arg = call->arg};
+        TAILQ_INSERT_TAIL(&p->jobs, job, link);
+        *call->ret_job = job;
+        return job;
+}
+
+static void grant(struct proxy_job *job, const struct proxy_call *call, const struct config_proxy *block,
+                  const char *rule)
+{
+        job->block = mem_strdup(block->name);
+        job->rule = mem_strdup(rule);
+        job->unit = mem_strdup(proxy_audit_unit(job->proxy->audit, call->view));
+}
+
+/* Return: the first block that allows the caller and has a rule for the request; NULL if there is none. */
+static const struct config_proxy *grant_request(struct proxy_job *job, const struct proxy_call *call)
+{
+        const struct config *c = job->proxy->ctx.config;
+        const struct proxy_request *r = &job->request;
+
+        for (const struct config_proxy *block = c->proxies; block < c->proxies + c->proxies_len; block++) {
+                const struct config_proxy_path *rule = proxy_rule_for(block, r->operation, r->path);
+
+                if (!rule || !policy_view_may_use(call->view, block))
+                        continue;
+                grant(job, call, block, rule->pattern);
+                if (r->operation == PROXY_READ) {
+                        job->cache_usec = rule->cache_usec;
+                        job->name = rule->share
+                                            ? proxy_leases_name(&(struct proxy_holder){block->name, job->uid, r->path},
+                                                                r->query)
+                                            : NULL;
+                } else if (r->operation == PROXY_WRITE || r->operation == PROXY_PATCH) {
+                        job->body = secret_new_from(call->body, call->body_len);
+                        job->is_merge_patch = call->is_merge_patch;
+                }
+                return block;
+        }
+        return NULL;
+}
+
+/* Return: the first block that allows the caller and has a rule under the path's first segment. Which mount that is, Vault tells. */
+static const struct config_proxy *grant_mount(struct proxy_job *job, const struct proxy_call *call)
+{
+        const struct config *c = job->proxy->ctx.config;
+        char *own = job->request.path + job->request.namespace_len;
+        const struct config_proxy *first = NULL;
+        cleanup_free char *top = NULL;
+
+        memmove(own, own + strlen(PROXY_MOUNTS_PATH), strlen(own + strlen(PROXY_MOUNTS_PATH)) + 1);
+        top = mem_printf("%.*s/", (int)strcspn(job->request.path, "/"), job->request.path);
+        job->rules = mem_new(sizeof(*job->rules));
+        for (const struct config_proxy *block = c->proxies; block < c->proxies + c->proxies_len; block++) {
+                struct config_proxy *rules = job->rules;
+
+                if (!proxy_has_rule_in(block, top) || !policy_view_may_use(call->view, block))
+                        continue;
+                first = first ? first : block;
+                rules->paths = mem_resize(rules->paths, rules->paths_len + block->paths_len, sizeof(*rules->paths));
+                for (size_t i = 0; i < block->paths_len; i++)
+                        rules->paths[rules->paths_len++] =
+                                (struct config_proxy_path){.pattern = mem_strdup(block->paths[i].pattern)};
+        }
+        if (first)
+                grant(job, call, first, PROXY_MOUNTS_PATH);
+        return first;
+}
+
+/* Return: false if the job may not go to Vault now; it has then ended. */
+static bool admit(struct proxy_job *job, const struct config_proxy *block)
+{
+        struct proxy *p = job->proxy;
+        uint64_t wait_usec;
+
+        if (p->is_finishing || !vault_link_is_open(p->ctx.link)) {
+                fail_all(job, 503, p->is_finishing ? "the agent is shutting down" : "Vault is unreachable or sealed",
+                         NULL, !p->is_finishing);
+                return false;
+        }
+        wait_usec = proxy_rate_wait_usec(&p->rate_due_usec[block - p->ctx.config->proxies], block->rate_limit,
+                                         clock_boottime_usec());
+        if (wait_usec > 0)
+                fail(job, 429, wait_usec, "the proxy block's rate_limit has been reached");
+        return wait_usec == 0;
+}
+
+void proxy_serve(struct proxy *p, const struct proxy_call *call, struct proxy_request *request)
+{
+        bool is_mount = request->operation == PROXY_READ && strncmp(request->path + request->namespace_len,
+                                                                    PROXY_MOUNTS_PATH, strlen(PROXY_MOUNTS_PATH)) == 0;
+        struct proxy_job *job = job_new(p, call, is_mount ? JOB_MOUNT : JOB_REQUEST);
+        const struct config_proxy *block;
+
+        job->request = *request;
+        *request = (struct proxy_request){0};
+        job->target = proxy_request_target(&job->request);
+        block = is_mount ? grant_mount(job, call) : grant_request(job, call);
+        if (proxy_path_is_closed(job->request.path)) {
+                fail(job, 403, 0, NOT_AN_ENGINE);
+        } else if (!block) {
+                cleanup_free char *text = mem_printf("permission denied: no proxy block allows uid %u to %s this path",
+                                                     (unsigned)job->uid, proxy_operation_text(job->request.operation));
+
+                fail(job, 403, 0, text);
+        } else if (!serve_cached(job, false) && !serve_shared(job, false) && admit(job, block)) {
+                find_mount(job);
+        }
+}
+
+/* --- renewals, lookups and revocations --- */
+
+static void on_lease_response(const struct proxy_result *result, void *arg)
+{
+        struct proxy_job *job = arg;
+        struct proxy_response response;
+        struct proxy_lease *lease;
+
+        if (!accept_response(job, result, &response))
+                return;
+        lease = result->http->status < 300 ? proxy_leases_find(job->proxy->leases, job->uid, job->lease_id) : NULL;
+        if (lease && job->lease_call == PROXY_LEASE_RENEW)
+                proxy_lease_renewed(lease, usec_add(clock_boottime_usec(), response.lease_usec));
+        if (lease && job->lease_call == PROXY_LEASE_REVOKE)
+                proxy_lease_revoked(lease);
+        proxy_response_done(&response);
+        pass_on(job, result->http);
+}
+
+/* Vault would prefer a lease ID in the client's body to the one that was checked, so only the increment is taken from there. */
+static struct secret *lease_body(const struct proxy_call *call, const char *id)
+{
+        cleanup_buf struct buf text = BUF_INIT;
+        struct json_text body, increment;
+        char unused[1];
+
+        buf_str(&text, "{\"lease_id\":");
+        buf_json_str(&text, id, strlen(id));
+        if (json_text_read(call->body, call->body_len, &body, unused, 0) == 0 &&
+            json_text_find(body, "increment", &increment) &&
+            (increment.kind == JSON_TEXT_NUMBER || increment.kind == JSON_TEXT_STRING)) {
+                buf_str(&text, ",\"increment\":");
+                buf_add(&text, increment.p, increment.len);
+        }
+        buf_char(&text, '}');
+        return secret_new_from(text.data, text.len);
+}
+
+static const struct config_proxy *block_of(const struct proxy *p, const struct proxy_call *call,
+                                           const struct proxy_lease *lease)
+{
+        const struct config *c = p->ctx.config;
+
+        for (size_t i = 0; lease && i < c->proxies_len; i++)
+                if (strcmp(c->proxies[i].name, proxy_lease_block(lease)) == 0 &&
+                    policy_view_may_use(call->view, &c->proxies[i]))
+                        return &c->proxies[i];
+        return NULL;
+}
+
+void proxy_serve_lease(struct proxy *p, const struct proxy_call *call, enum proxy_lease_call what, const char *id)
+{
+        static const char *const paths[] = {[PROXY_LEASE_RENEW] = "sys/leases/renew",
+                                            [PROXY_LEASE_LOOKUP] = "sys/leases/lookup",
+                                            [PROXY_LEASE_REVOKE] = "sys/leases/revoke"};
+        struct proxy_job *job = job_new(p, call, JOB_LEASE);
+        struct proxy_lease *lease = proxy_leases_find(p->leases, job->uid, id);
+        const struct config_proxy *block = block_of(p, call, lease);
+
+        job->request = (struct proxy_request){.operation = PROXY_WRITE, .path = mem_strdup(paths[what])};
+        if (block)
+                grant(job, call, block, paths[what]);
+        if (what == PROXY_LEASE_REVOKE &&
+            (!block || proxy_lease_is_shared(lease))) { /* Vault too accepts an unknown ID. */
+                if (block)
+                        proxy_lease_revoked(lease);
+                finish_with_text(job, PROXY_FROM_AGENT, NULL);
+        } else if (!block) {
+                finish(job, PROXY_FROM_AGENT, &(struct proxy_reply){.status = 400, .error = "lease not found"});
+        } else if (proxy_lease_is_shared(lease)) {
+                const struct proxy_lease_view view = proxy_lease_view(lease);
+
+                finish_with_text(job, PROXY_FROM_AGENT, proxy_response_of_lease(what, &view));
+        } else if (admit(job, block)) {
+                job->lease_call = what;
+                job->lease_id = mem_strdup(id);
+                job->target = mem_printf("/v1/%s", paths[what]);
+                job->body = lease_body(call, id);
+                enqueue(job, "PUT", job->target, true, on_lease_response);
+        }
+}
+
+/* --- callers that have gone --- */
+
+void proxy_abandon(struct proxy_job *job)
+{
+        job->reply = NULL;
+        if (!job->message.call && !job->is_leader)
+                job_free(job);
+}
+
+void proxy_jobs_cancel(struct proxy *p)
+{
+        for (struct proxy_job *job = TAILQ_FIRST(&p->jobs), *next; job; job = next) {
+                next = TAILQ_NEXT(job, link);
+                fail(job, 503, 0, "the agent is shutting down");
+        }
+}

@@ -1,0 +1,28 @@
+/* agent/proxy/proxy_parts.h: what the API proxy consists of. Only proxy.c, which owns it, and proxy_job.c include it. */
+#ifndef AGENT_PROXY_PARTS_H
+#define AGENT_PROXY_PARTS_H
+
+#include <sys/queue.h>
+
+#include "agent/keeper/mounts.h"
+#include "agent/proxy/proxy.h"
+
+struct proxy {
+        struct proxy_context ctx;
+        struct proxy_queue *queue;
+        struct proxy_cache *cache;
+        struct proxy_leases *leases;
+        struct proxy_audit *audit;
+        struct proxy_sinks *sinks;
+        struct metric *cache_bytes;
+        struct mounts mounts;    /* only secrets engines */
+        uint64_t *rate_due_usec; /* for each proxy block */
+        TAILQ_HEAD(, proxy_job) jobs;
+        bool is_finishing;
+        struct loop_timer *finish_timer; /* to be armed when the last job has ended; NULL: nobody waits for that */
+};
+
+void proxy_jobs_cancel(struct proxy *p);  /* answers each with 503 */
+void proxy_jobs_outdate(struct proxy *p, const char *subject); /* The reads in flight must not be cached. NULL: of any KV secret. */
+
+#endif

@@ -1,0 +1,200 @@
+/* agent/proxy/proxy_queue.c: a request waits here for a token and for a connection. */
+#include "agent/proxy/proxy_queue.h"
+
+#include "agent/client/vault_link.h"
+#include "agent/login/auth.h"
+#include "agent/proxy/proxy.h"
+#include "agent/proxy/proxy_response.h"
+#include "agent/rules/token.h"
+#include "common/loop/loop.h"
+#include "common/mem.h"
+
+#define USER_MAX  (VAULT_LINK_DIRECT_MAX / 2) /* requests of one user in flight */
+#define WAIT_USEC (30 * USEC_PER_SEC)
+#define POLL_USEC (USEC_PER_SEC / 4) /* A failed login raises no event. */
+
+TAILQ_HEAD(messages, proxy_message);
+
+struct proxy_queue {
+        const struct proxy_context *ctx;
+        struct messages waiting, flying;
+        unsigned waiting_len, flying_len;
+        struct loop_timer *timer;
+};
+
+static void on_response(const struct http_client_reply *http, void *arg);
+
+static void transmit(struct proxy_queue *q, struct proxy_message *m)
+{
+        const char *const headers[] = {m->correlation_header,
+                                       m->is_merge_patch ? "Content-Type: application/merge-patch+json" : NULL, NULL};
+        const struct http_client_request request = {.method = m->method,
+                                                    .path = m->target,
+                                                    .headers = headers,
+                                                    .secret_header = "X-Vault-Token",
+                                                    .secret_value = m->token->value,
+                                                    .body = m->body,
+                                                    .response_max = PROXY_RESPONSE_MAX,
+                                                    .once = !m->is_repeatable};
+
+        m->since_usec = clock_boottime_usec();
+        m->call = vault_link_send_direct(q->ctx->link, &request, on_response, m);
+}
+
+static bool has_room(const struct proxy_queue *q, uid_t uid)
+{
+        const struct proxy_message *m;
+        unsigned len = 0;
+
+        TAILQ_FOREACH (m, &q->flying, link)
+                len += m->uid == uid;
+        return len < USER_MAX;
+}
+
+static void pump(struct proxy_queue *q)
+{
+        struct token *token = vault_link_is_open(q->ctx->link) ? auth_token(q->ctx->auth) : NULL;
+
+        for (struct proxy_message *m = TAILQ_FIRST(&q->waiting), *next;
+             token && m && q->flying_len < VAULT_LINK_DIRECT_MAX; m = next) {
+                next = TAILQ_NEXT(m, link);
+                if (!has_room(q, m->uid))
+                        continue;
+                TAILQ_REMOVE(&q->waiting, m, link);
+                TAILQ_INSERT_TAIL(&q->flying, m, link);
+                q->waiting_len--;
+                q->flying_len++;
+                m->token = token_ref(token);
+                token->leases++; /* The lease that it may create would die with its token. */
+                transmit(q, m);
+        }
+        if (q->waiting_len > 0 && !vault_link_is_open(q->ctx->link))
+                loop_timer_in(q->timer, 0);
+        else if (q->waiting_len > 0 && loop_timer_due(q->timer) == USEC_NEVER)
+                loop_timer_in(q->timer, POLL_USEC);
+}
+
+/* Return: the message's token, which the caller must release; NULL if it was not sent. */
+static struct token *take_out(struct proxy_message *m)
+{
+        struct proxy_queue *q = m->queue;
+        struct token *token = m->token;
+
+        TAILQ_REMOVE(token ? &q->flying : &q->waiting, m, link);
+        *(token ? &q->flying_len : &q->waiting_len) -= 1;
+        m->queue = NULL;
+        m->call = NULL;
+        m->token = NULL;
+        return token;
+}
+
+static void release(const struct proxy_queue *q, struct token *token)
+{
+        if (!token)
+                return;
+        token->leases--;
+        if (token->leases == 0 && token != auth_token(q->ctx->auth))
+                auth_tend(q->ctx->auth);
+        token_unref(token);
+}
+
+static void on_response(const struct http_client_reply *http, void *arg)
+{
+        struct proxy_message *m = arg;
+        struct proxy_queue *q = m->queue;
+        struct proxy_result result = {.http = http, .asked_usec = m->since_usec};
+
+        if (vault_link_observe(q->ctx->link, http) && !m->was_resent) {
+                m->was_resent = true;
+                transmit(q, m);
+                return;
+        }
+        result.token = take_out(m);
+        if (http->status == 403) /* Only a token lookup can tell a forbidden path from a dead token. */
+                auth_doubt(q->ctx->auth, result.token);
+        m->done(&result, m->arg);
+        release(q, result.token);
+        pump(q);
+}
+
+static const char *refusal_of(const struct proxy_queue *q, const struct proxy_message *m)
+{
+        bool is_late = clock_boottime_usec() - m->since_usec >= WAIT_USEC;
+
+        if (!vault_link_is_open(q->ctx->link))
+                return "Vault is unreachable or sealed";
+        if (!auth_token(q->ctx->auth))
+                return is_late || *auth_error(q->ctx->auth)
+                               ? "the agent is not logged in to Vault; see `leasekeeper status`"
+                               : NULL;
+        return is_late ? "the request waited 30 s for one of the proxy's connections to Vault" : NULL;
+}
+
+/* The oldest message is the first to be refused. Those that the callbacks add have a turn of their own. */
+static void on_timer(void *arg)
+{
+        struct proxy_queue *q = arg;
+
+        for (unsigned left = q->waiting_len; left > 0 && q->waiting_len > 0; left--) {
+                struct proxy_message *m = TAILQ_FIRST(&q->waiting);
+                const struct proxy_result result = {.refusal = refusal_of(q, m)};
+
+                if (!result.refusal)
+                        break;
+                (void)take_out(m);
+                m->done(&result, m->arg);
+        }
+        pump(q);
+}
+
+struct proxy_queue *proxy_queue_new(const struct proxy_context *ctx)
+{
+        struct proxy_queue *q = mem_new(sizeof(*q));
+
+        q->ctx = ctx;
+        TAILQ_INIT(&q->waiting);
+        TAILQ_INIT(&q->flying);
+        q->timer = loop_timer_new(ctx->loop, on_timer, q);
+        return q;
+}
+
+struct proxy_queue *proxy_queue_free(struct proxy_queue *q)
+{
+        if (q)
+                loop_timer_free(q->timer);
+        return mem_free(q);
+}
+
+void proxy_queue_send(struct proxy_queue *q, struct proxy_message *m)
+{
+        m->queue = q;
+        m->since_usec = clock_boottime_usec();
+        m->was_resent = false;
+        TAILQ_INSERT_TAIL(&q->waiting, m, link);
+        q->waiting_len++;
+        pump(q);
+}
+
+void proxy_queue_cancel(struct proxy_message *m)
+{
+        struct token *token;
+
+        if (!m->queue)
+                return;
+        http_call_cancel(m->call);
+        token = take_out(m);
+        if (token) /* This happens only at shutdown, when no token is to be revoked for it. */
+                token->leases--;
+        token_unref(token);
+}
+
+void proxy_queue_wake(struct proxy_queue *q)
+{
+        if (q->waiting_len > 0)
+                loop_timer_in(q->timer, 0);
+}
+
+unsigned proxy_queue_len(const struct proxy_queue *q, bool in_flight)
+{
+        return in_flight ? q->flying_len : q->waiting_len;
+}

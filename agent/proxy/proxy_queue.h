@@ -1,0 +1,49 @@
+/* agent/proxy/proxy_queue.h: sends the proxy's requests to Vault with the agent's token, and shares its connections among the users. */
+#ifndef AGENT_PROXY_QUEUE_H
+#define AGENT_PROXY_QUEUE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/queue.h>
+#include <sys/types.h>
+
+struct http_client_reply;
+struct proxy_context;
+struct proxy_queue;
+struct secret;
+struct token;
+
+struct proxy_result { /* borrowed while the callback runs */
+        const struct http_client_reply *http; /* NULL: the request was not sent */
+        const char *refusal;                  /* why not */
+        struct token *token;                  /* that it was sent with */
+        uint64_t asked_usec;
+};
+
+struct proxy_message { /* The sender owns it, and everything that it points to, until the callback. */
+        uid_t uid;
+        const char *method, *target, *correlation_header;
+        const struct secret *body;
+        bool is_merge_patch;
+        bool is_repeatable; /* It changes and creates nothing, so it may be sent again if a kept connection is dead. */
+        void (*done)(const struct proxy_result *result, void *arg);
+        void *arg;
+
+        /* The rest belongs to the queue. */
+        TAILQ_ENTRY(proxy_message) link;
+        struct proxy_queue *queue; /* NULL: it is neither waiting nor in flight */
+        struct http_call *call;    /* NULL while it waits */
+        struct token *token;
+        uint64_t since_usec;
+        bool was_resent;
+};
+
+struct proxy_queue *proxy_queue_new(const struct proxy_context *ctx); /* borrows ctx */
+struct proxy_queue *proxy_queue_free(struct proxy_queue *q);          /* Every message must have been cancelled. */
+
+void proxy_queue_send(struct proxy_queue *q, struct proxy_message *m); /* never calls back before it returns */
+void proxy_queue_cancel(struct proxy_message *m);                      /* does nothing if it is not in a queue */
+void proxy_queue_wake(struct proxy_queue *q);                          /* The token or the circuit breaker has changed. */
+unsigned proxy_queue_len(const struct proxy_queue *q, bool in_flight);
+
+#endif

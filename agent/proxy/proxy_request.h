@@ -1,0 +1,39 @@
+/*
+ * agent/proxy/proxy_request.h: reduces a client's request to one spelling, which is both what the rules are matched against and
+ * what is sent to Vault. Pure.
+ */
+#ifndef AGENT_PROXY_REQUEST_H
+#define AGENT_PROXY_REQUEST_H
+
+#include <stddef.h>
+
+#define PROXY_MOUNTS_PATH "sys/internal/ui/mounts/"
+
+enum proxy_operation { PROXY_READ, PROXY_LIST, PROXY_WRITE, PROXY_PATCH, PROXY_DELETE };
+
+struct proxy_spelling { /* As the client sent it. */
+        const char *method;
+        const char *path;       /* what follows "/v1/" */
+        const char *query;      /* "" if there is none */
+        const char *namespace_; /* X-Vault-Namespace; NULL if there is none */
+};
+
+struct proxy_request {
+        enum proxy_operation operation;
+        const char *method;   /* static; a list is a GET */
+        char *path;           /* decoded, relative to the agent's namespace, and without a slash at either end */
+        size_t namespace_len; /* So much of path, including a slash, came from the namespace header. */
+        char *query;          /* encoded and sorted by key, without "list"; "" if there is none */
+};
+
+/*
+ * base is the agent's namespace, or NULL. Return: 0; or the HTTP status of a refusal, whose static text is in *ret_error.
+ * Call proxy_request_done() in either case.
+ */
+int proxy_request_read(const struct proxy_spelling *sent, const char *base, struct proxy_request *ret, const char **ret_error);
+void proxy_request_done(struct proxy_request *r);
+
+char *proxy_request_target(const struct proxy_request *r); /* new: "/v1/PATH?QUERY", for Vault */
+const char *proxy_operation_text(enum proxy_operation operation);
+
+#endif

@@ -1,0 +1,113 @@
+/* agent/proxy/proxy_rules.c: the decisions of the API proxy (PROXY.md). */
+#include "agent/proxy/proxy_rules.h"
+
+#include <string.h>
+
+#include "agent/config/config.h"
+#include "agent/rules/instant.h"
+#include "common/mem.h"
+
+/* may_go_on: the path may be continued in any way. */
+static bool matches(const char *pattern, const char *path, bool may_go_on)
+{
+        for (bool is_start = true; *pattern; is_start = *pattern++ == '/') {
+                if ((*pattern == '*' && !pattern[1]) || (may_go_on && !*path))
+                        return true;
+                if (is_start && *pattern == '+' && (pattern[1] == '/' || !pattern[1])) {
+                        if (!*path || *path == '/')
+                                return false;
+                        path += strcspn(path, "/");
+                } else if (*pattern != *path++) {
+                        return false;
+                }
+        }
+        return !*path;
+}
+
+bool proxy_pattern_matches(const char *pattern, const char *path)
+{
+        return matches(pattern, path, false);
+}
+
+const struct config_proxy_path *proxy_rule_for(const struct config_proxy *block, enum proxy_operation operation,
+                                               const char *path)
+{
+        static const unsigned needed[] = {[PROXY_READ] = CAN_READ,
+                                          [PROXY_LIST] = CAN_LIST,
+                                          [PROXY_WRITE] = CAN_CREATE | CAN_UPDATE,
+                                          [PROXY_PATCH] = CAN_PATCH,
+                                          [PROXY_DELETE] = CAN_DELETE};
+        /* Vault matches a list both with and without its final slash. */
+        cleanup_free char *directory = operation == PROXY_LIST ? mem_printf("%s/", path) : NULL;
+
+        for (size_t i = 0; i < block->paths_len; i++) {
+                const struct config_proxy_path *rule = &block->paths[i];
+
+                if ((rule->capabilities & needed[operation]) &&
+                    (matches(rule->pattern, path, false) || (directory && matches(rule->pattern, directory, false))))
+                        return rule;
+        }
+        return NULL;
+}
+
+bool proxy_has_rule_in(const struct config_proxy *block, const char *prefix)
+{
+        cleanup_free char *top = mem_strndup(prefix, strlen(prefix) - 1);
+
+        for (size_t i = 0; i < block->paths_len; i++)
+                if (matches(block->paths[i].pattern, prefix, true) || matches(block->paths[i].pattern, top, false))
+                        return true;
+        return false;
+}
+
+bool proxy_mount_is_engine(const char *type, const char *accessor)
+{
+        static const char *const closed[] = {"", "system", "token", "identity", "cubbyhole"};
+
+        if (strncmp(type, "ns_", 3) == 0)
+                type += 3;
+        for (size_t i = 0; i < array_len(closed); i++)
+                if (strcmp(type, closed[i]) == 0)
+                        return false;
+        return accessor && *accessor && strncmp(accessor, "auth_", 5) != 0;
+}
+
+bool proxy_path_is_closed(const char *path)
+{
+        static const char *const closed[] = {"sys", "auth", "identity", "cubbyhole"};
+        size_t len = strcspn(path, "/");
+
+        for (size_t i = 0; i < array_len(closed); i++)
+                if (strlen(closed[i]) == len && memcmp(path, closed[i], len) == 0)
+                        return true;
+        return false;
+}
+
+bool proxy_path_needs_lookup(const char *path)
+{
+        for (const char *at = path; *at; at += strcspn(at, "/"), at += *at == '/')
+                if (proxy_path_is_closed(at))
+                        return true;
+        return false;
+}
+
+/* The current token's expiry does not count, because a new lease would end with it too. */
+bool proxy_lease_is_fresh(const struct proxy_lease_facts *lease)
+{
+        if (lease->has_current_token)
+                return lease->is_extendable || lease->left_usec > lease->first_usec / 3;
+        return usec_min(lease->left_usec, lease->token_left_usec) > lease->first_usec / 3;
+}
+
+uint64_t proxy_rate_wait_usec(uint64_t *due_usec, double rate, uint64_t now_usec)
+{
+        uint64_t interval_usec, wait_usec;
+
+        if (rate <= 0)
+                return 0;
+        interval_usec = rate > 1e-6 ? (uint64_t)(1e6 / rate) : USEC_PER_SEC * USEC_PER_SEC;
+        wait_usec = usec_sub(*due_usec, now_usec + usec_sub(USEC_PER_SEC, interval_usec));
+        if (wait_usec == 0)
+                *due_usec = usec_max(*due_usec, now_usec) + interval_usec;
+        return wait_usec;
+}

@@ -1,0 +1,45 @@
+/* agent/proxy/proxy_rules.h: decides what a proxy block grants, which mounts can be reached, and when a lease is replaced. Pure. */
+#ifndef AGENT_PROXY_RULES_H
+#define AGENT_PROXY_RULES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "agent/proxy/proxy_request.h"
+
+struct config_proxy;
+struct config_proxy_path;
+
+/* As in a Vault policy: "+" stands for one segment, and a final "*" for any rest. */
+bool proxy_pattern_matches(const char *pattern, const char *path);
+/* Return: borrowed: the block's first rule that grants the operation on the path; NULL if none does. */
+const struct config_proxy_path *proxy_rule_for(const struct config_proxy *block, enum proxy_operation operation, const char *path);
+bool proxy_has_rule_in(const struct config_proxy *block, const char *prefix); /* Can a rule match below prefix, which ends in a slash? */
+
+/* Whether a mount that Vault has described is a secrets engine. The accessor may be NULL, which makes it none. */
+bool proxy_mount_is_engine(const char *type, const char *accessor);
+/*
+ * Every mount that is not a secrets engine has sys, auth, identity or cubbyhole as a segment. For a path with one of these, Vault is
+ * asked each time, because a mount that was looked up earlier may have given way to a namespace of the same name.
+ */
+bool proxy_path_needs_lookup(const char *path);
+bool proxy_path_is_closed(const char *path); /* Its first segment is one of those, so there is no need to ask. */
+
+struct proxy_lease_facts {
+        uint64_t first_usec; /* the TTL that it was issued with */
+        uint64_t left_usec;  /* until the lease itself expires */
+        uint64_t token_left_usec;
+        bool is_extendable; /* Renewals succeed, and max_ttl has not been reached. */
+        bool has_current_token;
+};
+
+/* Is a shared lease good enough for another reader? If not, a new one is issued. */
+bool proxy_lease_is_fresh(const struct proxy_lease_facts *lease);
+
+/*
+ * A rate limit that allows a burst of one second's requests. *due_usec is its state, 0 at first.
+ * Return: 0 if the request is admitted, and otherwise how long it would have to wait.
+ */
+uint64_t proxy_rate_wait_usec(uint64_t *due_usec, double rate, uint64_t now_usec);
+
+#endif

@@ -1,0 +1,154 @@
+"""How the API proxy is configured: proxy blocks, and Vault Agent's api_proxy, cache and sink."""
+
+import http.client
+import os
+import re
+import stat
+
+import pytest
+from compat_agent import TEMPLATE, CompatAgent
+from plain_agent import daemons, servers
+from vault import FakeVault
+
+pytestmark = pytest.mark.quick
+SOCKET = 'listener "unix" { address = "@/agent.sock" }\n'
+FORCE = 'api_proxy { use_auto_auth_token = "force" }\n'
+PLACEHOLDER = "leasekeeper-placeholder"
+KV, CREDS = "kv/notes/dbinfo", "database/creds/app"
+
+
+@pytest.fixture
+def vault():
+    with FakeVault(tls=False) as fake:
+        yield fake
+
+
+@pytest.fixture
+def agent(scratch, vault):
+    agent = CompatAgent(scratch, vault.address)
+    yield agent
+    agent.stop()
+
+
+def get(agent, path, headers=None, method="GET"):
+    return daemons.ask(daemons.UnixConnection(str(agent.dir / "agent.sock"), 60), method, f"/v1/{path}", headers=headers)
+
+
+def add_sinks(agent, *sinks):
+    return agent.edit('method "approle" {', "".join(f'sink "file" {{ {sink} }}\n' for sink in sinks) + 'method "approle" {')
+
+
+def block(body, name="p"):
+    return f'proxy "{name}" {{\n allow {{ user = "@UID" }}\n {body}\n}}\n'
+
+
+def read_rule(path):
+    return f'path "{path}" {{ capabilities = ["read"] }}'
+
+
+@pytest.mark.parametrize(("text", "error"), [
+    (block(read_rule("*")), "has a wildcard in its first segment"),
+    (block(read_rule("+/data/a")), "has a wildcard in its first segment"),
+    (block(read_rule("kv/*/a")), "has a * before its end"),
+    (block(read_rule("/kv/a")), "must begin with a mount"),
+    (block(read_rule("kv//a")), "has an empty, . or .. segment"),
+    (block(read_rule("kv/../sys")), "has an empty, . or .. segment"),
+    (block(read_rule("kv/a?version=1")), "without encoding or a query"),
+    (block(read_rule("auth/token/create")), "is not in a secrets engine"),
+    (block('path "kv/a" { capabilities = ["deny"] }'), "only add permissions"),
+    (block('path "kv/a" { capabilities = ["sudo"] }'), 'cannot grant the capability "sudo"'),
+    (block('path "kv/a" { }'), "grants nothing"),
+    (block('path "kv/a" { capabilities = ["read"]  shared = false }'), 'did you mean "share"'),
+    (block('path { capabilities = ["read"] }'), "names no path"),
+    (block(""), "has no path"),
+    (block(read_rule("kv/a"), "a/b"), "a name must be"),
+    (block(read_rule("kv/a")) * 2, "duplicate proxy"),
+    ('proxy { rate_limit = 1 }', "has no name"),
+])
+def test_bad_proxy_block_is_refused(agent, text, error):
+    result = agent.configure(SOCKET + text).check()
+    assert result.returncode == 1 and error in result.stdout, result.stdout
+
+
+def test_proxy_block_needs_a_listener(agent):
+    result = agent.configure(block(read_rule("kv/a"))).check()
+    assert result.returncode == 1 and "the proxy has no listener" in result.stdout
+
+
+def test_policy_keeps_the_wildcards_and_adds_wider_rules_to_narrower_ones(agent):
+    agent.configure(SOCKET + block(read_rule("kv/data/*") + '\npath "kv/data/+/x" { capabilities = ["patch", "delete"] }'))
+    rules = agent.command("policy", f"-config={agent.config}").stdout
+    assert rules.startswith('path "kv/data/*" { capabilities = ["read"] }\n'
+                            'path "kv/data/+/x" { capabilities = ["read", "patch", "delete"] }\n')
+    assert "sys/leases" not in rules
+    agent.configure(SOCKET + block(read_rule("database/creds/*")))
+    assert 'path "sys/leases/revoke"' in agent.command("policy", f"-config={agent.config}").stdout
+
+
+def test_lines_that_the_refusal_of_a_lone_sink_names_make_it_work(agent):
+    add_sinks(agent.configure(""), 'config = { path = "@/token" }')
+    lines = re.search(r"; add (api_proxy \{.*?\}) and (listener .*?\}), and set the program's VAULT_ADDR", agent.check().stdout)
+    port = servers.free_port()
+    agent.config.write_text(agent.config.read_text() + "\n".join(lines.groups()).replace("8100", str(port)))
+    assert "anybody who can connect to a listener" in agent.check().stdout
+    agent.start()
+    assert agent.read("token") == PLACEHOLDER and stat.S_IMODE((agent.dir / "token").stat().st_mode) == 0o640
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
+    assert daemons.ask(connection, "GET", f"/v1/{KV}", headers={"X-Vault-Token": agent.read("token")}).json()["data"]["port"] == 3306
+
+
+def test_sink_appears_after_the_login_and_only_if_it_is_plain(agent, vault):
+    vault.seal()
+    add_sinks(agent.configure(FORCE + SOCKET), 'config = { path = "@/later/token"  mode = 0604 }',
+              'wrap_ttl = "5m"  config = { path = "@/wrapped" }', 'dh_type = "curve25519"  config = { path = "@/encrypted" }',
+              'config = { path = "@/role-id" }', 'config = { path = "@/token" }')
+    agent.launch().wait_log("polling Vault's health")
+    assert agent.ask("GET", "health").status == 503 and get(agent, KV).status == 503 and not agent.read("token")
+    vault.unseal()
+    agent.wait_log("writing the sink")
+    assert agent.ask("GET", "health").json()["status"] == "degraded"
+    (agent.dir / "later").mkdir()
+    assert agent.wait_file("later/token") == agent.wait_file("token") == [PLACEHOLDER]
+    assert stat.S_IMODE((agent.dir / "later/token").stat().st_mode) == 0o604
+    assert not agent.read("wrapped") and not agent.read("encrypted") and agent.read("role-id") == "role"
+
+
+@pytest.mark.parametrize(("setting", "with_own_token"), [("true", 403), ('"true"', 403), ('"force"', 200)])
+def test_only_force_ignores_a_clients_own_token(agent, setting, with_own_token):
+    agent.configure(f"cache {{ use_auto_auth_token = {setting} }}\n" + SOCKET).start()
+    assert [get(agent, KV, headers).status for headers in (None, {"X-Vault-Token": PLACEHOLDER}, {"X-Vault-Token": ""})] == [200] * 3
+    for headers in ({"X-Vault-Token": "hvs.own"}, {"Authorization": "Bearer hvs.own"}):
+        assert get(agent, KV, headers).status == get(agent, "auth/token/renew-self", headers, "PUT").status == with_own_token
+
+
+@pytest.mark.parametrize(("cache", "leases", "kv_reads"), [("", 2, 2), ("cache {}", 1, 2), ("cache { cache_static_secrets = true }", 1, 1)])
+def test_cache_block_decides_what_is_shared(agent, vault, cache, leases, kv_reads):
+    agent.configure(FORCE + SOCKET + cache).start()
+    assert [get(agent, path).status for path in (CREDS, CREDS, KV, KV)] == [200] * 4
+    assert (len(vault.model.leases), len(vault.requests(KV))) == (leases, kv_reads)
+
+
+@pytest.mark.parametrize(("words", "text"), [(["agent"], "cache {}"), (["agent"], "api_proxy { use_auto_auth_token = false }"),
+                                             (["agent"], 'api_proxy { use_auto_auth_token = "sometimes" }'), ([], FORCE),
+                                             (["agent"], FORCE + block(read_rule("kv/other")))])
+def test_nothing_else_opens_the_proxy_to_everything(agent, vault, words, text):
+    agent.configure(TEMPLATE + SOCKET + text).words = words
+    assert get(agent.start(), KV).status == 403 and not vault.requests(KV)
+
+
+def test_one_shot_run_writes_no_placeholder(agent):
+    add_sinks(agent.configure(FORCE + SOCKET + "exit_after_auth = true\n"), 'config = { path = "@/token" }')
+    assert "its proxy ends with exit_after_auth" in agent.check().stdout
+    agent.config.write_text(agent.config.read_text() + TEMPLATE.replace("@/", f"{agent.dir}/"))
+    assert agent.run() == 0 and agent.read("out") and not os.path.exists(agent.dir / "token")
+
+
+def test_vault_proxy_has_its_own_routes(agent):
+    agent.configure(FORCE + 'listener "unix" { address = "@/agent.sock"  proxy_api { enable_quit = true } }').words = ["proxy"]
+    assert get(agent.start(), KV).status == 200
+
+    def ask(method, route):
+        return daemons.ask(daemons.UnixConnection(str(agent.dir / "agent.sock"), 60), method, f"/proxy/v1/{route}")
+
+    assert 'leasekeeper_proxy_requests_total{proxy="api_proxy",source="vault",code="200"} 1' in ask("GET", "metrics").text
+    assert ask("POST", "quit").status == 200 and agent.wait() == 0

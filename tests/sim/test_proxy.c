@@ -1,0 +1,519 @@
+/* tests/sim/test_proxy.c: the API proxy over time: shared leases, tokens, restarts, the cache, outages and limits. */
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "agent/proxy/proxy.h"
+#include "agent/store/policy.h"
+#include "common/mem.h"
+#include "common/secret.h"
+#include "common/sys/unixsock.h"
+#include "tests/sim/world.h"
+
+#define DB     "database/creds/app"
+#define OWN    "database/creds/own"
+#define KV     "kv/app"
+#define ALICE  1001
+#define BOB    1002
+#define CAROL  1003
+#define REVOKE "sys/leases/revoke"
+#define SHARED "path \"" DB "\" { capabilities = [\"read\"] }\n"
+#define OTHERS                                                                                                         \
+        "path \"" OWN "\" { capabilities = [\"read\"]  share = false }\npath \"kv/*\" { capabilities = [\"read\", "    \
+        "\"update\"]  cache = \"1m\" }\n"
+
+static struct proxy *proxy;
+
+struct proxy *__real_proxy_new(const struct proxy_context *ctx);
+struct proxy *__wrap_proxy_new(const struct proxy_context *ctx);
+struct proxy *__wrap_proxy_new(const struct proxy_context *ctx)
+{
+        proxy = __real_proxy_new(ctx);
+        return proxy;
+}
+
+struct response {
+        int status; /* 0: there is none yet */
+        bool is_stale;
+        char lease_id[32];
+        int lease_s, content;
+        struct proxy_job *job;
+};
+
+static void on_reply(const struct proxy_reply *reply, void *arg)
+{
+        cleanup_free char *text =
+                reply->error ? NULL
+                             : mem_printf("%s%s%s", reply->before, reply->body ? secret_bytes(reply->body) : "",
+                                          reply->body ? reply->after : "");
+        cleanup_json json_t *body = text && *text ? json_read(text, strlen(text), NULL, 0) : NULL;
+        const char *lease_id = json_str(body, "lease_id");
+        struct response *r = arg;
+
+        assert_int_equal(r->status, 0);
+        assert_true(body || reply->error || reply->status == 204);
+        r->status = reply->status;
+        r->is_stale = reply->is_stale;
+        r->lease_s = (int)json_integer_value(json_object_get(body, "lease_duration"));
+        r->content = (int)json_integer_value(json_object_get(json_object_get(body, "data"), "content"));
+        snprintf(r->lease_id, sizeof(r->lease_id), "%s", lease_id ? lease_id : "");
+}
+
+/* With method NULL, path is a lease ID. */
+static void begin(struct response *r, uid_t uid, const char *method, const char *path, enum proxy_lease_call what)
+{
+        const struct peer peer = {.uid = uid, .pidfd = -1};
+        struct policy_view view = {.peer = &peer};
+        const struct proxy_call call = {
+                .view = &view, .body = "{}", .body_len = 2, .reply = on_reply, .arg = r, .ret_job = &r->job};
+        struct proxy_request request;
+        const char *error;
+
+        *r = (struct response){0};
+        if (!method) {
+                proxy_serve_lease(proxy, &call, what, path);
+                return;
+        }
+        assert_int_equal(proxy_request_read(&(struct proxy_spelling){method, path, "", NULL}, NULL, &request, &error),
+                         0);
+        proxy_serve(proxy, &call, &request);
+}
+
+static void begin_get(struct response *r, uid_t uid, const char *path)
+{
+        begin(r, uid, "GET", path, PROXY_LEASE_LOOKUP);
+}
+
+static struct response await(struct response *r)
+{
+        for (int i = 0; i < 1000 && r->status == 0; i++)
+                world_run_for(0.1);
+        assert_int_not_equal(r->status, 0);
+        return *r;
+}
+
+static struct response get(uid_t uid, const char *path)
+{
+        struct response r;
+
+        begin_get(&r, uid, path);
+        return await(&r);
+}
+
+static struct response lease_call(uid_t uid, enum proxy_lease_call what, const char *id)
+{
+        struct response r;
+
+        begin(&r, uid, NULL, id, what);
+        return await(&r);
+}
+
+static void configure(const char *rules, const char *more)
+{
+        cleanup_free char *text =
+                mem_printf("listener \"unix\" { address = \"%s/sock\" }\n%s\nproxy \"p\" {\n"
+                           "allow { user = \"1001\" }\nallow { user = \"1002\" }\nallow { user = \"1003\" }\n%s}\n",
+                           world.dir, more, rules);
+
+        world_config(text);
+}
+
+static void start(const char *more)
+{
+        world.lease_s = 600;
+        world.max_s = 3600;
+        configure(SHARED OTHERS, more);
+        world_start();
+        world_run_for(1);
+}
+
+static void restart_after(int signo)
+{
+        if (signo == SIGKILL) {
+                world_kill();
+        } else {
+                world_signal(signo);
+                world_run_for(10);
+        }
+        assert_false(world.running);
+        world_start();
+        world_run_for(60);
+}
+
+static bool lives(unsigned lease)
+{
+        return world_lease_lives(&world.lease[lease - 1]);
+}
+
+static void shared_lease_is_renewed_to_its_max_ttl_and_replaced_only_on_demand(void **state)
+{
+        start("");
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/1");
+        for (int t = 50; t < 3000; t += 50) {
+                struct response r;
+
+                world_run_to(t);
+                r = get(ALICE, DB);
+                assert_string_equal(r.lease_id, "lease/1");
+                assert_in_range(r.lease_s, 170, (int)(world.lease[0].end_s - world.now_s) + 1);
+        }
+        world_run_to(3450); /* its last third */
+        assert_int_equal(world.leases, 1);
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/2");
+        assert_in_range(lease_call(ALICE, PROXY_LEASE_RENEW, "lease/1").lease_s, 140, 152);
+        world_run_to(3590);
+        assert_true(lives(1));
+        world_run_to(4 * 3600);
+        assert_int_equal(lease_call(ALICE, PROXY_LEASE_RENEW, "lease/1").status, 400);
+        assert_int_equal(world.leases, 2);
+        assert_int_equal(world_asked(REVOKE), 0);
+        assert_null(world_served("proxy:p/1001/" DB));
+        (void)state;
+}
+
+static void concurrent_reads_of_one_user_wait_for_one_lease(void **state)
+{
+        struct response r[20];
+
+        start("");
+        world_at(DB)->back_s = 2;
+        for (size_t i = 0; i < array_len(r); i++)
+                begin_get(&r[i], i % 2 ? ALICE : BOB, DB);
+        world_run_for(1);
+        proxy_abandon(r[0].job); /* The one whose request was sent. */
+        for (size_t i = 1; i < array_len(r); i++)
+                assert_string_equal(await(&r[i]).lease_id, await(&r[1 + (i + 1) % 2]).lease_id);
+        assert_string_not_equal(r[1].lease_id, r[2].lease_id);
+        assert_int_equal(world.leases, 2);
+        for (int i = 0; i < 9; i++) {
+                assert_int_equal(world_live(), 2);
+                assert_int_equal(lease_call(BOB, PROXY_LEASE_REVOKE, r[2].lease_id).status, 204);
+                world_run_for(1);
+        }
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+static void concurrent_reads_share_a_failure_but_not_a_lease_that_cannot_be_renewed(void **state)
+{
+        struct response r[3];
+
+        start("");
+        world_at(DB)->status = 500;
+        for (int round = 0; round < 2; round++) {
+                for (size_t i = 0; i < array_len(r); i++)
+                        begin_get(&r[i], ALICE, DB);
+                for (size_t i = 0; i < array_len(r); i++)
+                        assert_int_equal(await(&r[i]).status, round == 0 ? 500 : 200);
+                assert_int_equal(world_asked(DB), round == 0 ? 1 : 4);
+                world_at(DB)->status = 0;
+                world.leases_not_renewable = true;
+        }
+        assert_int_equal(world_live(), 3);
+        (void)state;
+}
+
+static void after_a_crash_one_reader_cannot_revoke_for_all(void **state)
+{
+        start("");
+        get(ALICE, DB);
+        restart_after(SIGTERM);
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/1");
+        restart_after(SIGKILL);
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/1");
+        for (int i = 0; i < 2; i++)
+                assert_int_equal(lease_call(ALICE, PROXY_LEASE_REVOKE, "lease/1").status, 204);
+        world_run_to(3000);
+        assert_true(lives(1));
+        assert_int_equal(world.leases, 1);
+        (void)state;
+}
+
+static void lost_record_costs_no_reader_its_lease(void **state)
+{
+        start("");
+        get(ALICE, DB);
+        world_kill();
+        world_file("state/proxy.json", "damaged");
+        world_start();
+        world_run_to(1000);
+        assert_int_equal(lease_call(ALICE, PROXY_LEASE_RENEW, "lease/1").status, 200);
+        assert_int_equal(lease_call(BOB, PROXY_LEASE_RENEW, "lease/1").status, 400);
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/2");
+        restart_after(SIGKILL);
+        world_run_to(3000);
+        assert_int_equal(world_live(), 2);
+        (void)state;
+}
+
+static void rule_that_was_removed_while_the_agent_was_stopped_ends_its_lease(void **state)
+{
+        start("");
+        get(ALICE, DB);
+        configure(OTHERS, "");
+        restart_after(SIGKILL);
+        assert_int_equal(world_live(), 0);
+        (void)state;
+}
+
+static void replaced_token_lives_as_long_as_a_lease_that_was_handed_out(void **state)
+{
+        world.token_s = world.token_max_s = 3000;
+        start("");
+        get(ALICE, DB);
+        world_run_to(2750);
+        assert_int_equal(world.logins, 2);
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/1");
+        world_run_to(2900);
+        assert_true(lives(1));
+        assert_in_range(lease_call(ALICE, PROXY_LEASE_RENEW, "lease/1").lease_s, 95, 100); /* limited by the token */
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/2");
+        assert_int_equal(world.lease[1].token, 2);
+        (void)state;
+}
+
+static void lease_that_vault_has_lost_is_replaced_by_the_next_read(void **state)
+{
+        start("");
+        get(ALICE, DB);
+        world.lease[0].revoked_s = world.now_s;
+        world_run_for(300);
+        assert_int_equal(world.leases, 1);
+        assert_int_equal(lease_call(ALICE, PROXY_LEASE_RENEW, "lease/1").status, 400);
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/2");
+        world_revoke_tokens();
+        assert_int_equal(get(ALICE, KV).status, 403);
+        world_run_for(1);
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/3");
+        (void)state;
+}
+
+static void signal_gives_new_readers_a_new_lease_and_revokes_none(void **state)
+{
+        start("");
+        for (unsigned i = 1; i <= 3; i++) {
+                assert_int_equal(get(ALICE, DB).status, 200);
+                assert_int_equal(world.leases, i);
+                world_signal(SIGHUP);
+                world_run_for(1);
+        }
+        assert_int_equal(get(ALICE, DB).status, 429); /* the mint budget */
+        assert_int_equal(get(BOB, DB).status, 200);
+        world_run_for(2000);
+        assert_int_equal(world_live(), 4);
+        assert_int_equal(world_rotate(NULL), 202);
+        world_run_for(1);
+        assert_int_equal(world_live(), 0);
+        (void)state;
+}
+
+static void on_stop_revokes_the_leases_of_callers_too(void **state)
+{
+        world.token_batch = true; /* Its revocation cannot take the leases along. */
+        start("on_stop = \"revoke\"");
+        get(ALICE, DB);
+        get(ALICE, OWN);
+        assert_int_equal(world_live(), 2);
+        world_signal(SIGTERM);
+        world_run_for(10);
+        assert_false(world.running);
+        assert_int_equal(world_live(), 0);
+        assert_null(world_read("state/proxy.json"));
+        (void)state;
+}
+
+static void shutdown_waits_for_a_request_in_flight(void **state)
+{
+        struct response r;
+
+        start("");
+        world_at(OWN)->back_s = 2;
+        begin_get(&r, ALICE, OWN);
+        world_run_for(1);
+        world_signal(SIGTERM);
+        world_run_for(0.1);
+        assert_int_equal(get(BOB, OWN).status, 503);
+        world_run_for(1.5);
+        assert_int_equal(r.status, 200);
+        assert_false(world.running);
+        world_start();
+        assert_int_equal(lease_call(ALICE, PROXY_LEASE_RENEW, r.lease_id).status, 200);
+        (void)state;
+}
+
+static void user_has_at_most_256_leases(void **state)
+{
+        start("");
+        for (int i = 0; i < 256; i++)
+                assert_int_equal(get(ALICE, OWN).status, 200);
+        assert_int_equal(get(ALICE, OWN).status, 429);
+        assert_int_equal(world.leases, 256);
+        assert_int_equal(get(ALICE, DB).status, 429); /* That this path gives leases shows only in the response. */
+        world_run_for(1);
+        assert_int_equal(world_live(), 256);
+        assert_int_equal(get(ALICE, KV).status, 200);
+        assert_int_equal(get(BOB, OWN).status, 200);
+        world_run_for(600);
+        assert_int_equal(get(ALICE, OWN).status, 200);
+        assert_int_equal(world_asked("sys/leases/renew"), 0);
+        (void)state;
+}
+
+static void cached_value_expires_and_is_served_stale_for_an_hour_of_outage(void **state)
+{
+        start("");
+        get(ALICE, KV);
+        world.content = 1;
+        world_run_for(55);
+        assert_int_equal(get(BOB, KV).content, 0);
+        world_run_for(10);
+        assert_int_equal(world_asked(KV), 1);
+        assert_int_equal(get(BOB, KV).content, 1);
+        world.away = true;
+        world_run_for(30);
+        assert_false(get(ALICE, KV).is_stale);
+        for (int i = 0; i < 2; i++) { /* The first request finds the outage, and the second an open circuit breaker. */
+                world_run_for(1750);
+                assert_true(get(ALICE, KV).is_stale);
+        }
+        assert_int_equal(get(ALICE, "sys/internal/ui/mounts/" KV).status, 200);
+        assert_int_equal(get(ALICE, "kv/other").status, 503);
+        assert_int_equal(world_asked("kv/other"), 0);
+        world_run_for(200);
+        assert_int_equal(get(ALICE, KV).status, 503);
+        (void)state;
+}
+
+static void denial_absence_and_reload_drop_a_cached_value(void **state)
+{
+        start("on_hup = \"reload\"");
+        for (int status = 403; status <= 404; status++) {
+                world_at(KV)->status = 0;
+                assert_int_equal(get(ALICE, KV).status, 200);
+                world_run_for(61);
+                world_at(KV)->status = status;
+                assert_int_equal(get(ALICE, KV).status, status);
+                world_at(KV)->status = 500;
+                assert_int_equal(get(ALICE, KV).status, 500);
+        }
+        world_at(KV)->status = 0;
+        get(ALICE, KV);
+        world.content = 7;
+        world_signal(SIGHUP);
+        world_run_for(1);
+        assert_int_equal(get(ALICE, KV).content, 7);
+        (void)state;
+}
+
+static void read_that_a_write_overtakes_is_not_cached(void **state)
+{
+        struct response read, write;
+
+        start("");
+        get(ALICE, "kv/other");
+        world_at(KV)->back_s = 5;
+        begin_get(&read, ALICE, KV);
+        world_run_for(1);
+        world_at(KV)->back_s = 0;
+        world.content = 1;
+        begin(&write, BOB, "POST", KV, PROXY_LEASE_LOOKUP);
+        await(&write);
+        assert_int_equal(await(&read).content, 0);
+        assert_int_equal(get(BOB, KV).content, 1);
+        (void)state;
+}
+
+static void saturated_proxy_delays_no_renewal(void **state)
+{
+        static const uid_t users[] = {ALICE, BOB, CAROL};
+        struct response r[30];
+
+        world.lease_s = 20;
+        configure(OTHERS, "secret \"db\" { path = \"" DB "\"  allow { user = \"1\" } }");
+        world_start();
+        world_run_for(1);
+        get(ALICE, KV);
+        world_at("kv/hangs")->back_s = 1000;
+        for (size_t i = 0; i < array_len(r); i++)
+                begin_get(&r[i], users[i / 10], "kv/hangs");
+        world_run_for(29);
+        assert_int_equal(world_asked("kv/hangs"), 16);
+        assert_in_range(world_asked("sys/leases/renew"), 2, 3);
+        world_run_for(2);
+        for (size_t i = 0; i < array_len(r); i++)
+                assert_int_equal(r[i].status, i < 20 && i % 10 < 8 ? 0 : 503);
+        assert_int_equal(await(&r[0]).status, 502);
+        world_run_for(100);
+        assert_true(lives(1));
+        assert_int_equal(world.leases, 1);
+        (void)state;
+}
+
+static void request_waits_for_the_login_unless_that_fails(void **state)
+{
+        const double start_s = world.now_s;
+
+        configure(OTHERS, "");
+        world_at("auth/approle/login")->back_s = 5;
+        world_start();
+        assert_int_equal(get(ALICE, KV).status, 200);
+        world_revoke_tokens();
+        world.secret_id = "another";
+        assert_int_equal(get(ALICE, "kv/other").status, 403);
+        world_run_for(1);
+        assert_int_equal(get(ALICE, "kv/other").status, 503);
+        assert_true(world.now_s - start_s < 15);
+        (void)state;
+}
+
+static void rate_limit_counts_only_what_goes_to_vault(void **state)
+{
+        struct response r[8];
+
+        configure(OTHERS "rate_limit = 5\n", "");
+        world_start();
+        get(ALICE, KV);
+        world_run_for(2);
+        for (size_t i = 0; i < array_len(r); i++)
+                begin_get(&r[i], ALICE, OWN);
+        assert_int_equal(get(ALICE, KV).status, 200);
+        for (size_t i = 0; i < array_len(r); i++)
+                assert_int_equal(await(&r[i]).status, i < 5 ? 200 : 429);
+        world_run_for(0.25);
+        assert_int_equal(get(ALICE, OWN).status, 200);
+        (void)state;
+}
+
+#define T(test) cmocka_unit_test_setup_teardown(test, world_setup, world_teardown)
+
+int main(void)
+{
+        const struct CMUnitTest tests[] = {
+                T(shared_lease_is_renewed_to_its_max_ttl_and_replaced_only_on_demand),
+                T(concurrent_reads_of_one_user_wait_for_one_lease),
+                T(concurrent_reads_share_a_failure_but_not_a_lease_that_cannot_be_renewed),
+                T(after_a_crash_one_reader_cannot_revoke_for_all),
+                T(lost_record_costs_no_reader_its_lease),
+                T(rule_that_was_removed_while_the_agent_was_stopped_ends_its_lease),
+                T(replaced_token_lives_as_long_as_a_lease_that_was_handed_out),
+                T(lease_that_vault_has_lost_is_replaced_by_the_next_read),
+                T(signal_gives_new_readers_a_new_lease_and_revokes_none),
+                T(on_stop_revokes_the_leases_of_callers_too),
+                T(shutdown_waits_for_a_request_in_flight),
+                T(user_has_at_most_256_leases),
+                T(cached_value_expires_and_is_served_stale_for_an_hour_of_outage),
+                T(denial_absence_and_reload_drop_a_cached_value),
+                T(read_that_a_write_overtakes_is_not_cached),
+                T(saturated_proxy_delays_no_renewal),
+                T(request_waits_for_the_login_unless_that_fails),
+                T(rate_limit_counts_only_what_goes_to_vault),
+        };
+
+        return cmocka_run_group_tests(tests, NULL, NULL);
+}
