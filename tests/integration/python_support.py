@@ -6,10 +6,16 @@ import subprocess
 import textwrap
 
 from plain_agent import TOP
+import servers
 
 LIBRARY = TOP / "common" / "client" / "python"
+PROGRAMS = TOP / "tests" / "clients" / "python"
 PINNED = str(TOP / "build" / "python" / "bin" / "python")  # has tests/requirements-python.txt
 DEBIAN = "/usr/bin/python3"  # has Debian's SQLAlchemy (1.4 in Debian 12), PyMySQL and mysqlclient
+
+
+def wait_until(what, condition, seconds=60, step=0.05):
+    return servers.wait_until(what, condition, seconds, step)
 
 
 def url(pool, driver):
@@ -21,7 +27,8 @@ def url(pool, driver):
 
 
 def environment(pool, driver):
-    return {"PATH": "/usr/bin:/bin", "PYTHONPATH": f"{LIBRARY}:{LIBRARY}/examples", "PYTHONDONTWRITEBYTECODE": "1",
+    return {"PATH": "/usr/bin:/bin", "PYTHONPATH": f"{LIBRARY}:{LIBRARY}/examples:{PROGRAMS}:{PROGRAMS}/django_project",
+            "PYTHONDONTWRITEBYTECODE": "1", "DJANGO_SETTINGS_MODULE": "settings",
             "LEASEKEEPER_SOCKET": pool.socket, "DATABASE_URL": url(pool, driver)}
 
 
@@ -54,6 +61,23 @@ def status(pool, name="db"):
     return next(secret for secret in pool.agent.ask("GET", "status").json()["secrets"] if secret["name"] == name)
 
 
+def start_rotation(pool):
+    """Rotate, and return the new user once the agent has published it."""
+    users, version = pool.users(), status(pool)["version"]
+    pool.request_rotation()
+    wait_until("a new version", lambda: status(pool)["version"] != version)
+    (new,) = pool.users() - users
+    return new
+
+
+def wait_for_users(pool, *users):
+    wait_until(f"only {users} to exist", lambda: pool.users() == set(users))
+
+
+def wait_until_kept(pool):
+    wait_until("a request to keep a version", lambda: any(each["holder"].startswith("keep:") for each in status(pool)["holders"]))
+
+
 class ProgramError(Exception):
     """The code that a Program executed raised an exception."""
 
@@ -64,7 +88,7 @@ class Program:
     def __init__(self, pool, driver, python=PINNED):
         self.log = pool.agent.dir / "program.log"
         with self.log.open("a") as log:
-            self.process = subprocess.Popen([python, str(TOP / "tests/clients/python/program.py"), url(pool, driver), pool.insert],
+            self.process = subprocess.Popen([python, str(PROGRAMS / "program.py"), url(pool, driver), pool.insert],
                                             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True, cwd="/",
                                             env=environment(pool, driver))
 
@@ -78,7 +102,7 @@ class Program:
     def receive(self):
         readable = select.poll()
         readable.register(self.process.stdout, select.POLLIN)
-        assert readable.poll(60_000), "the program did not reply within 60 s"
+        assert readable.poll(120_000), "the program did not reply within 120 s"
         reply = json.loads(self.process.stdout.readline())
         if "error" in reply:
             raise ProgramError(reply["error"])
@@ -87,7 +111,7 @@ class Program:
     def stop(self):
         """Let the interpreter exit with everything still open, and return its exit code."""
         try:
-            self.process.communicate(timeout=30)
+            self.process.communicate(timeout=60)
         finally:
             self.process.kill()
         return self.process.wait()

@@ -15,8 +15,7 @@ import traceback
 
 import pytest
 
-from python_support import LIBRARY, PINNED, certificate_block, status
-from servers import wait_until
+from python_support import LIBRARY, PINNED, PROGRAMS, certificate_block, environment, start_rotation, status, wait_until
 
 sys.path.append(str(LIBRARY))
 import leasekeeper
@@ -117,6 +116,16 @@ def test_watch_raises_when_the_secret_is_removed(pool, client):
         next(versions)
 
 
+def test_program_exits_while_a_background_thread_holds_the_lock(pool):
+    code = """if True:
+        import leasekeeper, threading
+        client = leasekeeper.Client(timeout=60)
+        versions = client.watch("db")  # The interpreter closes it after it has stopped all daemon threads.
+        next(versions)
+        threading.Thread(target=client._mutex.acquire).start()"""
+    subprocess.run([PINNED, "-c", code], env=environment(pool.start_agent(), "pymysql"), timeout=120, check=True)
+
+
 def test_consumer_ids_are_unique_and_reused():
     prefix = f"test-{os.getpid()}"
     first, second, third = (leasekeeper.Client(consumer=prefix) for _ in range(3))
@@ -210,11 +219,36 @@ def test_ssl_context_follows_the_certificate_in_a_forked_child(pool, client):
     wait_until("the parent's new certificate", lambda: handshake(context, ca) != old)
 
 
-@pytest.mark.parametrize("source", ["path", "git"])
-def test_pip_installs_the_package(source, tmp_path):
+def test_ssl_context_works_without_os_memfd_create(pool, client, monkeypatch):
+    monkeypatch.delattr(os, "memfd_create")
+    block, ca = certificate_block(pool)
+    pool.start_agent(more=block)
+    assert handshake(client.server_ssl_context("tls"), ca)[0] == int(client.get("tls").data["serial_number"].replace(":", ""), 16)
+
+
+@pytest.mark.parametrize("hook", ["_wrap_socket", "_wrap_bio"])
+def test_ssl_context_fails_if_the_ssl_module_bypasses_it(pool, client, monkeypatch, hook):
+    monkeypatch.delattr(leasekeeper._tls.ServerContext, hook)
+    pool.start_agent(more=certificate_block(pool)[0])
+    with pytest.raises(leasekeeper.Error, match="ssl module does not call"):
+        client.server_ssl_context("tls")
+
+
+def test_watch_survives_an_unexpected_exception(pool, client, monkeypatch, caplog):
+    def fail_once(body):
+        monkeypatch.undo()
+        raise RuntimeError(body["data"]["password"])
+
+    pool.start_agent()
+    monkeypatch.setattr(leasekeeper._client, "parse_secret", fail_once)
+    secret = next(client.watch("db"))
+    assert "unexpected RuntimeError" in caplog.text and secret.data["password"] not in caplog.text
+
+
+def install(source, tmp_path):
+    """Install a copy of the package into a directory, and return that."""
     def run(*command):
-        return subprocess.run(command, check=True, cwd=tmp_path, stdout=subprocess.PIPE, text=True,
-                              env={"PATH": "/usr/bin:/bin", "HOME": str(tmp_path)}).stdout
+        subprocess.run(command, check=True, cwd=tmp_path, env={"PATH": "/usr/bin:/bin", "HOME": str(tmp_path)})
 
     requirement = shutil.copytree(LIBRARY, tmp_path / "repository/common/client/python")
     if source == "git":
@@ -224,7 +258,27 @@ def test_pip_installs_the_package(source, tmp_path):
         requirement = f"git+file://{tmp_path}/repository#subdirectory=common/client/python"
     run(PINNED, "-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-index", "--no-build-isolation", "--target=site",
         str(requirement))
-    assert {"py.typed", "sqlalchemy.py"} <= set(os.listdir(tmp_path / "site/leasekeeper"))
+    shutil.rmtree(tmp_path / "repository")
+    return tmp_path / "site"
+
+
+def test_pip_installs_the_package_from_git(tmp_path):
+    site = install("git", tmp_path)
     # -S leaves only the standard library.
-    code = "import sys; sys.path.append('site'); import leasekeeper; print(leasekeeper.Client().socket)"
-    assert run(PINNED, "-IS", "-c", code) == "/run/leasekeeper/agent.sock\n"
+    code = f"import sys; sys.path.append('{site}'); import leasekeeper; print(leasekeeper.Client().socket, leasekeeper.__version__)"
+    path, version = subprocess.check_output([PINNED, "-IS", "-c", code], env={}, text=True).split()
+    assert path == "/run/leasekeeper/agent.sock"
+    assert (site / "leasekeeper/py.typed").exists()
+    assert (site / f"leasekeeper-{version}.dist-info/licenses/LICENSE").read_text() == (LIBRARY / "../../../LICENSE").read_text()
+
+
+def test_installed_package_runs_django_and_a_program_of_release_0_4_0(pg_pool, tmp_path):
+    (old,) = pg_pool.start_agent(more=certificate_block(pg_pool)[0]).users()
+    env = {**environment(pg_pool, "psycopg"), "POOL": "1", "PYTHONPATH": f"{install('path', tmp_path)}:{PROGRAMS}/django_project"}
+    options = {"env": env, "cwd": tmp_path, "text": True}
+    assert "0001_initial" in subprocess.check_output([PINNED, "-m", "django", "showmigrations"], timeout=120, **options)
+    with subprocess.Popen(["timeout", "180", PINNED, PROGRAMS / "release_0_4_0.py"], stdout=subprocess.PIPE, **options) as program:
+        assert program.stdout.readline() == f"{old}\n"
+        new = start_rotation(pg_pool)
+        assert program.stdout.read() == f"{new}\n"
+    assert program.returncode == 0

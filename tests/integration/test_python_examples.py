@@ -1,4 +1,4 @@
-"""The Python library's examples, under gunicorn and uvicorn."""
+"""The Python library's examples, under gunicorn and uvicorn, and a program under gevent."""
 
 import concurrent.futures
 import contextlib
@@ -11,10 +11,9 @@ import threading
 
 import pytest
 
-from python_support import LIBRARY, PINNED, certificate_block, environment, status
+from python_support import LIBRARY, PINNED, certificate_block, environment, start_rotation, status, wait_until
 import daemons
 import servers
-from servers import wait_until
 
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 
@@ -110,6 +109,21 @@ def test_flask_workers_are_consumers_of_their_own_and_reuse_their_ids(mysql_pool
         page = request("GET").text
         assert "<li>&lt;b&gt;</li>" in page and user in page
         assert request("POST", "text=").status == 400
+
+
+@pytest.mark.parametrize("connect_early", ["", "yes"], ids=["plain", "master_connects"])
+def test_gevent_worker_of_a_preloading_master_rotates(pg_pool, connect_early):
+    def request(method):
+        return daemons.ask(http.client.HTTPConnection("127.0.0.1", port, timeout=60), method, "/")
+
+    pool, port = pg_pool.start_agent(), servers.free_port()
+    arguments = ["-m", "gunicorn", f"--bind=127.0.0.1:{port}", "--worker-class=gevent", "--preload", "--timeout=120",
+                 "--no-control-socket", "gevent_app:app"]
+    with serving(pool, arguments, {**environment(pool, "psycopg"), "CONNECT_EARLY": connect_early}, request):
+        new = start_rotation(pool)
+        wait_until("the worker to switch", lambda: request("GET").text == new, 60)
+        if not connect_early:  # Otherwise the master has a connection, and never runs the greenlet that would close it.
+            wait_until("the old user to be dropped", lambda: pool.users() == {new}, 60)
 
 
 def test_fastapi_rotates_its_database_user_and_certificate(pg_pool):

@@ -1,17 +1,14 @@
-"""leasekeeper.sqlalchemy with real drivers, databases and agent."""
+"""What tests/pools does not cover of leasekeeper.sqlalchemy."""
 
 import pytest
 
-from python_support import DEBIAN, PINNED, Program, ProgramError, allow, status
-from servers import wait_until
+from python_support import DEBIAN, PINNED, Program, ProgramError, allow, start_rotation, wait_for_users, wait_until, wait_until_kept
 
 # The fixture, the driver and the interpreter of each setup.
 SETUPS = {
     "pymysql": ("mysql_pool", "pymysql", PINNED),
     "aiomysql": ("mysql_pool", "aiomysql", PINNED),
     "debian-mysqlclient": ("mysql_pool", "mysqldb", DEBIAN),
-    "psycopg": ("pg_pool", "psycopg", PINNED),
-    "psycopg-async": ("pg_pool", "psycopg_async", PINNED),
     "psycopg2": ("pg_pool", "psycopg2", PINNED),
     "asyncpg": ("pg_pool", "asyncpg", PINNED),
 }
@@ -45,68 +42,6 @@ def app(pool, setup):
     assert not [password for password in passwords.read_text().split() if password in log]
 
 
-def change_role(pool, **statements):
-    path = f"{pool.mount}/roles/app"
-    pool.vault.write(path, {**pool.vault.read(path)["data"], **statements})
-
-
-def keep_sessions_at_revocation(pool):
-    """Grant privileges on the table, and revoke without ending sessions, as Vault does by default."""
-    if pool.is_postgresql:
-        change_role(pool, creation_statements=["""CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}'""",
-                                               'GRANT ALL ON ledger, ledger_id_seq TO "{{name}}"'],
-                    revocation_statements=['REVOKE ALL ON ledger, ledger_id_seq FROM "{{name}}"', 'DROP ROLE "{{name}}"'])
-    else:
-        change_role(pool, creation_statements=["CREATE USER '{{name}}' IDENTIFIED BY '{{password}}'",
-                                               f"GRANT ALL ON {pool.database}.ledger TO '{{{{name}}}}'"],
-                    revocation_statements=["DROP USER IF EXISTS '{{name}}'"])
-
-
-def start_rotation(pool):
-    """Rotate, and return the new user once the agent has published it."""
-    users, version = pool.users(), status(pool)["version"]
-    pool.request_rotation()
-    wait_until("a new version", lambda: status(pool)["version"] != version)
-    (new,) = pool.users() - users
-    return new
-
-
-def wait_for_users(pool, *users):
-    wait_until(f"only {users} to exist", lambda: pool.users() == set(users))
-
-
-@pytest.mark.vault
-@pytest.mark.mysql
-@setups("pymysql", "asyncpg")
-def test_no_query_fails_in_20_rotations_and_an_agent_restart(pool, app):
-    pool.start_agent()
-    # With more workers than connections, no connection is ever idle.
-    app("load = Load(managed(pool_size=3, max_overflow=2, pool_pre_ping=True), workers=6)")
-    delays = pool.rotate_under_load(20)
-    commits, errors = app("load.stop()")
-    print(f"{commits} commits; the slowest user was dropped {max(delays):.2f} s after its last connection")
-    assert errors == []
-    assert pool.rows() == 2 * commits
-    assert pool.sql("SELECT COUNT(DISTINCT login) FROM ledger") == [["21"]]
-
-
-@setups(*SETUPS)
-def test_driver_rotates_and_recovers_from_an_error_on_existing_connections(pool, app):
-    keep_sessions_at_revocation(pool)
-    pool.start_agent()
-    app("engine = managed(pool_size=4, max_overflow=0); fill(engine, 4); load = Load(engine)")
-    user = pool.wait_for_commit()
-    pool.rotate()
-    pool.wait_for_commit(other_than={user})
-    assert app("load.stop()")[1] == []
-    # The pool is full, so nothing but the queries' errors can reveal the revocation.
-    app("fill(engine, 4); load = Load(engine)")
-    seconds = pool.revoke_behind_agent()
-    print(f"recovered in {seconds:.2f} s")
-    assert seconds < 10  # The agent's own lookup would take over 10 minutes. The slack above 5 s is for stalls.
-    assert app("load.stop()")[1]
-
-
 @setups("debian-mysqlclient", "aiomysql", "psycopg2", "asyncpg")
 def test_refused_login_waits_for_the_replacement(pool, app):
     pool.start_agent()
@@ -115,17 +50,10 @@ def test_refused_login_waits_for_the_replacement(pool, app):
     assert app("user(engine)") != old
 
 
-@setups("psycopg")
-def test_user_dropped_without_vault_is_replaced(pool, app):
-    pool.start_agent()
-    old = app("engine = managed(); load = Load(engine); user(engine)")
-    pool.sql(f"DROP ROLE {old}; SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usesysid > 0 AND usename IS NULL")
-    pool.wait_for_commit(other_than={old})
-    app("load.stop()")
-
-
 @setups("pymysql", "asyncpg")
 @pytest.mark.quick
+@pytest.mark.vault
+@pytest.mark.mysql
 def test_open_transaction_keeps_its_user_and_idle_connections_close_without_traffic(pool, app):
     pool.start_agent()
     old = app("""
@@ -134,7 +62,7 @@ def test_open_transaction_keeps_its_user_and_idle_connections_close_without_traf
         fill(idle, 3), fill(busy, 3)
         held = busy.connect()
         held.execute(text(INSERT))
-        client.get("db").data["username"]""")
+        held.scalar(text(USER))""")
     new = start_rotation(pool)
     sessions = "pg_stat_activity WHERE usename" if pool.is_postgresql else "information_schema.PROCESSLIST WHERE USER"
     wait_until("the idle connections to close", lambda: pool.sql(f"SELECT COUNT(*) FROM {sessions} = '{old}'") == [["1"]])
@@ -144,38 +72,6 @@ def test_open_transaction_keeps_its_user_and_idle_connections_close_without_traf
     wait_for_users(pool, new)
     assert pool.sql("SELECT login FROM ledger") == [[old], [old]]
     assert app("idle.pool.checkedout(), busy.pool.checkedout(), idle.pool.checkedin()") == [0, 0, 3]
-
-
-def test_refused_new_version_does_not_replace_working_connections(pool, app):
-    pool.start_agent()
-    old = app("engine = managed(); load = Load(engine); user(engine)")
-    creation = pool.vault.read(f"{pool.mount}/roles/app")["data"]["creation_statements"]
-    change_role(pool, creation_statements=["CREATE USER '{{name}}' IDENTIFIED BY 'not {{password}}'"])
-    refused = start_rotation(pool)
-    change_role(pool, creation_statements=creation)
-    # These logins fall back to the old user, unless the refused version has been replaced already.
-    assert refused not in app("held = [engine.connect() for _ in range(6)]; [c.scalar(text(USER)) for c in held]")
-    app("for connection in held: connection.close()")
-    wait_for_users(pool, pool.wait_for_commit(other_than={old}))
-    assert app("load.stop()")[1] == []
-
-
-def test_missing_privilege_does_not_replace_a_valid_lease(pool, app):
-    pool.start_agent()
-    old = app("engine = managed(); user(engine)")
-    app("""
-        posts = []
-        post = leasekeeper._client.Stream.post
-        leasekeeper._client.Stream.post = lambda *a, **body: (post(*a, **body), posts.append(body.get("reason")))[0]""")
-
-    def fail_and_count_rejects():
-        with pytest.raises(ProgramError, match="denied"):
-            app("with engine.connect() as connection: connection.execute(text('SELECT * FROM mysql.user'))")
-        return len(app("list(filter(None, posts))")) >= 2
-
-    wait_until("two rejects", fail_and_count_rejects, step=0.1)
-    assert app("set(filter(None, posts)) == {'suspect'}")
-    assert app("user(engine)") == old
 
 
 @setups("pymysql", "debian-mysqlclient")
@@ -213,6 +109,75 @@ def test_disposed_detached_and_deleted_engines_release_the_old_user(pool, app):
     wait_until("the deleted engine's thread to exit", lambda: app("sum('-pool-' in t.name for t in threading.enumerate())") == 2)
 
 
+@setups("asyncpg")
+def test_transaction_keeps_its_user_after_another_event_loop_has_closed(pool, app):
+    pool.start_agent()
+    old = app("""
+        engine = managed(poolclass=sqlalchemy.pool.NullPool)
+        held = engine.connect()
+        held.execute(text(INSERT))
+        sqlalchemy.util.await_(asyncio.to_thread(asyncio.run, sqlalchemy.util.greenlet_spawn(user, engine)))""")
+    new = start_rotation(pool)
+    wait_until("the engine to switch", lambda: app("user(engine)") == new)
+    wait_until_kept(pool)
+    app("held.execute(text(INSERT)); held.commit(); held.close()")
+    wait_for_users(pool, new)
+    assert pool.sql("SELECT login FROM ledger") == [[old], [old]]
+
+
+@setups("asyncpg")
+def test_idle_connection_of_a_closed_event_loop_releases_the_old_user(pool, app):
+    pool.start_agent()
+    app("""
+        engine = managed()
+        sqlalchemy.util.await_(asyncio.to_thread(asyncio.run, sqlalchemy.util.greenlet_spawn(user, engine)))""")
+    wait_for_users(pool, start_rotation(pool))
+
+
+@setups("pymysql", "asyncpg")
+def test_rotation_finishes_after_an_exception_in_the_background(pool, app):
+    pool.start_agent()
+    app("""
+        engine = managed()
+        user(engine)
+        engine.pool.checkedin = lambda: 1 / 0""")
+    new = start_rotation(pool)
+    wait_until("the exception to be logged", lambda: "ZeroDivisionError" in app.log.read_text())
+    app("del engine.pool.checkedin")
+    wait_for_users(pool, new)
+
+
+def test_old_version_is_kept_while_a_test_login_hangs(pool, app):
+    pool.start_agent()
+    old = app("""
+        engine, finish = managed(), threading.Event()
+        def hang_in_tests(dialect, record, args, params):
+            assert record or finish.wait()
+        sqlalchemy.event.listen(engine, "do_connect", hang_in_tests)
+        user(engine)""")
+    new = start_rotation(pool)
+    wait_until_kept(pool)
+    assert app("fill(engine, 2); user(engine)") == old
+    app("finish.set()")
+    wait_for_users(pool, new)
+
+
+@setups("asyncpg")
+def test_manage_names_a_private_member_that_is_missing(pool, app):
+    pool.start_agent()
+    app("managed()")
+    for owner, member in (("engine.sync_engine.pool", "_pool"), ("sqlalchemy.Pool", "_return_conn"),
+                          ("sqlalchemy.Pool", "_invalidate"), ("sqlalchemy.util", "queue"), ("sqlalchemy.util", "await_"),
+                          ("sqlalchemy.util", "greenlet_spawn")):
+        with pytest.raises(ProgramError, match=f"SQLAlchemy .* has no .*{member}"):
+            app(f"""
+                engine = create_async_engine(URL)
+                saved = {owner}.{member}
+                del {owner}.{member}
+                try: leasekeeper.sqlalchemy.manage(engine, "db")
+                finally: {owner}.{member} = saved""")
+
+
 def test_static_role_keeps_its_user_name(pool, app):
     name, path = f"{pool.database}_static", f"{pool.mount}/static-creds/fixed"
     pool.sql(f"CREATE USER {name}; GRANT ALL ON {pool.database}.* TO {name}")
@@ -223,17 +188,7 @@ def test_static_role_keeps_its_user_name(pool, app):
     assert pool.wait_for_commit() == name
     pool.vault.write(f"{pool.mount}/rotate-role/fixed")
     assert app("user(static), user(dynamic)") == [name, *pool.users()]
-    assert app("load.stop()")[1] == []
-
-
-@setups("pymysql", "asyncpg")
-def test_first_connection_waits_for_an_agent_that_starts_later(pool, app):
-    with pytest.raises(ProgramError, match=f"cannot reach the agent at {pool.socket}"):
-        app("user(managed(client=leasekeeper.Client(timeout=0.1)))")
-    app("engine = managed(client=leasekeeper.Client(timeout=50))")
-    app.send("user(engine)")
-    pool.start_agent()
-    assert {app.receive()} == pool.users()
+    assert app("load.stop()") == []
 
 
 @setups("debian-mysqlclient")
@@ -276,10 +231,10 @@ def test_first_connection_logs_in_only_once(pool, app):
     assert app("""
         import time
         engine, logins = managed(), []
-        (manager,) = leasekeeper.sqlalchemy._managers
+        (rotation,) = leasekeeper._rotation.rotations
         def slow_login(*args):
             logins.append(1)
-            manager.subscription.wake()  # After a fork, the manager's thread starts at this moment.
+            rotation.subscription.wake()  # After a fork, the background thread starts at this moment.
             time.sleep(0.3)
         sqlalchemy.event.listen(engine, "do_connect", slow_login)
         user(engine)
@@ -303,6 +258,7 @@ def test_misuse_raises_an_error_that_names_the_cause(pool, app):
     for code, message in {
         "managed('missing')": "status 403: missing: permission denied",
         "managed('other')": "secret other is not a database credential",
+        "user(managed(client=leasekeeper.Client('/nonexistent/agent.sock', timeout=0.1)))": "the agent at /nonexistent/agent.sock",
         "managed('a/b')": "invalid secret name",
         "leasekeeper.sqlalchemy.manage(managed(), 'db')": "already managed",
         "leasekeeper.sqlalchemy.manage(URL, 'db')": "must be an Engine or an AsyncEngine, not URL",

@@ -467,6 +467,7 @@ def check_version(tree):
     version = re.search(r"^VERSION := (\S+)", read("Makefile"), re.M).group(1)
     places = {"compose/.env": r"^LEASEKEEPER_TAG=(.*)", "app/assets/openapi.json": r'^  "version": "(.*)"',
               "docs/CHANGELOG.md": r"^## (?!Unreleased$)(.*)", "systemd/debian/changelog": r"^leasekeeper \((.*)\)",
+              "common/client/python/leasekeeper/__init__.py": r'^__version__ = "(.*)"',
               **{name: r"leasekeeper\}?/[\w-]+:(?:\$\{LEASEKEEPER_TAG:-)?([\d.]+)" for name in tree.all
                  if name == "compose/stack.yaml" or name.startswith("compose/orchestrators/")}}
     for name, pattern in places.items():

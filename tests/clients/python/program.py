@@ -16,12 +16,13 @@ from pathlib import Path
 
 import sqlalchemy
 from sqlalchemy import text
-from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
+from sqlalchemy.ext.asyncio import create_async_engine
 
 import leasekeeper.sqlalchemy
 
 URL, INSERT = sqlalchemy.engine.make_url(sys.argv[1]), sys.argv[2]
 PASSWORDS = Path(os.environ["LEASEKEEPER_SOCKET"]).with_name("passwords")
+CLIENT = leasekeeper.Client(timeout=60)
 IS_ASYNC = URL.get_dialect().is_async
 USER = "SELECT session_user" if URL.get_backend_name() == "postgresql" else "SELECT SUBSTRING_INDEX(USER(), '@', 1)"
 
@@ -32,7 +33,7 @@ def unmanaged(url):
 
 def managed(name="db", client=None, url=URL, **options):
     engine = (create_async_engine if IS_ASYNC else sqlalchemy.create_engine)(url, **options)
-    leasekeeper.sqlalchemy.manage(engine, name, client=client)
+    leasekeeper.sqlalchemy.manage(engine, name, client=client or CLIENT)
     return engine.sync_engine if IS_ASYNC else engine
 
 
@@ -57,16 +58,12 @@ def fill(engine, count):
 class Load:
     """Concurrent transactions of two inserts each. They pause in the middle, so a rotation finds some of them open."""
 
-    def __init__(self, engine, workers=4):
-        self.commits, self.errors = 0, []
-        self.lock = threading.Lock()
+    def __init__(self, engine, workers):
+        self.errors = []
         self.stopped = threading.Event()
-        if IS_ASYNC:
-            self.workers = [asyncio.ensure_future(self.run_async(AsyncEngine(engine))) for _ in range(workers)]
-        else:
-            self.workers = [threading.Thread(target=self.run, args=[engine], daemon=True) for _ in range(workers)]
-            for worker in self.workers:
-                worker.start()
+        self.workers = [threading.Thread(target=self.run, args=[engine], daemon=True) for _ in range(workers)]
+        for worker in self.workers:
+            worker.start()
 
     def run(self, engine):
         while not self.stopped.wait(0.002):
@@ -75,28 +72,14 @@ class Load:
                     connection.execute(text(INSERT))
                     self.stopped.wait(0.02)
                     connection.execute(text(INSERT))
-                with self.lock:
-                    self.commits += 1
             except Exception as error:
                 self.errors.append(str(error))
-
-    async def run_async(self, engine):
-        while not self.stopped.is_set():
-            try:
-                async with engine.begin() as connection:
-                    await connection.execute(text(INSERT))
-                    await asyncio.sleep(0.02)
-                    await connection.execute(text(INSERT))
-                self.commits += 1
-            except Exception as error:
-                self.errors.append(str(error))
-            await asyncio.sleep(0.002)
 
     def stop(self):
         self.stopped.set()
         for worker in self.workers:
-            sqlalchemy.util.await_only(worker) if IS_ASYNC else worker.join()
-        return self.commits, self.errors
+            worker.join()
+        return self.errors
 
 
 def execute(code):

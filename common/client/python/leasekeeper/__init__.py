@@ -1,6 +1,7 @@
-"""Client for leasekeeperd. To rotate the credentials of a connection pool, see leasekeeper.sqlalchemy."""
+"""Client for leasekeeperd. The modules sqlalchemy, psycopg and django of this package rotate the credentials of connection pools."""
 
 from ._client import Client
 from ._protocol import Error, Secret
 
 __all__ = ["Client", "Error", "Secret"]
+__version__ = "0.4.0"

@@ -11,10 +11,11 @@ import queue
 import re
 import socket as sockets
 import ssl
+import sys
 import threading
 import time
 import weakref
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 
 from ._protocol import Error, Secret, claim_consumer_id, events, parse_expiry, parse_secret, request
 from ._tls import ServerContext
@@ -45,7 +46,7 @@ class Client:
         self.timeout = timeout
         self._prefix = consumer
         self._claim: tuple[str, sockets.socket] | None = None
-        self._lock = threading.RLock()
+        self._mutex = threading.RLock()
         self._streams: dict[str, Stream] = {}
         self._last: dict[str, Secret] = {}
         self._closed = False
@@ -63,9 +64,14 @@ class Client:
             return self._claim[0]
 
     def get(self, name: str) -> Secret:
-        """Return the current version. While the agent is unreachable, return the last one until it expires."""
+        """Return the current version. While the agent is unreachable, return the last one until it expires.
+
+        The version lasts for the whole grace period after it is replaced.
+        """
         _check_name("secret name", name)
-        target = f"secrets/{name}?consumer={self.consumer}"
+        if self._closed:
+            raise Error("the client is closed")
+        target = f"secrets/{name}"  # With the consumer ID, a pool or watch of this client would acknowledge for the caller.
         deadline = time.monotonic() + self.timeout
         while True:
             try:
@@ -118,6 +124,21 @@ class Client:
     def __exit__(self, *_: object) -> None:
         self.close()
 
+    @property
+    def _lock(self) -> contextlib.AbstractContextManager[object]:
+        # An exiting interpreter runs finalizers after it has stopped the daemon threads, one of which may have the mutex.
+        return contextlib.nullcontext() if sys.is_finalizing() else self._mutex
+
+    def _check_access(self, name: str) -> None:
+        """Raise Error if the agent refuses the secret, without becoming one of its readers."""
+        try:
+            with request(_new_socket(REQUEST_TIMEOUT), self.socket, "secrets") as response:
+                names = [secret["name"] for secret in json.load(response)["secrets"]]
+        except Error:
+            return
+        if name not in names:
+            self.get(name)
+
     def _fallback(self, name: str, error: Error) -> Secret | None:
         if error.permanent:
             self._last.pop(name, None)
@@ -126,7 +147,7 @@ class Client:
 
     def _after_fork(self) -> None:
         # Nothing is restarted here: the child may be about to change its user ID, or may never use the client.
-        self._lock = threading.RLock()
+        self._mutex = threading.RLock()
         for stream in self._streams.values():
             stream.inherited = stream.stopped = True
             if stream.socket and stream.socket.fileno() >= 0:
@@ -145,6 +166,7 @@ class Stream:
         self.current: Secret | None = None  # Kept when the agent reports it lost: the server decides whether it still works.
         self.error: Error | None = None
         self.acknowledged: int | None = None
+        self.connects = 0  # A restarted agent forgets which versions it was asked to keep.
         self.socket: sockets.socket | None = None
         self.started = threading.Event()  # Set after the first event or error.
         self.stopped = self.inherited = False
@@ -155,12 +177,15 @@ class Stream:
             try:
                 self.socket = _new_socket(STREAM_TIMEOUT)
                 with request(self.socket, self.client.socket, f"watch?name={self.name}&consumer={self.consumer}") as response:
+                    self.connects += 1
                     for kind, body in events(response):
                         if self.stopped:
                             return
                         delay = 0.05
                         self._on_event(kind, body)
-            except Error as error:
+            except Exception as cause:
+                # The message of an unexpected exception may quote the response.
+                error = cause if isinstance(cause, Error) else Error(f"unexpected {type(cause).__name__} in the watch stream")
                 if not self.stopped and str(error) != str(self.error):
                     log.warning("cannot watch secret %s, retrying: %s", self.name, error)
                 self.current = self.current or self.client._fallback(self.name, error)
@@ -198,17 +223,19 @@ class Stream:
                 return
             if not all(s.passive or s.acknowledged == version for s in self.subscriptions):
                 return
-        if self.post("ack", version=version):
             self.acknowledged = version
+        if (error := self.post("ack", version=version)) and error.status != 409:
+            self.acknowledged = None
 
-    def post(self, action: str, **body: object) -> bool:
+    def post(self, action: str, **body: object) -> Error | None:
+        """Send a request about this secret, and return the error if it fails."""
         try:
             with request(_new_socket(REQUEST_TIMEOUT), self.client.socket, f"secrets/{self.name}/{action}",
                          {**body, "consumer": self.consumer}):
-                return True
+                return None
         except Error as error:
             log.debug("cannot %s secret %s: %s", action, self.name, error)
-            return False
+            return error
 
     def stop(self) -> None:
         self.stopped = True
@@ -239,7 +266,7 @@ class Subscription:
                 self._wakeups, self.acknowledged = queue.SimpleQueue(), None
                 stream.subscriptions.append(self)
             if self.name not in self.client._streams:
-                threading.Thread(target=stream.run, name=f"leasekeeper-watch-{self.name}", daemon=True).start()
+                start_thread(f"watch-{self.name}", stream.run)
                 self.client._streams[self.name] = stream
         stream.started.wait(min(1.0, self.client.timeout))
         self._stream = stream
@@ -257,7 +284,8 @@ class Subscription:
     def acknowledge(self, version: int) -> None:
         """Declare that this user has stopped using all older versions."""
         stream = self.stream()
-        self.acknowledged = version
+        if self.acknowledged != version:  # Repeating another user's acknowledgement withdraws this user's reject.
+            self.acknowledged, stream.acknowledged = version, None
         stream.acknowledge()
 
     def close(self) -> None:
@@ -268,6 +296,17 @@ class Subscription:
             if not stream.subscriptions:
                 stream.stop()
         stream.acknowledge()
+
+
+def start_thread(name: str, target: Callable[[], None]) -> None:
+    def run() -> None:
+        target()
+        # Under gevent a thread survives a fork, but the threading module forgets it, and raises KeyError if it ends.
+        while os.getpid() != parent:
+            time.sleep(3600)
+
+    parent = os.getpid()
+    threading.Thread(target=run, name=f"leasekeeper-{name}", daemon=True).start()
 
 
 def _new_socket(timeout: float) -> sockets.socket:

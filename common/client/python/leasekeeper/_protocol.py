@@ -43,6 +43,7 @@ class Secret:
     version: int
     expires_at: datetime | None
     data: Mapping[str, Any]
+    grace_ms: int | None = None  # None if the version has no lease.
 
 
 def parse_expiry(body: dict[str, Any]) -> datetime | None:
@@ -50,7 +51,7 @@ def parse_expiry(body: dict[str, Any]) -> datetime | None:
 
 
 def parse_secret(body: dict[str, Any]) -> Secret:
-    return Secret(body["name"], body["version"], parse_expiry(body), _Data(body["data"]))
+    return Secret(body["name"], body["version"], parse_expiry(body), _Data(body["data"]), body.get("grace_ms"))
 
 
 @contextlib.contextmanager

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import ctypes
 import logging
 import os
+import socket
 import ssl
 import weakref
 from typing import TYPE_CHECKING, Any
@@ -16,6 +18,15 @@ if TYPE_CHECKING:
 log = logging.getLogger("leasekeeper")
 
 
+def _memfd_create(name: str) -> int:
+    if hasattr(os, "memfd_create"):
+        return os.memfd_create(name)
+    # Interpreters that were built against an old glibc, such as conda-forge's, lack the function. The flag is MFD_CLOEXEC.
+    if (fd := ctypes.CDLL(None, use_errno=True).memfd_create(name.encode(), 1)) < 0:
+        raise OSError(ctypes.get_errno(), f"memfd_create: {os.strerror(ctypes.get_errno())}")
+    return fd
+
+
 class ServerContext(ssl.SSLContext):
     """Loads each new certificate into itself. Swapping contexts in sni_callback would lose ALPN and client CA settings."""
 
@@ -23,9 +34,19 @@ class ServerContext(ssl.SSLContext):
         self.minimum_version = ssl.TLSVersion.TLSv1_2
         self._subscription = subscription
         self._load(secret)
-        subscription.stream()
         weakref.finalize(self, subscription.close).atexit = False
+        self._check_hooks()
         return self
+
+    def _check_hooks(self) -> None:
+        """Raise Error unless the ssl module calls the private methods below. Otherwise the certificate would silently expire."""
+        self._wraps = 0
+        self.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_side=True)
+        ours, theirs = socket.socketpair()
+        with ours, theirs:
+            self.wrap_socket(ours, server_side=True, do_handshake_on_connect=False).close()
+        if self._wraps < 2:
+            raise Error("this Python's ssl module does not call SSLContext._wrap_socket and _wrap_bio; upgrade leasekeeper")
 
     def _load(self, secret: Secret) -> None:
         self._version = secret.version
@@ -33,7 +54,7 @@ class ServerContext(ssl.SSLContext):
         if not data.get("certificate") or not data.get("private_key"):
             raise Error(f"secret {secret.name} is not a TLS certificate: it needs the fields certificate and private_key")
         # The ssl module reads keys only from a path. This file exists only in memory.
-        with open(os.memfd_create("leasekeeper-tls"), "w", encoding="utf-8") as file:
+        with open(_memfd_create("leasekeeper-tls"), "w", encoding="utf-8") as file:
             try:
                 file.write("\n".join([data["private_key"], data["certificate"], *(data.get("ca_chain") or ())]))
                 file.flush()
@@ -48,6 +69,7 @@ class ServerContext(ssl.SSLContext):
         stream = self._subscription.stream()
         # OpenSSL copies the certificate into each new connection, which must not happen in the middle of a load.
         with stream.client._lock:
+            self._wraps += 1
             if (secret := stream.current) and secret.version != self._version:
                 try:
                     self._load(secret)

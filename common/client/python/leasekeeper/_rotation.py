@@ -1,0 +1,469 @@
+"""The pool rules of docs/PROTOCOL.md, which all integrations share: which version logs in, and what the agent is told."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import itertools
+import logging
+import math
+import os
+import sys
+import time
+import weakref
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any, TypeVar
+
+from ._client import Client, Stream, Subscription, start_thread
+from ._protocol import Error, Secret
+from ._sql_errors import REFUSALS, Failure, classify, is_mysql, lacks_privilege
+
+T = TypeVar("T")
+Credentials = dict[str, str]  # The keyword arguments user and password, which all drivers accept.
+Connect = Callable[[Credentials], Awaitable[T]]
+Sleep = Callable[[float], Awaitable[None]]
+
+log = logging.getLogger("leasekeeper")
+rotations: weakref.WeakSet[Rotation] = weakref.WeakSet()
+_default_clients: dict[tuple[object, ...], Client] = {}
+_numbers = itertools.count()
+
+# Times are in seconds.
+POLL_INTERVAL = 0.1
+MIN_REFUSED_WAIT = 5.0
+TEST_DELAYS = (1.0, 1.0, 2.0, 4.0, 5.0)
+KEEP_INTERVAL = 15.0
+MAX_WRONG_PASSWORDS = 3
+
+
+def default_client(**options: Any) -> Client:
+    """Return the client that all pools with these options share."""
+    client = Client(**options)
+    return _default_clients.setdefault((client.socket, options.get("consumer"), client.timeout), client)
+
+
+def awaitable(function: Callable[..., T]) -> Callable[..., Awaitable[T]]:
+    async def call(*args: Any) -> T:
+        return function(*args)
+    return call
+
+
+def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine that blocks instead of suspending. This lets synchronous and asynchronous pools share one login procedure."""
+    try:
+        coroutine.send(None)
+    except StopIteration as stop:
+        return stop.value
+    raise AssertionError("a blocking login was suspended")
+
+
+def try_statement(connection: Any) -> None:
+    """Complete the test of a new DB-API connection. MariaDB accepts an expired password, and fails only the statements."""
+    with contextlib.closing(connection):
+        connection.cursor().execute("SELECT 1")
+
+
+class Version:
+    """What one pool knows about a version of its secret."""
+
+    def __init__(self, secret: Secret) -> None:
+        self.secret, self.number = secret, next(_numbers)  # The agent's version numbers have no order.
+        self.user: Any = secret.data.get("username") or secret.data.get("user")
+        self.is_complete = isinstance(self.user, str) and isinstance(secret.data.get("password"), str)
+        self.refusal: Exception | None = None  # While it is set, only tests log in with this version.
+        self.server_full = False
+        self.suspect = False  # An error suggests that the version was revoked.
+        self.reject_reason: str | None = None  # Not yet sent to the agent.
+        self.testing, self.failed_tests, self.next_test = False, 0, 0.0
+        self.wrong_passwords, self.wrong_password_time, self.can_lock = 0, 0.0, False
+        self.next_keep, self.keep_connects = 0.0, 0  # The latter is Stream.connects at the last request to keep it.
+
+    def __str__(self) -> str:
+        return f"version {self.secret.version} of secret {self.secret.name}"
+
+    def credentials(self) -> Credentials:
+        if not self.is_complete:
+            raise Error(f"secret {self.secret.name} is not a database credential: "
+                        "it needs the string fields username (or user) and password")
+        return {"user": self.user, "password": self.secret.data["password"]}
+
+    def postpone_test(self) -> None:
+        self.next_test = time.monotonic() + TEST_DELAYS[min(self.failed_tests, len(TEST_DELAYS) - 1)]
+        self.failed_tests += 1
+
+
+class Session:
+    """An open or opening database connection. The connection's owner refers to it, so garbage collection also ends it."""
+
+    version: Version | None = None
+    is_open = False
+    retired = False  # The connection must be closed as soon as it is not in use.
+    idle = False  # The connection is not in use, and will be replaced before its next use if it is retired.
+
+
+class Rotation:
+    """The versions and connections of one pool. An integration opens connections through login(), and implements retire().
+
+    A thread acknowledges, rejects and keeps versions. Each test has a thread of its own, because a login can hang.
+    """
+
+    def __init__(self, name: str, client: Client | None, owner: object = None) -> None:
+        """The threads end when owner is garbage collected. Without an owner, they end with the client."""
+        self.subscription = Subscription(client or default_client(), name)
+        self.owner: Callable[[], Any] = weakref.ref(self if owner is None else owner)
+        if owner is not None:
+            weakref.finalize(owner, self.subscription.wake).atexit = False
+        self.reset()
+
+    def reset(self) -> None:
+        self.started = False
+        self.sessions: weakref.WeakSet[Session] = weakref.WeakSet()
+        self.current: Version | None = None
+        self.working: Version | None = None  # The newest version that has logged in, unless it has been refused since.
+        self.test: Callable[[Credentials], None] | None = None  # None until the pool tries to log in.
+        self.queue: list[Session] = []  # Logins without a lease take turns, so that an outdated password fails only once.
+        self.wrong_passwords: dict[str, int] = {}  # By user, since the last successful login.
+        self.keep_unsupported: int | None = None  # Stream.connects when the agent did not know the request.
+
+    @property
+    def lock(self) -> contextlib.AbstractContextManager[object]:
+        return self.subscription.client._lock  # Finalizers take locks in any order, so there is only one.
+
+    def retire(self, sessions: list[Any]) -> None:
+        """Close those of the retired sessions that are not in use. This is called repeatedly until all are closed."""
+        raise NotImplementedError
+
+    def is_closed(self) -> bool:
+        """Return whether the pool will never log in again."""
+        return False
+
+    def after_fork(self) -> None:
+        self.reset()
+
+    # These methods run in the application's threads and tasks.
+
+    def prepare(self) -> None:
+        """Follow the secret from now on, unless check() fails."""
+        monkey = sys.modules.get("gevent.monkey")
+        if monkey and monkey.is_module_patched("threading"):
+            # A preloading master never runs its greenlets, so it could not acknowledge. The first login starts the threads.
+            self.subscription.client._check_access(self.subscription.name)
+        else:
+            try:
+                self.check()
+            except Error:
+                self.subscription.close()
+                raise
+            self.start()
+        rotations.add(self)
+
+    def check(self) -> None:
+        """Raise Error if the agent refuses the secret, or if it is not a database credential."""
+        stream = self.subscription.stream()
+        stream.started.wait(stream.client.timeout)
+        if not stream.current and stream.error and stream.error.permanent:
+            raise stream.failure()
+        if stream.current and not self.working:
+            Version(stream.current).credentials()
+
+    def start(self) -> Stream:
+        stream = self.subscription.stream()
+        with self.lock:
+            if not self.started:
+                rotations.add(self)
+                start_thread(f"pool-{stream.name}", functools.partial(self.run, stream))
+                self.started = True
+        return stream
+
+    async def login(self, session: Session, connect: Connect[T], test: Callable[[Credentials], None], sleep: Sleep) -> T:
+        """Return a connection from connect(). From now on, versions are tested with test(), which blocks."""
+        def choose() -> Version | None:
+            if not (current := self.current):
+                return None
+            self.test = test
+            usable = current.is_complete and not current.refusal
+            # On a full server, the place of a closed connection must go to the new version, or it could never pass.
+            if self.working and not (usable and current.server_full and not has_failed):
+                return self.working
+            current.credentials()
+            return current if usable else None
+
+        stream, has_failed, waiting_since = self.start(), False, None
+        while True:
+            session.version = None
+            try:
+                if (connection := await self.attempt(stream, session, choose, connect, sleep)) is not None:
+                    return connection
+            except Exception as error:
+                can_fall_back = self.working not in (None, session.version) and not has_failed
+                if not session.version or not (can_fall_back or classify(error) in REFUSALS):
+                    raise
+                has_failed = True
+                continue
+            waiting_since = waiting_since or time.monotonic()
+            self.check_wait(stream, time.monotonic() - waiting_since)
+            await sleep(POLL_INTERVAL)
+
+    def check_wait(self, stream: Stream, seconds: float) -> None:
+        """Raise the reason why there is no usable version, unless the caller should wait longer."""
+        if stream.stopped:
+            raise stream.failure()
+        if not self.current:
+            if seconds >= stream.client.timeout or (stream.error and stream.error.permanent):
+                raise stream.failure()
+        elif (refusal := self.current.refusal) and seconds >= max(stream.client.timeout, MIN_REFUSED_WAIT):
+            raise refusal.with_traceback(None)
+
+    def on_statement_error(self, error: BaseException) -> None:
+        if (current := self.current) and not current.suspect and lacks_privilege(error):
+            current.suspect = True
+            self.subscription.wake()
+
+    # These methods run in any thread.
+
+    def refresh(self, stream: Stream) -> None:
+        if not (secret := stream.current) or (self.current and self.current.secret.version == secret.version):
+            return
+        if old := self.current:
+            # Most rotations finish within this delay, and so need no request to keep the old version.
+            old.next_keep, old.keep_connects = time.monotonic() + min(0.5, (old.secret.grace_ms or 0) / 8000), stream.connects
+        self.current = Version(secret)
+        try:
+            self.current.credentials()
+        except Error as error:
+            log.error("ignoring version %d: %s", secret.version, error)
+
+    async def attempt(self, stream: Stream, session: Session, choose: Callable[[], Version | None], connect: Connect[T],
+                      sleep: Sleep) -> T | None:
+        """Log in once with the version that choose() returns, and record the result. Return None if there is no version."""
+        try:
+            if not (version := await self.take_turn(stream, session, choose, sleep)):
+                return None
+            try:
+                connection = await connect(version.credentials())
+            except BaseException as error:
+                with self.lock:
+                    session.is_open = False
+                    if isinstance(error, Exception):
+                        self.on_failure(version, error)
+                self.subscription.wake()
+                raise
+            with self.lock:
+                self.on_success(version)
+            return connection
+        finally:
+            with self.lock, contextlib.suppress(ValueError):
+                self.queue.remove(session)
+
+    async def take_turn(self, stream: Stream, session: Session, choose: Callable[[], Version | None], sleep: Sleep) -> Version | None:
+        last_place, deadline = 0, 0.0
+        while True:
+            with self.lock:  # A version counts as in use from the moment it is chosen.
+                if stream.stopped:
+                    return None
+                self.refresh(stream)
+                if not (version := choose()):
+                    return None
+                if version.secret.grace_ms is None and session not in self.queue:
+                    self.queue.append(session)
+                if not (place := self.queue.index(session) if session in self.queue else 0):
+                    session.version, session.is_open, session.retired = version, True, False
+                    self.sessions.add(session)
+                    return version
+            if place != last_place:
+                last_place, deadline = place, time.monotonic() + max(stream.client.timeout, MIN_REFUSED_WAIT)
+            elif time.monotonic() >= deadline:
+                raise Error(f"timed out waiting for another login with secret {stream.name}; the database does not respond")
+            await sleep(min(0.002 * place, POLL_INTERVAL))
+
+    def on_success(self, version: Version) -> None:
+        version.refusal, version.server_full, version.failed_tests = None, False, 0
+        self.wrong_passwords.pop(version.user, None)
+        if self.current and self.current.user == version.user:
+            self.current.wrong_passwords = 0
+        if not self.working or version.number > self.working.number:
+            self.working, version.reject_reason = version, None
+            self.subscription.wake()
+
+    def on_failure(self, version: Version, error: Exception) -> None:
+        failure = classify(error)
+        version.server_full = failure is Failure.FULL and version is not self.working
+        if failure not in REFUSALS:
+            # A server may report a refusal in another language, but it names the user.
+            version.suspect = version.suspect or (not failure and version.user in str(error))
+            return
+        if not version.refusal:
+            log.warning("the database refused %s: %s", version, _describe(error, version))
+            if not version.testing:
+                version.postpone_test()
+        version.refusal, version.reject_reason = error, "denied"
+        if failure is Failure.WRONG_PASSWORD and version.secret.grace_ms is None:
+            count = self.wrong_passwords[version.user] = self.wrong_passwords.get(version.user, 0) + 1
+            version.wrong_passwords += 1
+            version.wrong_password_time, version.can_lock = time.monotonic(), is_mysql(error)
+            if count == MAX_WRONG_PASSWORDS and version.can_lock:
+                log.error("secret %s had a wrong password in %d logins; waiting for a new version, because more logins could lock "
+                          "the account", version.secret.name, count)
+        if version is self.working:
+            self.working = None
+            if self.current and self.current is not version:  # The database has probably just switched to the new password.
+                self.current.next_test, self.current.wrong_password_time = 0.0, -math.inf
+
+    # These methods run in the background.
+
+    def run(self, stream: Stream) -> None:
+        last_error = None
+        while self.owner() is not None and not stream.stopped:
+            try:
+                timeout = None if self.step(stream) else POLL_INTERVAL
+            except Exception as error:
+                if repr(error) != last_error:
+                    log.exception("cannot rotate the connections of secret %s, retrying", stream.name)
+                last_error, timeout = repr(error), 1.0
+            self.subscription.wait(timeout)
+        if not stream.inherited:
+            self.subscription.close()
+
+    def step(self, stream: Stream) -> bool:
+        """Do what is due. Return True if nothing more will be due until an event wakes the thread."""
+        with self.lock:
+            self.refresh(stream)
+            if not (current := self.current):
+                return True
+            if self.is_closed():
+                self.test = self.working = None
+            sessions = [session for session in self.sessions if session.is_open]
+            for session in sessions:
+                if self.working and session.version and session.version.number < self.working.number:
+                    session.retired = True
+            versions = {session.version for session in sessions}
+            passed = self.working is current or (current.is_complete and not self.test)
+            # A login of the application that is under way tests the version by itself.
+            if self.test and current.is_complete and (current.suspect or not (passed or current in versions and not current.refusal)):
+                self.start_test(stream, current)
+            if not passed:
+                self.subscription.acknowledged = None
+            reason, current.reject_reason = current.reject_reason, None
+            in_use = {self.working, *(session.version for session in sessions if not session.idle)}
+        for version in in_use:
+            if version and version is not current:
+                self.keep(stream, version)
+        if reason:
+            stream.post("reject", version=current.secret.version, reason=reason)
+        if retired := [session for session in sessions if session.retired]:
+            self.retire(retired)
+        if not passed or versions - {current}:
+            return False
+        self.subscription.acknowledge(current.secret.version)
+        return not (current.suspect and self.test)
+
+    def keep(self, stream: Stream, version: Version) -> None:
+        connects = stream.connects
+        if version.secret.grace_ms is None or version.next_keep == math.inf or self.keep_unsupported == connects:
+            return
+        if time.monotonic() < version.next_keep and version.keep_connects == connects:
+            return
+        error = stream.post("keep", version=version.secret.version)
+        version.next_keep, version.keep_connects = time.monotonic() + (1.0 if error else KEEP_INTERVAL), connects
+        if error and error.status == 409:
+            log.warning("%s is still in use, but the agent will not keep it: %s", version, error)
+            version.next_keep = math.inf
+        elif error and error.status == 404:
+            log.warning("%s is still in use, but the agent is too old to keep it beyond the grace period", version)
+            self.keep_unsupported = connects
+
+    def start_test(self, stream: Stream, version: Version) -> None:
+        def run() -> None:
+            try:
+                self.run_test(stream, version)
+            except Exception:
+                log.exception("cannot test %s", version)
+                version.postpone_test()
+            version.testing = False
+            self.subscription.wake()
+
+        if not version.testing and time.monotonic() >= version.next_test:
+            version.testing = True
+            try:
+                start_thread(f"test-{stream.name}", run)
+            except RuntimeError:  # The process has too many threads.
+                version.testing = False
+                raise
+
+    def run_test(self, stream: Stream, version: Version) -> None:
+        with self.lock:
+            suspect, version.suspect = version.suspect, False
+        tried, error = self.test_login(stream, lambda: version if version is self.current and self.may_test(version) else None)
+        with self.lock:
+            if error or not tried:
+                version.postpone_test()
+            else:
+                version.next_test = time.monotonic() + TEST_DELAYS[0]
+            if version.refusal and not tried:
+                version.reject_reason = "denied"
+            elif not version.refusal and (version.suspect if error else suspect):
+                version.reject_reason = "suspect"  # The agent only checks that the lease exists.
+            if error and classify(error) not in REFUSALS:
+                version.suspect = version.suspect or suspect
+                level = logging.WARNING if version.failed_tests == 1 else logging.DEBUG
+                log.log(level, "cannot test %s, retrying: %s", version, _describe(error, version))
+            if error and version.server_full:
+                for session in self.sessions:
+                    session.retired = session.retired or session.version is not version
+        # A successful login resets the server's count of failed ones, so the tests can go on without locking the account.
+        self.test_login(stream, lambda: self.working if version.wrong_passwords and self.working
+                        and self.working.user == version.user else None)
+
+    def may_test(self, version: Version) -> bool:
+        """Return False if a login with this version could lock the account."""
+        waited = time.monotonic() - version.wrong_password_time
+        if not version.wrong_passwords:
+            return True
+        if self.wrong_passwords.get(version.user, 0) >= MAX_WRONG_PASSWORDS:
+            return not version.can_lock and waited >= 60
+        return waited >= (10 if version.wrong_passwords == 1 else 60)
+
+    def test_login(self, stream: Stream, choose: Callable[[], Version | None]) -> tuple[bool, Exception | None]:
+        """Return whether there was a login, and its error."""
+        session, error = Session(), None
+        try:
+            if test := self.test:
+                run_blocking(self.attempt(stream, session, choose, awaitable(test), awaitable(time.sleep)))
+        except Exception as caught:
+            error = caught
+        session.is_open = False
+        return session.version is not None, error
+
+
+def call_on_loop(loop: asyncio.AbstractEventLoop, function: Callable[[], Awaitable[object]]) -> Any:
+    """Start function() on another thread's event loop, log its failure, and return its future. Return None if the loop is idle."""
+    async def call() -> None:
+        try:
+            await function()
+        except Exception:
+            log.exception("cannot close the connections of a replaced version, retrying")
+            await asyncio.sleep(5)
+
+    if loop.is_running():
+        coroutine = call()
+        try:
+            return asyncio.run_coroutine_threadsafe(coroutine, loop)
+        except RuntimeError:  # The loop has just been closed.
+            coroutine.close()
+    return None
+
+
+def _describe(error: Exception, version: Version) -> str:
+    text = " ".join(f"{type(error).__name__}: {error}".splitlines())
+    for value in filter(None, reversed(version.credentials().values())):
+        text = text.replace(value, "***")
+    return text
+
+
+def _after_fork() -> None:
+    for rotation in list(rotations):
+        rotation.after_fork()
+
+
+os.register_at_fork(after_in_child=_after_fork)

@@ -1,0 +1,43 @@
+"""Classifies the errors of PostgreSQL, MySQL and MariaDB drivers as the pool rules of docs/PROTOCOL.md do."""
+
+from __future__ import annotations
+
+import enum
+import re
+
+
+class Failure(enum.Enum):
+    """Why a login failed: the error numbers and SQLSTATEs, and the messages for libpq and PgBouncer, which give no SQLSTATE."""
+
+    WRONG_PASSWORD = "1045|1698|28P01", "authentication failed"
+    REFUSED = ("1044|1130|1524|1820|1862|3118|3955|4150|4151|28...|42501",
+               r'pg_hba\.conf|not permitted to log in|role ".*" does not exist|permission denied for database|no such user')
+    FULL = "1040|1203|1226|53300", "too many clients|too many connections|connection slots are reserved"
+
+
+REFUSALS = (Failure.WRONG_PASSWORD, Failure.REFUSED)
+
+
+def _code(error: BaseException) -> str:
+    if is_mysql(error):
+        return str(error.args[0])
+    return str(getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or "")
+
+
+def is_mysql(error: BaseException) -> bool:
+    return bool(error.args) and isinstance(error.args[0], int)
+
+
+def classify(error: BaseException) -> Failure | None:
+    """Return the cause of a failed login, or None if the error says nothing about the credentials."""
+    code = _code(error)
+    for failure in Failure:
+        codes, messages = failure.value
+        if re.search(messages, str(error)) if code in ("", "08P01") else re.fullmatch(codes, code):
+            return failure
+    return None
+
+
+def lacks_privilege(error: BaseException) -> bool:
+    """Return whether a statement failed as it does in the open session of a dropped user."""
+    return bool(re.fullmatch("1044|1045|1142|1143|1370|1820|28...|3F000|42501|42704|42P01", _code(error)))
