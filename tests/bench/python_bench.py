@@ -1,7 +1,7 @@
-"""The throughput of a SQLAlchemy engine that the Python library manages, relative to the same engine with a fixed password.
+"""The throughput of each pool that the Python library manages, relative to the same pool with a fixed password.
 
 Four workers run transactions of one primary-key SELECT, which makes the library's cost for each checkout as visible as it can be.
-The engines take turns in rounds of 100 transactions. A second engine with a fixed password shows the noise of the method.
+The pools take turns in rounds of 100 transactions. A second pool with a fixed password shows the noise of the method.
 """
 
 import contextlib
@@ -18,38 +18,47 @@ import measure
 import report
 import servers
 
-DRIVERS = ("pymysql", "asyncpg")
+# The class in tests/clients/python/throughput.py, and the driver in its URL.
+POOLS = {
+    "SQLAlchemy with pymysql": ("SqlAlchemy", "pymysql"),
+    "SQLAlchemy with asyncpg": ("SqlAlchemy", "asyncpg"),
+    "psycopg_pool": ("Psycopg", "psycopg"),
+    "psycopg_pool, async": ("Psycopg", "psycopg_async"),
+    "Django with a pool": ("DjangoPool", "psycopg"),
+    "Django, persistent, psycopg": ("DjangoPersistent", "psycopg"),
+    "Django, persistent, mysqlclient": ("DjangoPersistent", "pymysql"),
+}
 
 
 class Bench:
     def __init__(self):
         self.results, self.versions = measure.Results(), {}
 
-    def run(self, pool, driver, seconds):
-        pool.sql("INSERT INTO ledger (login) VALUES ('bench')")
+    def run(self, pool, title, seconds):
+        kind, driver = POOLS[title]
         program = Program(pool, driver)
         try:
-            self.versions["SQLAlchemy"] = program("sqlalchemy.__version__")
             rounds = program(f"""
                 import throughput
                 logging.disable(logging.INFO)
-                fixed = URL.set(**{pool.fixed_user()!r})
-                throughput.compare(dict(fixed=unmanaged(fixed), managed=managed(), control=unmanaged(fixed)), {seconds})""")
+                throughput.compare(throughput.{kind}, URL, {pool.fixed_user()!r}, {seconds})""")
+            for name in ("SQLAlchemy", "psycopg_pool", "Django"):
+                self.versions[name] = program(f"throughput.{name.lower()}.__version__")
         finally:
             program.stop()
         for name, runs in rounds.items():
             for run, fixed in zip(runs, rounds["fixed"], strict=True):
-                self.results.add(driver, name, **run, ratio=run["per_second"] / fixed["per_second"])
+                self.results.add(title, name, **run, ratio=run["per_second"] / fixed["per_second"])
 
     def targets(self):
-        return [report.Goal(f"SQLAlchemy with {driver}: throughput, of a fixed password's", ">= 0.97",
-                            self.results.value(driver, "managed", "ratio"), 3) for driver in DRIVERS]
+        return [report.Goal(f"{title}: throughput, of a fixed password's", ">= 0.97",
+                            self.results.value(title, "managed", "ratio"), 3) for title in POOLS]
 
     def text(self):
         columns = (("transactions/s", "per_second", 0), ("client CPU µs each", "cpu_us", 0), ("of fixed", "ratio", 3))
-        rows = [[f"{driver}, {name}", str(len(runs)),
+        rows = [[f"{title}: {name}", str(len(runs)),
                  *(report.number(statistics.median(run[key] for run in runs), digits) for _, key, digits in columns)]
-                for (driver, name), runs in self.results.runs.items()]
+                for (title, name), runs in self.results.runs.items()]
         table = report.table(["medians", "rounds", *(title for title, _, _ in columns)], rows)
         return f"{report.goals_table(self.targets())}\n\n{table}\n"
 
@@ -65,8 +74,10 @@ def bench(plan, folder):
         for server in (bao, mysql, postgresql):
             stack.callback(server.stop)
             server.start()
-        for server, driver in zip((mysql, postgresql), DRIVERS, strict=True):
-            pool = PoolFixture(scratch, bao, server)
+        on_mysql, on_postgresql = (PoolFixture(scratch, bao, server) for server in (mysql, postgresql))
+        for pool in (on_mysql, on_postgresql):
             stack.callback(pool.stop)
-            result.run(pool.start_agent(), driver, 2 if plan.quick else 20)
+            pool.start_agent().sql("INSERT INTO ledger (login) VALUES ('bench')")
+        for title, (_, driver) in POOLS.items():
+            result.run(on_mysql if driver == "pymysql" else on_postgresql, title, 1 if plan.quick else 20)
     return result
