@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from lease_support import BEFORE_LOGIN_RETRY, CALM, Made, accessor, reload, token_lives, user_of, wait_for_log
+from lease_support import BEFORE_LOGIN_RETRY, CALM, Made, accessor, relaunch, reload, token_lives, user_of, wait_for_log
 from login_methods import Cert, Jwt, Kubernetes, Ldap, UserPass
 from servers import wait_until
 from test_boundary import memory, read_bytes
@@ -209,14 +209,15 @@ def test_another_user_after_a_refusal_is_tried_at_once(stand):
 
 def test_read_period_finds_a_change_that_the_kernel_does_not_report(stand):
     """inotify reports no write to a shared mapping while the file is open, just as it reports no remote write on NFS."""
-    method, agent, _ = make(stand, lasting(UserPass), UserPass.keep + '  password_read_period = "200ms"')
-    password = method.good()
-    method.put(agent, "x" * len(password))
+    method, agent, _ = make(stand, lasting(Jwt), Jwt.keep + '  jwt_read_period = "200ms"')
+    method.put(agent, method.good())
+    claims = method.claims()
+    method.claims = lambda: {**claims, "sub": "other"}  # another identity, of the same length
     with open(os.path.join(agent.conf, "credential"), "r+b") as f, mmap.mmap(f.fileno(), 0) as content:
-        agent.launch()
-        wait_for_log(agent, method.refusal)
-        content[:len(password)] = password.encode()
-        agent.wait_ready(BEFORE_LOGIN_RETRY)
+        relaunch(agent)
+        first = accessor(stand)
+        content[:] = method.good().encode()
+        wait_until("another token", lambda: accessor(stand) != first)
 
 
 def test_cert_of_the_vault_block_after_a_restart(stand):
