@@ -61,7 +61,7 @@ func (e serverError) class() class {
 	case e.state == "28P01", e.number == 1045, e.number == 1698, isBouncer && strings.Contains(e.text, "authentication failed"):
 		return wrongPassword
 	case strings.HasPrefix(e.state, "28"), e.state == "42501", isBouncer && bouncerRefused.MatchString(e.text),
-		slices.Contains([]uint64{1044, 1130, 1524, 1820, 1862, 3118, 3955, 4150, 4151}, e.number):
+		slices.Contains([]uint64{1044, 1130, 1251, 1524, 1820, 1862, 3118, 3955, 4150, 4151}, e.number):
 		return refused
 	case e.state == "53300", e.number == 1040, e.number == 1203, e.number == 1226, isBouncer && bouncerFull.MatchString(e.text):
 		return serverFull

@@ -274,6 +274,7 @@ func TestErrorsAreClassified(t *testing.T) {
 		{nilPointer, unrelated},
 		{&MySQLError{1049}, unrelated},
 		{&MySQLError{1698}, wrongPassword},
+		{&MySQLError{1251}, refused},
 		{&MySQLError{3118}, refused},
 		{&MySQLError{1226}, serverFull},
 		{pgError{"28000", "kein Eintrag"}, refused},
