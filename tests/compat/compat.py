@@ -26,10 +26,9 @@ def compare_configs(which):
     failed = 0
     for name in which:
         ours, theirs = list(configs.check_ours(name)), list(configs.check_theirs(name))
-        want = configs.expected(name)
         failed += bool(ours or theirs)
         verdict = configs.their_verdict(name) if configs.is_safe_to_start(name) else "not started: its login is not local"
-        print(f"{name:34} leasekeeperd: {'differs' if ours else want['leasekeeperd']}; {reference_agent()}: "
+        print(f"{name:34} leasekeeperd: {'differs' if ours else configs.our_verdict(name)}; {reference_agent()}: "
               f"{'differs' if theirs else verdict}")
         for line in ours + theirs:
             print("    " + line.replace("\n", "\n    "))

@@ -26,29 +26,44 @@ def names():
 
 def expected(name):
     """Return: {"bao agent": "starts" or "refuses", "leasekeeperd": "works, without KEY, KEY" or "refuses, WHY",
-    "MIGRATING.md": words that stand there}, and "vault agent" if it differs from "bao agent"."""
+    "MIGRATING.md": words that stand there}, "vault agent" if it differs from "bao agent", and "leasekeeperd agent" if
+    compatibility mode judges the file differently."""
     path = os.path.join(FOLDER, name)
     with open(os.path.join(path, "1.hcl") if os.path.isdir(path) else path, encoding="utf-8") as f:
         return dict(re.findall(r"^# ([^:\n]+): (.*)$", f.read(), re.M))
 
 
-def check_ours(name):
-    """Return: what is wrong, a line each."""
-    run = subprocess.run([os.path.join(bin_dir(), "leasekeeperd"), "-config", os.path.join(FOLDER, name), "-check=syntax"],
+def check_command(name, command, want):
+    """Yield each way in which the verdict of "leasekeeperd" or "leasekeeperd agent" differs from want."""
+    program, *mode = command.split()
+    run = subprocess.run([os.path.join(bin_dir(), program), *mode, "-config", os.path.join(FOLDER, name), "-check=syntax"],
                          capture_output=True, text=True, check=False, timeout=60, env={"PATH": os.environ["PATH"]})
-    want = expected(name)
-    verdict, _, more = want["leasekeeperd"].partition(", ")
+    verdict, _, more = want.partition(", ")
     last = run.stdout.strip()
     if run.returncode != (verdict == "refuses") or last.startswith(("Valid: ", "It works: ")) != (verdict == "works"):
-        yield f"exit code {run.returncode}, not as {verdict!r} wants it: {run.stderr}{last}"
+        yield f"{command}: exit code {run.returncode}, not as {verdict!r} wants it: {run.stderr}{last}"
     ignored = set(last.partition(" Ignored: ")[2].rstrip(".").split(", ")) - {"", "nothing"}
     if verdict == "works" and ignored != set(more.removeprefix("without ").split(", ")) - {""}:
-        yield f"without {ignored}, not {more!r}"
+        yield f"{command}: without {ignored}, not {more!r}"
     if verdict == "refuses" and more not in run.stderr:
-        yield f"it does not say {more!r}: {run.stderr}"
+        yield f"{command}: it does not say {more!r}: {run.stderr}"
+
+
+def our_verdict(name):
+    """Return the verdict that is compared with the reference agent's."""
+    want = expected(name)
+    return want.get("leasekeeperd agent", want["leasekeeperd"])
+
+
+def check_ours(name):
+    """Return: what is wrong, a line each."""
+    want = expected(name)
+    for command in ("leasekeeperd", "leasekeeperd agent"):
+        if command in want:
+            yield from check_command(name, command, want[command])
     with open(os.path.join(TOP, "docs", "MIGRATING.md"), encoding="utf-8") as f:
         told = " ".join(f.read().split())
-    if (verdict == "works") != (want["bao agent"] == "starts") and want.get("MIGRATING.md", "?") not in told:
+    if our_verdict(name).startswith("works") != (want["bao agent"] == "starts") and want.get("MIGRATING.md", "?") not in told:
         yield "the two judge differently, and docs/MIGRATING.md does not say why"
 
 

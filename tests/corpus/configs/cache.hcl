@@ -1,6 +1,6 @@
 # bao agent: starts
 # leasekeeperd: refuses, the only output is
-# MIGRATING.md: whose only output is a `sink`
+# leasekeeperd agent: works
 
 pid_file = "./agent.pid"
 vault {

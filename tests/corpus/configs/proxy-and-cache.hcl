@@ -1,5 +1,6 @@
 # bao agent: refuses
 # leasekeeperd: works, without api_proxy, cache
+# leasekeeperd agent: works, without api_proxy
 # MIGRATING.md: is not validated
 
 auto_auth {
