@@ -146,13 +146,14 @@ void buf_html(struct buf *b, const char *text, size_t len)
 
 void buf_percent(struct buf *b, const char *text, const char *keep)
 {
-        static const char unreserved[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~";
-
         for (; *text; text++) {
-                if (strchr(unreserved, *text) || (keep && strchr(keep, *text)))
-                        buf_char(b, *text);
+                char c = *text;
+
+                if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || strchr("-._~", c) ||
+                    (keep && strchr(keep, c)))
+                        buf_char(b, c);
                 else
-                        buf_printf(b, "%%%02X", (unsigned char)*text);
+                        buf_printf(b, "%%%02X", (unsigned char)c);
         }
 }
 

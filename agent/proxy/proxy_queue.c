@@ -11,6 +11,7 @@
 
 #define USER_MAX  (VAULT_LINK_DIRECT_MAX / 2) /* requests of one user in flight */
 #define WAIT_USEC (30 * USEC_PER_SEC)
+#define IDLE_SEC  30                 /* Occasional writes should not each wait for a TLS handshake. */
 #define POLL_USEC (USEC_PER_SEC / 4) /* A failed login raises no event. */
 
 TAILQ_HEAD(messages, proxy_message);
@@ -35,6 +36,7 @@ static void transmit(struct proxy_queue *q, struct proxy_message *m)
                                                     .secret_value = m->token->value,
                                                     .body = m->body,
                                                     .response_max = PROXY_RESPONSE_MAX,
+                                                    .idle_max_sec = IDLE_SEC,
                                                     .once = !m->is_repeatable};
 
         m->since_usec = clock_boottime_usec();

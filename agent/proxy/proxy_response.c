@@ -127,21 +127,24 @@ void proxy_response_done(struct proxy_response *r)
 
 /* --- the agent's own responses --- */
 
-/* Clients log this ID. It need not be unpredictable, so a failure of getrandom() does not matter. */
+/* Clients log this ID. It need only be unique, so it is a random UUID whose end counts up, which saves a system call. */
 static void add_request_id(struct buf *b)
 {
-        static const size_t group_ends[] = {8, 12, 16, 20, 32};
-        unsigned char bytes[16] = {0};
+        static unsigned char bytes[16];
         char hex[33];
 
-        (void)!getrandom(bytes, sizeof(bytes), GRND_NONBLOCK);
-        bytes[6] = (unsigned char)((bytes[6] & 0x0f) | 0x40);
-        bytes[8] = (unsigned char)((bytes[8] & 0x3f) | 0x80);
+        if (bytes[6] == 0) {
+                (void)!getrandom(bytes, sizeof(bytes), GRND_NONBLOCK);
+                bytes[6] = (unsigned char)((bytes[6] & 0x0f) | 0x40);
+                bytes[8] = (unsigned char)((bytes[8] & 0x3f) | 0x80);
+        }
+        for (size_t i = sizeof(bytes) - 1; i > 8 && ++bytes[i] == 0;)
+                i--;
         hex_write(bytes, sizeof(bytes), hex);
-        for (size_t i = 0, start = 0; i < array_len(group_ends); start = group_ends[i++]) {
-                if (i > 0)
+        for (size_t i = 0; i < 32; i += 4) {
+                if (i >= 8 && i <= 20)
                         buf_char(b, '-');
-                buf_add(b, hex + start, group_ends[i] - start);
+                buf_add(b, hex + i, 4);
         }
 }
 

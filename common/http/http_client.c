@@ -665,13 +665,14 @@ static int on_curl_send(void *arg, char *to, char *from, int to_port, int from_p
 }
 
 /* A connection that was idle for longer may be dead, and what is lost on it cannot be asked for again. */
-static bool set_once(struct http_call *call)
+static bool set_once(struct http_call *call, long idle_max_sec)
 {
         /* Before 7.80 a repetition cannot be stopped, but libcurl repeats a request only if it reused a connection. */
         if (curl_easy_setopt(call->easy, CURLOPT_PREREQFUNCTION, on_curl_send) != CURLE_OK)
                 return curl_easy_setopt(call->easy, CURLOPT_FRESH_CONNECT, 1L) == CURLE_OK;
         return curl_easy_setopt(call->easy, CURLOPT_PREREQDATA, call) == CURLE_OK &&
-               curl_easy_setopt(call->easy, CURLOPT_MAXAGE_CONN, ONCE_IDLE_SEC) == CURLE_OK;
+               curl_easy_setopt(call->easy, CURLOPT_MAXAGE_CONN, idle_max_sec ? idle_max_sec : ONCE_IDLE_SEC) ==
+                       CURLE_OK;
 }
 
 /* Return: NULL, or why the call cannot be sent. */
@@ -698,7 +699,7 @@ static const char *begin(struct http_call *call, const struct http_client_reques
                 return "libcurl refuses the request";
         if (request->identity && !set_identity(call, request->identity))
                 return "libcurl refuses the client certificate";
-        if (request->once && !set_once(call))
+        if (request->once && !set_once(call, request->idle_max_sec))
                 return "libcurl refuses the options that prevent resending the request";
         if (request->identity && (curl_easy_setopt(call->easy, CURLOPT_FRESH_CONNECT, 1L) != CURLE_OK ||
                                   curl_easy_setopt(call->easy, CURLOPT_FORBID_REUSE, 1L) != CURLE_OK))

@@ -37,7 +37,8 @@ struct http_client_request { /* borrowed until http_client_send() returns */
         const struct secret *body;          /* NULL: none. Sent as application/json unless headers say otherwise */
         uint64_t timeout_usec;              /* the client's where that is shorter, or this is 0 */
         size_t response_max;                /* bytes of the response's body; 0: HTTP_CLIENT_BODY_MAX */
-        bool once;                          /* it makes something: on a kept connection that dies it is not sent again, and none is used that was idle for a second or two */
+        unsigned idle_max_sec;              /* with `once`: a connection that was idle for longer is not used; 0: a second */
+        bool once;                          /* it makes something: on a kept connection that dies it is not sent again */
 };
 
 struct http_client_reply { /* borrowed while on_reply runs */
