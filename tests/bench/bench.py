@@ -1,6 +1,6 @@
 """make bench: notesd beside what others would write, and leasekeeperd beside `bao agent`, on this machine, in one run.
 
-bench.py [app] [agent] [templates] [delivery] [python] [java] [go] [image]     all if none is named
+bench.py [app] [agent] [templates] [delivery] [proxy] [python] [java] [go] [image]     all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
 BENCH_ROUNDS=5 BENCH_SECONDS=3 BENCH_ONLY=go,axum    what they say
 VAULT=vault|PATH           runs Vault, with `vault agent` as the reference
@@ -33,6 +33,7 @@ import go_bench  # noqa: E402
 import image_bench  # noqa: E402
 import java_bench  # noqa: E402
 import peers  # noqa: E402
+import proxy_bench  # noqa: E402
 import python_bench  # noqa: E402
 import report  # noqa: E402
 import template_bench  # noqa: E402
@@ -103,8 +104,8 @@ def measure_part(name, module, a_plan):
     return text, compare(a_plan, done.targets())
 
 
-MODULES = {"agent": agent_bench, "templates": template_bench, "delivery": delivery_bench, "python": python_bench,
-           "java": java_bench, "go": go_bench, "image": image_bench}
+MODULES = {"agent": agent_bench, "templates": template_bench, "delivery": delivery_bench, "proxy": proxy_bench,
+           "python": python_bench, "java": java_bench, "go": go_bench, "image": image_bench}
 PARTS = {"app": app, **{name: functools.partial(measure_part, name, module) for name, module in MODULES.items()}}
 
 
