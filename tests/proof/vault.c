@@ -5,6 +5,7 @@
 #include "agent/vault/spec.h"
 #include "agent/vault/vault_api.h"
 #include "agent/vault/vault_error.h"
+#include "agent/vault/vault_made.h"
 #include "common/clock.h"
 #include "common/http/http_client.h"
 #include "common/json/json_text.h"
@@ -99,7 +100,12 @@ static void with_bodies(void)
         list_len = any(0, LIST_MAX);
         body_len = any(0, TEXT_MAX);
         //@ split body_len;
-        read_reply(any(0, VAULT_OPS - 1));
+        if (any_flag())
+                read_reply(any(0, VAULT_OPS - 1));
+        else if (any_flag())
+                vault_made_lease(secret_new(0));
+        else
+                vault_made_token(secret_new(0));
 }
 
 int main(void)
