@@ -85,8 +85,9 @@ static void revoke_all(struct agent *a)
 static void check_consumers(void *arg)
 {
         struct agent *a = arg;
-        size_t connected = store_watchers(a->store);
         bool is_auto = a->config->keep_if_connected, is_late = clock_boottime_usec() >= a->consumers_until_usec;
+        /* A client of the proxy keeps no connection open, so its lease is the only sign that it runs. */
+        size_t connected = store_watchers(a->store) + (is_auto ? proxy_handed_out(a->proxy) : 0);
 
         a->idle_checks = connected > 0 ? 0 : a->idle_checks + 1;
         if (a->idle_checks > (is_auto ? AUTO_IDLE_USEC / CHECK_USEC : 0) || (is_late && !is_auto)) {

@@ -133,6 +133,7 @@ bool socket_local(const struct socket_call *call, struct policy_view *view);
 /* --- socket_proxy.c: hands a call to the API proxy, and sends its reply --- */
 void socket_proxy(const struct socket_call *call, struct policy_view *view, struct proxy_request *request); /* steals its members */
 void socket_proxy_lease(const struct socket_call *call, struct policy_view *view, enum proxy_lease_call what, const char *id);
+bool socket_has_own_token(const struct socket_call *call); /* and use_auto_auth_token = true says not to ignore it */
 bool socket_proxy_admits(const struct socket_call *call); /* false: its headers were refused, and the call is dead */
 
 #endif

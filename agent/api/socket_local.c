@@ -52,15 +52,17 @@ static void reply_envelope(const struct socket_call *call, const char *rest)
         reply_text(call, b.data);
 }
 
-/* Without an ID, `vault login` stores nothing. */
+/* `vault login` stores the ID. A user who logs in with a token of their own must not get the agent's identity instead. */
 static void reply_lookup_self(const struct socket_call *call)
 {
-        reply_envelope(call,
-                       "{\"creation_time\":0,\"creation_ttl\":0,\"display_name\":\"leasekeeper\",\"entity_id\":\"\","
-                       "\"expire_time\":null,\"explicit_max_ttl\":0,\"id\":\"" CONFIG_PLACEHOLDER
-                       "\",\"issue_time\":null,"
-                       "\"meta\":null,\"num_uses\":0,\"orphan\":true,\"path\":\"leasekeeper\",\"policies\":[],"
-                       "\"renewable\":false,\"ttl\":0,\"type\":\"service\"}" PROXY_RESPONSE_END);
+        cleanup_free char *rest = mem_printf(
+                "{%s\"creation_time\":0,\"creation_ttl\":0,\"display_name\":\"leasekeeper\",\"entity_id\":\"\","
+                "\"expire_time\":null,\"explicit_max_ttl\":0,\"issue_time\":null,\"meta\":null,\"num_uses\":0,"
+                "\"orphan\":true,\"path\":\"leasekeeper\",\"policies\":[],\"renewable\":false,\"ttl\":0,"
+                "\"type\":\"service\"}" PROXY_RESPONSE_END,
+                socket_has_own_token(call) ? "" : "\"id\":\"" CONFIG_PLACEHOLDER "\",");
+
+        reply_envelope(call, rest);
 }
 
 static void reply_renew_self(const struct socket_call *call)

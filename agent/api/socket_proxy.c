@@ -76,21 +76,22 @@ void socket_proxy_lease(const struct socket_call *call, struct policy_view *view
         proxy_serve_lease(call->o->ctx.proxy, &c, what, id);
 }
 
-static bool has_own_token(const struct http_request *req)
+bool socket_has_own_token(const struct socket_call *call)
 {
+        const struct http_request *req = call->req;
         const char *token = http_request_header(req, "X-Vault-Token"),
                    *bearer = http_request_header(req, "Authorization");
 
         if ((!token || !*token) && bearer && strncasecmp(bearer, "Bearer ", strlen("Bearer ")) == 0)
                 token = bearer + strlen("Bearer ");
-        return token && *token && strcmp(token, CONFIG_PLACEHOLDER) != 0;
+        return call->o->ctx.config->refuses_tokens && token && *token && strcmp(token, CONFIG_PLACEHOLDER) != 0;
 }
 
 bool socket_proxy_admits(const struct socket_call *call)
 {
         const char *wrap_ttl = http_request_header(call->req, "X-Vault-Wrap-TTL");
 
-        if (call->o->ctx.config->refuses_tokens && has_own_token(call->req)) {
+        if (socket_has_own_token(call)) {
                 socket_audit_denied(call->o->audit, call->peer, call->name);
                 socket_reply_error(
                         call, 403,

@@ -411,26 +411,17 @@ static bool follow(struct link_call *c, const struct http_client_reply *http)
         return true;
 }
 
-static bool rejects_forwarding(const struct vault_reply *reply)
-{
-        return reply->status == 400 && strcasestr(reply->error, "X-Vault-Inconsistent");
-}
-
-static void stop_forwarding(struct vault_nodes *nodes)
-{
-        if (vault_nodes_may_forward(nodes))
-                log_info("Vault at %s does not forward requests by header; X-Vault-Inconsistent is no longer sent",
-                         vault_nodes_address(nodes));
-        vault_nodes_stop_forwarding(nodes);
-}
-
 /* Vault rejected our consistency headers before it looked at the request, so even a login can safely be sent again. */
 static bool resend_without_forwarding(struct link_call *c, const struct vault_reply *reply)
 {
         struct vault_nodes *nodes = c->link->nodes;
 
-        if (c->may_forward && rejects_forwarding(reply)) {
-                stop_forwarding(nodes);
+        if (c->may_forward && reply->status == 400 && strcasestr(reply->error, "X-Vault-Inconsistent")) {
+                if (vault_nodes_may_forward(nodes))
+                        log_info("Vault at %s does not forward requests by header; X-Vault-Inconsistent is no longer "
+                                 "sent",
+                                 vault_nodes_address(nodes));
+                vault_nodes_stop_forwarding(nodes);
         } else if (c->by_leader && reply->status == 412) { /* The index that forces forwarding is OpenBao's format. */
                 vault_nodes_set_cluster(nodes, NULL);
         } else {
@@ -621,35 +612,32 @@ void vault_link_cancel(struct link_call *call)
 struct http_call *vault_link_send_direct(struct vault_link *link, const struct http_client_request *request,
                                          http_reply_fn fn, void *arg)
 {
-        const char *headers[4] = {link->namespace_header};
+        const char *headers[5] = {"X-Vault-Request: true", link->namespace_header};
         struct http_client_request whole = *request;
-        size_t len = link->namespace_header != NULL;
+        size_t len = link->namespace_header ? 2 : 1;
 
         for (const char *const *h = request->headers; *h && len < array_len(headers) - 1; h++)
                 headers[len++] = *h;
         whole.headers = headers;
-        return vault_nodes_send(link->nodes, &whole, false, fn, arg);
+        whole.keep_header = "X-Vault-Index";
+        return http_client_send(vault_nodes_client(link->nodes), &whole, fn, arg);
 }
 
-bool vault_link_observe(struct vault_link *link, const struct http_client_reply *http)
+/* An engine's error may quote the client, so a response can only cause a probe, which decides. */
+void vault_link_observe(struct vault_link *link, const struct http_client_reply *http)
 {
         struct vault_reply reply;
-        bool is_rejected;
 
         if (http->status >= 200 && http->status < 300) {
                 vault_nodes_keep_index(link->nodes, http);
-                return false;
+                return;
         }
         read_reply(VAULT_READ, http, &reply);
-        is_rejected = rejects_forwarding(&reply);
-        if (is_rejected)
-                stop_forwarding(link->nodes);
         if (reply.node_word == VAULT_NODE_NO_LEADER)
                 link->probe_op = VAULT_TOKEN_LOOKUP;
         if (reply.outcome == VAULT_UNREACHABLE || reply.outcome == VAULT_SEALED)
                 doubt(link);
         vault_reply_done(&reply);
-        return is_rejected;
 }
 
 bool vault_link_is_queued(const struct link_call *call)

@@ -105,6 +105,11 @@ const char *vault_nodes_address(const struct vault_nodes *n)
         return n->items[n->used].address;
 }
 
+struct http_client *vault_nodes_client(const struct vault_nodes *n)
+{
+        return n->items[n->used].http;
+}
+
 bool vault_nodes_next(struct vault_nodes *n)
 {
         n->used = (n->used + 1) % n->len;

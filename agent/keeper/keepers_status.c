@@ -346,6 +346,8 @@ static void write_lives(struct metric_rows *rows, void *arg)
 
                 if (!k->cfg || !store_current(k->secret) || end == USEC_NEVER)
                         continue;
+                if (k->origin == ORIGIN_PROXY && !k->life.current.failing) /* Its expiry is no reason for an alert. */
+                        continue;
                 metric_row(rows, (double)(end - lease_last_tenth_usec(&k->life.current, now)) / 1e5, k->name,
                            secret_kind_text(k->life.kind));
         }

@@ -482,6 +482,14 @@ static uint64_t settle_doubt(struct auth *a, uint64_t now_usec)
         return USEC_NEVER;
 }
 
+void auth_verify(struct auth *a, const struct token *t)
+{
+        if (t != a->record.token)
+                return;
+        a->is_doubted = true;
+        step(a);
+}
+
 void auth_doubt(struct auth *a, struct token *t)
 {
         if (t != a->record.token)
@@ -492,8 +500,7 @@ void auth_doubt(struct auth *a, struct token *t)
                         "changed");
                 a->is_relogin_due = true;
         }
-        a->is_doubted = true;
-        step(a);
+        auth_verify(a, t);
 }
 
 static void token_ended(struct auth *a)

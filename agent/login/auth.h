@@ -49,6 +49,7 @@ struct token *auth_find(const struct auth *a, uint64_t generation); /* borrowed;
  * policies may have changed.
  */
 void auth_doubt(struct auth *a, struct token *t);
+void auth_verify(struct auth *a, const struct token *t); /* Only the lookup of auth_doubt(): a living token is never replaced. */
 void auth_tend(struct auth *a);               /* leases went: old tokens without any are revoked */
 const char *auth_error(const struct auth *a); /* why there is no token, or why renewing it fails; "" */
 json_t *auth_status(const struct auth *a);    /* new: for status; no secret in it */

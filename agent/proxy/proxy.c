@@ -73,6 +73,7 @@ struct proxy *proxy_free(struct proxy *p)
 {
         if (!p)
                 return NULL;
+        p->is_awaited = false;
         p->finish_timer = loop_timer_free(p->finish_timer);
         proxy_jobs_cancel(p);
         proxy_sinks_free(p->sinks);
@@ -129,7 +130,14 @@ void proxy_on_gate(struct proxy *p)
 
 bool proxy_is_ready(const struct proxy *p)
 {
-        return p->ctx.config->proxies_len == 0 || auth_token(p->ctx.auth) || store_nth(p->ctx.store, 0);
+        const struct store_secret *s;
+
+        if (p->ctx.config->proxies_len == 0 || auth_token(p->ctx.auth))
+                return true;
+        for (size_t i = 0; (s = store_nth(p->ctx.store, i)); i++)
+                if (store_config(s)->origin != ORIGIN_PROXY)
+                        return true;
+        return false;
 }
 
 void proxy_troubles(const struct proxy *p, struct health *h)
@@ -152,14 +160,21 @@ json_t *proxy_rotate(struct proxy *p, const char *name)
 
 int proxy_finish(struct proxy *p, void (*done)(void *arg), void *arg)
 {
-        p->is_finishing = true;
+        proxy_queue_close(p->queue);
         loop_timer_free(p->finish_timer);
-        p->finish_timer = TAILQ_EMPTY(&p->jobs) ? NULL : loop_timer_new(p->ctx.loop, done, arg);
-        return p->finish_timer != NULL;
+        p->finish_timer = loop_timer_new(p->ctx.loop, done, arg);
+        p->is_awaited = !TAILQ_EMPTY(&p->jobs);
+        return p->is_awaited;
+}
+
+unsigned proxy_handed_out(const struct proxy *p)
+{
+        return proxy_leases_count(p->leases, true) + proxy_leases_count(p->leases, false);
 }
 
 void proxy_hand_over(struct proxy *p)
 {
+        p->is_awaited = false;
         p->finish_timer = loop_timer_free(p->finish_timer);
         proxy_jobs_cancel(p);
         proxy_leases_hand_over(p->leases);

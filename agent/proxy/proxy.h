@@ -45,8 +45,9 @@ void proxy_troubles(const struct proxy *p, struct health *h);
 json_t *proxy_rotate(struct proxy *p, const char *name);
 void proxy_refresh(struct proxy *p); /* A signal's rotation: the next reads get new leases and values, but nothing is revoked. */
 
-/* Refuses new requests. Return: 0 if none is in progress; 1 if done will be called when the last one has been answered. */
+/* Sends no more requests. Return: 0 if none is in progress; 1 if done will be called when the last one has been answered. */
 int proxy_finish(struct proxy *p, void (*done)(void *arg), void *arg);
+unsigned proxy_handed_out(const struct proxy *p); /* the number of valid leases that its clients have */
 void proxy_hand_over(struct proxy *p); /* With on_stop = "revoke": the keepers get all leases, to revoke them. */
 
 /* --- for the listeners --- */
@@ -75,6 +76,6 @@ struct proxy_call { /* borrowed until the call returns */
 /* Each may reply before it returns. */
 void proxy_serve(struct proxy *p, const struct proxy_call *call, struct proxy_request *request); /* steals its members */
 void proxy_serve_lease(struct proxy *p, const struct proxy_call *call, enum proxy_lease_call what, const char *id);
-void proxy_abandon(struct proxy_job *job); /* The caller has gone. A lease that its request creates is revoked. */
+void proxy_abandon(struct proxy_job *job); /* The caller is known to have gone, so a lease that its request creates is revoked. */
 
 #endif

@@ -10,6 +10,7 @@
 #include "agent/client/vault_link.h"
 #include "agent/config/config.h"
 #include "agent/keeper/keepers.h"
+#include "agent/login/auth.h"
 #include "agent/login/entrance.h"
 #include "agent/proxy/proxy_audit.h"
 #include "agent/proxy/proxy_cache.h"
@@ -89,8 +90,10 @@ static void job_free(struct proxy_job *job)
         mem_free(job->lookup);
         mem_free(job->correlation_header);
         mem_free(job);
-        if (p->finish_timer && TAILQ_EMPTY(&p->jobs))
+        if (p->is_awaited && TAILQ_EMPTY(&p->jobs)) {
+                p->is_awaited = false;
                 loop_timer_in(p->finish_timer, 0);
+        }
 }
 
 static struct proxy_event event_of(const struct proxy_job *job)
@@ -169,6 +172,10 @@ static void give_lease(struct proxy_job *job, struct proxy_lease *lease, enum pr
         const struct store_version *v = job->reply ? proxy_lease_give(lease) : NULL;
         cleanup_buf struct buf head = BUF_INIT;
 
+        if (!job->reply) {
+                job_free(job);
+                return;
+        }
         if (!v) {
                 fail(job, 502, 0, "the lease had expired when it arrived");
                 return;
@@ -263,6 +270,18 @@ static bool reveals_token(const struct proxy *p, const struct http_client_reply 
                 entrance_refuses(p->ctx.auth, NULL, http->content_type, strlen(http->content_type)));
 }
 
+/*
+ * Only a token lookup can tell a forbidden path from a dead token. The new login that a saved token's first 403 causes would end
+ * the leases that were handed out with that token, so it is left out while there are any.
+ */
+static void doubt_token(const struct proxy *p, struct token *token)
+{
+        if (proxy_leases_count(p->leases, true) + proxy_leases_count(p->leases, false) > 0)
+                auth_verify(p->ctx.auth, token);
+        else
+                auth_doubt(p->ctx.auth, token);
+}
+
 /* Every response passes here, errors included. Return: false if it must not be used; the job has then ended. */
 static bool accept_response(struct proxy_job *job, const struct proxy_result *result, struct proxy_response *ret)
 {
@@ -274,6 +293,8 @@ static bool accept_response(struct proxy_job *job, const struct proxy_result *re
                 fail_all(job, 503, result->refusal, NULL, !vault_link_is_open(p->ctx.link));
                 return false;
         }
+        if (http->status == 403)
+                doubt_token(p, result->token);
         proxy_response_read(http, ret);
         if (ret->verdict == PROXY_PASS && !reveals_token(p, http))
                 return true;
@@ -604,9 +625,8 @@ static bool admit(struct proxy_job *job, const struct config_proxy *block)
         struct proxy *p = job->proxy;
         uint64_t wait_usec;
 
-        if (p->is_finishing || !vault_link_is_open(p->ctx.link)) {
-                fail_all(job, 503, p->is_finishing ? "the agent is shutting down" : "Vault is unreachable or sealed",
-                         NULL, !p->is_finishing);
+        if (!vault_link_is_open(p->ctx.link)) {
+                fail_all(job, 503, "Vault is unreachable or sealed", NULL, true);
                 return false;
         }
         wait_usec = proxy_rate_wait_usec(&p->rate_due_usec[block - p->ctx.config->proxies], block->rate_limit,
@@ -641,6 +661,13 @@ void proxy_serve(struct proxy *p, const struct proxy_call *call, struct proxy_re
 
 /* --- renewals, lookups and revocations --- */
 
+static bool is_unknown_lease(const struct http_client_reply *http)
+{
+        const char *body = secret_bytes(http->body);
+
+        return http->status == 400 && (strstr(body, "[\"lease not found") || strstr(body, "[\"invalid lease\""));
+}
+
 static void on_lease_response(const struct proxy_result *result, void *arg)
 {
         struct proxy_job *job = arg;
@@ -649,10 +676,11 @@ static void on_lease_response(const struct proxy_result *result, void *arg)
 
         if (!accept_response(job, result, &response))
                 return;
-        lease = result->http->status < 300 ? proxy_leases_find(job->proxy->leases, job->uid, job->lease_id) : NULL;
-        if (lease && job->lease_call == PROXY_LEASE_RENEW)
+        lease = proxy_leases_find(job->proxy->leases, job->uid, job->lease_id);
+        if (lease && result->http->status < 300 && job->lease_call == PROXY_LEASE_RENEW)
                 proxy_lease_renewed(lease, usec_add(clock_boottime_usec(), response.lease_usec));
-        if (lease && job->lease_call == PROXY_LEASE_REVOKE)
+        else if (lease &&
+                 (result->http->status < 300 ? job->lease_call == PROXY_LEASE_REVOKE : is_unknown_lease(result->http)))
                 proxy_lease_revoked(lease);
         proxy_response_done(&response);
         pass_on(job, result->http);
@@ -677,15 +705,20 @@ static struct secret *lease_body(const struct proxy_call *call, const char *id)
         return secret_new_from(text.data, text.len);
 }
 
+/* Return: a block that allows the caller and, unless the lease is to be revoked, still grants its path; NULL if there is none. */
 static const struct config_proxy *block_of(const struct proxy *p, const struct proxy_call *call,
-                                           const struct proxy_lease *lease)
+                                           const struct proxy_lease *lease, enum proxy_lease_call what)
 {
         const struct config *c = p->ctx.config;
 
-        for (size_t i = 0; lease && i < c->proxies_len; i++)
-                if (strcmp(c->proxies[i].name, proxy_lease_block(lease)) == 0 &&
-                    policy_view_may_use(call->view, &c->proxies[i]))
-                        return &c->proxies[i];
+        for (size_t i = 0; lease && i < c->proxies_len; i++) {
+                const struct config_proxy *block = &c->proxies[i];
+
+                if ((what == PROXY_LEASE_REVOKE || proxy_rule_for(block, PROXY_READ, proxy_lease_path(lease)) ||
+                     proxy_rule_for(block, PROXY_WRITE, proxy_lease_path(lease))) &&
+                    policy_view_may_use(call->view, block))
+                        return block;
+        }
         return NULL;
 }
 
@@ -696,7 +729,7 @@ void proxy_serve_lease(struct proxy *p, const struct proxy_call *call, enum prox
                                             [PROXY_LEASE_REVOKE] = "sys/leases/revoke"};
         struct proxy_job *job = job_new(p, call, JOB_LEASE);
         struct proxy_lease *lease = proxy_leases_find(p->leases, job->uid, id);
-        const struct config_proxy *block = block_of(p, call, lease);
+        const struct config_proxy *block = block_of(p, call, lease, what);
 
         job->request = (struct proxy_request){.operation = PROXY_WRITE, .path = mem_strdup(paths[what])};
         if (block)
@@ -723,11 +756,17 @@ void proxy_serve_lease(struct proxy *p, const struct proxy_call *call, enum prox
 
 /* --- callers that have gone --- */
 
+/* A request that has not been sent is dropped, so that the number of jobs stays bounded by that of the connections. */
 void proxy_abandon(struct proxy_job *job)
 {
         job->reply = NULL;
-        if (!job->message.call && !job->is_leader)
-                job_free(job);
+        if (job->message.call)
+                return;
+        job->is_leader = false;
+        for (struct proxy_job *other = TAILQ_FIRST(&job->proxy->jobs); other; other = TAILQ_NEXT(other, link))
+                if (other->leader == job && !follow(other))
+                        send_request(other);
+        job_free(job);
 }
 
 void proxy_jobs_cancel(struct proxy *p)

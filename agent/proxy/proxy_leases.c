@@ -240,7 +240,7 @@ static void recover(const char *name, const struct lease *lease, void *arg)
 
 /* --- all leases --- */
 
-/* Groups and units can be checked only while a process is connected. */
+/* Any block will do, so that renaming one ends no lease. Groups and units can be checked only while a process is connected. */
 static bool is_granted(const struct config *c, const struct proxy_lease *l)
 {
         for (size_t i = 0; i < c->proxies_len; i++) {
@@ -249,8 +249,8 @@ static bool is_granted(const struct config *c, const struct proxy_lease *l)
 
                 for (size_t k = 0; k < block->allow_len; k++)
                         may_be_allowed = may_be_allowed || !block->allow[k].has_uid || block->allow[k].uid == l->uid;
-                if (strcmp(block->name, l->block) == 0)
-                        return may_be_allowed && proxy_rule_for(block, PROXY_READ, l->path);
+                if (may_be_allowed && proxy_rule_for(block, PROXY_READ, l->path))
+                        return true;
         }
         return false;
 }
@@ -452,9 +452,9 @@ bool proxy_lease_is_shared(const struct proxy_lease *l)
         return l->name != NULL;
 }
 
-const char *proxy_lease_block(const struct proxy_lease *l)
+const char *proxy_lease_path(const struct proxy_lease *l)
 {
-        return l->block;
+        return l->path;
 }
 
 void proxy_leases_supersede(struct proxy_leases *all)

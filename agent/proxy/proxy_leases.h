@@ -32,7 +32,7 @@ void proxy_leases_save(struct proxy_leases *all);
 void proxy_leases_check(struct proxy_leases *all); /* Soon forgets what has expired, and releases what is no longer granted. */
 
 char *proxy_leases_name(const struct proxy_holder *holder, const char *query); /* new: the secret that identical reads share */
-/* Does the user have as many leases as it may? With a path: and one of them from that path, so that another read would add one? */
+/* True if the user has PROXY_LEASES_MAX valid leases and, unless path is NULL, one of them came from that path. */
 bool proxy_leases_are_full(struct proxy_leases *all, uid_t uid, const char *path);
 unsigned proxy_leases_count(const struct proxy_leases *all, bool shared);
 
@@ -53,7 +53,7 @@ void proxy_lease_revoked(struct proxy_lease *l);
 void proxy_lease_renewed(struct proxy_lease *l, uint64_t end_usec); /* by its caller */
 struct proxy_lease_view proxy_lease_view(const struct proxy_lease *l);
 bool proxy_lease_is_shared(const struct proxy_lease *l);
-const char *proxy_lease_block(const struct proxy_lease *l);
+const char *proxy_lease_path(const struct proxy_lease *l);
 
 void proxy_leases_supersede(struct proxy_leases *all); /* The next read of each shared lease gets a new one. */
 /* Revokes the shared leases of one name, or with NULL of all names, and appends those names to the list. */

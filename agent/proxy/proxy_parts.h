@@ -18,8 +18,8 @@ struct proxy {
         struct mounts mounts;    /* only secrets engines */
         uint64_t *rate_due_usec; /* for each proxy block */
         TAILQ_HEAD(, proxy_job) jobs;
-        bool is_finishing;
-        struct loop_timer *finish_timer; /* to be armed when the last job has ended; NULL: nobody waits for that */
+        bool is_awaited; /* The shutdown waits for finish_timer, which the last job arms. */
+        struct loop_timer *finish_timer;
 };
 
 void proxy_jobs_cancel(struct proxy *p);  /* answers each with 503 */

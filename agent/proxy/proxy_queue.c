@@ -21,6 +21,7 @@ struct proxy_queue {
         struct messages waiting, flying;
         unsigned waiting_len, flying_len;
         struct loop_timer *timer;
+        bool is_closed;
 };
 
 static void on_response(const struct http_client_reply *http, void *arg);
@@ -55,7 +56,8 @@ static bool has_room(const struct proxy_queue *q, uid_t uid)
 
 static void pump(struct proxy_queue *q)
 {
-        struct token *token = vault_link_is_open(q->ctx->link) ? auth_token(q->ctx->auth) : NULL;
+        bool may_send = !q->is_closed && vault_link_is_open(q->ctx->link);
+        struct token *token = may_send ? auth_token(q->ctx->auth) : NULL;
 
         for (struct proxy_message *m = TAILQ_FIRST(&q->waiting), *next;
              token && m && q->flying_len < VAULT_LINK_DIRECT_MAX; m = next) {
@@ -70,7 +72,7 @@ static void pump(struct proxy_queue *q)
                 token->leases++; /* The lease that it may create would die with its token. */
                 transmit(q, m);
         }
-        if (q->waiting_len > 0 && !vault_link_is_open(q->ctx->link))
+        if (q->waiting_len > 0 && !may_send)
                 loop_timer_in(q->timer, 0);
         else if (q->waiting_len > 0 && loop_timer_due(q->timer) == USEC_NEVER)
                 loop_timer_in(q->timer, POLL_USEC);
@@ -106,14 +108,8 @@ static void on_response(const struct http_client_reply *http, void *arg)
         struct proxy_queue *q = m->queue;
         struct proxy_result result = {.http = http, .asked_usec = m->since_usec};
 
-        if (vault_link_observe(q->ctx->link, http) && !m->was_resent) {
-                m->was_resent = true;
-                transmit(q, m);
-                return;
-        }
+        vault_link_observe(q->ctx->link, http);
         result.token = take_out(m);
-        if (http->status == 403) /* Only a token lookup can tell a forbidden path from a dead token. */
-                auth_doubt(q->ctx->auth, result.token);
         m->done(&result, m->arg);
         release(q, result.token);
         pump(q);
@@ -123,6 +119,8 @@ static const char *refusal_of(const struct proxy_queue *q, const struct proxy_me
 {
         bool is_late = clock_boottime_usec() - m->since_usec >= WAIT_USEC;
 
+        if (q->is_closed)
+                return "the agent is shutting down";
         if (!vault_link_is_open(q->ctx->link))
                 return "Vault is unreachable or sealed";
         if (!auth_token(q->ctx->auth))
@@ -171,7 +169,6 @@ void proxy_queue_send(struct proxy_queue *q, struct proxy_message *m)
 {
         m->queue = q;
         m->since_usec = clock_boottime_usec();
-        m->was_resent = false;
         TAILQ_INSERT_TAIL(&q->waiting, m, link);
         q->waiting_len++;
         pump(q);
@@ -194,6 +191,12 @@ void proxy_queue_wake(struct proxy_queue *q)
 {
         if (q->waiting_len > 0)
                 loop_timer_in(q->timer, 0);
+}
+
+void proxy_queue_close(struct proxy_queue *q)
+{
+        q->is_closed = true;
+        proxy_queue_wake(q);
 }
 
 unsigned proxy_queue_len(const struct proxy_queue *q, bool in_flight)

@@ -35,7 +35,6 @@ struct proxy_message { /* The sender owns it, and everything that it points to, 
         struct http_call *call;    /* NULL while it waits */
         struct token *token;
         uint64_t since_usec;
-        bool was_resent;
 };
 
 struct proxy_queue *proxy_queue_new(const struct proxy_context *ctx); /* borrows ctx */
@@ -44,6 +43,7 @@ struct proxy_queue *proxy_queue_free(struct proxy_queue *q);          /* Every m
 void proxy_queue_send(struct proxy_queue *q, struct proxy_message *m); /* never calls back before it returns */
 void proxy_queue_cancel(struct proxy_message *m);                      /* does nothing if it is not in a queue */
 void proxy_queue_wake(struct proxy_queue *q);                          /* The token or the circuit breaker has changed. */
+void proxy_queue_close(struct proxy_queue *q);                         /* At shutdown: nothing more is sent. */
 unsigned proxy_queue_len(const struct proxy_queue *q, bool in_flight);
 
 #endif

@@ -24,7 +24,8 @@ class Proxy(Candidate):  # type: ignore[misc]
     def __init__(self, ground: Ground, number: int, program: str):
         super().__init__(ground, Job("proxy", 0, 0), number)
         command = [*self.ids.prefix(self.ids.agent), program, "proxy", f"-config={self.config}", "-log-level=info"]
-        self.process = Process("proxy", command, self.log, {"PATH": "/usr/bin:/bin", "HOME": self.folder, "RUNTIME_DIRECTORY": self.folder})
+        self.process = Process("proxy", command, self.log,
+                               {"PATH": "/usr/bin:/bin", "HOME": self.folder, "RUNTIME_DIRECTORY": self.folder})
 
     def head(self) -> str:
         return f"""{self.login()}
@@ -71,7 +72,8 @@ class Bench:
         pids = measure.family(proxy.process.pid)
         for cell, words in REQUESTS.items():
             cost = measure.Cost(app=pids)
-            done = measure.load(self.tools.load, "--unix", proxy.socket, *words, "--connections", CONNECTIONS, "--seconds", self.plan.seconds)
+            done = measure.load(self.tools.load, "--unix", proxy.socket, *words,
+                                "--connections", CONNECTIONS, "--seconds", self.plan.seconds)
             if done["bad_status"] or done["errors"]:
                 raise Failed(f"{who} failed {done['bad_status'] + done['errors']} requests for {cell}")
             self.results.add(cell, who, **done, **cost.per(done["requests"]))

@@ -119,9 +119,11 @@ def test_only_force_ignores_a_clients_own_token(agent, setting, with_own_token):
     assert [get(agent, KV, headers).status for headers in (None, {"X-Vault-Token": PLACEHOLDER}, {"X-Vault-Token": ""})] == [200] * 3
     for headers in ({"X-Vault-Token": "hvs.own"}, {"Authorization": "Bearer hvs.own"}):
         assert get(agent, KV, headers).status == get(agent, "auth/token/renew-self", headers, "PUT").status == with_own_token
+        assert ("id" in get(agent, "auth/token/lookup-self", headers).json()["data"]) == (with_own_token == 200)
 
 
-@pytest.mark.parametrize(("cache", "leases", "kv_reads"), [("", 2, 2), ("cache {}", 1, 2), ("cache { cache_static_secrets = true }", 1, 1)])
+@pytest.mark.parametrize(("cache", "leases", "kv_reads"),
+                         [("", 2, 2), ("cache {}", 1, 2), ("cache { cache_static_secrets = true }", 1, 1)])
 def test_cache_block_decides_what_is_shared(agent, vault, cache, leases, kv_reads):
     agent.configure(FORCE + SOCKET + cache).start()
     assert [get(agent, path).status for path in (CREDS, CREDS, KV, KV)] == [200] * 4

@@ -68,7 +68,7 @@ def test_token_that_an_engine_issues_is_refused_and_revoked(scene, member, field
 def test_redirects_and_foreign_pages_are_not_passed_on(scene):
     start(scene)
     token = own_token(scene)
-    cases = [({"status": 307, "headers": {"Location": "/v1/auth/token/lookup-self"}}, 502, "redirect"),
+    cases = [({"status": 307, "headers": {"Location": "/v1/auth/token/accessors"}}, 502, "redirect"),
              ({"status": 502, "body": f"<html>X-Vault-Token: {token[4:]}</html>"}, 502, "not from Vault"),
              ({"status": 403, "body": {"message": "blocked"}}, 502, "not from Vault"),
              ({"status": 200, "body": f"<html>X-Vault-Token: {token}</html>"}, 403, "contains a Vault token"),
@@ -76,14 +76,13 @@ def test_redirects_and_foreign_pages_are_not_passed_on(scene):
              ({"status": 200, "headers": {"Content-Type": f"text/plain; t={token}"}, "body": "a"}, 403, "contains a Vault token"),
              ({"status": 200, "huge": 5 << 20}, 502, "larger than 4 MiB"),
              ({"status": 429, "headers": {"Retry-After": "7"}, "body": {"errors": ["quota"]}}, 429, "quota")]
-    lookups = scene.count("auth/token/lookup-self")
     for number, (reply, status, text) in enumerate(cases):
         scene.vault.script(f"kv/{number}", [reply])
         answer = call(scene, "GET", f"kv/{number}")
         assert answer.status == status and text in answer.json()["errors"][0], answer.text
         assert token[4:] not in answer.text + str(answer.headers) and "location" not in answer.headers
-        assert number > 0 or scene.count("auth/token/lookup-self") == lookups
     assert answer.headers["retry-after"] == "7"
+    assert scene.count("auth/token/accessors") == 0
 
 
 def test_write_is_never_repeated(scene):

@@ -490,6 +490,120 @@ static void rate_limit_counts_only_what_goes_to_vault(void **state)
         (void)state;
 }
 
+static void denied_request_after_a_restart_shortens_no_lease(void **state)
+{
+        start("");
+        get(ALICE, DB);
+        restart_after(SIGKILL);
+        world_at(KV)->status = 403;
+        assert_int_equal(get(BOB, KV).status, 403);
+        world_run_for(60);
+        assert_int_equal(world.logins, 1);
+        world_rotate(NULL);
+        assert_int_equal(get(BOB, KV).status, 403); /* Without leases, a login may bring the role's new policy. */
+        world_run_for(60);
+        assert_int_equal(world.logins, 2);
+        (void)state;
+}
+
+static void leases_follow_their_rule_into_another_block(void **state)
+{
+        cleanup_free char *text = NULL;
+
+        start("on_hup = \"reload\"");
+        get(ALICE, DB);
+        get(ALICE, OWN);
+        text = mem_printf(
+                "listener \"unix\" { address = \"%s/sock\" }\nproxy \"q\" { allow { user = \"1001\" }\n" SHARED "}\n",
+                world.dir);
+        world_config(text);
+        world_signal(SIGHUP);
+        world_run_for(60);
+        assert_int_equal(world_live(), 2);
+        assert_int_equal(lease_call(ALICE, PROXY_LEASE_RENEW, "lease/1").status, 200);
+        assert_int_equal(lease_call(ALICE, PROXY_LEASE_RENEW, "lease/2").status, 400); /* No rule grants its path. */
+        assert_int_equal(lease_call(ALICE, PROXY_LEASE_REVOKE, "lease/2").status, 204);
+        assert_false(lives(2));
+        (void)state;
+}
+
+static void unsent_request_of_a_caller_that_has_gone_is_dropped(void **state)
+{
+        struct response hanging[8], r[3];
+
+        start("");
+        get(ALICE, OWN);
+        world_at(OWN)->back_s = 5;
+        for (size_t i = 0; i < array_len(hanging); i++)
+                begin_get(&hanging[i], ALICE, OWN);
+        for (size_t i = 0; i < array_len(r); i++)
+                begin_get(&r[i], ALICE, DB);
+        for (size_t i = 0; i < array_len(r); i++)
+                proxy_abandon(r[i].job);
+        world_run_for(6);
+        assert_int_equal(world_asked(DB), 0);
+        for (size_t i = 0; i < array_len(hanging); i++)
+                begin_get(&hanging[i], ALICE, OWN);
+        for (size_t i = 0; i < array_len(r); i++)
+                begin_get(&r[i], ALICE, DB);
+        proxy_abandon(r[0].job);
+        world_run_for(6);
+        assert_true(r[1].status == 200 && r[2].status == 200);
+        assert_int_equal(world_asked(DB), 1);
+        (void)state;
+}
+
+static void shutdown_sends_nothing_more_and_still_waits_for_a_keeper(void **state)
+{
+        struct response r[9];
+
+        start("secret \"db\" { path = \"database/creds/db\"  allow { user = \"1\" } }");
+        get(ALICE, OWN);
+        world_at(OWN)->back_s = 1;
+        world_at("database/creds/db")->back_s = 2.5;
+        world_rotate("db");
+        for (size_t i = 0; i < array_len(r); i++)
+                begin_get(&r[i], ALICE, OWN);
+        world_run_for(0.1);
+        world_signal(SIGTERM);
+        world_run_for(1.1);
+        assert_true(r[7].status == 200 && r[8].status == 503);
+        assert_int_equal(get(BOB, KV).status, 503);
+        world_run_for(0.5);
+        assert_true(world.running);
+        world_run_for(1);
+        assert_false(world.running);
+        assert_int_equal(world_asked(OWN), 9);
+        (void)state;
+}
+
+static void on_stop_auto_keeps_the_lease_of_a_client(void **state)
+{
+        start("on_stop = \"auto\"");
+        get(ALICE, DB);
+        restart_after(SIGTERM);
+        assert_true(lives(1));
+        lease_call(ALICE, PROXY_LEASE_REVOKE, "lease/1");
+        restart_after(SIGTERM);
+        assert_true(world.token[0].revoked);
+        (void)state;
+}
+
+static void lease_that_vault_does_not_know_no_longer_counts(void **state)
+{
+        start("");
+        for (unsigned i = 1; i <= 2; i++) {
+                struct response r = get(ALICE, OWN);
+
+                world.lease[i - 1].revoked_s = world.now_s;
+                assert_int_equal(proxy_handed_out(proxy), 1);
+                assert_int_equal(lease_call(ALICE, i == 1 ? PROXY_LEASE_RENEW : PROXY_LEASE_LOOKUP, r.lease_id).status,
+                                 400);
+                assert_int_equal(proxy_handed_out(proxy), 0);
+        }
+        (void)state;
+}
+
 #define T(test) cmocka_unit_test_setup_teardown(test, world_setup, world_teardown)
 
 int main(void)
@@ -513,6 +627,12 @@ int main(void)
                 T(saturated_proxy_delays_no_renewal),
                 T(request_waits_for_the_login_unless_that_fails),
                 T(rate_limit_counts_only_what_goes_to_vault),
+                T(denied_request_after_a_restart_shortens_no_lease),
+                T(leases_follow_their_rule_into_another_block),
+                T(unsent_request_of_a_caller_that_has_gone_is_dropped),
+                T(shutdown_sends_nothing_more_and_still_waits_for_a_keeper),
+                T(on_stop_auto_keeps_the_lease_of_a_client),
+                T(lease_that_vault_does_not_know_no_longer_counts),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
