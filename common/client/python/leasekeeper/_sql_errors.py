@@ -10,7 +10,7 @@ class Failure(enum.Enum):
     """Why a login failed: the error numbers and SQLSTATEs, and the messages for libpq and PgBouncer, which give no SQLSTATE."""
 
     WRONG_PASSWORD = "1045|1698|28P01", "authentication failed"
-    REFUSED = ("1044|1130|1524|1820|1862|3118|3955|4150|4151|28...|42501",
+    REFUSED = ("1044|1130|1251|1524|1820|1862|3118|3955|4150|4151|28...|42501",
                r'pg_hba\.conf|not permitted to log in|role ".*" does not exist|permission denied for database|no such user')
     FULL = "1040|1203|1226|53300", "too many clients|too many connections|connection slots are reserved"
 

@@ -1,0 +1,54 @@
+"""The parts of the pool rules that real servers cannot show in a short test: rare errors, and the delays that avoid a lockout."""
+
+import sys
+import types
+
+import pytest
+
+from python_support import LIBRARY
+
+sys.path.append(str(LIBRARY))
+from leasekeeper import Client, Secret, _rotation
+from leasekeeper._sql_errors import Failure, classify
+
+pytestmark = pytest.mark.quick
+
+
+def postgresql(sqlstate, message=""):
+    error = Exception(message)
+    error.sqlstate = sqlstate
+    return error
+
+
+def test_login_errors_are_classified():
+    expected = {
+        Failure.WRONG_PASSWORD: [Exception(1045, ""), Exception(1698, ""), postgresql("28P01"),
+                                 postgresql("08P01", "SASL authentication failed")],
+        Failure.REFUSED: [*(Exception(code, "") for code in (1044, 1130, 1251, 1524, 1820, 1862, 3118, 3955, 4150, 4151)),
+                          postgresql("28000"), postgresql("42501"), postgresql("08P01", "no such user"),
+                          postgresql(None, 'role "a" does not exist'), postgresql(None, 'permission denied for database "a"')],
+        Failure.FULL: [*(Exception(code, "") for code in (1040, 1203, 1226)), postgresql("53300"),
+                       postgresql(None, "sorry, too many clients already"), postgresql(None, "remaining connection slots are reserved")],
+        None: [Exception(2003, ""), ConnectionRefusedError(111, "refused"), TimeoutError(), postgresql("08P01", "bad packet"),
+               postgresql("3D000", 'database "pg_hba.conf" does not exist'), postgresql(None, 'database "a" does not exist')],
+    }
+    for failure, errors in expected.items():
+        assert [classify(error) for error in errors] == [failure] * len(errors)
+
+
+@pytest.mark.parametrize(("error", "grace_ms", "logins"), [
+    pytest.param(Exception(1045, ""), None, [0, 10, 70], id="mysql"),
+    pytest.param(postgresql("28P01"), None, [0, 10, 70, 130, 190], id="postgresql"),
+    pytest.param(Exception(1045, ""), 30000, list(range(0, 200, 5)), id="leased"),
+])
+def test_wrong_password_is_retried_rarely_unless_the_version_has_a_lease(monkeypatch, error, grace_ms, logins):
+    now, tried = 0, []
+    monkeypatch.setattr(_rotation, "time", types.SimpleNamespace(monotonic=lambda: now))
+    rotation = _rotation.Rotation("db", Client("/nonexistent/agent.sock"))
+    version = rotation.current = _rotation.Version(Secret("db", 1, None, {"username": "app", "password": "old"}, grace_ms))
+    for now in range(0, 200, 5):
+        if rotation.may_test(version):
+            tried.append(now)
+            rotation.on_failure(version, error)
+    assert tried == logins
+    assert rotation.may_test(_rotation.Version(Secret("db", 2, None, {"username": "app", "password": "new"})))
