@@ -155,4 +155,5 @@ def _reporting_cursor(rotation: Rotation, base: Any) -> Any:
 
     if not isinstance(base, type):  # A factory function cannot be subclassed.
         return base
-    return type(base.__name__, (base,), {name: reporting(getattr(base, name)) for name in ("execute", "executemany")})
+    methods = {name: reporting(getattr(base, name)) for name in ("execute", "executemany")}
+    return type(base.__name__, (base,), {"__slots__": (), **methods})

@@ -83,16 +83,17 @@ class ManagedWrapper(BaseDatabaseWrapper):  # type: ignore[misc]
         super().__init__(*args, **kwargs)
         self._session: _Session | None = None
         self._between_requests = False
-        self.execute_wrappers.append(self._report_errors)
+        if not self.settings_dict["OPTIONS"].get("pool"):  # A pool's cursors report errors by themselves.
+            self.execute_wrappers.append(self._report_errors)
 
     def _rotation(self, kind: type[Rotation] = ThreadRotation) -> Any:
         if self.alias not in _rotations:
             _rotations.setdefault(self.alias, kind(*_read_settings(self.settings_dict)))
         return _rotations[self.alias]
 
-    def _report_errors(self, execute: Any, *args: Any) -> Any:
+    def _report_errors(self, execute: Any, sql: Any, params: Any, many: bool, context: Any) -> Any:
         try:
-            return execute(*args)
+            return execute(sql, params, many, context)
         except DatabaseError as error:
             if self._session:
                 self._rotation().on_statement_error(error.__cause__ or error)
@@ -107,8 +108,6 @@ class ManagedWrapper(BaseDatabaseWrapper):  # type: ignore[misc]
         with as_operational_error():
             if self.alias == NO_DB_ALIAS:  # The test runner creates its database through this alias.
                 return connect({**conn_params, **_read_credentials(self.settings_dict)})
-            if getattr(self, "pool", None):
-                return connect(conn_params)
             session, open_connection = _Session(), awaitable(lambda credentials: connect({**conn_params, **credentials}))
             connection = run_blocking(self._rotation().login(session, open_connection, test, awaitable(time.sleep)))
         self._session, self._between_requests = session, False
@@ -122,16 +121,17 @@ class ManagedWrapper(BaseDatabaseWrapper):  # type: ignore[misc]
                 self._session.is_open, self._session = False, None
 
     def close_if_unusable_or_obsolete(self) -> None:
-        self._between_requests = False
         super().close_if_unusable_or_obsolete()
         if self._session and not self.in_atomic_block:
             self._between_requests = self._session.idle = True
             if self._session.retired:
                 self.close()
 
-    def ensure_connection(self) -> None:
+    def close_if_health_check_failed(self) -> None:
+        """Django calls this before each cursor and transaction. The first call ends the pause between two requests."""
         if self._between_requests and self._session:
             self._between_requests = self._session.idle = False
             if self._session.retired:
                 self.close()
-        super().ensure_connection()
+        if self.health_check_enabled:
+            super().close_if_health_check_failed()
