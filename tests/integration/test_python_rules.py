@@ -28,7 +28,7 @@ def test_login_errors_are_classified():
                           postgresql("28000"), postgresql("42501"), postgresql("08P01", "no such user"),
                           postgresql(None, 'role "a" does not exist'), postgresql(None, 'permission denied for database "a"')],
         Failure.FULL: [*(Exception(code, "") for code in (1040, 1203, 1226)), postgresql("53300"),
-                       postgresql(None, "sorry, too many clients already"), postgresql(None, "remaining connection slots are reserved")],
+                       postgresql(None, "sorry, too many clients already"), postgresql(None, "connection slots are reserved")],
         None: [Exception(2003, ""), ConnectionRefusedError(111, "refused"), TimeoutError(), postgresql("08P01", "bad packet"),
                postgresql("3D000", 'database "pg_hba.conf" does not exist'), postgresql(None, 'database "a" does not exist')],
     }
