@@ -74,12 +74,15 @@ static const struct hcl_node *scalar(const struct hcl_node *body, const char *ke
 }
 
 /* As in Vault Agent, a leading zero makes a number octal. */
-static unsigned long number_or(const struct hcl_node *body, const char *key, unsigned long otherwise)
+static unsigned long number_or(struct config_reader *r, const struct hcl_node *body, const char *key,
+                               unsigned long otherwise)
 {
         const struct hcl_node *node = scalar(body, key);
         char *end = NULL;
         unsigned long number = node ? strtoul(node->text, &end, 0) : 0;
 
+        if (node && *end != '\0')
+                config_warn(r, node, "\"%s\" in sink is ignored: it must be a number", key);
         return node && *end == '\0' ? number : otherwise;
 }
 
@@ -102,10 +105,11 @@ static void find_sinks(struct config_reader *r, const struct hcl_node *node)
                 find_sinks(r, node->items[i]);
         if (!path)
                 return;
+        /* Vault Agent's owner and group are OpenBao's uid and gid. */
         sink = (struct config_sink){.path = mem_strdup(path->text),
-                                    .uid = (uid_t)number_or(node, "owner", (uid_t)-1),
-                                    .gid = (gid_t)number_or(node, "group", (gid_t)-1),
-                                    .mode = (mode_t)number_or(node, "mode", SINK_MODE) & 0777};
+                                    .uid = (uid_t)number_or(r, node, "owner", number_or(r, node, "uid", (uid_t)-1)),
+                                    .gid = (gid_t)number_or(r, node, "group", number_or(r, node, "gid", (gid_t)-1)),
+                                    .mode = (mode_t)number_or(r, node, "mode", SINK_MODE) & 0777};
         config_make_absolute(&sink.path);
         c->sinks = mem_resize(c->sinks, c->sinks_len + 1, sizeof(*c->sinks));
         c->sinks[c->sinks_len++] = sink;

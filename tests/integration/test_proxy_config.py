@@ -113,6 +113,18 @@ def test_sink_appears_after_the_login_and_only_if_it_is_plain(agent, vault):
     assert not agent.read("wrapped") and not agent.read("encrypted") and agent.read("role-id") == "role"
 
 
+@pytest.mark.root
+def test_sink_owner_has_vaults_and_openbaos_keys_and_must_be_a_number(agent):
+    add_sinks(agent.configure(FORCE + SOCKET), 'config = { path = "@/vault"  owner = 64001  group = 64002 }',
+              'config = { path = "@/bao"  uid = 64001  gid = 64002 }', 'config = { path = "@/named"  owner = "app" }')
+    assert '"owner" in sink is ignored: it must be a number' in agent.check().stdout
+    agent.start()
+    for name in ("vault", "bao"):
+        agent.wait_file(name)
+        info = (agent.dir / name).stat()
+        assert (info.st_uid, info.st_gid) == (64001, 64002), name
+
+
 @pytest.mark.parametrize(("setting", "with_own_token"), [("true", 403), ('"true"', 403), ('"force"', 200)])
 def test_only_force_ignores_a_clients_own_token(agent, setting, with_own_token):
     agent.configure(f"cache {{ use_auto_auth_token = {setting} }}\n" + SOCKET).start()
