@@ -4,6 +4,7 @@
 in consul-template's changelog.
 """
 
+import http.client
 import json
 import os
 import re
@@ -12,9 +13,13 @@ import signal
 import socket
 import time
 from collections.abc import Callable
+from typing import Any
 
 from scenario_fixture import APPROLE_FILES, BLOCK, Fixture, Response, Skipped, block, free_port, hcl, template
 from scenario_matrix import COUNT, SHORT, App, Certificate, Database, Kv, Lease, PkiCert, SecretId, by_write_to_file, clear
+
+# scenario_fixture extends sys.path.
+from programs import is_vault
 
 CASES: dict[str, Callable[[Fixture], None]] = {}
 
@@ -400,6 +405,79 @@ def token_sink(f: Fixture) -> None:
     f.configure(template(f.put("a", "one")), auto_auth=block('sink "file"', block("config", path="@/sink")))
     expect_one_shot_writes(f)
     f.expect("the sink has the token", f.read("sink") in f.tokens(), False)
+
+
+# The API proxy
+
+def proxy(f: Fixture, text: str = "", sinks: str = "") -> Callable[..., tuple[int, Any]]:
+    """Configure a proxy that uses the agent's token, with the sink @/sink. Return a function that sends it a request."""
+    port = free_port()
+    f.configure(block("api_proxy", use_auto_auth_token=True) + block('listener "tcp"', address=f"127.0.0.1:{port}", tls_disable=True)
+                + text, auto_auth=sinks + block('sink "file"', block("config", path="@/sink")))
+
+    def request(method: str, path: str, **body: Any) -> tuple[int, Any]:
+        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
+        f.cleanup.callback(connection.close)
+        connection.request(method, f"/v1/{path}", json.dumps(body) if body else None)
+        response = connection.getresponse()
+        return response.status, json.loads(response.read() or "null")
+
+    return request
+
+
+def wait_for_proxy(f: Fixture, request: Callable[..., tuple[int, Any]]) -> None:
+    """The reference agent may write the sink before its proxy has the token."""
+    f.put("ready", "yes")
+    f.started("sink")
+    f.require("the proxy", lambda: request("GET", f"kv/data/{f.name}/ready")[0] == 200)
+
+
+@case
+def proxy_reads_and_writes(f: Fixture) -> None:
+    """With use_auto_auth_token, a client needs no token. Without a cache block, each read issues a lease."""
+    request, path, lease = proxy(f), f"kv/data/{f.name}/a", Lease(f, 3600)
+    wait_for_proxy(f, request)
+    f.expect("a missing secret", request("GET", path), (404, {"errors": []}))
+    f.expect("status of a write", request("POST", path, data={"value": "one"})[0], 200)
+    f.expect("the read equals Vault's", request("GET", path)[1]["data"] == f.vault.read(path)["data"])
+    f.put("a", "two")
+    f.expect("the next read", request("GET", path)[1]["data"]["data"], {"value": "two"})
+    f.expect("a refused write", request("POST", path, data={}, options={"cas": 1})[0], 400)
+    f.expect("leases", len({request("POST", lease.path, ip="127.0.0.1")[1]["lease_id"] for _ in range(2)}), 2)
+
+
+@case
+def proxy_shares_a_lease(f: Fixture) -> None:
+    """With a cache block, identical reads get the same lease, until its readers revoke it."""
+    request, database = proxy(f, block("cache")), Database(f, 3600)
+    wait_for_proxy(f, request)
+    first, second = (request("GET", database.path)[1] for _ in range(2))
+    f.expect("the same credentials", (first["lease_id"], first["data"]) == (second["lease_id"], second["data"]))
+    f.count("leases issued", len(f.relay.matching(database.path)), 1)
+    f.expect("renewed", request("PUT", "sys/leases/renew", lease_id=first["lease_id"])[1]["lease_duration"] > 1800)
+    for lease in (first, second):
+        request("PUT", "sys/leases/revoke", lease_id=lease["lease_id"])
+    f.eventually("revoked", lambda: not database.works(first["lease_id"]))
+    f.expect("a read gets a new lease", request("GET", database.path)[1]["lease_id"] != first["lease_id"])
+
+
+@case
+def proxy_sink_appears_after_the_login(f: Fixture) -> None:
+    """Programs wait for the sink to exist, and need permission to read it. OpenBao names the owner's keys differently."""
+    if os.geteuid() != 0:
+        raise Skipped("it needs root to change a file's owner")
+    owner = {"owner": 64001, "group": 64002} if is_vault() else {"uid": 64001, "gid": 64002}
+    proxy(f, sinks=block('sink "file"', block("config", path="@/given", mode=0o604, **owner)))
+    f.relay.fail(503, "Vault is sealed")
+    f.start()
+    f.require("refused requests", f.requests(2, "", 503))
+    f.expect("no sink before the login", not (f.dir / "sink").exists())
+    f.relay.recover()
+    f.eventually("written", lambda: f.read("sink") and f.read("given"))
+    f.expect("modes", (f.mode("sink"), f.mode("given")), ("0640", "0604"))
+    f.expect("newlines", f.read("sink").count("\n"), 0)
+    given = (f.dir / "given").stat()
+    f.expect("owner and group", (given.st_uid, given.st_gid), (64001, 64002))
 
 
 # Secrets

@@ -35,6 +35,7 @@ QUICK = (
     "one_shot_login_refused_at_first", "one_shot_with_jwt_of_another_job", "one_shot_write_without_response",
     "policy_added_then_restart", "write_to_file_in_place", "write_to_file_mode_corrected", "restored_file_keeps_its_mode",
     "command_moves_its_file_and_fails_once", "program_gets_its_stop_signal", "quit_request_with_bare_line_feeds", "token_sink",
+    "proxy_reads_and_writes",
 )
 
 
