@@ -1,5 +1,5 @@
-# expect warning 4: "cache" is ignored: no request is ever forwarded to Vault, so a program that relies on the proxy will fail
-# expect warning 13: "api_proxy" is ignored: no request is ever forwarded to Vault
+# expect warning 4: "cache" is ignored: it applies only to `leasekeeperd agent` and `leasekeeperd proxy`
+# expect warning 13: "api_proxy" is ignored: it applies only to
 
 cache {
   use_auto_auth_token = "force"
