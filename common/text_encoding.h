@@ -5,7 +5,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-bool text_encoding_is_marked(const char *text, size_t len); /* does it begin with a byte order mark, of UTF-8 or UTF-16? */
+#define UTF8_BOM "\xef\xbb\xbf"
+
+bool text_encoding_is_marked(const char *text,
+                             size_t len); /* does it begin with a byte order mark, of UTF-8 or UTF-16? */
 
 /* Return "UTF-16" or "UTF-32" if the text starts like a file in that encoding, with or without a byte order mark; else NULL. */
 const char *text_encoding_wide(const char *text, size_t len);

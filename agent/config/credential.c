@@ -106,7 +106,7 @@ static int check_characters(const char *file, const char *start, const char *end
 static int read_value(const char *path, enum credential_kind kind, struct secret **ret_value, char **ret_error)
 {
         cleanup_secret struct secret *raw = NULL;
-        const char *start, *end, *encoding;
+        const char *file, *start, *end, *encoding;
         int r = secret_read_file(path, CREDENTIAL_MAX, &raw);
 
         if (r < 0) {
@@ -117,7 +117,10 @@ static int read_value(const char *path, enum credential_kind kind, struct secret
         }
         start = secret_bytes(raw);
         end = start + secret_len(raw);
-        encoding = text_encoding_problem(start, secret_len(raw));
+        if (strncmp(start, UTF8_BOM, strlen(UTF8_BOM)) == 0)
+                start += strlen(UTF8_BOM);
+        file = start;
+        encoding = text_encoding_problem(start, (size_t)(end - start));
         if (encoding) {
                 *ret_error = mem_strdup(encoding);
                 return -EILSEQ;
@@ -127,7 +130,7 @@ static int read_value(const char *path, enum credential_kind kind, struct secret
                 *ret_error = mem_strdup("empty");
                 return -ENODATA;
         }
-        r = check_characters(secret_bytes(raw), start, end, kind, ret_error);
+        r = check_characters(file, start, end, kind, ret_error);
         if (r == 0)
                 *ret_value = secret_new_from(start, (size_t)(end - start));
         return r;

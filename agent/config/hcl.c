@@ -341,13 +341,29 @@ static int check_text(struct parser *p, const char *text, size_t len)
         return 0;
 }
 
+/* Return: new, with line feeds, if carriage returns are the only line ends of the text; otherwise NULL. */
+static char *convert_cr_line_ends(const char *text, size_t len)
+{
+        char *copy;
+
+        if (len == 0 || memchr(text, '\n', len) || !memchr(text, '\r', len))
+                return NULL;
+        copy = mem_new(len + 1);
+        for (size_t i = 0; i < len; i++)
+                copy[i] = (char)(text[i] == '\r' ? '\n' : text[i]);
+        return copy;
+}
+
 static int parse(bool is_lenient, const char *name, const char *text, size_t len, struct hcl_file **ret_file,
                  char **ret_error)
 {
         struct hcl_file *f = mem_new(sizeof(*f));
         struct parser p = {.allows_trailing_comma = is_lenient};
+        cleanup_free char *converted = convert_cr_line_ends(text, len);
         int r;
 
+        if (converted)
+                text = converted;
         f->name = mem_strdup(name);
         p.tree = f;
         f->root = node_new(&p, 1, NULL);

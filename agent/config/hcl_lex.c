@@ -328,7 +328,7 @@ static size_t shared_indent(const char *first, const char *last, const char *eol
 /* Explain why no line end follows <<WORD. */
 static void wrong_heredoc_start(struct hcl_lexer *lx, const char *anchor, size_t anchor_len)
 {
-        const char *at = anchor + anchor_len;
+        const char *at = lx->pos;
 
         if (blame(lx, at))
                 return;
@@ -337,10 +337,7 @@ static void wrong_heredoc_start(struct hcl_lexer *lx, const char *anchor, size_t
                 return;
         }
         snprintf(lx->error_text, sizeof(lx->error_text),
-                 "%s after <<%.*s in column %u; the line must end right after the heredoc marker",
-                 *at == ' '    ? "a space"
-                 : *at == '\t' ? "a tab"
-                               : "text",
+                 "text after <<%.*s in column %u; the line must end after the heredoc marker",
                  (int)(anchor_len < 40 ? anchor_len : 40), anchor, lookalike_column(lx->start, at));
         wrong(lx, lx->error_text);
 }
@@ -380,7 +377,8 @@ static void read_heredoc(struct hcl_lexer *lx)
         for (anchor = lx->pos; lx->pos < lx->end && is_word(*lx->pos);)
                 lx->pos++;
         anchor_len = (size_t)(lx->pos - anchor);
-        if (has(lx, "\r"))
+        lx->pos += indent_of(lx->pos, lx->end);
+        if (has(lx, "\r\n"))
                 lx->pos++;
         if (anchor_len == 0 || !has(lx, "\n")) {
                 wrong_heredoc_start(lx, anchor, anchor_len);

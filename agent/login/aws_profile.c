@@ -18,7 +18,6 @@
 #include "common/text_encoding.h"
 
 #define FILE_MAX ((size_t)1 << 20)
-#define UTF8_BOM "\xef\xbb\xbf"
 
 struct span {
         const char *start, *end;

@@ -263,11 +263,10 @@ def test_check_refuses_an_oversized_configuration_within_a_second(agent, name):
     ('{\n"pid_\u200bfile": "x"}', 2, "a zero-width space (U+200B) in column 6"),
     ('{\u201cpid_file\u201d: "x"}', 1, "a curly quote (U+201C) in column 2"),
     ('on_hup = "reload\u00a0"', 1, "a no-break space (U+00A0) in column 17"),
-    ("pid_file = <<EOT \nx\nEOT\n", 1, "a space after <<EOT in column 17"),
-    ("pid_file = <<-EOT\t\r\nx\r\nEOT\r\n", 1, "a tab after <<EOT in column 18"),
+    ("pid_file = <<EOT x\nEOT\n", 1, "text after <<EOT in column 18"),
     ("pid_file = <<EOT\nx\nEOT\u00a0\n", 3, "a no-break space (U+00A0) in column 4"),
-    ('# note\rpid_file = "x"\r', 1, "a CR-only line end (carriage return without line feed) in column 7"),
-    ("pid_file = <<EOT\rx\rEOT\r", 1, "a CR-only line end (carriage return without line feed) in column 17"),
+    ('# note\rpid_file = "x"\r\n', 1, "a CR-only line end (carriage return without line feed) in column 7"),
+    ("pid_file = <<EOT\rx\rEOT\r\n", 1, "a CR-only line end (carriage return without line feed) in column 17"),
 ])
 def test_a_refused_configuration_names_the_cause_and_the_column(agent, text, line, cause):
     result = agent.check_config(text.encode())

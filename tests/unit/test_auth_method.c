@@ -224,7 +224,7 @@ static void what_is_no_credential_is_refused_by_name(void **state)
                 struct scene *s = scene_new();
 
                 configure(s, removers[i].method, removers[i].key, s->file, removers[i].lines);
-                put(s->file, "\xef\xbb\xbf"
+                put(s->file, "\xff\xfe"
                              "first");
                 assert_int_equal(read_file(s, "byte order mark"), -EILSEQ);
                 put(s->file, "two\nlines");

@@ -52,8 +52,9 @@ static void password_loses_only_its_line_end(void **state)
 
 static void blanks_around_it_are_no_part(void **state)
 {
-        static const char *const files[] = {"hvs.x", "hvs.x\n", " \t\r\nhvs.x \r\n\n", "hvs.x\xc2\xa0\n",
-                                            "\xe2\x80\xafhvs.x\xe3\x80\x80"};
+        static const char *const files[] = {
+                "\xef\xbb\xbfhvs.x\r\n", "hvs.x",           "hvs.x\n",
+                " \t\r\nhvs.x \r\n\n",   "hvs.x\xc2\xa0\n", "\xe2\x80\xafhvs.x\xe3\x80\x80"};
 
         (void)state;
         for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
@@ -88,7 +89,7 @@ static void what_cannot_be_one_is_named(void **state)
         } cases[] = {
                 {FILE_OF(""), "empty"},
                 {FILE_OF(" \n"), "empty"},
-                {FILE_OF("\xef\xbb\xbfhvs.x"), "byte order mark"},
+                {FILE_OF("\xef\xbb\xbf\n"), "empty"},
                 {FILE_OF("\xff\xfeh\0v\0s\0"), "byte order mark"},
                 {FILE_OF("\xfe\xff\0h\0v\0s"), "byte order mark"},
                 {FILE_OF("h\0v\0s\0"), "is UTF-16"},

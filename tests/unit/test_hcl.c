@@ -107,6 +107,9 @@ static void heredocs_keep_their_lines(void **state)
         expect("a = <<-EOF\n\tx\n  EOF\n", "{a='\tx\n'}");
         expect("a = <<EOF\n  x\n  EOF\n", "{a='  x\n  '}");
         expect("a = <<EOF\r\nx\r\nEOF\r\n", "{a='x\n'}");
+        expect("a = <<EOF \t\nx\nEOF\n", "{a='x\n'}");
+        expect("a = <<-EOF \r\n x\r\n EOF\r\n", "{a='x\n'}");
+        expect("# note\ra = <<EOF\rx\rEOF\rb = 1\r", "{a='x\n' b=1}");
         expect("a = <<E\nE", "{a=''}");
         expect("a = [<<E\nx\nE\n, 1]", "{a=['x\n' 1]}");
 }
