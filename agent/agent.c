@@ -50,6 +50,17 @@ static void tell_output_trouble(const struct agent *a)
                 sdnotify_status("waiting for %s", json_string_value(json_array_get(reasons, 0)));
 }
 
+/* A failed login comes first, because systemctl status cuts a long line. */
+static void tell_missing(const struct agent *a, const char *missing)
+{
+        const char *link_error = vault_link_error(a->link);
+
+        if (!*link_error && !auth_token(a->auth) && *auth_error(a->auth))
+                sdnotify_status("the login failed: %s; waiting for %s", auth_error(a->auth), missing);
+        else
+                sdnotify_status("waiting for %s%s%s", missing, *link_error ? "; Vault: " : "", link_error);
+}
+
 /* With -exit-after-auth there is no later: the caller wants what is configured now, and a login where nothing is read. */
 static bool is_final(const struct agent *a)
 {
@@ -70,7 +81,7 @@ static void on_look(void *arg)
                 return;
         }
         if (!keepers_required_ready(a->keepers, &missing)) {
-                sdnotify_status("waiting for %s", missing);
+                tell_missing(a, missing);
                 return;
         }
         if ((a->options.exit_after_auth && !is_final(a)) || !outputs_are_current(a->outputs) ||
@@ -115,8 +126,7 @@ static void on_extend(void *arg)
 
         sdnotify_extend_timeout(EXTEND_BY_USEC);
         if (!keepers_required_ready(a->keepers, &missing))
-                sdnotify_status("waiting for %s%s%s", missing, *vault_link_error(a->link) ? "; Vault: " : "",
-                                vault_link_error(a->link));
+                tell_missing(a, missing);
         loop_timer_in(a->extend_timer, EXTEND_EVERY_USEC);
 }
 
@@ -160,6 +170,7 @@ static void on_refused(const char *error, void *arg)
         struct agent *a = arg;
         bool is_stranded = a->config->auth.exit_on_err && !auth_token(a->auth);
 
+        look_soon(a);
         if (!a->options.exit_after_auth && !is_stranded)
                 return;
         log_error("%s: %s", is_stranded ? "the login failed, and exit_on_err is set" : "login refused", error);

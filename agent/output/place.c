@@ -62,6 +62,21 @@ static int write_content(const struct place *p, const struct fs_file *files, siz
         return files[0].name ? write_directory(p, files, len) : write_file(p, files);
 }
 
+/* Return: new, or NULL if the agent may give a file to this owner. */
+static char *explain_owner(const struct fs_owner *owner)
+{
+        if (geteuid() == 0)
+                return NULL;
+        if (owner->uid != (uid_t)-1 && owner->uid != geteuid())
+                return mem_printf("only root can give a file to user %u; set group instead of user",
+                                  (unsigned)owner->uid);
+        if (owner->gid != (gid_t)-1 && owner->gid != getegid() && !group_member(owner->gid))
+                return mem_printf("the agent is not a member of group %u; add that group with SupplementaryGroups= in "
+                                  "its unit, or with group_add in Compose",
+                                  (unsigned)owner->gid);
+        return NULL;
+}
+
 int place_write(const struct place *p, const struct fs_file *files, size_t len, char **ret_error)
 {
         int err = check_memory(p, ret_error);
@@ -75,6 +90,8 @@ int place_write(const struct place *p, const struct fs_file *files, size_t len, 
                 if (err == 0)
                         err = write_content(p, files, len);
         }
+        if (err == -EPERM)
+                *ret_error = explain_owner(&p->owner);
         return err;
 }
 

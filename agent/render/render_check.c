@@ -32,9 +32,10 @@ static bool read_text(struct config_reader *r, struct render_config *c)
         }
         err = fs_read_whole(c->source, TEMPLATE_SOURCE_MAX, &c->text, &c->text_len);
         if (err < 0 && r->depth == CONFIG_FULL)
-                config_error_at(r, c->where,
-                                "template: reading source \"%.200s\" failed: %s; correct the path or its permissions",
-                                c->source, err == -EMSGSIZE ? "more than 1 MiB" : strerror(-err));
+                config_error_at(r, c->where, "template: reading source \"%.200s\" failed: %s; %s", c->source,
+                                err == -EMSGSIZE ? "more than 1 MiB" : strerror(-err),
+                                err == -EMSGSIZE ? "split it into several templates"
+                                                 : "correct the path or its permissions");
         return err >= 0;
 }
 

@@ -190,6 +190,14 @@ static bool was_turned_away(enum vault_op op, const struct http_client_reply *ht
         return body < end ? *body == '<' : op != VAULT_WRITE;
 }
 
+/* Go's HTTP server answers a plain request to a TLS port with this text. */
+static bool asks_for_tls(const struct http_client_reply *http)
+{
+        static const char text[] = "Client sent an HTTP request to an HTTPS server";
+
+        return http->status == 400 && strncmp(secret_bytes(http->body), text, sizeof(text) - 1) == 0;
+}
+
 /* Whatever it is about, it says nothing of our request: as if there were no answer (rule 9). */
 static void read_foreign(enum vault_op op, const struct http_client_reply *http, struct vault_reply *r)
 {
@@ -205,6 +213,8 @@ static void read_foreign(enum vault_op op, const struct http_client_reply *http,
                 said = mem_printf(
                         "Vault redirects to %s; redirects are not followed, so set vault.address to that address",
                         http->location);
+        else if (asks_for_tls(http))
+                said = mem_strdup("this port expects TLS; write https:// instead of http:// in Vault's address");
         else if (secret_len(http->body) > 0)
                 said = mem_printf("the response is not from Vault, or is not readable JSON (%.60s); check the proxies "
                                   "between the agent and Vault",
