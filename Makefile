@@ -56,7 +56,7 @@ BIN        := $(BUILD)/leasekeeperd $(BUILD)/leasekeeper $(BUILD)/notesd
 LIB        := $(BUILD)/libleasekeeper.so.0
 SRC_LIB    := $(wildcard common/client/*.c) common/backoff.c
 
-.PHONY: all binaries deps deps-demo demo install uninstall deb help map format clean \
+.PHONY: all binaries deps deps-build deps-demo demo install install-agent uninstall deb help map format clean \
         up down images base-image logs db-users db-query-logs vault-revoke rotate
 .DEFAULT_GOAL := all
 EXAMPLES   := $(patsubst %.c,$(BUILD)/%,$(wildcard docs/examples/*.c))
@@ -120,6 +120,8 @@ oracle: all
 
 deps:
 	$(Q)tests/tools/deps.sh
+deps-build:
+	$(Q)tests/tools/deps.sh build
 deps-demo:
 	$(Q)tests/tools/deps.sh demo
 demo: deps-demo
@@ -138,8 +140,10 @@ Main targets
   demo              run a secrets server, a database, the agent and the app locally (DEMO_SECONDS=60 ends it)
   test              run the unit tests and the quick integration tests
   install           install under PREFIX (/usr/local); uninstall removes the files again
+  install-agent     install only the agent and the manual, which needs no MySQL library
   deb               build the Debian packages
   deps              install the packages and tools that the build and the tests need
+  deps-build        install only the packages that the build needs
   clean             remove build/
 
 Servers for demo, integration, faults, compat, test-cluster and bench (default: OpenBao and MariaDB)

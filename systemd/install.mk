@@ -2,7 +2,8 @@
 SYSCONF_DIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),/etc,$(PREFIX)/etc)
 UNIT_DIR    ?= $(PREFIX)/lib/systemd/system
 LIB_DIR     ?= $(PREFIX)/lib
-UNITS       := leasekeeperd.service leasekeeperd.socket leasekeeperd-credential.socket notesd.service notesd.socket run-leasekeeper.mount
+AGENT_UNITS := leasekeeperd.service leasekeeperd.socket leasekeeperd-credential.socket run-leasekeeper.mount
+APP_UNITS   := notesd.service notesd.socket
 MAN_PAGES   := $(wildcard docs/*.[1358])
 COMPLETIONS := $(PREFIX)/share/bash-completion/completions
 DOC_DIR     := $(PREFIX)/share/doc/leasekeeper
@@ -14,28 +15,32 @@ DOC_EXAMPLES := $(wildcard docs/examples/*.*) app/schema.sql compose/vault/provi
 DOC_LINKS   := s,\]\(docs/,](,g; $(foreach f,$(DOC_EXAMPLES),s,\]\((\.\./)?$(f)\),](examples/$(notdir $(f))),g;) \
         s,\]\(\.\./README,](README,g; s,\[([^]]*)\]\(\.\./[^)]*\),\1,g
 DOC_PATHS   := s,/usr/share/doc/leasekeeper,$(DOC_DIR),g
-install: $(BIN) $(LIB)
-	install -D -m 0755 $(BUILD)/leasekeeperd $(DESTDIR)$(PREFIX)/sbin/leasekeeperd
+# The sandbox hides /opt and similar directories, except the one that holds the programs.
+PREFIX_TOP  := /$(firstword $(subst /, ,$(PREFIX)))
+install_units = install -d $(DESTDIR)$(UNIT_DIR) && for u in $(1); do f=systemd/$$u; [ -e $$f ] || f=$$f.in; \
+        sed -E 's,@sbindir@,$(PREFIX)/sbin,; s,@sysconfdir@,$(SYSCONF_DIR),; /^InaccessiblePaths=/s, -$(PREFIX_TOP)( |$$),\1,' $$f \
+        >$(DESTDIR)$(UNIT_DIR)/$$u && chmod 0644 $(DESTDIR)$(UNIT_DIR)/$$u || exit 1; done
+install: install-agent $(BUILD)/notesd $(LIB)
 	install -D -m 0755 $(BUILD)/notesd $(DESTDIR)$(PREFIX)/sbin/notesd
-	install -D -m 0755 $(BUILD)/leasekeeper $(DESTDIR)$(PREFIX)/bin/leasekeeper
+	$(call install_units,$(APP_UNITS))
+	[ -e $(DESTDIR)$(SYSCONF_DIR)/default/notesd ] || \
+	        install -D -m 0644 systemd/notesd.default $(DESTDIR)$(SYSCONF_DIR)/default/notesd
 	install -D -m 0644 $(LIB) $(DESTDIR)$(LIB_DIR)/$(notdir $(LIB))
 	ln -sfn $(notdir $(LIB)) $(DESTDIR)$(LIB_DIR)/libleasekeeper.so
 	install -D -m 0644 common/client/leasekeeper.h $(DESTDIR)$(PREFIX)/include/leasekeeper.h
 	install -d $(DESTDIR)$(LIB_DIR)/pkgconfig
 	sed 's,@prefix@,$(PREFIX),; s,@libdir@,$(LIB_DIR),; s,@version@,$(VERSION),' common/client/leasekeeper.pc.in \
 	        >$(DESTDIR)$(LIB_DIR)/pkgconfig/leasekeeper.pc
+install-agent: $(BUILD)/leasekeeperd $(BUILD)/leasekeeper
+	install -D -m 0755 $(BUILD)/leasekeeperd $(DESTDIR)$(PREFIX)/sbin/leasekeeperd
+	install -D -m 0755 $(BUILD)/leasekeeper $(DESTDIR)$(PREFIX)/bin/leasekeeper
 	install -D -m 0644 -t $(DESTDIR)$(DOC_DIR)/examples $(DOC_EXAMPLES)
 	install -m 0644 -t $(DESTDIR)$(DOC_DIR) $(wildcard docs/*.svg docs/*.png)
 	for p in $(DOC_PAGES); do to=$(DESTDIR)$(DOC_DIR)/$${p##*/}; \
 	        sed -E '$(DOC_LINKS); $(DOC_PATHS)' $$p >$$to && chmod 0644 $$to || exit 1; done
-	install -d $(DESTDIR)$(UNIT_DIR)
-	for u in $(UNITS); do f=systemd/$$u; [ -e $$f ] || f=$$f.in; \
-	        sed 's,@sbindir@,$(PREFIX)/sbin,; s,@sysconfdir@,$(SYSCONF_DIR),' $$f >$(DESTDIR)$(UNIT_DIR)/$$u && \
-	        chmod 0644 $(DESTDIR)$(UNIT_DIR)/$$u || exit 1; done
+	$(call install_units,$(AGENT_UNITS))
 	install -D -m 0644 systemd/leasekeeper.sysusers.conf $(DESTDIR)$(PREFIX)/lib/sysusers.d/leasekeeper.conf
 	install -D -m 0644 systemd/leasekeeper.tmpfiles.conf $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/leasekeeper.conf
-	[ -e $(DESTDIR)$(SYSCONF_DIR)/default/notesd ] || \
-	        install -D -m 0644 systemd/notesd.default $(DESTDIR)$(SYSCONF_DIR)/default/notesd
 	install -D -m 0644 systemd/leasekeeperd.hcl.example $(DESTDIR)$(DOC_DIR)/examples/agent.hcl
 	install -D -m 0644 agent/ctl/completion.bash $(DESTDIR)$(COMPLETIONS)/leasekeeper
 	ln -sfn leasekeeper $(DESTDIR)$(COMPLETIONS)/leasekeeperd
@@ -45,7 +50,7 @@ install: $(BIN) $(LIB)
 uninstall:
 	rm -f $(addprefix $(DESTDIR)$(PREFIX)/,sbin/leasekeeperd sbin/notesd bin/leasekeeper lib/sysusers.d/leasekeeper.conf \
 	        lib/tmpfiles.d/leasekeeper.conf include/leasekeeper.h) \
-	        $(addprefix $(DESTDIR)$(LIB_DIR)/,$(notdir $(LIB)) libleasekeeper.so pkgconfig/leasekeeper.pc) $(addprefix $(DESTDIR)$(UNIT_DIR)/,$(UNITS))
+	        $(addprefix $(DESTDIR)$(LIB_DIR)/,$(notdir $(LIB)) libleasekeeper.so pkgconfig/leasekeeper.pc) $(addprefix $(DESTDIR)$(UNIT_DIR)/,$(AGENT_UNITS) $(APP_UNITS))
 	rm -f $(foreach p,$(MAN_PAGES),$(DESTDIR)$(PREFIX)/share/man/man$(subst .,,$(suffix $(p)))/$(notdir $(p)))
 	rm -f $(addprefix $(DESTDIR)$(COMPLETIONS)/,leasekeeper leasekeeperd)
 	rm -rf $(DESTDIR)$(DOC_DIR)

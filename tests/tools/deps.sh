@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs what the build, the demo and the tests need and this machine lacks. `deps.sh demo` installs only what the demo
-# needs, and `deps.sh test` only what `make test` needs.
+# Installs what the build, the demo and the tests need and this machine lacks. The arguments `build`, `demo` and `test`
+# restrict that to what `make`, `make demo` and `make test` need.
 # VAULT, BAO and DB select the servers: see compose/local/programs.py.
 #
 # Only packages that bring no service are named (the -core ones of MariaDB), and recommended ones stay out, so that
@@ -21,6 +21,8 @@ VAULT_PIN=2.0.1
 MYSQL_PIN=8.4.2
 
 level=${1:-all}
+# shellcheck disable=SC2086  # a list of words
+[ "$level" != build ] || exec tests/tools/install.sh $BUILD_PACKAGES
 packages="$BUILD_PACKAGES $SERVER_PACKAGES"
 [ "$level" = demo ] || packages="$packages $TEST_PACKAGES"
 [ "$level" != all ] || packages="$packages $CI_PACKAGES"
