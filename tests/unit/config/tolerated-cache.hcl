@@ -1,6 +1,6 @@
 # expect warning 4: "cache" is ignored: it applies only to `leasekeeperd agent` and `leasekeeperd proxy`
 # expect warning 13: "api_proxy" is ignored: it applies only to
-
+# expect warning 12: "cache" is ignored
 cache {
   use_auto_auth_token = "force"
   enforce_consistency = "always"
