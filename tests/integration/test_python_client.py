@@ -234,14 +234,14 @@ def test_ssl_context_fails_if_the_ssl_module_bypasses_it(pool, client, monkeypat
         client.server_ssl_context("tls")
 
 
-def test_watch_survives_an_unexpected_exception(pool, client, monkeypatch, caplog):
+def test_watch_survives_an_unexpected_exception(pool, client, background, monkeypatch, caplog):
     def fail_once(body):
         monkeypatch.undo()
         raise RuntimeError(body["data"]["password"])
 
     pool.start_agent()
     monkeypatch.setattr(leasekeeper._client, "parse_secret", fail_once)
-    secret = next(client.watch("db"))
+    secret = background(next, client.watch("db")).result(60)
     assert "unexpected RuntimeError" in caplog.text and secret.data["password"] not in caplog.text
 
 
