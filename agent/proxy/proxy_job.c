@@ -110,8 +110,12 @@ static struct proxy_event event_of(const struct proxy_job *job)
 /* Replies and frees the job, which must have no followers. */
 static void finish(struct proxy_job *job, enum proxy_source source, const struct proxy_reply *reply)
 {
-        const struct proxy_event event = event_of(job);
+        cleanup_free char *lookup =
+                job->kind == JOB_MOUNT ? mem_printf(PROXY_MOUNTS_PATH "%s", job->request.path) : NULL;
+        struct proxy_event event = event_of(job);
 
+        if (lookup) /* It must not look like a read of the path that it asks about. */
+                event.path = lookup;
         if (job->block && !reply->is_denied)
                 proxy_audit_request(job->proxy->audit, &event, source, reply->status);
         if (job->reply)

@@ -93,6 +93,7 @@ def test_proxy_forwards_what_a_rule_grants_and_nothing_else(stand):
 
     log, uid = agent.process.log_text(), stand.ids.stranger
     assert f"info proxied proxy=billing operation=write path={stand.transit}/encrypt/billing status=200 uid={uid}" in log
+    assert f"operation=read path=sys/internal/ui/mounts/{kv2}/billing/x status=200" in log
     assert f"denied name={stand.transit}/decrypt/billing uid={uid}" in log
     assert 'leasekeeper_proxy_requests_total{proxy="billing",source="vault",code="404"} 1' in agent.metrics()
     if is_vault():
