@@ -24,7 +24,7 @@ static const char usage[] =
         "  -check             check the configuration and exit: 0 if it is valid, 1 if it has errors\n"
         "  -check=syntax      the same, without checking users, groups, tmpfs and credential files\n"
         "  -exit-after-auth   exit with 0 once all required secrets are published, or with 1 if the login is refused\n"
-        "  -log-level LEVEL   error, warn, info (default), debug\n"
+        "  -log-level LEVEL   error, warn, info (default), debug, trace\n"
         "  -log-format FORMAT standard (default; plain text) or json\n"
         "  -log-file PATH     also write the log to this file\n"
         "  -log-rotate-bytes N, -log-rotate-duration DURATION, -log-rotate-max-files N\n"
@@ -155,8 +155,9 @@ static int set_option(struct parser *p, const struct option *option, const char 
         case OPTION_CONFIG: p->cl->paths[p->cl->paths_len++] = value; return 0;
         case OPTION_LOG_LEVEL:
                 flags->has_log_level = log_level_parse(value, &flags->log_level) == 0;
-                return flags->has_log_level ? 0
-                                            : usage_error("-log-level takes error, warn, info or debug, not %s", value);
+                return flags->has_log_level
+                               ? 0
+                               : usage_error("-log-level takes error, warn, info, debug or trace, not %s", value);
         case OPTION_LOG_FORMAT:
                 flags->has_log_format = log_format_parse(value, &flags->log_json) == 0;
                 return flags->has_log_format ? 0 : usage_error("-log-format takes standard or json, not %s", value);

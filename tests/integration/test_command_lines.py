@@ -11,7 +11,7 @@ WRONG = {
         ([], "-config PATH is missing"),
         (["-config"], "a value is missing after -config"),
         (["-config=a.hcl", "b.hcl"], "unexpected argument b.hcl"),
-        (["-config", "a.hcl", "-log-level", "loud"], "-log-level takes error, warn, info or debug, not loud"),
+        (["-config", "a.hcl", "-log-level", "loud"], "-log-level takes error, warn, info, debug or trace, not loud"),
         (["-config", "a.hcl", "--log-format=xml"], "-log-format takes standard or json, not xml"),
         (["-config", "a.hcl", "-check=all"], "-check takes no value or =syntax, not =all"),
         (["-config", "a.hcl", "-exit-after-auth=yes"], "-exit-after-auth takes =true or =false, not =yes"),
