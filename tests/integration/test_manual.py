@@ -32,7 +32,8 @@ class Reader:
     def __init__(self, home, prefix, variables):
         self.home, self.prefix, self.daemons = home, prefix, {}
         self.ports = {port: free_port() for port in ("5000", "5443", "8201")}
-        self.env = {**variables, "HOME": str(home), "RUNTIME_DIRECTORY": f"{home}/run", "PATH": f"{prefix}/bin:{prefix}/sbin:{home}/bin:/usr/bin:/bin",
+        self.env = {**variables, "HOME": str(home), "RUNTIME_DIRECTORY": f"{home}/run",
+                    "PATH": f"{prefix}/bin:{prefix}/sbin:{home}/bin:/usr/bin:/bin",
                     "LEASEKEEPER_SOCKET": f"{home}/run/agent.sock"}
         for directory in ("bin", "etc", "run"):
             (home / directory).mkdir()
@@ -138,11 +139,13 @@ def test_no_unit_hides_its_own_program(tmp_path, where, hidden):
     for daemon in ("leasekeeperd", "notesd"):
         unit = pathlib.Path(f"{tmp_path}{where}/lib/systemd/system/{daemon}.service").read_text()
         paths = {path.lstrip("-") for path in re.search("^InaccessiblePaths=(.*)", unit, re.M)[1].split()}
-        assert f"ExecStart={where}/sbin/{daemon}" in unit and paths >= {"/boot", "/mnt", "/media"} and paths & {"/srv", "/opt"} == hidden
+        assert f"ExecStart={where}/sbin/{daemon}" in unit
+        assert paths >= {"/boot", "/mnt", "/media"} and paths & {"/srv", "/opt"} == hidden
 
 
 def test_install_agent_neither_builds_nor_installs_the_app(tmp_path):
-    planned = subprocess.run(["make", "-n", "install-agent", f"BUILD={tmp_path}/build"], cwd=TOP, check=True, capture_output=True, text=True)
+    planned = subprocess.run(["make", "-n", "install-agent", f"BUILD={tmp_path}/build"], cwd=TOP, check=True,
+                             capture_output=True, text=True)
     assert "-lcurl" in planned.stdout and not re.search(r"-lmariadb|-lmysqlclient|app/\w+\.c", planned.stdout)
     subprocess.run(["make", "install-agent", f"PREFIX={tmp_path}"], cwd=TOP, check=True, stdout=subprocess.DEVNULL)
     assert {path.name for path in tmp_path.glob("*bin/*")} == {"leasekeeperd", "leasekeeper"}
