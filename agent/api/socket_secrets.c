@@ -191,6 +191,13 @@ void socket_ack(const struct socket_call *call)
         json_decref(r.body);
 }
 
+static enum store_rejection rejection_of(const char *reason)
+{
+        if (reason && strcmp(reason, "denied") == 0)
+                return STORE_DENIED;
+        return reason && strcmp(reason, "suspect") == 0 ? STORE_SUSPECT : STORE_UNUSABLE;
+}
+
 /**
  * socket_reject() - POST /agent/v1/secrets/NAME/reject
  * @call: dead afterwards
@@ -203,8 +210,7 @@ void socket_reject(const struct socket_call *call)
         if (read_report(call, &r) < 0)
                 return;
         reason = json_str(r.body, "reason");
-        if (store_reject(call->o->ctx.store, r.s, call->peer->uid, r.consumer, r.version,
-                         reason && strcmp(reason, "denied") == 0) > 0) {
+        if (store_reject(call->o->ctx.store, r.s, call->peer->uid, r.consumer, r.version, rejection_of(reason)) > 0) {
                 socket_reply_error(call, 409, "%s: version %" PRIu64 " is not current, or was not given to consumer %s",
                                    call->name, r.version, r.consumer);
         } else {

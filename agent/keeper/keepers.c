@@ -345,12 +345,15 @@ void keepers_acked(struct store_secret *s, void *unused)
         keeper_step(k);
 }
 
-void keepers_rejected(struct store_secret *s, bool denied, void *unused)
+void keepers_rejected(struct store_secret *s, enum store_rejection how, void *unused)
 {
         struct keeper *k = store_tag(s);
 
         (void)unused;
-        life_on_reject(&k->life, keeper_now(), denied);
+        if (how == STORE_SUSPECT)
+                life_on_suspect(&k->life, keeper_now());
+        else
+                life_on_reject(&k->life, keeper_now(), how == STORE_DENIED);
         keeper_step(k);
 }
 

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "agent/rules/life.h"
+#include "agent/store/store.h"
 #include "common/json/json.h"
 
 struct auth;
@@ -82,7 +83,7 @@ unsigned keepers_forget_revoked(struct keepers *all);
 
 void keepers_given(struct store_secret *s, void *unused);
 void keepers_acked(struct store_secret *s, void *unused);
-void keepers_rejected(struct store_secret *s, bool denied, void *unused);
+void keepers_rejected(struct store_secret *s, enum store_rejection how, void *unused);
 const char *keepers_refuse_keep(const struct store_secret *s, uint64_t version); /* as store_control.refuses_keep */
 void keepers_reread(struct store_secret *s, uint64_t at_usec); /* as store_control.reread */
 json_t *keepers_leases(const struct store_secret *s);      /* as store_control.leases */

@@ -166,6 +166,7 @@ void life_all_moved_on(struct life *l, struct instant now, uint64_t number); /* 
 void life_put_off(struct life *l, uint64_t usec); /* all that was replaced is revoked so much later */
 /* When the last hold on a replaced version ends, its grace period begins. */
 void life_hold(struct life *l, struct instant now, uint64_t number, bool held);
+void life_on_suspect(struct life *l, struct instant now);                    /* Checks the current version, which may be in use. */
 void life_on_reject(struct life *l, struct instant now, bool denied);        /* of the current version; denied: the server refused the login */
 
 void life_on_vault_away(struct life *l); /* nothing can be asked until life_on_vault_back() */

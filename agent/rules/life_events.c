@@ -482,21 +482,13 @@ void life_hold(struct life *l, struct instant now, uint64_t number, bool held)
                 lease_replaced(lease, now, l->config.grace_usec);
 }
 
-/*
- * Asks the lease at once, at most once a second for all who reject; without a lease only a second `denied` counts, and a static secret is
- * read again.
- */
-void life_on_reject(struct life *l, struct instant now, bool denied)
+/* Looks up the lease, or reads a static secret again, at most once a second for all consumers. */
+void life_on_suspect(struct life *l, struct instant now)
 {
         uint64_t soon = usec_max(now.boot_usec, usec_add(l->reject_look_up_usec, USEC_PER_SEC));
 
         if (!l->has_current)
                 return;
-        l->current.rejected = true;
-        if (denied && (l->denied_usec == 0 || usec_sub(now.boot_usec, l->denied_usec) > DENIED_FORGET_USEC))
-                l->denied_usec = now.boot_usec;
-        else if (denied && usec_sub(now.boot_usec, l->denied_usec) >= DENIED_APART_USEC)
-                l->denied_again = true;
         if (!life_mints(l) && !l->config.writes) {
                 l->refresh_usec = usec_min(l->refresh_usec, soon);
                 l->reject_look_up_usec = now.boot_usec;
@@ -505,6 +497,19 @@ void life_on_reject(struct life *l, struct instant now, bool denied)
         } else {
                 l->current.verify_usec = usec_min(l->current.verify_usec, soon);
         }
+}
+
+/* A version whose lease is valid, or cannot be looked up, is replaced only after a second denial. */
+void life_on_reject(struct life *l, struct instant now, bool denied)
+{
+        if (!l->has_current)
+                return;
+        l->current.rejected = true;
+        if (denied && (l->denied_usec == 0 || usec_sub(now.boot_usec, l->denied_usec) > DENIED_FORGET_USEC))
+                l->denied_usec = now.boot_usec;
+        else if (denied && usec_sub(now.boot_usec, l->denied_usec) >= DENIED_APART_USEC)
+                l->denied_again = true;
+        life_on_suspect(l, now);
 }
 
 /* Neither `refresh` nor `verify` waits for the end of what was planned. */

@@ -137,11 +137,17 @@ struct store_relogin {
         void (*done)(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec);
 };
 
+enum store_rejection {
+        STORE_SUSPECT,  /* The version may well work, and only its lease is in doubt. */
+        STORE_UNUSABLE,
+        STORE_DENIED,   /* The server refused the login. */
+};
+
 struct store_control {
         /* A reader, named or not, was given the current version for the first time; called before it has it. */
         void (*given)(struct store_secret *s, void *arg);
         void (*acked)(struct store_secret *s, void *arg);
-        void (*rejected)(struct store_secret *s, bool denied, void *arg);
+        void (*rejected)(struct store_secret *s, enum store_rejection how, void *arg);
         const char *(*refuses_keep)(const struct store_secret *s, uint64_t version); /* static: why; NULL: it may be kept */
         void (*wake)(const char *name, void *arg); /* The holds or the dependents of a secret have changed. */
         /* name NULL: all. HTTP status 202, 404, 429, 503. */
@@ -205,7 +211,7 @@ int store_give(struct store *st, struct store_secret *s, uid_t uid, const char *
 int store_ack(struct store *st, struct store_secret *s, uid_t uid, const char *consumer, uint64_t version);
 /* 1: not current, or not given to it. */
 int store_reject(struct store *st, struct store_secret *s, uid_t uid, const char *consumer, uint64_t version,
-                 bool denied);
+                 enum store_rejection how);
 /* The consumer still uses a version, which is held for the next minute. Return: NULL; static: why the request is refused. */
 const char *store_keep(struct store *st, struct store_secret *s, uid_t uid, const char *consumer, uint64_t version,
                        uint64_t now_usec);

@@ -76,19 +76,20 @@ int store_ack(struct store *st, struct store_secret *s, uid_t uid, const char *c
  * @uid:      its user
  * @consumer: its name
  * @version:  a number
- * @denied:   did the server refuse the login?
+ * @how:      what the consumer reports
  *
  * Return: 0; 1: not current, or not given to that consumer.
  */
 int store_reject(struct store *st, struct store_secret *s, uid_t uid, const char *consumer, uint64_t version,
-                 bool denied)
+                 enum store_rejection how)
 {
         if (!s->current.data || s->current.number != version ||
             !readers_was_given(&s->readers, st->consumers, version, uid, consumer))
                 return 1;
-        denied = denied && readers_deny(&s->readers, st->consumers, version, uid, consumer);
+        if (how == STORE_DENIED && !readers_deny(&s->readers, st->consumers, version, uid, consumer))
+                how = STORE_UNUSABLE;
         if (st->control.rejected)
-                st->control.rejected(s, denied, st->control_arg);
+                st->control.rejected(s, how, st->control_arg);
         return 0;
 }
 

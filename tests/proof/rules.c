@@ -350,7 +350,12 @@ static void disturb(struct life *l, struct token *t, struct instant now)
         case 10: life_all_moved_on(l, now, number); break;
         case 11: life_put_off(l, usec); break;
         case 12: life_hold(l, now, number, any_flag()); break;
-        case 13: life_on_reject(l, now, any_flag()); break;
+        case 13:
+                if (any_flag())
+                        life_on_suspect(l, now);
+                else
+                        life_on_reject(l, now, any_flag());
+                break;
         case 14: life_on_vault_away(l); break;
         case 15: life_on_vault_back(l, now, any_usec()); break;
         case 16: life_on_token_gone(l, now, t); break;

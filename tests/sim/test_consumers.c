@@ -55,7 +55,7 @@ static uint64_t acknowledge(const char *consumer)
 
 static void deny(const char *consumer)
 {
-        assert_int_equal(store_reject(world_store(), db(), UID, consumer, receive(consumer), true), 0);
+        assert_int_equal(store_reject(world_store(), db(), UID, consumer, receive(consumer), STORE_DENIED), 0);
 }
 
 static const char *keep(const char *consumer, uint64_t version)
@@ -258,6 +258,21 @@ static void rule_3_rejected_version_can_be_kept_by_a_consumer_that_could_not_ack
         assert_int_equal(world_live(), 3);
 }
 
+/* The pool works with the second version, but an idle connection of the first keeps it from acknowledging. */
+static void rule_3_suspected_version_has_its_grace_period(void **state)
+{
+        (void)state;
+        start("mint_burst = 10");
+        acknowledge("pool");
+        rotate();
+        assert_int_equal(store_reject(world_store(), db(), UID, "pool", receive("pool"), STORE_SUSPECT), 0);
+        world_run_for(40);
+        assert_false(first_lease_lives());
+        rotate();
+        world_run_for(25);
+        assert_true(world_lease_lives(&world.lease[1]));
+}
+
 /* The primary accepts each version at once. The replica refuses it for lag_s, and its consumer reports that every second. */
 static void follow_with_replica(unsigned lag_s, unsigned seconds)
 {
@@ -374,6 +389,8 @@ int main(void)
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(rule_3_kept_version_survives_further_rotations_and_a_restart,
                                                 world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_suspected_version_has_its_grace_period, world_setup,
+                                                world_teardown),
                 cmocka_unit_test_setup_teardown(rule_15_lagging_replica_costs_one_replacement, world_setup,
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(rule_15_lagging_replica_does_not_use_up_a_large_mint_budget,

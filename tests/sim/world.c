@@ -521,7 +521,7 @@ void world_reject(const char *name)
         struct store_secret *s = store_find(the_store, name);
 
         assert_int_equal(store_give(the_store, s, 1, "consumer"), 0);
-        assert_int_equal(store_reject(the_store, s, 1, "consumer", store_current(s)->number, true), 0);
+        assert_int_equal(store_reject(the_store, s, 1, "consumer", store_current(s)->number, STORE_DENIED), 0);
 }
 
 void world_acknowledge(const char *name)

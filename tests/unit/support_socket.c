@@ -44,13 +44,13 @@ static void on_acked(struct store_secret *s, void *arg)
         ((struct world *)arg)->acked++;
 }
 
-static void on_rejected(struct store_secret *s, bool denied, void *arg)
+static void on_rejected(struct store_secret *s, enum store_rejection how, void *arg)
 {
         struct world *w = arg;
 
         (void)s;
         w->rejected++;
-        w->denied += denied;
+        w->denied += how == STORE_DENIED;
 }
 
 static int on_rotate(const char *name, json_t **ret_body, uint64_t *ret_retry_after_usec, void *arg)

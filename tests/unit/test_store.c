@@ -40,11 +40,11 @@ static void on_acked(struct store_secret *s, void *arg)
         ((struct seen *)arg)->acked++;
 }
 
-static void on_rejected(struct store_secret *s, bool denied, void *arg)
+static void on_rejected(struct store_secret *s, enum store_rejection how, void *arg)
 {
         (void)s;
         ((struct seen *)arg)->rejected++;
-        ((struct seen *)arg)->denied += denied;
+        ((struct seen *)arg)->denied += how == STORE_DENIED;
 }
 
 static char name_db[] = "db", name_a[] = "a", name_z[] = "z", path_db[] = "database/creds/notes", path_other[] = "kv/x";
@@ -288,12 +288,12 @@ static void reject_is_for_who_has_the_current_version(void **state)
 
         (void)state;
         publish(st, s, "l1");
-        assert_int_equal(store_reject(st, s, 1000, "x", 1, true), 1);
+        assert_int_equal(store_reject(st, s, 1000, "x", 1, STORE_DENIED), 1);
         store_give(st, s, 1000, "x");
-        assert_int_equal(store_reject(st, s, 1000, "x", 1, true), 0);
-        assert_int_equal(store_reject(st, s, 1000, "x", 1, false), 0);
+        assert_int_equal(store_reject(st, s, 1000, "x", 1, STORE_DENIED), 0);
+        assert_int_equal(store_reject(st, s, 1000, "x", 1, STORE_UNUSABLE), 0);
         store_lose(st, s, LOSS_ENDED, "gone");
-        assert_int_equal(store_reject(st, s, 1000, "x", 1, true), 1);
+        assert_int_equal(store_reject(st, s, 1000, "x", 1, STORE_DENIED), 1);
         assert_int_equal(seen.rejected, 2);
         assert_int_equal(seen.denied, 1);
         store_free(st);
