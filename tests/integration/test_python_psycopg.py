@@ -56,6 +56,8 @@ def test_custom_classes_callables_and_closed_pools_follow_a_rotation(pool, app):
         with custom.connection() as connection:
             assert isinstance(connection, Mine) and isinstance(connection.cursor(), psycopg.ClientCursor)
         users = [user(pool) for pool in (custom, null, closed)]
+        with closed.connection() as still_referenced:
+            pass
         closed.close()
         users""") == [old] * 3
     new = start_rotation(pool)

@@ -1,6 +1,8 @@
 """The parts of the pool rules that real servers cannot show in a short test: rare errors, and the delays that avoid a lockout."""
 
+import logging
 import sys
+import threading
 import types
 
 import pytest
@@ -52,3 +54,55 @@ def test_wrong_password_is_retried_rarely_unless_the_version_has_a_lease(monkeyp
             rotation.on_failure(version, error)
     assert tried == logins
     assert rotation.may_test(_rotation.Version(Secret("db", 2, None, {"username": "app", "password": "new"})))
+
+
+def static_rotation():
+    """Return a rotation whose stream has a version without a lease, and a function that logs in through it."""
+    client = Client("/nonexistent/agent.sock")
+    rotation = _rotation.Rotation("db", client)
+    stream = types.SimpleNamespace(current=Secret("db", 1, None, {"username": "app", "password": "secret"}), stopped=False,
+                                   client=client, name="db")
+
+    def attempt(connect, sleep=None):
+        return _rotation.run_blocking(rotation.attempt(stream, _rotation.Session(), lambda: rotation.current,
+                                                       _rotation.awaitable(connect), _rotation.awaitable(sleep)))
+    return rotation, attempt
+
+
+@pytest.mark.parametrize("is_test", [True, False])
+def test_login_passes_a_hanging_test_but_not_a_hanging_login(monkeypatch, is_test):
+    slept = []
+    monkeypatch.setattr(_rotation, "time", types.SimpleNamespace(monotonic=lambda: len(slept)))
+    rotation, attempt = static_rotation()
+    rotation.queue.append(_rotation.Session())
+    rotation.queue[0].is_test = is_test
+    if is_test:
+        assert attempt(lambda credentials: "connection", slept.append) == "connection"
+    else:
+        with pytest.raises(_rotation.Error, match="timed out waiting for another login"):
+            attempt(lambda credentials: "connection", slept.append)
+    assert len(slept) >= 10
+
+
+def test_refusal_is_logged_while_other_threads_can_log_in(monkeypatch):
+    rotation, attempt = static_rotation()
+    lock_was_free = []
+
+    def try_lock():
+        lock_was_free.append(rotation.lock.acquire(blocking=False))
+        if lock_was_free[-1]:
+            rotation.lock.release()
+
+    class Handler(logging.Handler):
+        def emit(self, record):
+            thread = threading.Thread(target=try_lock)
+            thread.start()
+            thread.join()
+
+    def refuse(credentials):
+        raise postgresql("28P01", "refused")
+
+    monkeypatch.setattr(_rotation.log, "handlers", [Handler()])
+    with pytest.raises(Exception, match="refused"):
+        attempt(refuse)
+    assert lock_was_free == [True]

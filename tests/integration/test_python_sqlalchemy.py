@@ -162,6 +162,17 @@ def test_old_version_is_kept_while_a_test_login_hangs(pool, app):
     wait_for_users(pool, new)
 
 
+def test_listener_that_needs_the_pools_record_does_not_stop_a_rotation(pool, app):
+    pool.start_agent()
+    app("""
+        engine = managed()
+        sqlalchemy.event.listen(engine, "do_connect", lambda dialect, record, args, params: record.info.update(mark=1))
+        user(engine)""")
+    new = start_rotation(pool)
+    wait_until("a login with the new version", lambda: app("user(engine)") == new)
+    wait_for_users(pool, new)
+
+
 @setups("asyncpg")
 def test_manage_names_a_private_member_that_is_missing(pool, app):
     pool.start_agent()

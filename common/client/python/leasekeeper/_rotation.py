@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import collections
 import contextlib
 import functools
 import itertools
@@ -35,6 +36,8 @@ MIN_REFUSED_WAIT = 5.0
 TEST_DELAYS = (1.0, 1.0, 2.0, 4.0, 5.0)
 KEEP_INTERVAL = 15.0
 MAX_WRONG_PASSWORDS = 3
+# A connect hook of the application raises these if it needs the pool's record, thread or event loop, which a test does not have.
+PROGRAM_ERRORS = (AttributeError, LookupError, RuntimeError, TypeError)
 
 
 def default_client(**options: Any) -> Client:
@@ -72,7 +75,7 @@ class Version:
         self.user: Any = secret.data.get("username") or secret.data.get("user")
         self.is_complete = isinstance(self.user, str) and isinstance(secret.data.get("password"), str)
         self.refusal: Exception | None = None  # While it is set, only tests log in with this version.
-        self.server_full = False
+        self.untestable = False  # A test cannot log in, but the application may.
         self.suspect = False  # An error suggests that the version was revoked.
         self.reject_reason: str | None = None  # Not yet sent to the agent.
         self.testing, self.failed_tests, self.next_test = False, 0, 0.0
@@ -98,6 +101,7 @@ class Session:
 
     version: Version | None = None
     is_open = False
+    is_test = False
     retired = False  # The connection must be closed as soon as it is not in use.
     idle = False  # The connection is not in use, and will be replaced before its next use if it is retired.
 
@@ -124,6 +128,7 @@ class Rotation:
         self.test: Callable[[Credentials], None] | None = None  # None until the pool tries to log in.
         self.queue: list[Session] = []  # Logins without a lease take turns, so that an outdated password fails only once.
         self.wrong_passwords: dict[str, int] = {}  # By user, since the last successful login.
+        self.messages: collections.deque[tuple[int, str]] = collections.deque()  # They are not yet logged.
         self.keep_unsupported: int | None = None  # Stream.connects when the agent did not know the request.
 
     @property
@@ -183,8 +188,8 @@ class Rotation:
                 return None
             self.test = test
             usable = current.is_complete and not current.refusal
-            # On a full server, the place of a closed connection must go to the new version, or it could never pass.
-            if self.working and not (usable and current.server_full and not has_failed):
+            # On a full server, for example, the place of a closed connection must go to the new version, or it could never pass.
+            if self.working and not (usable and current.untestable and not has_failed):
                 return self.working
             current.credentials()
             return current if usable else None
@@ -222,6 +227,12 @@ class Rotation:
 
     # These methods run in any thread.
 
+    def log_messages(self) -> None:
+        """The lock must be free, because a log handler may use the database."""
+        with contextlib.suppress(IndexError):
+            while True:
+                log.log(*self.messages.popleft())
+
     def refresh(self, stream: Stream) -> None:
         if not (secret := stream.current) or (self.current and self.current.secret.version == secret.version):
             return
@@ -232,7 +243,7 @@ class Rotation:
         try:
             self.current.credentials()
         except Error as error:
-            log.error("ignoring version %d: %s", secret.version, error)
+            self.messages.append((logging.ERROR, f"ignoring version {secret.version}: {error}"))
 
     async def attempt(self, stream: Stream, session: Session, choose: Callable[[], Version | None], connect: Connect[T],
                       sleep: Sleep) -> T | None:
@@ -255,6 +266,7 @@ class Rotation:
         finally:
             with self.lock, contextlib.suppress(ValueError):
                 self.queue.remove(session)
+            self.log_messages()
 
     async def take_turn(self, stream: Stream, session: Session, choose: Callable[[], Version | None], sleep: Sleep) -> Version | None:
         last_place, deadline = 0, 0.0
@@ -271,14 +283,16 @@ class Rotation:
                     session.version, session.is_open, session.retired = version, True, False
                     self.sessions.add(session)
                     return version
-            if place != last_place:
-                last_place, deadline = place, time.monotonic() + max(stream.client.timeout, MIN_REFUSED_WAIT)
-            elif time.monotonic() >= deadline:
-                raise Error(f"timed out waiting for another login with secret {stream.name}; the database does not respond")
+                if place != last_place:
+                    last_place, deadline = place, time.monotonic() + max(stream.client.timeout, MIN_REFUSED_WAIT)
+                elif time.monotonic() >= deadline:
+                    if not self.queue[0].is_test:
+                        raise Error(f"timed out waiting for another login with secret {stream.name}; the database does not respond")
+                    del self.queue[0]  # A test that hangs must not keep the application from logging in.
             await sleep(min(0.002 * place, POLL_INTERVAL))
 
     def on_success(self, version: Version) -> None:
-        version.refusal, version.server_full, version.failed_tests = None, False, 0
+        version.refusal, version.untestable, version.failed_tests = None, False, 0
         self.wrong_passwords.pop(version.user, None)
         if self.current and self.current.user == version.user:
             self.current.wrong_passwords = 0
@@ -288,13 +302,13 @@ class Rotation:
 
     def on_failure(self, version: Version, error: Exception) -> None:
         failure = classify(error)
-        version.server_full = failure is Failure.FULL and version is not self.working
+        version.untestable = failure is Failure.FULL and version is not self.working
         if failure not in REFUSALS:
             # A server may report a refusal in another language, but it names the user.
             version.suspect = version.suspect or (not failure and version.user in str(error))
             return
         if not version.refusal:
-            log.warning("the database refused %s: %s", version, _describe(error, version))
+            self.messages.append((logging.WARNING, f"the database refused {version}: {_describe(error, version)}"))
             if not version.testing:
                 version.postpone_test()
         version.refusal, version.reject_reason = error, "denied"
@@ -303,8 +317,8 @@ class Rotation:
             version.wrong_passwords += 1
             version.wrong_password_time, version.can_lock = time.monotonic(), is_mysql(error)
             if count == MAX_WRONG_PASSWORDS and version.can_lock:
-                log.error("secret %s had a wrong password in %d logins; waiting for a new version, because more logins could lock "
-                          "the account", version.secret.name, count)
+                self.messages.append((logging.ERROR, f"secret {version.secret.name} had a wrong password in {count} logins; "
+                                                     "waiting for a new version, because more logins could lock the account"))
         if version is self.working:
             self.working = None
             if self.current and self.current is not version:  # The database has probably just switched to the new password.
@@ -331,11 +345,11 @@ class Rotation:
             self.refresh(stream)
             if not (current := self.current):
                 return True
-            if self.is_closed():
+            if is_closed := self.is_closed():
                 self.test = self.working = None
             sessions = [session for session in self.sessions if session.is_open]
             for session in sessions:
-                if self.working and session.version and session.version.number < self.working.number:
+                if is_closed or (self.working and session.version and session.version.number < self.working.number):
                     session.retired = True
             versions = {session.version for session in sessions}
             passed = self.working is current or (current.is_complete and not self.test)
@@ -346,6 +360,7 @@ class Rotation:
                 self.subscription.acknowledged = None
             reason, current.reject_reason = current.reject_reason, None
             in_use = {self.working, *(session.version for session in sessions if not session.idle)}
+        self.log_messages()
         for version in in_use:
             if version and version is not current:
                 self.keep(stream, version)
@@ -407,8 +422,10 @@ class Rotation:
             if error and classify(error) not in REFUSALS:
                 version.suspect = version.suspect or suspect
                 level = logging.WARNING if version.failed_tests == 1 else logging.DEBUG
-                log.log(level, "cannot test %s, retrying: %s", version, _describe(error, version))
-            if error and version.server_full:
+                self.messages.append((level, f"cannot test {version}, retrying: {_describe(error, version)}"))
+            if isinstance(error, PROGRAM_ERRORS) and version is not self.working:
+                version.untestable = True
+            if error and version.untestable:
                 for session in self.sessions:
                     session.retired = session.retired or session.version is not version
         # A successful login resets the server's count of failed ones, so the tests can go on without locking the account.
@@ -427,6 +444,7 @@ class Rotation:
     def test_login(self, stream: Stream, choose: Callable[[], Version | None]) -> tuple[bool, Exception | None]:
         """Return whether there was a login, and its error."""
         session, error = Session(), None
+        session.is_test = True
         try:
             if test := self.test:
                 run_blocking(self.attempt(stream, session, choose, awaitable(test), awaitable(time.sleep)))

@@ -131,7 +131,7 @@ class ManagedWrapper(BaseDatabaseWrapper):  # type: ignore[misc]
         """Django calls this before each cursor and transaction. The first call ends the pause between two requests."""
         if self._between_requests and self._session:
             self._between_requests = self._session.idle = False
-            if self._session.retired:
+            if self._session.retired and not self.in_atomic_block:
                 self.close()
         if self.health_check_enabled:
             super().close_if_health_check_failed()
