@@ -430,7 +430,7 @@ class Database:
             f"--socket={self.socket}", f"--port={self.port}", "--bind-address=127.0.0.1", "--skip-name-resolve",
             f"--pid-file={self.folder}/{self.kind}.pid", f"--init-file={init}", "--general-log=1",
             f"--general-log-file={self.general_log}", "--innodb-buffer-pool-size=32M",
-            "--max-connections=300", "--character-set-server=utf8mb4", *self.options],
+            "--max-connections=300", "--connect-timeout=60", "--character-set-server=utf8mb4", *self.options],
             self.log, {"PATH": self.path})
         self.process.wait_for(f"{self.title} to answer", self._answers, 90)
         os.unlink(init)

@@ -92,7 +92,7 @@ def test_lines_that_the_refusal_of_a_lone_sink_names_make_it_work(agent):
     agent.config.write_text(agent.config.read_text() + "\n".join(lines.groups()).replace("8100", str(port)))
     assert "anybody who can connect to a listener" in agent.check().stdout
     agent.start()
-    assert agent.read("token") == PLACEHOLDER and stat.S_IMODE((agent.dir / "token").stat().st_mode) == 0o640
+    assert agent.wait_file("token") == [PLACEHOLDER] and stat.S_IMODE((agent.dir / "token").stat().st_mode) == 0o640
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
     assert daemons.ask(connection, "GET", f"/v1/{KV}", headers={"X-Vault-Token": agent.read("token")}).json()["data"]["port"] == 3306
 

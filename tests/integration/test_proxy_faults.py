@@ -78,7 +78,8 @@ def test_redirects_and_foreign_pages_are_not_passed_on(scene):
              ({"status": 429, "headers": {"Retry-After": "7"}, "body": {"errors": ["quota"]}}, 429, "quota")]
     for number, (reply, status, text) in enumerate(cases):
         scene.vault.script(f"kv/{number}", [reply])
-        answer = call(scene, "GET", f"kv/{number}")
+        # These responses start a health probe. While that is failing, requests get 503 without being sent.
+        answer = wait_until("a forwarded request", lambda n=number: (a := call(scene, "GET", f"kv/{n}")).status != 503 and a, 60)
         assert answer.status == status and text in answer.json()["errors"][0], answer.text
         assert token[4:] not in answer.text + str(answer.headers) and "location" not in answer.headers
     assert answer.headers["retry-after"] == "7"

@@ -98,6 +98,7 @@ def test_connection_is_replaced_only_between_requests(pool, app):
     wait_until("the new version to pass its test", lambda: app(
         "[r.working.user for r in leasekeeper._rotation.rotations]") == [new])
     wait_until_kept(pool)
+    wait_until("the connection to be retired", lambda: app("connection._session.retired"))
     assert app("django_user(), rows.fetchall()") == [old, [[1], [2]]]
     assert app("rows.close(); close_old_connections(); django_user()") == new
     wait_for_users(pool, new)

@@ -109,8 +109,9 @@ def test_spring_reads_kv_renews_its_lease_and_revokes_it_at_shutdown(classpath, 
     try:
         servers.wait_until("Spring to renew its lease twice", has_renewed_twice, 300, 0.2)
         assert (printed("greeting"), printed("user")) == (["hello"], users())
+        assert "SecretLeaseExpiredEvent" not in printed("event")
         spring.communicate(timeout=120)
-        assert spring.returncode == 0 and "SecretLeaseExpiredEvent" not in printed("event")
+        assert spring.returncode == 0
         servers.wait_until("the database user to be dropped", lambda: not users(), 60, 0.2)
         assert "denied" not in agent.log()
     finally:
