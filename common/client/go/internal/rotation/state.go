@@ -98,7 +98,9 @@ func (s *state) update(now time.Time, stream agent.State) (isNew bool) {
 			v.order = old.order + 1
 			// Most rotations are complete before this time, and then need no keep request.
 			old.keepAt = now.Add(min(time.Second, old.grace/4) / 2)
-			old.testAt = time.Time{}
+			if old.refusal == nil {
+				old.testAt = time.Time{}
+			}
 		}
 		if v.invalid != nil {
 			s.log.Error("leasekeeper: ignoring a version", "version", v.id, "error", v.invalid)
@@ -192,7 +194,7 @@ func (s *state) finish(now time.Time, session *Session, err error) {
 	case v.full && session.isTest:
 		s.retireOlderThan(v)
 	}
-	if err != nil && v == s.current && isNewStep {
+	if err != nil && isNewStep {
 		v.scheduleRetry(now)
 	}
 	if session.isSuspicious && v.refusal == nil {
@@ -273,22 +275,30 @@ func (s *state) suspectRevocation(now time.Time) {
 	}
 }
 
+// isAbandoned reports whether v is a refused, replaced version that the pool does not need to retry at present. That is so if
+// the current version is usable, or has a newer password for the same account and so gets the few attempts before a lockout.
+func (s *state) isAbandoned(v *version) bool {
+	if v == s.current || v.refusal == nil {
+		return false
+	}
+	return s.current.isUsable() || (v.wrongPasswords > 0 && s.current.invalid == nil && s.current.user == v.user)
+}
+
 // nextTest begins the test that is due. If there is none, it returns when to ask again, or zero to wait for a change.
 func (s *state) nextTest(now time.Time) (test *Session, wakeAt time.Time) {
 	for _, v := range []*version{s.working, s.current} {
-		if v == nil || v.testAt.IsZero() || s.mustWaitForTurn(v) {
+		if v == nil || v.testAt.IsZero() || s.isAbandoned(v) || s.mustWaitForTurn(v) {
 			continue
 		}
 		if v.testAt.After(now) {
 			wakeAt = earliest(wakeAt, v.testAt)
 			continue
 		}
-		atLimit := v.wrongPasswords > 0 && s.locksAccounts && s.wrongPasswords[v.user] >= wrongPasswordLimit
+		mayBeWrong := v.wrongPasswords > 0 || (v != s.current && v.refusal != nil)
+		atLimit := mayBeWrong && s.locksAccounts && s.wrongPasswords[v.user] >= wrongPasswordLimit
 		if atLimit || now.Before(v.noLoginBefore) {
-			v.rejectReason, v.testAt = "denied", time.Time{}
-			if v == s.current {
-				v.scheduleRetry(now)
-			}
+			v.rejectReason = "denied"
+			v.scheduleRetry(now)
 			wakeAt = earliest(wakeAt, v.testAt)
 			continue
 		}
@@ -300,9 +310,9 @@ func (s *state) nextTest(now time.Time) (test *Session, wakeAt time.Time) {
 	return nil, wakeAt
 }
 
-// replacedInUse returns the replaced versions that have a connection, or that new connections still use. They may repeat.
+// replacedInUse returns the replaced versions that have a connection, or that new connections may still use. They may repeat.
 func (s *state) replacedInUse() (versions []*version) {
-	if s.working.isUsable() && s.working != s.current {
+	if s.working != nil && s.working != s.current && !s.isAbandoned(s.working) {
 		versions = append(versions, s.working)
 	}
 	for session := range s.sessions {

@@ -191,6 +191,64 @@ func TestRefusedVersionIsRetriedOnScheduleAndAcknowledgedLater(t *testing.T) {
 	s.expect("", "15.5 keep 1", "18 login 2", "18 ack 2")
 }
 
+func (s *simulation) publishIncomplete(id int64) {
+	s.stream.Secret = &agent.Secret{Version: id, Data: map[string]any{"username": "app"}}
+	s.update(s.now, s.stream)
+}
+
+func TestRefusedWorkingVersionIsRetriedAndKeptWithoutAReplacement(t *testing.T) {
+	for name, replaceAndRefuse := range map[string]func(*simulation){
+		"incomplete":    func(s *simulation) { s.publishIncomplete(2); s.connect() },
+		"refused":       func(s *simulation) { s.publish(2, true); s.connect() },
+		"refused first": func(s *simulation) { s.connect(); s.publishIncomplete(2) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, session := connected(t, true)
+			delete(s.sessions, session)
+			s.database = acceptOnly(0, pgError{state: "28000"})
+			replaceAndRefuse(s)
+			s.runUntil(14)
+			s.expect(" 1", "0 login 1", "0.5 keep 1", "1 login 1", "2 login 1", "4 login 1", "8 login 1", "13 login 1")
+			s.database = acceptOnly(1, pgError{state: "28000"})
+			s.runUntil(31)
+			s.expect(" 1", "15.5 keep 1", "18 login 1", "30.5 keep 1")
+			if v := s.choose(false); v == nil || v.id != 1 {
+				t.Fatal("new connections must use version 1 again")
+			}
+		})
+	}
+}
+
+func TestRetriesOfTheWorkingVersionDoNotLockTheAccount(t *testing.T) {
+	t.Run("incomplete replacement", func(t *testing.T) {
+		s, _ := connected(t, false)
+		s.publishIncomplete(2)
+		s.database = acceptOnly(0, &MySQLError{1045})
+		s.connect()
+		s.runUntil(3600)
+		s.expect("login", "0 login 1", "13 login 1", "73 login 1")
+	})
+	t.Run("the newer password gets the attempts", func(t *testing.T) {
+		s, _ := connected(t, false)
+		s.database = acceptOnly(0, &MySQLError{1045})
+		s.connect()
+		s.publish(2, false)
+		s.runUntil(3600)
+		s.expect("login", "0 login 1", "0 login 2", "13 login 2")
+	})
+	t.Run("the newer password has used up the attempts", func(t *testing.T) {
+		s, _ := connected(t, false)
+		s.database = acceptOnly(0, &MySQLError{1044})
+		s.connect()
+		s.database = func(v *version) error { return &MySQLError{map[int64]uint16{1: 1044, 2: 1045}[v.id]} }
+		s.publish(2, false)
+		s.runUntil(100)
+		s.expect("login 2", "0 login 2", "13 login 2", "73 login 2")
+		s.runUntil(3600)
+		s.expect("login")
+	})
+}
+
 func TestFullServerRetiresConnectionsButKeepsTheFallback(t *testing.T) {
 	s, session := connected(t, true)
 	s.database = acceptOnly(1, pgError{state: "53300"})
