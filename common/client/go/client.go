@@ -24,8 +24,8 @@ type Client struct {
 	// Socket is the path of the agent's socket. The default is $LEASEKEEPER_SOCKET, then /run/leasekeeper/agent.sock.
 	Socket string
 
-	// Consumer is the ID that the agent shows for this program. Each further pool, watch or process with the same ID gets a
-	// suffix. The default consists of the program's name and its network namespace.
+	// Consumer is the ID that the agent shows for this program. Watches add "-watch", and each further pool, watch or process
+	// with the same ID gets a number. The default consists of the program's name and its network namespace.
 	Consumer string
 
 	// Timeout limits the wait for the agent, and for credentials that work. The default is 10 seconds.
@@ -70,10 +70,11 @@ func (c *Client) Get(ctx context.Context, name string) (*Secret, error) {
 // Watch yields the current version of a secret and then each new one. It waits for an agent that is down. The sequence ends
 // with an error when ctx ends or the agent refuses the secret.
 //
-// Continuing the loop acknowledges the version, so close whatever uses older versions in the loop's body.
+// Continuing the loop acknowledges the version, so close whatever uses older versions in the loop's body. A later watch
+// may take over the consumer ID of one that has ended, and then acknowledges for both. A pool never does.
 func (c *Client) Watch(ctx context.Context, name string) iter.Seq2[*Secret, error] {
 	return func(yield func(*Secret, error) bool) {
-		stream, err := agent.Client(*c).Open(ctx, name)
+		stream, err := agent.Client(*c).OpenWatch(ctx, name)
 		if err != nil {
 			yield(nil, err)
 			return

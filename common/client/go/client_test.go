@@ -254,8 +254,21 @@ func TestEachWatchHasItsOwnConsumerIDAndASuccessorReusesIt(t *testing.T) {
 		}
 		break
 	}
-	if a.count("watch "+a.Consumer) == 0 || a.count("watch "+a.Consumer+".1") < 2 {
+	if a.count("watch "+a.Consumer+"-watch") == 0 || a.count("watch "+a.Consumer+"-watch.1") < 2 {
 		t.Fatal("the inner watches must both use the suffix .1")
+	}
+}
+
+// The program may still use the last version of a watch, which an acknowledgement with the same ID would revoke.
+func TestWatchDoesNotUseTheConsumerIDOfAPool(t *testing.T) {
+	a := newAgent(t)
+	a.Consumer = (a.Consumer + strings.Repeat("x", 64))[:64] // The longest ID leaves no room for a suffix.
+	for _, err := range a.Watch(context.Background(), "db") {
+		check(t, err)
+		break
+	}
+	if a.count("watch "+a.Consumer) != 0 || a.count("watch "+a.Consumer[:52]+"-watch") == 0 {
+		t.Fatal("the watch must not use the ID that the next pool gets")
 	}
 }
 

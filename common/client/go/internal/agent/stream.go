@@ -53,11 +53,21 @@ type Stream struct {
 
 // Open starts a stream and waits for its first event or error. Only a permanent error is returned.
 func (c Client) Open(ctx context.Context, name string) (*Stream, error) {
+	return c.open(ctx, name, "")
+}
+
+// OpenWatch is like Open, for a stream whose versions the program may go on using after Close. Its consumer ID comes from a
+// separate series, because a pool that took over the ID would have those versions revoked with its first acknowledgement.
+func (c Client) OpenWatch(ctx context.Context, name string) (*Stream, error) {
+	return c.open(ctx, name, "-watch")
+}
+
+func (c Client) open(ctx context.Context, name, series string) (*Stream, error) {
 	if err := checkName("secret name", name); err != nil {
 		return nil, err
 	}
 	c = c.WithDefaults()
-	consumer, reservation, err := claimConsumerID(c.Consumer)
+	consumer, reservation, err := claimConsumerID(c.Consumer, series)
 	if err != nil {
 		return nil, err
 	}
@@ -82,8 +92,8 @@ func (c Client) Open(ctx context.Context, name string) (*Stream, error) {
 
 // claimConsumerID returns the first free ID of PREFIX, PREFIX.1, PREFIX.2 and so on, and the abstract socket that reserves it.
 // A process ID would be unique too, but each exited process would leave a consumer behind that delays the next revocation.
-// Here its successor takes over the ID. The Python library uses the same addresses.
-func claimConsumerID(prefix string) (string, net.Listener, error) {
+// Here its successor takes over the ID. The Python library uses the same addresses. A series, if given, is appended to PREFIX.
+func claimConsumerID(prefix, series string) (string, net.Listener, error) {
 	if prefix == "" {
 		// An abstract address is unique only in its network namespace, and containers may share the agent.
 		namespace, err := os.Readlink("/proc/self/ns/net")
@@ -95,6 +105,9 @@ func claimConsumerID(prefix string) (string, net.Listener, error) {
 	}
 	if err := checkName("consumer ID", prefix); err != nil {
 		return "", nil, err
+	}
+	if series != "" {
+		prefix = fmt.Sprintf("%.*s%s", 58-len(series), prefix, series)
 	}
 	for slot, id := 1, prefix; ; slot, id = slot+1, fmt.Sprintf("%.58s.%d", prefix, slot) {
 		reservation, err := net.Listen("unix", fmt.Sprintf("@leasekeeper/%d/%s", os.Geteuid(), id))
