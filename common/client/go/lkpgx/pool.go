@@ -92,7 +92,8 @@ func (p *Pool) prepareLogin(ctx context.Context, config *pgx.ConnConfig) error {
 	if err != nil {
 		return err
 	}
-	// Reset closes idle connections now, and the others, including logins in progress, when they return to the pool.
+	// Reset closes idle connections now, and the others when they return to the pool. A login for MinConns that is in progress
+	// becomes idle instead. It closes after its first use or at the next health check, and its version is kept until then.
 	session.OnRetire(p.Reset)
 
 	tracer := sessionTracer{session}
