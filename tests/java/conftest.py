@@ -13,6 +13,10 @@ from postgresql import PostgreSql
 import servers
 
 
+def pytest_configure(config):
+    config.addinivalue_line("markers", "slow: waits for a long timeout; run.sh runs it only with -m slow")
+
+
 @pytest.fixture(scope="session")
 def scratch():
     scratch = servers.Scratch("leasekeeper-java")

@@ -1,6 +1,6 @@
 #!/bin/sh
 # make test-java: javac with all warnings as errors, Checkstyle, then the library on real servers. Arguments go to pytest.
-# Ends in "N passed, N failed, N skipped".
+# Tests marked `slow` run only with -m slow. Ends in "N passed, N failed, N skipped".
 set -u
 cd "$(dirname "$0")/../.." || exit 1
 
@@ -9,4 +9,4 @@ if ! tests/java/build.sh checkstyle:check ${MAVEN_ARGS:-}; then
         echo "0 passed, 1 failed"
         exit 1
 fi
-exec tests/tools/pytest.sh java tests/java "$@"
+exec tests/tools/pytest.sh java tests/java -m 'not slow' "$@"

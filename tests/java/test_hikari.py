@@ -58,9 +58,9 @@ def changed_hikari(directory, change):
     return directory / "hikari.jar"
 
 
-def manage_faulty_source(java, pool, **properties):
-    java.manage(pool, jdbcUrl=None, dataSourceClassName="example.Faults$Source",
-                **{f"dataSource.{key}": value for key, value in {"url": jdbc_url(pool), **properties}.items()})
+def manage_faulty_source(java, pool, fault, gate=None, **settings):
+    java.manage(pool, jdbcUrl=None, dataSourceClassName="example.Faults$Source", **settings,
+                **{"dataSource.url": jdbc_url(pool), "dataSource.fault": fault, "dataSource.gate": gate})
 
 
 def test_retry_schedules_error_classes_and_url_forms():
@@ -88,22 +88,104 @@ def test_connection_that_is_being_set_up_during_the_switch_is_evicted_too(pool, 
 
 
 def test_threads_survive_an_error_of_the_driver_and_stop_with_the_pool(pool, java):
-    manage_faulty_source(java, pool)
+    manage_faulty_source(java, pool, "first-replacement-throws")
     java("query", USER)
     pool.rotate()
     assert "the test thread continues after java.lang.NoClassDefFoundError" in java.log()
     assert "cannot log in with " + pool.agent.ask("GET", "secrets/db").json()["data"]["password"] not in java.log()
-    assert java("threads") == "3"
+    wait_until("the three permanent threads", lambda: java("threads") == "3", 60)
     java("close")
     wait_until("the threads to stop", lambda: java("threads") == "0", 60)
 
 
 def test_working_version_is_kept_while_a_test_login_hangs(pool, java):
-    manage_faulty_source(java, pool, hang="true")
+    manage_faulty_source(java, pool, "replacements-hang")
     old = java("query", USER)
     pool.request_rotation()
     wait_until("the hold", lambda: '"keep:' in pool.agent.ask("GET", "status").text, 60)
     assert java("query", USER) == old
+
+
+@pytest.mark.slow
+def test_hanging_test_login_is_repeated_and_its_late_connection_is_closed(pool, java, tmp_path):
+    manage_faulty_source(java, pool, "first-replacement-hangs", gate=tmp_path / "gate")
+    old = java("query", USER)
+    pool.request_rotation()
+    wait_until("the old user to be dropped", lambda: old not in pool.users(), 120, 0.5)
+    assert "the test login timed out" in java.log()
+    (tmp_path / "gate").touch()
+    wait_until("the late connection to close", lambda: "the late connection is closed" in java.log(), 60)
+
+
+def test_hanging_test_login_does_not_block_a_secret_without_a_lease(pool, java):
+    user = pool.fixed_user()
+    path = pool.write_static_secrets({"fixed": user})["fixed"]
+    pool.stop()
+    pool.start_agent(more=f'secret "fixed" {{\n path = "{path}"\n allow {{ user = "@UID" }}\n}}')
+    manage_faulty_source(java, pool, "tests-hang", secret="fixed", minimumIdle=0)
+    with pytest.raises(JavaError, match="does not exist"):
+        java("query", "SELECT FROM missing")  # causes a test login
+    wait_until("the test login", lambda: "a login hangs" in java.log(), 60)
+    java("begin", USER)
+    assert java("query", USER) == user["username"]
+
+
+def test_login_works_without_network_timeouts(pool, java):
+    for fault in "timeout-missing", "timeout-unsupported":
+        manage_faulty_source(java, pool, fault)
+        assert java("query", USER) in pool.users()
+
+
+def test_login_reports_the_error_of_a_statement_that_closes_the_connection(pool, java):
+    manage_faulty_source(java, pool, "statement-disconnects")
+    with pytest.raises(JavaError, match="the server hung up in execute"):
+        java("query", USER)
+
+
+def test_pools_with_the_same_consumer_id_do_not_acknowledge_for_each_other(pool, java):
+    def start(name):
+        java("manage-as", "twin", f"jdbcUrl={jdbc_url(pool)}", "maximumPoolSize=1", name=name)
+        java("query", USER, name=name)
+
+    def holders():
+        return set(re.findall(r"twin[.0-9]*", pool.agent.ask("GET", "status").text))
+
+    start("first")
+    start("second")
+    java("close", name="second")
+    start("third")  # takes over the ID of the closed pool
+    old = java("begin", USER, name="third")
+    pool.request_rotation()
+    wait_until("the switch", lambda: java("query", USER, name="first") != old, 60)
+    wait_until("only the transaction's pool to hold the old version", lambda: holders() == {"twin.1"}, 60)
+    assert old in pool.users()
+    java("commit", name="third")
+    wait_until("the old user to be dropped", lambda: old not in pool.users(), 60)
+
+
+def test_revocation_is_noticed_when_it_only_hides_a_function(pool, java):
+    """PostgreSQL skips a schema of the search path that the user may not use, and reports an undefined function (42883)."""
+    pool.sql(f"CREATE SCHEMA api AUTHORIZATION {pool.database}_owner;"
+             "CREATE FUNCTION api.login() RETURNS name LANGUAGE sql AS 'SELECT session_user'")
+    path = f"{pool.mount}/roles/app"
+    pool.vault.write(path, {
+        **{key: value for key, value in pool.vault.read(path)["data"].items() if value},
+        "creation_statements": ["""CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}'""",
+                                'GRANT USAGE ON SCHEMA api TO "{{name}}"'],
+        "revocation_statements": ['REVOKE USAGE ON SCHEMA api FROM "{{name}}"', 'DROP ROLE IF EXISTS "{{name}}"']})
+    java.manage(pool, maximumPoolSize=1, schema="api")
+    java("query", USER)
+    pool.rotate()
+    old = java("query", "SELECT login()")
+    pool.vault.write(f"sys/leases/revoke-prefix/{pool.path}", {"sync": True})
+
+    def has_recovered():
+        try:
+            return java("query", "SELECT login()") != old
+        except JavaError:
+            return False
+
+    wait_until("a new user", has_recovered, 60, 0.5)
 
 
 def test_static_secret_with_special_characters_and_errors_without_secrets(pool, java):
@@ -165,13 +247,13 @@ def test_manage_names_a_missing_helper_class(pool, tmp_path):
         java.manage(pool)
 
 
-def test_pool_does_not_start_if_a_replaced_hook_cannot_be_restored(pool, tmp_path):
+def test_pool_starts_and_logs_an_error_if_a_replaced_hook_cannot_be_restored(pool, tmp_path):
     hikari = changed_hikari(tmp_path, lambda name, content: content.replace(b"\x11exceptionOverride", b"\x11exceptionRenamed_"))
     with jvm_with(pool, hikari) as java:
         java.manage(pool)
         java("set-hook", OWN_HOOK)
-        with pytest.raises(JavaError, match="set exceptionOverride or exceptionOverrideClassName before the call"):
-            java("query", USER)
+        assert java("query", USER) in pool.users()
+        assert re.search("ERROR .*set exceptionOverride or exceptionOverrideClassName before the call", java.log())
 
 
 def test_documented_spring_boot_bean_rotates_and_keeps_both_hooks(pool, java):

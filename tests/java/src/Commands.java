@@ -58,6 +58,7 @@ public final class Commands {
         HikariDataSource pool = pools.get(name);
         switch (verb) {
             case "manage" -> pools.put(name, Leasekeeper.manage(config(args, 2), args[0], Path.of(args[1]), null));
+            case "manage-as" -> pools.put(name, Leasekeeper.manage(config(args, 1), "db", null, args[0]));
             case "manage-again" -> Leasekeeper.manage(pool, "db");
             case "set-hook" -> pool.setExceptionOverrideClassName(args[0]);
             case "plain" -> pools.put(name, new HikariDataSource(config(args, 0)));

@@ -4,12 +4,15 @@ import com.zaxxer.hikari.HikariConfig;
 import com.zaxxer.hikari.HikariPoolMXBean;
 import com.zaxxer.hikari.SQLExceptionOverride;
 import java.lang.reflect.Field;
-import java.sql.SQLException;
 import java.util.Properties;
 import java.util.function.Consumer;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /** Checks and accesses the parts of HikariCP that differ between its releases, or that are not meant for applications. */
 final class HikariSupport {
+    private static final Logger LOG = LoggerFactory.getLogger(Leasekeeper.class);
+
     private HikariSupport() {
     }
 
@@ -34,14 +37,16 @@ final class HikariSupport {
     }
 
     /** Returns a function that replaces the exception hook of a running pool, for which HikariCP has no public method. */
-    static Consumer<HikariPoolMXBean> hookInstaller(SQLExceptionOverride hook) throws SQLException {
+    static Consumer<HikariPoolMXBean> hookInstaller(SQLExceptionOverride hook) {
         Field field;
         try {
             field = load("pool.PoolBase").getDeclaredField("exceptionOverride");
             field.setAccessible(true);
         } catch (ReflectiveOperationException | RuntimeException e) {
-            throw new SQLException("the pool's exceptionOverride was set after Leasekeeper.manage, and the library cannot add "
-                    + "its own hook to it; set exceptionOverride or exceptionOverrideClassName before the call", e);
+            LOG.error("the pool's exceptionOverride was set after Leasekeeper.manage, and the library cannot add its own hook, "
+                    + "so a revoked user is noticed only at the next login; set exceptionOverride or exceptionOverrideClassName "
+                    + "before the call ({})", e.toString());
+            return pool -> { };
         }
         return pool -> {
             try {

@@ -29,7 +29,8 @@ public final class Leasekeeper {
      * @param config a configuration, or a {@code HikariDataSource} that has not started
      * @param secret the name of a {@code secret} block in the agent's configuration
      * @param socket the agent's socket, or null for the default
-     * @param consumer a consumer ID that no other running pool uses, or null for a random one
+     * @param consumer a consumer ID that no other process uses, or null for a random one; if a running pool of the same secret
+     *     already has it, this pool adds {@code .1}, {@code .2} and so on
      * @return the pool
      */
     public static HikariDataSource manage(HikariConfig config, String secret, Path socket, String consumer) {

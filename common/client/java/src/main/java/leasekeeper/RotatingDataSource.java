@@ -68,7 +68,7 @@ final class RotatingDataSource implements DataSource {
                 SQLExceptionOverride configured = pool.getExceptionOverride();
                 Consumer<HikariPoolMXBean> onStart = configured == hook ? started -> { }
                         : HikariSupport.hookInstaller(hookBefore(configured));
-                rotation = new Rotation(pool, driver(), agent, onStart);
+                rotation = new Rotation(pool, driver(), ConsumerIds.claim(agent, pool), onStart);
                 rotation.start();
             }
         }

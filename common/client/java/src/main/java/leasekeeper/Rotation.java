@@ -12,6 +12,10 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import java.util.function.Consumer;
 import javax.sql.DataSource;
 import leasekeeper.SqlErrors.Failure;
@@ -32,10 +36,12 @@ final class Rotation {
     private static final long RECONNECT_MS = 250;
     private static final long POLL_MS = 50;
     private static final long KEEP_MS = 15_000;
+    private static final long TEST_TIMEOUT_MS = 30_000;
 
     /** A physical connection. It counts as open from the moment its version is chosen, while {@code connection} is still null. */
     private static final class Session {
         private final Version version;
+        private final long startedAt = now();
         private volatile Connection connection;
         private long openedAt;
         private Failure failure;
@@ -80,7 +86,7 @@ final class Rotation {
 
     void start() {
         Thread watcher = startThread("watch", this::watch, () -> { });
-        startThread("test", this::test, () -> { });
+        startThread("test", this::test, ConsumerIds::forgetClosedPools);
         startThread("rotate", this::maintain, watcher::interrupt);
     }
 
@@ -143,9 +149,14 @@ final class Rotation {
         return new SQLException("cannot get the secret " + agent.secret() + " from " + agent.socket() + ": " + cause, "08001");
     }
 
-    /** Versions without a lease log in one at a time, so that an outdated password costs their account one failure. */
+    /**
+     * Versions without a lease log in one at a time, so that an outdated password costs their account one failure. A login that
+     * hangs loses its turn while the callers behind it still have time.
+     */
     private boolean hasTurn(Version version) {
-        return version.credentials().leased() || sessions.stream().allMatch(session -> session.connection != null);
+        long turnMs = Math.min(pool.getConnectionTimeout() / 4, TEST_TIMEOUT_MS);
+        return version.credentials().leased()
+                || sessions.stream().allMatch(session -> session.connection != null || now() - session.startedAt >= turnMs);
     }
 
     private Session addSession(Version version) {
@@ -176,15 +187,16 @@ final class Rotation {
         try {
             int timeoutMs = (int) Math.min(pool.getConnectionTimeout(), Integer.MAX_VALUE);
             try (Statement statement = connection.createStatement()) {
-                int previousMs = connection.getNetworkTimeout();
-                connection.setNetworkTimeout(Runnable::run, timeoutMs);
+                int previousMs = swapNetworkTimeout(connection, timeoutMs);
                 try {
                     statement.execute("SELECT 1");
                 } finally {
-                    connection.setNetworkTimeout(Runnable::run, previousMs);
+                    if (previousMs >= 0) {
+                        swapNetworkTimeout(connection, previousMs);
+                    }
                 }
             } catch (SQLException e) {
-                // Other databases may lack this statement, and their drivers the timeout.
+                // Other databases may lack this statement.
                 if (SqlErrors.classify(e, credentials).isRefusal() || !connection.isValid(Math.max(1, timeoutMs / 1000))) {
                     throw e;
                 }
@@ -200,7 +212,21 @@ final class Rotation {
         }
     }
 
+    /** Returns the previous timeout, or -1 if the driver has no network timeouts or the connection has closed. */
+    private static int swapNetworkTimeout(Connection connection, int timeoutMs) {
+        try {
+            int previousMs = connection.getNetworkTimeout();
+            connection.setNetworkTimeout(Runnable::run, timeoutMs);
+            return previousMs;
+        } catch (SQLException | RuntimeException | AbstractMethodError e) {
+            return -1;
+        }
+    }
+
     private synchronized void recordSuccess(Session session, Connection connection) {
+        if (!sessions.contains(session)) {
+            return; // The test has timed out, and its version may have been revoked since.
+        }
         Version before = versions.working();
         session.connection = connection;
         session.openedAt = now();
@@ -274,14 +300,36 @@ final class Rotation {
             session = addSession(version);
         }
         try {
-            logIn(session).close();
-        } catch (SQLException e) {
-            LOG.debug("{}: the test login with {} failed: {}", agent.secret(), session.version.credentials(), e.getMessage());
+            // JDBC cannot cancel a login, so it runs on a thread that can be left behind.
+            FutureTask<Void> login = new FutureTask<>(() -> logInAndClose(session), null);
+            startDaemon("login", login);
+            login.get(TEST_TIMEOUT_MS, TimeUnit.MILLISECONDS);
+        } catch (TimeoutException e) {
+            recordTimeout(session);
+        } catch (ExecutionException e) {
+            if (e.getCause() instanceof Error error) {
+                throw error;
+            }
+            throw (RuntimeException) e.getCause();
         } finally {
             synchronized (this) {
                 sessions.remove(session);
                 signal();
             }
+        }
+    }
+
+    private void logInAndClose(Session session) {
+        try {
+            logIn(session).close();
+        } catch (SQLException e) {
+            LOG.debug("{}: the test login with {} failed: {}", agent.secret(), session.version.credentials(), e.getMessage());
+        }
+    }
+
+    private synchronized void recordTimeout(Session session) {
+        if (session.connection == null && session.failure == null) {
+            recordFailure(session, Failure.OTHER, new SQLException("the test login timed out after " + TEST_TIMEOUT_MS / 1000 + "s"));
         }
     }
 
@@ -430,7 +478,7 @@ final class Rotation {
 
     /** Repeats a step until the pool is closed, whatever the step throws. */
     private Thread startThread(String name, Step step, Runnable atExit) {
-        Thread thread = new Thread(() -> {
+        return startDaemon(name, () -> {
             String lastError = null;
             while (!pool.isClosed()) {
                 try {
@@ -449,7 +497,11 @@ final class Rotation {
                 }
             }
             atExit.run();
-        }, "leasekeeper-" + agent.secret() + "-" + name);
+        });
+    }
+
+    private Thread startDaemon(String name, Runnable task) {
+        Thread thread = new Thread(task, "leasekeeper-" + agent.secret() + "-" + name);
         thread.setDaemon(true);
         thread.start();
         return thread;

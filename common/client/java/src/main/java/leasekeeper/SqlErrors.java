@@ -15,6 +15,7 @@ final class SqlErrors {
     private static final Set<Integer> MYSQL_REFUSED = Set.of(1044, 1130, 1251, 1524, 1820, 1862, 3118, 3955, 4150, 4151);
     private static final Set<Integer> MYSQL_FULL = Set.of(1040, 1203, 1226);
     private static final Set<Integer> MYSQL_PRIVILEGE = Set.of(1044, 1045, 1142, 1143, 1370, 1820);
+    /** PostgreSQL reports a table, type or function as undefined if the user may no longer use its schema. */
     private static final Pattern PRIVILEGE_STATE = Pattern.compile("28...|3F000|42501|42704|42883|42P01");
     /** PgBouncer reports every error as 08P01, so only the text tells them apart. */
     private static final Pattern REFUSED_TEXT = Pattern.compile(
