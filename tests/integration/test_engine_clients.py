@@ -246,10 +246,12 @@ def test_bao_can_neither_write_nor_read_what_is_not_configured(stand, agent):
     before, made = versions(stand), Made(stand)
     for words in (["read", stand.names.kv1_mount + "/other"], ["write", stand.names.kv1_path, "a=b"],
                   ["list", stand.names.kv1_mount], ["delete", stand.names.kv1_path], ["read", "sys/mounts"],
-                  ["token", "create"], ["lease", "revoke", "x"], ["write", "-f", "auth/token/revoke-self"]):
+                  ["token", "create"], ["lease", "revoke", "-prefix", stand.names.creds_path]):
         denied = bao(stand, *words, **address)
         assert denied.returncode != 0, words
         assert "403" in denied.stderr and "permission denied" in denied.stderr, (words, denied.stderr)
+    for words in (["lease", "revoke", "x"], ["write", "-f", "auth/token/revoke-self"]):  # The agent answers these, and does nothing.
+        assert bao(stand, *words, **address).returncode == 0, words
     assert versions(stand) == before
     assert not made.asked()
 
