@@ -61,6 +61,7 @@ NIGHTLY = [
     Suite("vault-all", f"{MAKE} integration VAULT=vault PYTEST_ARGS=\"-m 'not vault and not slow'\"", 30),
     Suite("pools-all", f"{MAKE} test-pools PYTEST_ARGS=--time-limits", 60),
     Suite("pools-mysql", f"{MAKE} test-pools VAULT=vault DB=mysql PYTEST_ARGS='--time-limits --server=mysql'", 45),
+    Suite("java-slow", f"{MAKE} test-java PYTEST_ARGS='-m slow'", 15),
     target("sanitize-all", 60, "UNIT_FULL=1"),
     target("sanitize-threads", 20),
     target("coverage", 45),

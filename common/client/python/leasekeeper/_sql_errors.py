@@ -40,4 +40,4 @@ def classify(error: BaseException) -> Failure | None:
 
 def lacks_privilege(error: BaseException) -> bool:
     """Return whether a statement failed as it does in the open session of a dropped user."""
-    return bool(re.fullmatch("1044|1045|1142|1143|1370|1820|28...|3F000|42501|42704|42P01", _code(error)))
+    return bool(re.fullmatch("1044|1045|1142|1143|1370|1820|28...|3F000|42501|42704|42883|42P01", _code(error)))

@@ -86,7 +86,7 @@ func isRefusal(err error) bool {
 // lacksPrivilege reports whether a statement failed in the way that it does in the session of a dropped user.
 func lacksPrivilege(err error) bool {
 	return slices.ContainsFunc(serverErrors(err), func(e serverError) bool {
-		return strings.HasPrefix(e.state, "28") || slices.Contains([]string{"3F000", "42501", "42704", "42P01"}, e.state) ||
+		return strings.HasPrefix(e.state, "28") || slices.Contains([]string{"3F000", "42501", "42704", "42883", "42P01"}, e.state) ||
 			slices.Contains([]uint64{1044, 1045, 1142, 1143, 1370, 1820}, e.number)
 	})
 }
