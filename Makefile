@@ -4,7 +4,7 @@ PREFIX  ?= /usr/local
 SAN     ?=
 WERROR  ?= -Werror
 PYTHON  ?= /usr/bin/python3
-VERSION := 0.4.0
+VERSION := 0.5.0
 
 VARIANT := $(if $(SAN),san,$(if $(findstring clang,$(CC)),clang,release))
 BUILD   ?= build/$(VARIANT)
