@@ -145,6 +145,50 @@ static void long_values_are_written_whole(void **state)
         }
 }
 
+static void assert_written_as_by_jansson(const json_t *value)
+{
+        char expected[8192] = "";
+        size_t len = json_dumpb(value, expected, sizeof(expected) - 1, JSON_COMPACT | JSON_ENCODE_ANY);
+        cleanup_secret struct secret *secret = secret_new(sizeof(expected));
+        cleanup_free char *text = json_write(value, false);
+
+        assert_true(len < sizeof(expected));
+        expected[len] = '\0';
+        assert_int_equal(json_write_secret_unsorted(value, secret), len > 0 ? 0 : -EINVAL);
+        assert_string_equal(secret_bytes(secret), expected);
+        assert_string_equal(text, expected);
+}
+
+static void compact_text_equals_that_of_jansson(void **state)
+{
+        char error[160];
+        cleanup_json json_t *value =
+                read_text("{\"z\":[],\"a\":{},\"n\":[0,-9223372036854775808,9223372036854775807,0.1,1e300],"
+                          "\"w\":[true,false,null,\"\"],\"o\":{\"\xc3\xbc\":\"\\ud83d\\ude00\",\"b\":1}}",
+                          error);
+
+        (void)state;
+        assert_non_null(value);
+        for (int depth = 0; depth < 300;
+             depth++) { /* This also passes the end of the writer's buffer at many offsets. */
+                assert_written_as_by_jansson(value);
+                value = depth % 2 ? json_pack("[o, i]", value, depth)
+                                  : json_pack("{s:s, s:o}", "q\"", "\\", "k", value);
+        }
+        for (int byte = 0; byte < 256; byte++) { /* A single byte above 127 is invalid UTF-8, which is refused. */
+                const char text[] = {'a', (char)byte, 'b', '\0'};
+                cleanup_json json_t *string = json_pack("[o]", json_stringn_nocheck(text, 3)), *key = json_object();
+
+#if JANSSON_VERSION_HEX >= 0x020e00
+                json_object_setn_new_nocheck(key, text, 3, json_true());
+#else
+                json_object_set_new_nocheck(key, text, json_true());
+#endif
+                assert_written_as_by_jansson(string);
+                assert_written_as_by_jansson(key);
+        }
+}
+
 static void text_is_compact_or_for_people(void **state)
 {
         char error[160];
@@ -210,6 +254,7 @@ int main(void)
                 cmocka_unit_test(members_are_read_by_their_type),
                 cmocka_unit_test(equal_content_gives_equal_bytes),
                 cmocka_unit_test(long_values_are_written_whole),
+                cmocka_unit_test(compact_text_equals_that_of_jansson),
                 cmocka_unit_test(text_is_compact_or_for_people),
                 cmocka_unit_test(deep_nesting_is_refused),
                 cmocka_unit_test(nothing_is_left_behind),
