@@ -340,7 +340,7 @@ static void run(struct agent *a)
                 watchdog = watchdog_new(a->loop);
                 revoke = agent_revoke_listen(a);
                 loop_timer_in(a->extend_timer, 0);
-                mem_give_back();
+                mem_trim(); /* The code stays, because the login needs most of it. */
                 auth_start(a->auth);
                 look_soon(a);
                 loop_run(a->loop);

@@ -122,8 +122,13 @@ static int drop_code(struct dl_phdr_info *info, size_t size, void *arg)
         return 0;
 }
 
-void mem_give_back(void)
+void mem_trim(void)
 {
         malloc_trim(0);
+}
+
+void mem_give_back(void)
+{
+        mem_trim();
         dl_iterate_phdr(drop_code, NULL);
 }

@@ -14,6 +14,7 @@ void *mem_free(void *ptr);        /* takes NULL, returns NULL */
 void mem_freep(void *ptr_to_ptr); /* for cleanup_free */
 void mem_exhausted(void) __attribute__((noreturn)); /* what the others do where there is none: exits 1 */
 void mem_setup(void);             /* once, in a process that frees trees of small blocks between large ones */
+void mem_trim(void);              /* Returns the free pages of the heap to the kernel. */
 void mem_give_back(void);         /* to the kernel: free pages of the heap, and code that only the start needed */
 
 #define cleanup_free __attribute__((cleanup(mem_freep)))

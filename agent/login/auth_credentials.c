@@ -19,28 +19,36 @@ struct secret *auth_secret_copy(const struct secret *s)
         return s ? secret_new_from(secret_bytes(s), secret_len(s)) : NULL;
 }
 
+static int base64url_digit(char c)
+{
+        if (c >= 'A' && c <= 'Z')
+                return c - 'A';
+        if (c >= 'a' && c <= 'z')
+                return c - 'a' + 26;
+        if (c >= '0' && c <= '9')
+                return c - '0' + 52;
+        return c == '-' ? 62 : c == '_' ? 63 : -1;
+}
+
 struct secret *auth_base64url_decode(const char *text, size_t len)
 {
-        static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-        struct secret *decoded = secret_new(len);
+        cleanup_free unsigned char *bytes = mem_new(len);
         unsigned bits = 0, bits_len = 0;
+        size_t used = 0, bytes_len = 0;
+        struct secret *decoded;
 
         while (len > 0 && text[len - 1] == '=')
                 len--;
-        for (size_t i = 0; i < len; i++) {
-                const char *digit = memchr(digits, text[i], sizeof(digits) - 1);
-                unsigned char byte;
-
-                if (!digit)
-                        return secret_free(decoded);
-                bits = (bits & 0xff) << 6 | (unsigned)(digit - digits);
+        for (int digit; used < len && (digit = base64url_digit(text[used])) >= 0; used++) {
+                bits = (bits & 0xff) << 6 | (unsigned)digit;
                 bits_len += 6;
                 if (bits_len < 8)
                         continue;
                 bits_len -= 8;
-                byte = (unsigned char)(bits >> bits_len);
-                (void)secret_append(decoded, &byte, 1);
+                bytes[bytes_len++] = (unsigned char)(bits >> bits_len);
         }
+        decoded = used == len ? secret_new_from(bytes, bytes_len) : NULL;
+        secret_wipe(bytes, bytes_len);
         return decoded;
 }
 

@@ -242,11 +242,13 @@ int fs_stat(const char *path, unsigned how, struct stat *ret_st)
 /* Without fs.protected_hardlinks, a user can link any file into a directory that they can write. */
 static bool may_be_planted(const struct stat *folder, const struct stat *st, int flags)
 {
-        bool is_shared = !fs_is_trusted(folder->st_uid) || (folder->st_mode & (S_IWGRP | S_IWOTH));
-        bool is_folder_owners = st->st_uid == folder->st_uid && !fs_is_trusted(st->st_uid);
-        bool is_public = (flags & O_ACCMODE) == O_RDONLY && (st->st_mode & S_IROTH);
+        bool is_public = (flags & O_ACCMODE) == O_RDONLY && (st->st_mode & S_IROTH), is_shared, is_folder_owners;
 
-        return st->st_nlink > 1 && is_shared && !is_folder_owners && !is_public;
+        if (st->st_nlink <= 1 || is_public)
+                return false;
+        is_shared = !fs_is_trusted(folder->st_uid) || (folder->st_mode & (S_IWGRP | S_IWOTH));
+        is_folder_owners = st->st_uid == folder->st_uid && !fs_is_trusted(st->st_uid);
+        return is_shared && !is_folder_owners;
 }
 
 static int check_file(const struct walk *w, const struct stat *folder, const struct stat *st, int flags)
@@ -269,6 +271,8 @@ static int open_found(const struct walk *w, const struct found *found, int flags
 
         if (r < 0)
                 return r;
+        if (!found->st.st_mode && !(flags & O_CREAT))
+                return -ENOENT;
         if (S_ISFIFO(found->st.st_mode)) /* For writing only, it could not be opened before its reader has. */
                 flags = (flags & ~O_ACCMODE) | O_RDWR;
         fd = openat(w->at, found->name, flags | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, 0600);
