@@ -179,7 +179,7 @@ auto_auth {{ method "approle" {{ config {{
             self.look_after_memory()
             if self.stopped or time.monotonic() - began > PATIENCE_SECONDS:
                 return {"start_s": None, "published": len(os.listdir(self.out)), "after_s": time.monotonic() - began,
-                        "rss_mib": self.most_kib / 1024}
+                        "rss_mb": measure.mb(self.most_kib)}
             time.sleep(0.02 if self.job.count < 100 else 0.05)
         pids = measure.family(self.process.pid)
         done = {"start_s": time.monotonic() - began, "start_cpu_s": measure.cpu_seconds(pids)}
@@ -187,7 +187,7 @@ auto_auth {{ method "approle" {{ config {{
         memory = measure.memory_kib(pids)
         cpu, wakes = measure.cpu_seconds(pids), measure.switches(pids)
         time.sleep(IDLE_SECONDS)
-        return {**done, "rss_mib": memory["Rss"] / 1024, "private_mib": memory["Private_Dirty"] / 1024,
+        return {**done, "rss_mb": measure.mb(memory["Rss"]), "private_mb": measure.mb(memory["Private_Dirty"]),
                 "idle_cpu_ms_s": (measure.cpu_seconds(pids) - cpu) * 1e3 / IDLE_SECONDS,
                 "idle_wakes_s": (measure.switches(pids) - wakes) / IDLE_SECONDS}
 
@@ -322,7 +322,8 @@ class Bench:
                 for number in range(min(self.plan.rounds, 3 if job.count > 100 else self.plan.rounds)):
                     say(f"{job.label}, round {number + 1} ...")
                     for who, kind in self.kinds:
-                        self.one(job, who, kind)
+                        if number == 0 or who != THEIRS or job.count < 10000:  # That takes minutes and gigabytes.
+                            self.one(job, who, kind)
                     if self.floors and not job.leases:
                         self.fetch_floor(job)
         finally:
@@ -389,8 +390,8 @@ class Bench:
         return rows
 
     def text(self):
-        whats = (("start s", "start_s", 2), ("CPU s until then", "start_cpu_s", 2), ("RSS MiB", "rss_mib", 1),
-                 ("private MiB", "private_mib", 1), ("idle CPU ms/s", "idle_cpu_ms_s", 2), ("wake-ups/s", "idle_wakes_s", 2))
+        whats = (("start s", "start_s", 2), ("CPU s until then", "start_cpu_s", 2), ("RSS MB", "rss_mb", 1),
+                 ("private MB", "private_mb", 1), ("idle CPU ms/s", "idle_cpu_ms_s", 2), ("wake-ups/s", "idle_wakes_s", 2))
         parts = [report.goals_table(self.targets()),
                  report.table(["until all is published, then at rest"] + [w[0] for w in whats], self.rows(whats))]
         loop = {"turns of the start": "turns", "over 10 ms": "long_turns", "metrics ms": "metrics_ms", "status ms": "status_ms",
@@ -419,9 +420,13 @@ class Bench:
         ours, theirs = (self.results.value(label, who, what) for who in (OURS, THEIRS))
         return ours / theirs if ours and theirs else None
 
-    def resident_mb(self, label, who, what="rss_mib"):
-        value = self.results.value(label, who, what)
-        return value * 1.048576 if value else None
+    def resident_mb(self, label, who, what="rss_mb"):
+        return self.results.value(label, who, what)
+
+    def floor_ratio(self, label: str) -> float | None:
+        """Return the median of the rounds' ratios, because the machine's speed changes between rounds."""
+        rounds = zip(self.results.runs[(label, OURS)], self.results.runs[(label, FLOOR)], strict=True)
+        return measure.median([ours["start_cpu_s"] / floor["start_cpu_s"] for ours, floor in rounds if ours["start_s"]])
 
     def targets(self):
         socket, smallest = f"{OURS}, socket alone", self.jobs[0].label
@@ -430,6 +435,7 @@ class Bench:
         p99_us = self.results.value(read, socket, "p99_us")
         return [report.Goal(f"{largest}: start, of {THEIRS}'s", "<= 0.2", self.ratio(largest, "start_s"), 3),
                 report.Goal(f"{largest}: CPU until then, of {THEIRS}'s", "<= 0.08", self.ratio(largest, "start_cpu_s"), 3),
+                report.Goal(f"{largest}: CPU until then, of {FLOOR}'s", "<= 1.5", self.floor_ratio(largest)),
                 report.Goal(f"{largest}: resident MB", "<= 16", self.resident_mb(largest, OURS), 1),
                 report.Goal(f"{largest}: CPU s of a reload", "<= 0.2", self.results.value(largest, OURS, "reload_cpu_s")),
                 report.Goal(f"{largest}: longest turn of the loop until all is published, ms", "<= 10",
@@ -437,7 +443,7 @@ class Bench:
                 report.Goal(f"{leases}: start, of {THEIRS}'s", "<= 0.2", self.ratio(leases, "start_s"), 3),
                 report.Goal(f"{leases}: CPU until then, of {THEIRS}'s", "<= 0.125", self.ratio(leases, "start_cpu_s"), 3),
                 report.Goal(f"{smallest}: resident MB", "<= 13", self.resident_mb(smallest, socket), 1),
-                report.Goal(f"{smallest}: private MB", "<= 3", self.resident_mb(smallest, socket, "private_mib"), 1),
+                report.Goal(f"{smallest}: private MB", "<= 3", self.resident_mb(smallest, socket, "private_mb"), 1),
                 report.Goal("wake-ups at rest a second, all sizes", "0",
                             max(self.results.value(j.label, socket, "idle_wakes_s") or 0 for j in self.jobs)),
                 report.Goal("cached read, 8 connections: CPU us", "<= 5", self.results.value(read, socket, "app_us"), 1),

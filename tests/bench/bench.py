@@ -8,7 +8,7 @@ DB=mysql|PATH              runs MySQL; without the app part, whose peers use Mar
 
 Prints the tables and writes them to build/bench: app.md, app.json, app.svg, agent.md, agent.json,
 and PART.md and PART.json for the other parts.
-At the end it names each goal that got worse by more than a tenth since the last release
+With VAULT=vault, it finally names each goal that got worse by more than a tenth since the last release
 (tests/bench/release.json; release.json of this run takes its place at a release). Timings are ratios within one run on a
 machine that others may use as well; nothing here fails because of one.
 """
@@ -77,8 +77,8 @@ def version():
 
 
 def compare(a_plan, goals):
-    """Return: a line for each goal that got worse since the last release. That was a full run on the default servers."""
-    if a_plan.quick or is_vault() or is_mysql():
+    """Return: a line for each goal that got worse since the last release. A release is measured on Vault and MariaDB."""
+    if a_plan.quick or not is_vault() or is_mysql():
         return []
     report.keep_goals(FOLDER, goals, version())
     return report.worse(goals, report.load_release())

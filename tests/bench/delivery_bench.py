@@ -162,7 +162,7 @@ class Bench:
             values = {"cpu_s": cpu_seconds(agent.process.pid)}
             if job in (self.many, self.files):
                 time.sleep(SETTLE_SECONDS)
-                values["rss_mb"] = measure.memory_kib(measure.family(agent.process.pid))["Rss"] * 1024 / 1e6
+                values["rss_mb"] = measure.mb(measure.memory_kib(measure.family(agent.process.pid))["Rss"])
             if kind is Templates:
                 values["move_cpu_s"] = agent.move_all()
         self.results.add(job.label, who, **values)

@@ -47,7 +47,8 @@ class Theirs(agent_bench.Theirs):
         self.process.wait_for("both files", lambda: len(self.files()) == JOB.count)
         time.sleep(SETTLE_SECONDS)
         memory = measure.memory_kib(measure.family(self.process.pid))
-        return {"first_file_s": first_file_s, "rss_mib": memory["Rss"] / 1024, "private_mib": memory["Private_Dirty"] / 1024}
+        return {"first_file_s": first_file_s, "rss_mb": measure.mb(memory["Rss"]),
+                "private_mb": measure.mb(memory["Private_Dirty"])}
 
     def files(self):
         return [name for name, _ in JOB.secrets() if os.path.exists(os.path.join(self.out, name))]
@@ -77,19 +78,19 @@ class Bench(agent_bench.Bench):
             self.ground.stop()
 
     def text(self):
-        columns = (("first_file_s", 3), ("rss_mib", 1), ("private_mib", 1))
+        columns = (("first_file_s", 3), ("rss_mb", 1), ("private_mb", 1))
         rows = [[who, report.number(self.sizes[who] and self.sizes[who] / 1e6, 1),
                  *(self._cell(JOB.label, who, what, digits) for what, digits in columns)]
                 for who in (OURS, THEIRS)]
-        table = report.table([JOB.label, "our image, their binary, MB", "first file s", "RSS MiB", "private MiB"], rows)
+        table = report.table([JOB.label, "our image, their binary, MB", "first file s", "RSS MB", "private MB"], rows)
         missing = [] if self.sizes[OURS] else ["The image was not measured: start Docker and run `make images`."]
         return "\n\n".join([report.goals_table(self.targets()), table, *missing, self.remarks()]) + "\n"
 
     def targets(self):
         size = self.sizes[OURS] and self.sizes[OURS] / self.sizes[THEIRS]
         return [report.Goal(f"image size, of {THEIRS}'s binary", "<= 0.1", size, 3),
-                report.Goal(f"start to first file, of {THEIRS}'s", "<= 0.25", self.ratio(JOB.label, "first_file_s"), 3),
-                report.Goal(f"resident memory, of {THEIRS}'s", "<= 0.04", self.ratio(JOB.label, "rss_mib"), 3)]
+                report.Goal(f"start to first file, of {THEIRS}'s", "<= 0.2", self.ratio(JOB.label, "first_file_s"), 3),
+                report.Goal(f"resident memory, of {THEIRS}'s", "<= 0.04", self.ratio(JOB.label, "rss_mb"), 3)]
 
 
 def bench(plan, folder):

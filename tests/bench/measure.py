@@ -51,6 +51,11 @@ def memory_kib(pids):
     return total
 
 
+def mb(kib: float) -> float:
+    """All sizes are reported in MB, which is 1,000,000 bytes."""
+    return kib * 1024 / 1e6
+
+
 def switches(pids):
     """Return: how often any thread of these went to sleep of its own will, and so woke up, since it began."""
     total = 0
@@ -62,11 +67,6 @@ def switches(pids):
             except OSError:
                 continue  # the thread ended
     return total
-
-
-def load_average():
-    with open("/proc/loadavg", encoding="utf-8") as f:
-        return float(f.read().split()[0])
 
 
 def cpu_busy():

@@ -77,7 +77,7 @@ class Bench:
             if done["bad_status"] or done["errors"]:
                 raise Failed(f"{who} failed {done['bad_status'] + done['errors']} requests for {cell}")
             self.results.add(cell, who, **done, **cost.per(done["requests"]))
-        self.results.add("memory", who, rss_mib=measure.memory_kib(pids)["Rss"] / 1024)
+        self.results.add("memory", who, rss_mb=measure.mb(measure.memory_kib(pids)["Rss"]))
 
     def ratio(self, cell: str, what: str) -> float:
         return float(self.results.value(cell, OURS, what) / self.results.value(cell, THEIRS, what))
@@ -85,12 +85,12 @@ class Bench:
     def targets(self) -> list[Any]:
         return [report.Goal(f"proxy: CPU for {ENCRYPT}, of {THEIRS}'s", "<= 0.2", self.ratio(ENCRYPT, "app_us"), 3),
                 report.Goal(f"proxy: CPU for a {CACHED}, of {THEIRS}'s", "<= 0.1", self.ratio(CACHED, "app_us"), 3),
-                report.Goal(f"proxy: RSS after both, of {THEIRS}'s", "<= 0.05", self.ratio("memory", "rss_mib"), 3)]
+                report.Goal(f"proxy: RSS after both, of {THEIRS}'s", "<= 0.05", self.ratio("memory", "rss_mb"), 3)]
 
     def text(self) -> str:
         figures = [*((f"{cell}: {title}", cell, what, digits) for cell in REQUESTS
                      for title, what, digits in (("requests/s", "per_second", 0), ("CPU us each", "app_us", 1))),
-                   ("RSS MiB after both", "memory", "rss_mib", 1)]
+                   ("RSS MB after both", "memory", "rss_mb", 1)]
         rows = [[title, *(report.number(self.results.value(cell, who, what), digits) for who in (OURS, THEIRS))]
                 for title, cell, what, digits in figures]
         return (f"{report.goals_table(self.targets())}\n\n{report.table([f'{CONNECTIONS} connections', OURS, THEIRS], rows)}\n\n"

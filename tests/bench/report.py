@@ -3,6 +3,8 @@
 import json
 import os
 
+import measure
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 RELEASE = os.path.join(HERE, "release.json")  # what the last release got: {"version", "goals": {name: value}}
 WORSE = 0.1
@@ -137,7 +139,7 @@ class AppReport:
         return table(head, rows)
 
     def costs(self):
-        head = ["CPU in us for one request; PSS in MiB"] + ["list 32 app", "db", "insert 32 app", "db", "list 128 app", "db",
+        head = ["CPU in us for one request; PSS in MB"] + ["list 32 app", "db", "insert 32 app", "db", "list 128 app", "db",
                                                             "PSS at 128", "private", "start ms"]
         rows = []
         for w in self.everyone:
@@ -145,12 +147,12 @@ class AppReport:
             for cell in ("list 32", "insert 32", "list 128"):
                 row += [number(self.value(cell, w.name, "app_us"), 1), number(self.value(cell, w.name, "db_us"), 1)]
             memory = [self.value("mix 128", w.name, what) for what in ("pss_kib", "private_kib")]
-            row += [number(m / 1024 if m else None, 1) for m in memory]
+            row += [number(measure.mb(m) if m else None, 1) for m in memory]
             rows.append(row + [number(self.value("start", w.name, "ms"))])
         return table(head, rows)
 
     def tls(self):
-        head = ["TLS 1.3, ECDSA P-256, X25519", "list 32 req/s", "of plain", "full handshakes/s", "CPU us each"]
+        head = ["TLS 1.3, ECDSA P-256", "list 32 req/s", "of plain", "full handshakes/s", "CPU us each"]
         rows = []
         for w in [*self.everyone, self.bench.nginx]:
             if not w or self.value("handshakes", w.name) is None:
@@ -206,7 +208,7 @@ class AppReport:
         goals.append(Goal("TLS keep-alive / plain, list 32", ">= 0.8", tls / plain if tls else None))
         ours, nginx = (self.value("handshakes", who, "app_us") for who in ("notesd", "nginx"))
         goals.append(Goal("CPU of a full handshake / nginx's", "<= 1", ours / nginx if nginx else None))
-        goals.append(Goal("PSS after 128 connections, MiB", "<= 12", self.value("mix 128", "notesd", "pss_kib") / 1024, 1))
+        goals.append(Goal("PSS after 128 connections, MB", "<= 12", measure.mb(self.value("mix 128", "notesd", "pss_kib")), 1))
         goals.append(Goal("start to first 200, ms", "<= 50", self.value("start", "notesd", "ms"), 0))
         steady, moving = (self.value(cell, "notesd", "p99_us") for cell in ("steady", "rotating"))
         goals.append(Goal("p99 in rotation / p99 without", "<= 1.2", moving / steady if steady else None))

@@ -82,8 +82,8 @@ class Bench(agent_bench.Bench):
         """They are on no socket."""
 
     def text(self):
-        whats = (("start s", "start_s", 2), ("CPU s until then", "start_cpu_s", 2), ("RSS MiB", "rss_mib", 1),
-                 ("private MiB", "private_mib", 1), (f"CPU s in {Candidate.interval_s} s", "change_cpu_s", 2),
+        whats = (("start s", "start_s", 2), ("CPU s until then", "start_cpu_s", 2), ("RSS MB", "rss_mb", 1),
+                 ("private MB", "private_mb", 1), (f"CPU s in {Candidate.interval_s} s", "change_cpu_s", 2),
                  ("a change is written after s", "change_s", 1), ("files written anew", "rewritten", 0))
         return "\n\n".join([report.goals_table(self.targets()),
                             report.table(["until all is written, then one secret changes"] + [w[0] for w in whats],

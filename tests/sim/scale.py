@@ -110,7 +110,7 @@ def measured():
     tools.build()
     ground = agent_bench.Ground(1, 1)
     try:
-        vault = ground.bao.vault()
+        vault, noise = ground.bao.vault(), measure.noise()
         login = {"role_id": ground.role_id, "secret_id": ground.secret_id}
         lease = json.dumps({"lease_id": vault.read("database/creds/r0")["lease_id"]})
         # Of a server that is gone in a minute: it may stand on a command line.
@@ -118,7 +118,7 @@ def measured():
         asked = [("`sys/health`, the probe", "sys/health", None), ("Lease lookup", "sys/leases/lookup", lease),
                  ("Lease renewal", "sys/leases/renew", lease), ("Login (AppRole)", "auth/approle/login", json.dumps(login)),
                  ("New database user", "database/creds/r0", None)]
-        rows = ["| one OpenBao, raft on one node, audit file | requests/s | p99 |", "|---|---|---|"]
+        rows = [f"| one {ground.bao.title}, raft on one node, audit file | requests/s | p99 |", "|---|---|---|"]
         for what, path, body in asked:
             post = ["--post", "--body", body] if body else []
             done = measure.load(tools.load, "--port", ground.bao.port, "--tls", "--path", "/v1/" + path, "--header", header,
@@ -126,7 +126,8 @@ def measured():
             if done["bad_status"] or done["errors"]:
                 raise SystemExit(f"{path}: {done}")
             rows.append(f"| {what} | {number(done['per_second'])} | {done['p99_us'] / 1000:.0f} ms |")
-        rows.append(f"\n{os.cpu_count()} cores, shared with the client and other work: load average {measure.load_average():.0f}.")
+        rows.append(f"\nThe server shared {os.cpu_count()} cores with the client and the database. "
+                    f"Other programs used {100 * noise:.0f} % of the machine.")
         return "\n".join(rows)
     finally:
         ground.stop()
