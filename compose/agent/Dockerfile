@@ -15,12 +15,15 @@ COPY common common
 RUN make -j2 BUILD=/out /out/libcommon.a
 COPY agent agent
 RUN make -j2 BUILD=/out /out/leasekeeperd /out/leasekeeper && strip /out/leasekeeperd /out/leasekeeper
+COPY compose/agent/su-exec.c ./
+RUN gcc -O2 -Wall -Wextra -D_FORTIFY_SOURCE=2 -fstack-protector-strong -Wl,-z,relro,-z,now -s -o /out/su-exec su-exec.c
 
 FROM ${BASE_IMAGE} AS debian
 # The user vault and the directories below /vault are those of HashiCorp's image. Our default user can write there too.
 RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
         libevent-2.1-7 libevent-pthreads-2.1-7 libcurl4 libjansson4 libssl3 libsystemd0 \
-        busybox ca-certificates procps tzdata >/dev/null && \
+        busybox ca-certificates curl jq procps tzdata >/dev/null && \
+    dpkg-divert --quiet --local --rename /usr/bin/pgrep && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/log/apt /var/log/dpkg.log && \
     groupadd -g 64013 leasekeeper && useradd -u 64013 -g 64013 -d / -s /usr/sbin/nologin leasekeeper && \
     groupadd -g 64014 notes && useradd -u 64014 -g 64014 -d / -s /usr/sbin/nologin notes && \
@@ -30,9 +33,11 @@ RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq 
 ARG VERSION=dev
 COPY compose/sbom.sh LICENSE /usr/share/doc/leasekeeper/
 COPY compose/agent/docker-entrypoint.sh /usr/local/bin/
-RUN chmod 0755 /usr/local/bin/docker-entrypoint.sh && cd /usr/share/doc/leasekeeper && \
+# pkill is a link to pgrep.
+COPY compose/agent/pgrep.sh /usr/bin/pgrep
+RUN chmod 0755 /usr/local/bin/docker-entrypoint.sh /usr/bin/pgrep && cd /usr/share/doc/leasekeeper && \
     ./sbom.sh leasekeeper-agent ${VERSION} leasekeeper=${VERSION}@Apache-2.0 >sbom.spdx.json && rm sbom.sh
-COPY --from=build /out/leasekeeperd /usr/sbin/
+COPY --from=build /out/leasekeeperd /out/su-exec /usr/sbin/
 COPY --from=build /out/leasekeeper /usr/bin/
 USER 64013:64013
 ENTRYPOINT ["/usr/local/bin/docker-entrypoint.sh"]

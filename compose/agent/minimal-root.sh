@@ -1,6 +1,6 @@
 #!/bin/sh
 # minimal-root.sh ROOT: copies what the agent's image needs from this Debian system into ROOT: the agent, a shell and the
-# usual tools for hooks, the libraries of all these, the CA bundle and the time zones.
+# usual tools for hooks and entry points, the libraries of all these, the CA bundle and the time zones.
 set -eu
 
 root=$1
@@ -8,7 +8,7 @@ list=$(mktemp)
 
 # Both paths are tried, because dpkg knows a file of the merged /usr by only one of them.
 packages_of() {
-        sed 'p; s,^/usr,,' | xargs dpkg-query -S 2>/dev/null | grep -v '^diversion' | sed 's/[:,].*//'
+        sed 'p; s,^/usr,,' | xargs dpkg-query -S 2>/dev/null | grep -v 'diversion ' | sed 's/[:,].*//'
 }
 
 mkdir -p "$root"
@@ -19,7 +19,8 @@ for directory in bin sbin lib lib64; do
 done
 
 # glibc loads libgcc_s, and OpenSSL its providers, at run time, so ldd does not show them.
-programs="/usr/sbin/leasekeeperd /usr/bin/leasekeeper /usr/bin/busybox /usr/bin/pgrep /usr/bin/pkill /usr/sbin/nologin
+programs="/usr/sbin/leasekeeperd /usr/bin/leasekeeper /usr/bin/busybox /usr/bin/curl /usr/bin/jq
+        /usr/bin/pgrep /usr/bin/pgrep.distrib /usr/bin/pkill /usr/sbin/nologin /usr/sbin/su-exec
         $(dpkg-query -L bash coreutils grep sed | grep -E '^(/usr)?/bin/.')
         $(ls /usr/lib/*/libgcc_s.so.1 /usr/lib/*/ossl-modules/*.so)"
 # shellcheck disable=SC2086  # a list of paths
