@@ -121,6 +121,7 @@ static int set_check(struct command_line *cl, const char *value)
         if (cl->command == COMMAND_REVOKE)
                 return usage_error("token revoke does not take -check");
         cl->command = value ? COMMAND_CHECK_SYNTAX : COMMAND_CHECK;
+        cl->flags.is_check = true;
         return 0;
 }
 

@@ -129,15 +129,14 @@ static struct config_key *all_keys(size_t *ret_len)
 
 static void add_file(struct config_reader *r, struct files *files, const char *path)
 {
-        cleanup_free char *text = NULL;
+        cleanup_free char *text = NULL, *where = mem_printf("%s:1", path);
         struct hcl_file *f;
         char *error;
         size_t len;
         int found = fs_read_whole(path, HCL_SIZE_MAX, &text, &len);
 
+        config_check_access(r, where, "the configuration", path);
         if (found < 0) {
-                cleanup_free char *where = mem_printf("%s:1", path);
-
                 config_error_at(r, where, "reading the configuration failed: %s; %s",
                                 found == -EMSGSIZE ? "more than 1 MiB" : strerror(-found),
                                 found == -EMSGSIZE ? "split it over several files"
@@ -185,6 +184,7 @@ static void refuse_directory(struct config_reader *r, const char *path, const ch
 /* A directory may be empty, as one for drop-ins often is. */
 static void add_path(struct config_reader *r, struct files *files, const char *path)
 {
+        cleanup_free char *where = mem_printf("%s:1", path);
         struct dirent **entries = NULL;
         struct stat st;
         int len;
@@ -193,6 +193,7 @@ static void add_path(struct config_reader *r, struct files *files, const char *p
                 add_file(r, files, path);
                 return;
         }
+        config_check_access(r, where, "the configuration", path);
         len = scandir(path, &entries, is_config_file, by_bytes);
         if (len < 0)
                 refuse_directory(r, path, strerror(errno));
@@ -333,6 +334,7 @@ struct config *config_load(const char *const *paths, size_t paths_len, enum conf
                                   .paths_len = paths_len};
         struct files files = {0};
 
+        config_access_begin(&r);
         for (size_t i = 0; i < paths_len; i++)
                 add_path(&r, &files, paths[i]);
         if (paths_len == 0)
@@ -345,6 +347,7 @@ struct config *config_load(const char *const *paths, size_t paths_len, enum conf
                 hcl_file_free(files.items[i]);
         mem_free(files.items);
         config_ids_done(&r);
+        config_access_end(&r);
         mem_free(r.claims);
         *ret_findings = findings;
         return has_errors(&findings) ? config_free(r.config) : r.config;

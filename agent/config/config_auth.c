@@ -142,6 +142,13 @@ static bool belongs_to_orchestrator(const char *path)
         return (nomad && *nomad && config_lies_in(path, nomad)) || (statvfs(path, &fs) == 0 && fs.f_flag & ST_RDONLY);
 }
 
+static bool is_credential_of_stopped_unit(const char *path)
+{
+        cleanup_free char *directory = config_lies_in(path, CONFIG_CREDENTIALS_DIR) ? config_folder_of(path) : NULL;
+
+        return directory && access(directory, F_OK) < 0 && errno == ENOENT;
+}
+
 /* What was consumed is no fault: the state may hold it. */
 static void look_at_file(struct config_reader *r, const struct hcl_node *at, const char *path,
                          const struct config_setting *s)
@@ -149,10 +156,14 @@ static void look_at_file(struct config_reader *r, const struct hcl_node *at, con
         mode_t mode = 0;
         int found = check_file(path, &mode);
 
+        config_check_key_access(r, at, s->name, path);
         if (found < 0 && s->what & SETTING_PEM)
                 return;
         at = config_member(at, s->name);
-        if (found < 0 && s->what & SETTING_CONSUMED && !r->compat)
+        if (config_flags()->is_check && is_credential_of_stopped_unit(path))
+                config_warn(r, at, "%s %.200s is not checked, because systemd provides it only while the unit runs",
+                            s->name, path);
+        else if (found < 0 && s->what & SETTING_CONSUMED && !r->compat)
                 config_warn(r, at,
                             "%s %.200s: %s; the agent can start only with a login saved in state_dir, so put a new "
                             "file there",
@@ -165,7 +176,9 @@ static void look_at_file(struct config_reader *r, const struct hcl_node *at, con
         else if (!(s->what & SETTING_PEM))
                 look_inside(r, at, s, path);
         if (found == 0 && (mode & 0004) != 0 && !(s->what & SETTING_PUBLIC) && !belongs_to_orchestrator(path))
-                config_warn(r, at, "%s %.200s can be read by every user; chmod 0400 it", s->name, path);
+                config_warn(r, at,
+                            "%s %.200s can be read by every user; chmod 0400 it, with the agent's user as its owner",
+                            s->name, path);
 }
 
 static void check_settings(struct config_reader *r, const struct hcl_node *at)

@@ -28,6 +28,7 @@ enum config_flag {
 struct config_flags {
         bool compat;                      /* Compatibility mode: the first argument was "agent" or "proxy". */
         bool is_proxy;                    /* It was "proxy". */
+        bool is_check;                    /* -check: the agent itself may run as another user. */
         const char *values[CONFIG_FLAGS]; /* Borrowed from argv; NULL if the flag was not given. */
         bool has_log_level, has_log_format, log_json; /* From a flag, or else from the environment. */
         enum log_level log_level;

@@ -156,6 +156,7 @@ static void check_format(struct config_reader *r, const struct hcl_node *body, c
                 config_error(r, body, "%s: format \"%s\" %s", title, f->name, misfit);
         check_setting(r, body, title, "field", o->field, f->takes_field, f);
         check_setting(r, body, title, "password_file", o->password_file, f->takes_password_file, f);
+        config_check_key_access(r, body, "password_file", o->password_file);
         if (o->password_file && f->takes_password_file &&
             config_check_path(r, o->where, "password_file", o->password_file) && r->depth == CONFIG_FULL)
                 check_password(r, config_member(body, "password_file"), title, o->password_file);

@@ -9,6 +9,7 @@
 #include "agent/config/config_flags.h"
 #include "agent/config/hcl.h"
 
+struct config_access;
 struct id_answer;
 struct name_map;
 
@@ -58,6 +59,7 @@ struct config_reader {
         struct config_ids users, groups;
         struct config_claim *claims;
         size_t claims_len;
+        struct config_access *access; /* NULL unless root runs -check on the configuration of a packaged unit */
 };
 
 /* Each finding reads "what is wrong; what to do". */
@@ -152,6 +154,14 @@ void config_note_output(struct config_reader *r, const char *path);
 void config_claim(struct config_reader *r, enum config_claim_kind kind, const char *path, const char *what,
                   const char *where);
 void config_check_claims(struct config_reader *r); /* nothing may be claimed twice, or lie in what is claimed as a whole */
+
+/* --- config_access.c --- */
+#define CONFIG_CREDENTIALS_DIR "/run/credentials" /* systemd gives each unit's user access to that unit's directory here. */
+void config_access_begin(struct config_reader *r);
+void config_access_end(struct config_reader *r);
+/* Warns if root can read the file but the agent's user cannot. path may be NULL. */
+void config_check_access(struct config_reader *r, const char *where, const char *what, const char *path);
+void config_check_key_access(struct config_reader *r, const struct hcl_node *body, const char *key, const char *path);
 
 /* --- the blocks, one file each --- */
 void config_read_vault(struct config_reader *r, const struct hcl_node *value, void *config);

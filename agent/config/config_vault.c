@@ -92,6 +92,11 @@ static void read_body(struct config_reader *r, const char *label, const struct h
         (void)label;
         r->vault = body;
         config_read_members(r, body, &vault_schema, "vault", &c->vault);
+        /* Before the environment overrides these, because a unit does not inherit the variables of root's shell. */
+        config_check_key_access(r, body, "ca_cert", c->vault.ca_cert);
+        config_check_key_access(r, body, "ca_path", c->vault.ca_path);
+        config_check_key_access(r, body, "client_cert", c->vault.client_cert);
+        config_check_key_access(r, body, "client_key", c->vault.client_key);
 }
 
 /**

@@ -176,6 +176,7 @@ static void complete(struct config_reader *r, struct config_vault *vault, const 
                 own->client_cert = mem_strdup(vault->client_cert);
                 own->client_key = mem_strdup(vault->client_key);
         }
+        config_check_access(r, r->auth_where, "ca_cert", own->ca_cert);
         if (!vault->ca_cert && !vault->ca_path)
                 vault->ca_cert = mem_strdup(own->ca_cert);
         else if (own->ca_cert && (!vault->ca_cert || strcmp(own->ca_cert, vault->ca_cert) != 0))

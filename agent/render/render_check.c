@@ -30,6 +30,7 @@ static bool read_text(struct config_reader *r, struct render_config *c)
                 c->contents = NULL;
                 return true;
         }
+        config_check_access(r, c->where, "template: source", c->source);
         err = fs_read_whole(c->source, TEMPLATE_SOURCE_MAX, &c->text, &c->text_len);
         if (err < 0 && r->depth == CONFIG_FULL)
                 config_error_at(r, c->where, "template: reading source \"%.200s\" failed: %s; %s", c->source,

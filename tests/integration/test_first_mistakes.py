@@ -1,10 +1,13 @@
 """Each common mistake in a first configuration gets a message that leads to its fix."""
 
 import os
+import shutil
 import socket
+import subprocess
 
 import pytest
 from compat_agent import TEMPLATE, CompatAgent
+from daemons import base_env
 from lease_support import CALM
 from servers import wait_until
 
@@ -56,3 +59,123 @@ def test_template_source_that_is_too_large(scratch):
     (agent.dir / "large").write_text("a" * (2 << 20))
     said = agent.check().stdout
     assert "more than 1 MiB; split it into several templates" in said and "permissions" not in said
+
+
+class Installation:
+    """A machine with the packaged accounts. Its /etc and /run are directories that only the check sees under those names."""
+
+    ACCOUNTS = (("leasekeeper", 64010), ("leasekeeper-web", 64011))
+    MEMBER_GROUP, OTHER_GROUP = 64012, 64013
+    CONFIG = """
+        vault { ca_cert = "@/ca.pem" }
+        auto_auth {
+          method "approle" { config { role_id_file_path = "@/role-id"  secret_id_file_path = "@/secret-id" } }
+        }
+        template { source = "@/app.tpl"  destination = "/run/app/one"  perms = "0600" }
+        template { source = "@/app.tpl"  destination = "/run/app/two"  perms = "0600" }
+        certificate "tls" {
+          path = "pki/sign/web"
+          common_name = "web.example"
+          file "/run/app/web.p12" { format = "pkcs12"  password_file = "@/password" }
+        }
+    """
+
+    def __init__(self, scratch, pair, directory="/etc/leasekeeper", group=64010):
+        self.agent = CompatAgent(scratch, "https://127.0.0.1:1")
+        self.directory = directory
+        for name in ("/etc", "/run"):
+            self.put(name, None, 0o755)
+        self.put("/etc/passwd", "".join(f"{name}:x:{n}:{n}::/:/bin/false\n" for name, n in self.ACCOUNTS), 0o644)
+        self.put("/etc/group", f"notes:x:{self.MEMBER_GROUP}:leasekeeper\n", 0o644)
+        if os.path.exists("/etc/ld.so.cache"):
+            shutil.copy("/etc/ld.so.cache", self.path("/etc"))
+        self.put("/etc/leasekeeper.d", None, 0o755)
+        self.put(directory, None, 0o750, group)
+        with open(pair.bao.ca_file, encoding="ascii") as ca:
+            files = {"agent.hcl": self.CONFIG.replace("@", directory), "ca.pem": ca.read(), "role-id": "role", "secret-id": "secret",
+                     "app.tpl": "text", "password": "changeit"}
+        for name, text in files.items():
+            self.put(f"{directory}/{name}", text, 0o640, group)
+
+    def path(self, name):
+        return self.agent.dir / name.lstrip("/")
+
+    def put(self, name, text, mode, group=0):
+        """Create a file, or a directory if text is None."""
+        if text is None:
+            self.path(name).mkdir()
+        else:
+            self.path(name).write_text(text)
+        self.protect(name, mode, group)
+
+    def protect(self, name, mode, group=0):
+        os.chown(self.path(name), 0, group)
+        self.path(name).chmod(mode)
+
+    def move(self, name, to):
+        """Change the path of a file in the configuration."""
+        config = self.path(f"{self.directory}/agent.hcl")
+        config.write_text(config.read_text().replace(f"{self.directory}/{name}", to))
+
+    def check(self, flag="-check", **env):
+        """Return the warnings of a check that must pass."""
+        mounts = 'mount -n --bind etc /etc; mount -n --bind run /run; exec "$@"'
+        done = subprocess.run(["unshare", "--mount", "sh", "-ec", mounts, "sh", self.agent.program, flag, "-config",
+                               f"{self.directory}/agent.hcl"], cwd=self.agent.dir, env={**base_env(), **env},
+                              capture_output=True, text=True, check=False, timeout=60)
+        assert done.returncode == 0 and done.stdout.startswith("Valid"), done.stdout + done.stderr
+        return [line for line in done.stderr.splitlines() if "swap" not in line]
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("name", ["agent.hcl", "ca.pem", "role-id", "secret-id", "app.tpl", "password"])
+def test_check_as_root_names_a_file_that_the_agent_cannot_read(scratch, pair, name):
+    machine = Installation(scratch, pair)
+    assert machine.check() == []
+    machine.protect(f"/etc/leasekeeper/{name}", 0o640, machine.OTHER_GROUP)
+    (warning,) = machine.check()
+    assert f"/etc/leasekeeper/{name} cannot be read by the agent's user, leasekeeper; " in warning
+    assert "chgrp leasekeeper" in warning and "SupplementaryGroups=" in warning and warning.endswith("(warning)")
+    assert machine.check("-check=syntax") == []
+    machine.protect(f"/etc/leasekeeper/{name}", 0o640, machine.MEMBER_GROUP)
+    assert machine.check() == []
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("path", ["/etc/private/ca.pem", "/etc/link"])
+def test_check_as_root_names_a_directory_that_the_agent_cannot_enter(scratch, pair, path):
+    machine = Installation(scratch, pair)
+    machine.put("/etc/private", None, 0o700)
+    machine.put("/etc/private/ca.pem", machine.path("/etc/leasekeeper/ca.pem").read_text(), 0o644)
+    machine.path("/etc/link").symlink_to("private/ca.pem")
+    assert machine.check(VAULT_CAPATH=path) == []  # The unit does not inherit root's environment.
+    machine.move("ca.pem", path)
+    (warning,) = machine.check()
+    assert f"{path} cannot be read by the agent's user, leasekeeper, who cannot enter /etc/private; " in warning
+
+
+@pytest.mark.root
+@pytest.mark.quick
+def test_check_as_root_knows_the_user_of_an_instance(scratch, pair):
+    machine = Installation(scratch, pair, "/etc/leasekeeper.d/web", 64011)
+    machine.protect("/etc/leasekeeper.d/web/role-id", 0o640, 64010)
+    (warning,) = machine.check()
+    assert "role-id cannot be read by the agent's user, leasekeeper-web; " in warning
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("directory", ["/etc/leasekeeper.d/no-account", "/etc/leasekeeper-of-root"])
+def test_check_as_root_does_not_guess_a_user(scratch, pair, directory):
+    assert Installation(scratch, pair, directory, 0).check() == []
+
+
+@pytest.mark.root
+def test_check_as_root_leaves_credentials_to_systemd(scratch, pair):
+    machine, directory = Installation(scratch, pair), "/run/credentials/leasekeeperd.service"
+    machine.move("secret-id", f"{directory}/secret-id")
+    (warning,) = machine.check()
+    assert "is not checked, because systemd provides it only while the unit runs" in warning
+    machine.put("/run/credentials", None, 0o755)
+    machine.put(directory, None, 0o500)
+    machine.put(f"{directory}/secret-id", "secret", 0o400)
+    assert machine.check() == []
