@@ -194,7 +194,7 @@ static void answer(struct waiting *w)
                 wait_for_it(w, rule, why);
                 return;
         }
-        (void)store_give(store, s, 0, NULL);
+        store_give_to_output(store, s);
         log_fields(LOG_LEVEL_INFO, "read",
                    (const struct log_field[]){{"name", rule->secret, 0},
                                               {"version", NULL, store_current(s)->number},

@@ -85,6 +85,17 @@ static void add_holder(json_t *holders, const struct keeper *k, const struct lea
                                                  lease == &k->life.current, "holder", prefix, name));
 }
 
+/* `held_by` has one "(unnamed)" for all readers without a consumer ID. If the socket has such readers, they are last in its list. */
+static void add_output_readers(const struct keeper *k, const struct lease *lease, const json_t *socket_readers,
+                               json_t *held_by, json_t *holders)
+{
+        const char *last = json_string_value(json_array_get(socket_readers, json_array_size(socket_readers) - 1));
+
+        if (!last || strcmp(last, "(unnamed)") != 0)
+                json_array_append_new(held_by, json_string("(unnamed)"));
+        add_holder(holders, k, lease, "output:", "(unnamed)");
+}
+
 /* `held_by` lists the readers of replaced leases, and the kinds of output that hold them. `holders` names every holder. */
 static void add_holders(const struct keeper *k, const struct lease *lease, json_t *held_by, json_t *holders)
 {
@@ -106,6 +117,8 @@ static void add_holders(const struct keeper *k, const struct lease *lease, json_
         json_array_extend(held_by, readers);
         json_array_foreach (readers, i, item)
                 add_holder(holders, k, lease, "socket:", json_string_value(item));
+        if (is_replaced && store_read_by_output(k->secret, lease->number))
+                add_output_readers(k, lease, readers, held_by, holders);
         json_array_foreach (keeping, i, item)
                 add_holder(holders, k, lease, "keep:", json_string_value(item));
         json_object_foreach (outputs, holder, item)

@@ -1,6 +1,5 @@
 /* agent/output/output_file.c: file and directory blocks. Each is a target that depends on one secret and has no actions. */
 #include <inttypes.h>
-#include <unistd.h>
 
 #include "agent/config/config.h"
 #include "agent/format/format.h"
@@ -59,8 +58,7 @@ static void write_block(struct target *t)
                 target_missing(t);
                 return;
         }
-        (void)store_give(t->group->all->ctx.store, s, geteuid(),
-                         NULL); /* A reader may open the file as soon as it exists. */
+        store_give_to_output(t->group->all->ctx.store, s); /* A reader may open the file as soon as it exists. */
         if (v->lease_id)
                 snapshot_add(&snapshot, store_name(s), v->number);
         target_save_ahead(t, snapshot);

@@ -95,7 +95,7 @@ static int answer(void *context, const struct template_ask *ask, struct template
                 d->is_missing = true;
                 return 0;
         }
-        (void)store_give(p->store, s, geteuid(), NULL); /* whoever reads the file may have it the moment it is there */
+        store_give_to_output(p->store, s); /* whoever reads the file may have it the moment it is there */
         if (v->lease_id)
                 snapshot_add(&p->snapshot, store_name(s), v->number);
         fill(ask, v, ret);

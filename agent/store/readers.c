@@ -8,10 +8,13 @@
 #include "common/mem.h"
 #include "common/parse.h"
 
+/* How readers without a consumer ID got a version. The values are saved. If the way is unknown, it counts as the socket. */
+enum { BY_SOCKET = 1, BY_OUTPUT = 2 };
+
 struct kept {
         uint64_t version;
-        bool unnamed; /* somebody without a name read it */
-        bool leased;  /* the keeper will say when it is forgotten */
+        unsigned unnamed; /* BY_SOCKET and BY_OUTPUT; 0 if only consumers read it */
+        bool leased;      /* the keeper will say when it is forgotten */
 };
 
 struct given {
@@ -112,19 +115,29 @@ void readers_publish(struct readers *r, struct consumers *c, uint64_t version, b
                 if (!r->kept[i].leased && r->kept[i].version != version && r->kept[i].version != previous)
                         readers_forget(r, c, r->kept[i].version);
         }
-        keep(r, version, leased)->unnamed |= r->damaged;
+        keep(r, version, leased)->unnamed |= r->damaged ? BY_SOCKET : 0;
         r->damaged = false;
 }
 
 /**
- * readers_expect() - somebody without a name will read a version as soon as it is published
+ * readers_expect() - an output will get a version as soon as it is published
  * @r:       the secret's readers
  * @version: its number
  * @leased:  as in readers_publish(), which follows
  */
 void readers_expect(struct readers *r, uint64_t version, bool leased)
 {
-        keep(r, version, leased)->unnamed = true;
+        keep(r, version, leased)->unnamed |= BY_OUTPUT;
+}
+
+bool readers_give_to_output(struct readers *r, uint64_t version)
+{
+        struct kept *k = find_kept(r, version);
+
+        if (!k || k->unnamed & BY_OUTPUT)
+                return false;
+        k->unnamed |= BY_OUTPUT;
+        return true;
 }
 
 /**
@@ -223,8 +236,8 @@ int readers_give(struct readers *r, struct consumers *c, uint64_t version, uid_t
         if (!k)
                 return -ENOENT;
         if (!id) {
-                *ret_first = !k->unnamed;
-                k->unnamed = true;
+                *ret_first = !(k->unnamed & BY_SOCKET);
+                k->unnamed |= BY_SOCKET;
                 return 0;
         }
         err = add_reader(r, c, uid, id, &reader);
@@ -253,7 +266,7 @@ void readers_lose_name(struct readers *r, struct consumers *c, const struct cons
                 struct kept *k = find_kept(r, reader->given[i].version);
 
                 if (k && reader->acked <= k->version)
-                        k->unnamed = true;
+                        k->unnamed |= BY_SOCKET;
         }
         remove_reader(r, c, (unsigned)(reader - r->items));
 }
@@ -409,6 +422,13 @@ bool readers_unnamed(const struct readers *r, uint64_t version)
         return k && k->unnamed;
 }
 
+bool readers_by_output(const struct readers *r, uint64_t version)
+{
+        const struct kept *k = find_kept(r, version);
+
+        return k && k->unnamed & BY_OUTPUT;
+}
+
 bool readers_anyone_acked(const struct readers *r, uint64_t version)
 {
         for (unsigned i = 0; i < r->len; i++) {
@@ -421,7 +441,7 @@ bool readers_anyone_acked(const struct readers *r, uint64_t version)
 }
 
 /**
- * readers_holders() - who may still be using a version, for people
+ * readers_holders() - the socket clients that may still be using a version, for people
  * @r:       the secret's readers
  * @version: a kept one
  *
@@ -439,12 +459,12 @@ json_t *readers_holders(const struct readers *r, uint64_t version)
                         json_array_append_new(list, json_sprintf("%u/%s", (unsigned)consumer_uid(reader->who),
                                                                  consumer_id(reader->who)));
         }
-        if (k && k->unnamed)
+        if (k && k->unnamed & BY_SOCKET)
                 json_array_append_new(list, json_string("(unnamed)"));
         return list;
 }
 
-/* --- the saved form: {"versions":[[N,unnamed,leased]...],"consumers":[{"uid","id","acked","given":[[N,acked]...]}]} --- */
+/* --- the saved form: {"versions":[[N,unnamed,leased,ways]...],"consumers":[{"uid","id","acked","given":[[N,acked]...]}]} --- */
 
 /**
  * readers_save() - what has to outlive the process
@@ -457,8 +477,9 @@ json_t *readers_save(const struct readers *r)
         json_t *versions = json_array(), *consumers = json_array();
 
         for (unsigned i = 0; i < r->kept_len; i++) {
-                json_array_append_new(versions, json_pack("[I,b,b]", (json_int_t)r->kept[i].version,
-                                                          (int)r->kept[i].unnamed, (int)r->kept[i].leased));
+                json_array_append_new(versions,
+                                      json_pack("[I,b,b,i]", (json_int_t)r->kept[i].version, r->kept[i].unnamed != 0,
+                                                (int)r->kept[i].leased, (int)r->kept[i].unnamed));
         }
         for (unsigned i = 0; i < r->len; i++) {
                 const struct reader *reader = &r->items[i];
@@ -543,6 +564,8 @@ static bool load_versions(struct readers *r, const json_t *saved)
         json_t *item;
 
         json_array_foreach (saved, i, item) {
+                /* Releases before 0.5.0 saved no ways. */
+                unsigned ways = (unsigned)json_integer_value(json_array_get(item, 3)) & (BY_SOCKET | BY_OUTPUT);
                 struct kept *k;
 
                 if (!read_number(json_array_get(item, 0), &version)) {
@@ -550,7 +573,8 @@ static bool load_versions(struct readers *r, const json_t *saved)
                         continue;
                 }
                 k = keep(r, version, json_is_true(json_array_get(item, 2)));
-                k->unnamed |= !json_is_false(json_array_get(item, 1));
+                if (!json_is_false(json_array_get(item, 1)))
+                        k->unnamed |= ways ? ways : BY_SOCKET;
         }
         return whole;
 }
@@ -573,6 +597,6 @@ void readers_load(struct readers *r, struct consumers *c, const json_t *saved)
                 whole = load_consumer(r, c, item) && whole;
         }
         for (unsigned k = 0; !whole && k < r->kept_len; k++)
-                r->kept[k].unnamed = true;
+                r->kept[k].unnamed |= BY_SOCKET;
         r->damaged = !whole;
 }

@@ -27,6 +27,7 @@ void readers_expect(struct readers *r, uint64_t version, bool leased);
 void readers_keep(struct readers *r, struct consumers *c, const uint64_t *versions, size_t len, uint64_t current);
 void readers_forget(struct readers *r, struct consumers *c, uint64_t version);
 int readers_give(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id, bool *ret_first);
+bool readers_give_to_output(struct readers *r, uint64_t version); /* Return: true the first time. */
 void readers_lose_name(struct readers *r, struct consumers *c, const struct consumer *who);
 int readers_ack(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id, bool *ret_first);
 /* The consumer must have been given the version. Return: false if it has had its replacement (LEASES.md, rule 15). */
@@ -42,6 +43,7 @@ json_t *readers_users(const struct readers *r, uint64_t version, uint64_t now_us
 bool readers_was_given(const struct readers *r, const struct consumers *c, uint64_t version, uid_t uid, const char *id);
 bool readers_all_moved_on(const struct readers *r, uint64_t version);
 bool readers_unnamed(const struct readers *r, uint64_t version);
+bool readers_by_output(const struct readers *r, uint64_t version);
 bool readers_anyone_acked(const struct readers *r, uint64_t version);
 json_t *readers_holders(const struct readers *r, uint64_t version);
 json_t *readers_save(const struct readers *r);

@@ -333,7 +333,7 @@ const struct store_control *store_control(const struct store *st, void **ret_arg
 /**
  * store_subscribe() - asks to be told of every change
  * @st:  the store
- * @fn:  called while the change is made: it may read the store and call store_give(), nothing else of it
+ * @fn:  called while the change is made: it may read the store and call store_give() or store_give_to_output(), nothing else of it
  * @arg: borrowed
  */
 void store_subscribe(struct store *st, store_fn fn, void *arg)

@@ -118,7 +118,8 @@ uint64_t store_kept_until(const struct store_secret *s, uint64_t version); /* CL
 /* new: ["uid/ID", ...]: the consumers that keep a version at now_usec. or_connected adds those that watch and have not moved on. */
 json_t *store_users(const struct store_secret *s, uint64_t version, uint64_t now_usec, bool or_connected);
 bool store_read_unnamed(const struct store_secret *s, uint64_t version); /* by somebody without a name */
-/* new: ["uid/ID", ...]: who was given it and acknowledged no later one; "(unnamed)" for reads without a name. */
+bool store_read_by_output(const struct store_secret *s, uint64_t version); /* after store_give_to_output() */
+/* new: ["uid/ID", ...]: who was given it and acknowledged no later one; "(unnamed)" for socket reads without a name. */
 json_t *store_holders(const struct store_secret *s, uint64_t version);
 /* An output reads that version as soon as it is published: known before, it is saved with it. */
 void store_expect_reader(struct store_secret *s, uint64_t version, bool leased);
@@ -207,6 +208,8 @@ void store_set_tag(struct store_secret *s, void *tag);
 
 /* A reader gets the current version. consumer NULL: without a name. -ENOSPC: that uid has 64 consumers already. */
 int store_give(struct store *st, struct store_secret *s, uid_t uid, const char *consumer);
+/* A file, template or systemd credential gets the current version. Its readers are unknown, so the whole grace period applies. */
+void store_give_to_output(struct store *st, struct store_secret *s);
 /* 1: it was not given that version. */
 int store_ack(struct store *st, struct store_secret *s, uid_t uid, const char *consumer, uint64_t version);
 /* 1: not current, or not given to it. */

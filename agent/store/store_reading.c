@@ -48,6 +48,12 @@ int store_give(struct store *st, struct store_secret *s, uid_t uid, const char *
         return 0;
 }
 
+void store_give_to_output(struct store *st, struct store_secret *s)
+{
+        if (s->current.data && readers_give_to_output(&s->readers, s->current.number) && st->control.given)
+                st->control.given(s, st->control_arg);
+}
+
 /**
  * store_ack() - a consumer uses that version now; tells control->acked() where that is new
  * @st:       the store
@@ -175,6 +181,11 @@ bool store_all_moved_on(const struct store_secret *s, uint64_t replaced)
 bool store_read_unnamed(const struct store_secret *s, uint64_t version)
 {
         return readers_unnamed(&s->readers, version);
+}
+
+bool store_read_by_output(const struct store_secret *s, uint64_t version)
+{
+        return readers_by_output(&s->readers, version);
 }
 
 bool store_anyone_acked(const struct store_secret *s, uint64_t version)

@@ -397,7 +397,7 @@ static void a_reader_that_is_expected_is_not_told_of(void **state)
         store_expect_reader(s, 2, false);
         assert_int_equal(publish(st, s, ""), 2);
         assert_true(store_read_unnamed(s, 2));
-        assert_int_equal(store_give(st, s, 0, NULL), 0);
+        store_give_to_output(st, s);
         assert_int_equal(seen.given, 0);
         assert_int_equal(store_ack(st, s, 1000, "x", 1), 0);
         store_free(st);
@@ -469,6 +469,22 @@ static void readers_outlive_the_process(void **state)
         store_ack(next, s, 1000, "y", 2);
         assert_true(store_all_moved_on(s, 1));
         store_free(next);
+}
+
+/* Releases before 0.5.0 did not save whether the socket or an output had the unnamed readers. */
+static void unnamed_readers_of_an_earlier_release_keep_their_grace_period(void **state)
+{
+        struct seen seen = {0};
+        struct store *st = new_store(&seen);
+        struct store_secret *s = store_add(st, &db, KIND_DYNAMIC, 1);
+        cleanup_json json_t *saved =
+                json_pack("{s:[[i,b,b],[i,b,b]], s:[]}", "versions", 1, 1, 1, 2, 0, 1, "consumers");
+
+        (void)state;
+        store_load_readers(s, saved);
+        assert_false(store_all_moved_on(s, 1));
+        assert_true(store_all_moved_on(s, 2));
+        store_free(st);
 }
 
 static void damaged_readers_shorten_nothing(void **state)
@@ -588,6 +604,7 @@ int main(void)
                 cmocka_unit_test(versions_without_a_lease_are_forgotten_by_themselves),
                 cmocka_unit_test(forgetting_the_current_version_changes_nothing),
                 cmocka_unit_test(readers_outlive_the_process),
+                cmocka_unit_test(unnamed_readers_of_an_earlier_release_keep_their_grace_period),
                 cmocka_unit_test(damaged_readers_shorten_nothing),
                 cmocka_unit_test(missing_readers_count_as_somebody_unknown),
                 cmocka_unit_test(leased_versions_that_are_held_no_more_are_forgotten),
