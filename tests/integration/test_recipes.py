@@ -1,7 +1,9 @@
 """docs/RECIPES.md: programs that read files of the agent, as the page shows it."""
 
+import ctypes
 import os
 import re
+import select
 import shutil
 import socket
 import ssl
@@ -12,6 +14,7 @@ from servers import Process, free_port, wait_until, write_private
 from stand import TOP
 
 CALM = {"default_ttl": "1h", "max_ttl": "24h"}
+IN_MOVED_TO = 0x80
 
 
 def read(path):
@@ -96,3 +99,37 @@ def test_stunnel_serves_each_certificate(stand):
         assert second == stand.secret("tls")["data"]["certificate"].strip()
     finally:
         stunnel.stop()
+
+
+def watch_moves(directory):
+    """Return a file that becomes readable when something is moved into the directory, which is the event that Envoy waits for."""
+    libc = ctypes.CDLL(None)
+    events = os.fdopen(libc.inotify_init1(os.O_CLOEXEC), "rb", buffering=0)
+    assert libc.inotify_add_watch(events.fileno(), os.fsencode(directory), IN_MOVED_TO) >= 0
+    return events
+
+
+def test_envoy_is_notified_of_each_certificate(stand):
+    """Envoy itself is not run. The test watches and reads the paths in its configuration, as a member of its group."""
+    agent, ids = stand.provision(**CALM).make_agent(), stand.ids
+    agent.config.tls_extra = outputs("Envoy", agent).replace('"envoy"', f'"{ids.app_group}"')
+    agent.start()
+    sds = block("Envoy", "yaml").replace("/run/leasekeeper/out", agent.out)
+    paths = dict(re.findall(r"(\w+): { (?:filename|path): (\S+) }", sds))
+
+    def as_envoy(*command):
+        return subprocess.run([*ids.prefix(ids.app), *command], capture_output=True, text=True, check=True, timeout=60).stdout
+
+    def check_files():
+        data = stand.secret("tls")["data"]
+        assert as_envoy("cat", paths["certificate_chain"]).split() == " ".join([data["certificate"], *data["ca_chain"]]).split()
+        assert as_envoy("cat", paths["private_key"]).strip() == data["private_key"].strip()
+        return data["certificate"]
+
+    first = check_files()
+    assert "tls" in as_envoy("ls", paths["watched_directory"]).split()  # inotify needs read permission
+    with watch_moves(paths["watched_directory"]) as watched, watch_moves(os.path.dirname(paths["private_key"])) as default:
+        assert agent.ask("POST", "/agent/v1/rotate/tls").status == 202
+        assert select.select([watched], [], [], 60)[0]
+        assert check_files() != first
+        assert not select.select([default], [], [], 0)[0], "watched_directory would not be needed"
