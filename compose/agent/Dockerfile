@@ -60,5 +60,7 @@ LABEL org.opencontainers.image.title="leasekeeper-agent" \
 COPY --from=minimal /minimal /
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 USER 64013:64013
+# minimal-root.sh finds the libraries with ldd, which can fail under emulation, and no test runs another platform's image.
+RUN { leasekeeperd -version && leasekeeper --version && curl --version && jq --version && pkill --version; } >/dev/null
 ENTRYPOINT ["/usr/local/bin/docker-entrypoint.sh"]
 CMD ["-config", "/etc/leasekeeper/agent.hcl"]
