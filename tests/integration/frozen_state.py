@@ -10,6 +10,7 @@ the paths and what the fake Vault knew.
 import hashlib
 import json
 import os
+import re
 import shutil
 import sys
 import time
@@ -100,6 +101,8 @@ def thaw(version: str, agent: PlainAgent, vault: Any) -> Any:
         if name.startswith(("secret-", "tokens")):
             deltas = (now[clock] - world[clock] for clock in ("boot_usec", "wall_usec"))
             text = json.dumps(shift(json.loads(text), "", *deltas), separators=(",", ":"))
+        if name == "outputs.jsonl":  # A command's ID begins with its length, which includes the directory.
+            text = re.sub(r'"id":"\d+:([^"]*)"', lambda found: f'"id":"{len(found[1])}:{found[1]}"', text)
         if name.startswith("owed-"):
             name = f"owed-{hashlib.sha256(json.loads(text)['destination'].encode()).hexdigest()}.json"
         servers.write_private(agent.state / name, text)

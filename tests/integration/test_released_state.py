@@ -8,6 +8,7 @@ from plain_agent import PlainAgent, servers
 from vault import FakeVault
 
 PENDING = ["pending-command", "pending-secret-hook", "pending-template-hook"]
+with_actions = pytest.mark.parametrize("version", ["0.2.0", "0.4.0"])
 
 
 @pytest.fixture
@@ -31,7 +32,7 @@ def assert_adopted(agent, vault, world):
     assert not list(agent.state.glob("*.aside"))
 
 
-@pytest.mark.parametrize("version", ["0.1.0", "0.2.0"])
+@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.4.0"])
 def test_released_state_needs_no_login_and_no_new_lease(agent, vault, version):
     world = thaw(version, agent, vault)
     for _ in ("upgrade", "restart on the converted state"):
@@ -43,8 +44,9 @@ def test_released_state_needs_no_login_and_no_new_lease(agent, vault, version):
         assert agent.stop() == 0
 
 
-def test_only_the_pending_actions_of_0_2_0_run(agent, vault):
-    world = thaw("0.2.0", agent, vault)
+@with_actions
+def test_only_the_pending_actions_run(agent, vault, version):
+    world = thaw(version, agent, vault)
     agent.start().wait_file("ran", len(PENDING))
     servers.wait_until("the replaced lease to be revoked", lambda: len(vault.model.leases) == len(world["leases"]) - 1)
     assert_adopted(agent, vault, world)
@@ -52,8 +54,9 @@ def test_only_the_pending_actions_of_0_2_0_run(agent, vault):
     assert sorted(agent.read("ran").split()) == PENDING
 
 
-def test_lease_held_by_failing_actions_of_0_2_0_is_kept(agent, vault):
-    world = thaw("0.2.0", agent, vault)
+@with_actions
+def test_lease_held_by_failing_actions_is_kept(agent, vault, version):
+    world = thaw(version, agent, vault)
     (agent.dir / "broken").touch()
     agent.launch()
     vault.wait_for("sys/leases/lookup")
@@ -64,8 +67,9 @@ def test_lease_held_by_failing_actions_of_0_2_0_is_kept(agent, vault):
     assert set(world["leases"]) - set(vault.model.leases) == {old_db}
 
 
-def test_file_recorded_by_0_2_0_is_removed_with_its_block(agent, vault):
-    thaw("0.2.0", agent, vault)
+@with_actions
+def test_recorded_file_is_removed_with_its_block(agent, vault, version):
+    thaw(version, agent, vault)
     block = f'file "{agent.dir}/dbinfo.json" {{}}'
     assert block in agent.config.read_text()
     agent.config.write_text(agent.config.read_text().replace(block, ""))
