@@ -2,7 +2,8 @@
 SYSCONF_DIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),/etc,$(PREFIX)/etc)
 UNIT_DIR    ?= $(PREFIX)/lib/systemd/system
 LIB_DIR     ?= $(PREFIX)/lib
-AGENT_UNITS := leasekeeperd.service leasekeeperd.socket leasekeeperd-credential.socket run-leasekeeper.mount
+AGENT_UNITS := leasekeeperd.service leasekeeperd.socket leasekeeperd-credential.socket run-leasekeeper.mount \
+        leasekeeperd@.service leasekeeperd@.socket run-leasekeeper.d.mount
 APP_UNITS   := notesd.service notesd.socket
 MAN_PAGES   := $(wildcard docs/*.[1358])
 COMPLETIONS := $(PREFIX)/share/bash-completion/completions
@@ -17,8 +18,9 @@ DOC_LINKS   := s,\]\(docs/,](,g; $(foreach f,$(DOC_EXAMPLES),s,\]\((\.\./)?$(f)\
 DOC_PATHS   := s,/usr/share/doc/leasekeeper,$(DOC_DIR),g
 # The sandbox hides /opt and similar directories, except the one that holds the programs.
 PREFIX_TOP  := /$(firstword $(subst /, ,$(PREFIX)))
-install_units = install -d $(DESTDIR)$(UNIT_DIR) && for u in $(1); do f=systemd/$$u; [ -e $$f ] || f=$$f.in; \
-        sed -E 's,@sbindir@,$(PREFIX)/sbin,; s,@sysconfdir@,$(SYSCONF_DIR),; /^InaccessiblePaths=/s, -$(PREFIX_TOP)( |$$),\1,' $$f \
+install_units = install -d $(DESTDIR)$(UNIT_DIR) && for u in $(1); do f=systemd/$$(echo $$u | tr -d @); [ -e $$f ] || f=$$f.in; \
+        case $$u in *@*) derive='-f systemd/instance.sed' ;; *) derive= ;; esac; \
+        sed -E -e 's,@sbindir@,$(PREFIX)/sbin,; s,@sysconfdir@,$(SYSCONF_DIR),; /^InaccessiblePaths=/s, -$(PREFIX_TOP)( |$$),\1,' $$derive $$f \
         >$(DESTDIR)$(UNIT_DIR)/$$u && chmod 0644 $(DESTDIR)$(UNIT_DIR)/$$u || exit 1; done
 install: install-agent $(BUILD)/notesd $(LIB)
 	install -D -m 0755 $(BUILD)/notesd $(DESTDIR)$(PREFIX)/sbin/notesd

@@ -7,7 +7,8 @@ import time
 
 import pytest
 
-from box import TOP, Unchanged, carry_load, earlier_version, settle, wait_until
+from box import TOP, Unchanged, carry_load, earlier_version, run, settle, wait_until
+from instance import Instance
 from load import Handshakes, Load
 from servers import free_port
 from test_recipes import block as recipe
@@ -397,6 +398,26 @@ def test_agent_runs_without_notesd_and_the_database_library(own_box, debs):
     assert "USERNAME" in d.box.sh("cat /run/leasekeeper/out/db.env").upper()
     assert set(d.versions()) == {"db", "dbinfo", "tls"}
     assert d.box.try_sh("command -v notesd").returncode != 0
+
+
+def test_units_start_below_opt(own_box, tmp_path):
+    """The sandbox hides /opt, unless the programs are there."""
+    d, prefix = own_box, "/opt/leasekeeper"
+    run("make", "-C", TOP, "install", f"PREFIX={prefix}", "UNIT_DIR=/etc/systemd/system", f"DESTDIR={tmp_path}")
+    for directory in ("/opt", "/etc/systemd/system"):
+        d.box.copy_in(f"{tmp_path}{directory}/.", directory)
+    for kind in ("sysusers.d", "tmpfiles.d"):
+        d.box.sh(f"mkdir -p /etc/{kind} && ln -s {prefix}/lib/{kind}/leasekeeper.conf /etc/{kind}/")
+    d.box.sh("systemd-sysusers && systemd-tmpfiles --create leasekeeper.conf && systemctl daemon-reload")
+    d.provision()
+    d.configure()
+    d.box.sh(f"mv /etc/default/notesd {prefix}/etc/default/notesd")
+    d.start()
+    d.app.add("from /opt")
+    d.box.sh(f"ln -s {prefix}/bin/leasekeeper /usr/local/bin/")
+    instance = Instance(d, "web")
+    d.box.sh(f"timeout 120 systemctl start {instance.unit}")
+    instance.assert_serves_its_own_lease()
 
 
 def test_purge_leaves_nothing(own_box, debs):

@@ -149,4 +149,4 @@ def test_install_agent_neither_builds_nor_installs_the_app(tmp_path):
     assert "-lcurl" in planned.stdout and not re.search(r"-lmariadb|-lmysqlclient|app/\w+\.c", planned.stdout)
     subprocess.run(["make", "install-agent", f"PREFIX={tmp_path}"], cwd=TOP, check=True, stdout=subprocess.DEVNULL)
     assert {path.name for path in tmp_path.glob("*bin/*")} == {"leasekeeperd", "leasekeeper"}
-    assert {path.name for path in tmp_path.glob("lib/systemd/system/*.service")} == {"leasekeeperd.service"}
+    assert {path.name for path in tmp_path.glob("lib/systemd/system/*.service")} == {"leasekeeperd.service", "leasekeeperd@.service"}
