@@ -20,6 +20,7 @@
 #include "common/json/json.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/sys/standalone.h"
 #include "common/sys/thread.h"
 
 /* A flag wins over the variable, and the variable over the file. Earlier releases started with any value, so a bad one only warns. */
@@ -154,6 +155,7 @@ int main(int argc, char **argv)
 
         if (command_line_print_help(argc, argv))
                 return 0;
+        standalone_setup();
         harden_launcher();
         harden_signals(); /* before the runner is forked, so that it ignores them too */
         code = command_line_parse(argc, argv, &cl);

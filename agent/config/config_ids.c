@@ -10,6 +10,7 @@
 #include "common/mem.h"
 #include "common/name_map.h"
 #include "common/parse.h"
+#include "common/sys/standalone.h"
 
 #define ID_MAX (UINT32_MAX - 1) /* 2^32 - 1 says "leave" to chown() */
 
@@ -126,7 +127,8 @@ static void read_id(struct config_reader *r, const struct hcl_node *value, const
         if (answer->error == 0)
                 *ret_id = answer->id;
         else if (answer->error > 0)
-                config_error(r, value, "unknown %s \"%.60s\"; create it, or use its numeric ID", what, value->text);
+                config_error(r, value, "unknown %s \"%.60s\"; create it, or use its numeric ID%s", what, value->text,
+                             STANDALONE_NAMES_NOTE);
         else
                 config_error(r, value, "looking up the %s \"%.60s\" failed: %s; use its numeric ID", what, value->text,
                              strerror(-answer->error));

@@ -10,6 +10,7 @@
 #include "common/buf.h"
 #include "common/mem.h"
 #include "common/secret.h"
+#include "common/sys/standalone.h"
 
 /* --- what happens next --- */
 
@@ -301,7 +302,7 @@ int ctl_explain(const char *socket, const char *user, const char *pid, const cha
         int code, r = user ? ctl_who_of_user(user, &who) : pid ? ctl_who_of_process(pid, &who) : 0;
 
         if (r < 0)
-                return user ? ctl_fail("%s: there is no such user", user)
+                return user ? ctl_fail("%s: there is no such user%s", user, STANDALONE_NAMES_NOTE)
                             : ctl_fail("%s: there is no such process", pid);
         code = explain(socket, user || pid ? &who : NULL, name);
         if (user || pid)

@@ -7,6 +7,7 @@
 #include "agent/ctl/ctl.h"
 #include "common/sys/harden.h"
 #include "common/log.h"
+#include "common/sys/standalone.h"
 
 #define SOCKET_PATH_MAX 107 /* unix(7) */
 #define DEFAULT_SOCKET  "/run/leasekeeper/agent.sock"
@@ -166,6 +167,7 @@ int main(int argc, char **argv)
 
         log_setup("leasekeeper", LOG_LEVEL_ERROR, false);
         harden_launcher();
+        standalone_setup();
         json_setup();
         if (!socket || !*socket)
                 socket = DEFAULT_SOCKET;

@@ -17,6 +17,7 @@
 #include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
+#include "common/sys/standalone.h"
 
 #define REFUSAL  "contains a Vault token of the agent or its accessor, and the agent never hands out tokens"
 #define WORD_MAX 15 /* A token this short, such as "root", is also an ordinary value of other variables. */
@@ -179,8 +180,8 @@ static int write_file(void *context, const struct template_write *w, char **ret_
         int r;
 
         if (!config_find_user(w->user, &f.owner.uid) || !config_find_group(w->group, &f.owner.gid)) {
-                *ret_error = mem_printf("%s: unknown user \"%s\" or group \"%s\"", shown(p, w->path), shown(p, w->user),
-                                        shown(p, w->group));
+                *ret_error = mem_printf("%s: unknown user \"%s\" or group \"%s\"%s", shown(p, w->path),
+                                        shown(p, w->user), shown(p, w->group), STANDALONE_NAMES_NOTE);
                 return -EINVAL;
         }
         if (!*path) {

@@ -20,6 +20,7 @@
 #include "common/http/http_proxy.h"
 #include "common/mem.h"
 #include "common/secret.h"
+#include "common/sys/standalone.h"
 #include "common/text_encoding.h"
 
 #define CONN_IDLE_SEC   90L
@@ -28,6 +29,7 @@
 #define WRITE_BUFFER    16384L /* curl's least */
 #define UNACKED_MSEC    20000
 #define UNIX_SCHEME     "unix://"
+#define SYSTEM_CA_DIR   "/etc/ssl/certs"
 #define NO_CA_DIRECTORY "/dev/null" /* With NULL, some builds of libcurl fall back to the system store. */
 #define PEM_MAX         ((size_t)4 << 20)
 
@@ -57,6 +59,9 @@ static int set_up_libraries(void)
 {
         if (!CRYPTO_set_mem_functions(crypto_malloc, crypto_realloc, crypto_free))
                 return -EALREADY;
+        /* The host's openssl.cnf is written for another OpenSSL: it may have unknown options, or load shared libraries. */
+        if (STANDALONE && !OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, NULL))
+                return -EIO;
         if (curl_global_init_mem(CURL_GLOBAL_DEFAULT, wipe_malloc, wipe_free, wipe_realloc, wipe_strdup, wipe_calloc) !=
             CURLE_OK)
                 return -EIO;
@@ -249,6 +254,20 @@ static CURLcode on_curl_tls(CURL *easy, void *ssl_ctx, void *trust)
         return CURLE_OK;
 }
 
+/* A shared libcurl knows where its distribution keeps CA certificates. The one in the static build does not. */
+static CURLcode set_system_trust(CURL *easy)
+{
+        const char *bundle = standalone_ca_bundle();
+        const struct text_option texts[] = {
+                {CURLOPT_CAINFO, bundle},
+                {CURLOPT_PROXY_CAINFO, bundle},
+                {CURLOPT_CAPATH, SYSTEM_CA_DIR},
+                {CURLOPT_PROXY_CAPATH, SYSTEM_CA_DIR},
+        };
+
+        return set_options(easy, NULL, 0, texts, array_len(texts));
+}
+
 /* Configured CAs replace the system's. As in Go, system_ca_file replaces only its bundle and system_ca_dirs only its directory. */
 static CURLcode set_trust(struct http_client_model *m, const struct http_client_config *config)
 {
@@ -260,6 +279,8 @@ static CURLcode set_trust(struct http_client_model *m, const struct http_client_
         };
         CURLcode code = set_options(m->easy, longs, array_len(longs), NULL, 0);
 
+        if (code == CURLE_OK && STANDALONE)
+                code = set_system_trust(m->easy);
         /* A libcurl without this option has no cache. */
         (void)curl_easy_setopt(m->easy, CURLOPT_CA_CACHE_TIMEOUT, adds ? 0L : SYSTEM_CA_SEC);
         if (code == CURLE_OK && (has_own || config->system_ca_file))
