@@ -132,7 +132,7 @@ up down images base-image logs db-users db-query-logs vault-revoke rotate:
 	$(Q)exec $(PYTHON) -B compose/stack.py $@
 
 # The container images are built without systemd/ and tests/. A suite may add its own targets in tests/SUITE/*.mk.
--include systemd/install.mk tests/tests.mk $(wildcard tests/*/*.mk)
+-include systemd/install.mk systemd/static/static.mk tests/tests.mk $(wildcard tests/*/*.mk)
 
 define HELP
 Main targets
@@ -142,6 +142,8 @@ Main targets
   install           install under PREFIX (/usr/local); uninstall removes the files again
   install-agent     install only the agent and the manual, which needs no MySQL library
   deb               build the Debian packages
+  static            build the agent and its client for any Linux, and their tarball, in build/static/ARCH (ARCH=amd64|arm64)
+  rpm               build the agent's RPM from the static build (ARCH=amd64|arm64)
   deps              install the packages and tools that the build and the tests need
   deps-build        install only the packages that the build needs
   clean             remove build/
@@ -173,6 +175,7 @@ Tests that .ci/run runs (PYTEST_ARGS='-k NAME' selects tests in any pytest suite
   test-pools        test every pool library against the same scenarios on PostgreSQL and MariaDB (CI: PYTEST_ARGS=--ci)
   test-go           lint and test the Go modules (needs micromamba)
   test-deploy       test the package under systemd, and the containers (needs root)
+  test-static       test the static build and its tarball in bare roots (needs root; CI: PYTEST_ARGS="-m 'not nightly'")
 
 Tests that .ci/nightly runs
   sanitize-all      run all unit and integration tests under ASan and UBSan
@@ -181,6 +184,7 @@ Tests that .ci/nightly runs
   test-nomad        run the Nomad job on a real Nomad client (needs root and micromamba)
   test-debian13     run the lint and the unit and integration tests on Debian 13, in a container
   test-oldest       build and test with the oldest supported compiler and libraries (needs micromamba)
+  static-quick      run the integration tests of make test on the static build
   test-vm           test the package in a virtual machine
   compat            compare templates and configurations with bao agent, or with vault agent (VAULT=vault)
   faults            inject each numbered fault (FAULTS=17,18 selects some)

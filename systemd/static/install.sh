@@ -1,0 +1,121 @@
+#!/bin/sh
+# Installs the files beside this script, or removes them again. It needs only a POSIX shell and its utilities.
+set -eu
+umask 022
+
+usage() {
+        cat <<END
+Usage: [PREFIX=/usr/local] [UNIT_DIR=PREFIX/lib/systemd/system] [DESTDIR=DIR] $0 [install|uninstall]
+
+share/doc/leasekeeper/INSTALL.md has the details.
+END
+}
+
+fail() {
+        echo "install.sh: $*" >&2
+        exit 1
+}
+
+action=${1:-install}
+case $#:$action in
+[01]:install | 1:uninstall) ;;
+1:-h | 1:--help) usage && exit ;;
+*) usage >&2 && exit 2 ;;
+esac
+
+prefix=${PREFIX:-/usr/local}
+prefix=${prefix%/}
+unit_dir=${UNIT_DIR:-$prefix/lib/systemd/system}
+unit_dir=${unit_dir%/}
+destdir=${DESTDIR:-}
+case $destdir in "" | /*) ;; *) destdir=$PWD/$destdir ;; esac
+# The prefix is written into the units, where other characters have a meaning.
+for path in "$prefix/" "$unit_dir/"; do
+        case $path in
+        [!/]* | *[!A-Za-z0-9/._+-]*) fail "\"${path%/}\" is not an absolute path of letters, digits and /._+-; change PREFIX or UNIT_DIR" ;;
+        esac
+done
+
+cd "$(dirname "$0")"
+[ -f sbin/leasekeeperd ] || fail "sbin/leasekeeperd is not beside this script; unpack the whole tarball"
+[ "$(cd "$destdir$prefix/" 2>/dev/null && pwd -P)" != "$(pwd -P)" ] || fail "PREFIX is the unpacked tarball itself; choose another"
+# shellcheck source=systemd/static/services.sh
+. ./services.sh
+files=$(find bin sbin lib share ! -type d)
+
+# The running system is changed only if systemd will find the units.
+is_system=false
+case $destdir$unit_dir in
+/usr/local/lib/systemd/system | /usr/lib/systemd/system | /lib/systemd/system | /etc/systemd/system) is_system=true ;;
+esac
+if $is_system && [ "$(id -u)" -ne 0 ]; then
+        fail "changing $unit_dir needs root; run this as root, or set PREFIX to a directory of your own"
+fi
+
+target_of() {
+        case $1 in
+        lib/systemd/system/*) echo "$destdir$unit_dir/${1##*/}" ;;
+        *) echo "$destdir$prefix/$1" ;;
+        esac
+}
+
+# The files were made for /usr/local. A unit's sandbox must not hide the directory that holds the agent.
+copy() {
+        top=${prefix#/}
+        top=${top%%/*}
+        case $1 in
+        *.service) sed -e "/^Exec/s,/usr/local/,$prefix/," -e "/^InaccessiblePaths=/{s,\$, ,;s,-/$top ,,;s, *\$,,;}" "$1" >"$2" ;;
+        *.md | share/man/*) sed "s,/usr/local/share/doc/leasekeeper,$prefix/share/doc/leasekeeper,g" "$1" >"$2" ;;
+        *) cp -P "$1" "$2" ;;
+        esac
+        case $1 in
+        bin/* | sbin/*) chmod 0755 "$2" ;;
+        *) [ -h "$2" ] || chmod 0644 "$2" ;;
+        esac
+}
+
+discard_copies() {
+        for file in $files; do
+                rm -f "$(target_of "$file").new-$$"
+        done
+}
+
+# Everything is copied before anything is replaced, so a full disk leaves the old installation whole. A program that is running
+# keeps its old file, because the new one is renamed into place.
+install_files() {
+        trap discard_copies EXIT
+        trap 'exit 1' HUP INT TERM
+        for file in $files; do
+                target=$(target_of "$file")
+                mkdir -p "${target%/*}"
+                copy "$file" "$target.new-$$"
+        done
+        if [ -z "$destdir" ] && ! "$prefix/sbin/leasekeeperd.new-$$" -version >/dev/null; then
+                fail "leasekeeperd does not run here; check that this is the tarball for $(uname -m), and that $prefix is not mounted noexec"
+        fi
+        for file in $files; do
+                target=$(target_of "$file")
+                mv -f "$target.new-$$" "$target"
+        done
+        trap - EXIT
+}
+
+if [ "$action" = install ]; then
+        is_first=true
+        [ ! -e "$unit_dir/leasekeeperd.service" ] || is_first=false
+        install_files
+        if $is_system; then
+                if $is_first; then services_enable; fi
+                services_install "$prefix" || fail "the files are installed, but setting up the service failed; see the messages above"
+        fi
+        echo "Installed Leasekeeper in $destdir$prefix. Continue with $prefix/share/doc/leasekeeper/README.md."
+else
+        [ -e "$(target_of sbin/leasekeeperd)" ] || fail "Leasekeeper is not installed in $destdir$prefix; set the PREFIX that you installed with"
+        if $is_system; then services_remove; fi
+        for file in $files; do
+                rm -f "$(target_of "$file")"
+        done
+        rm -rf "$destdir$prefix/share/doc/leasekeeper"
+        if $is_system; then services_forget; fi
+        echo "Removed Leasekeeper from $destdir$prefix. Its configuration and users remain."
+fi

@@ -1,0 +1,45 @@
+# shellcheck shell=sh
+# What the tarball's install.sh and the RPM do to the running system. It matches the Debian package's maintainer scripts.
+
+has_systemd() {
+        [ -d /run/systemd/system ]
+}
+
+# services_install PREFIX: creates the users and directories, and restarts the agents that are running. The sockets and mounts are
+# left alone, so that clients wait instead of failing, and the state survives.
+services_install() {
+        if command -v systemd-sysusers >/dev/null; then
+                systemd-sysusers "$1/lib/sysusers.d/leasekeeper.conf" || return
+                if command -v systemd-tmpfiles >/dev/null; then
+                        systemd-tmpfiles --create "$1/lib/tmpfiles.d/leasekeeper.conf" || return
+                fi
+        fi
+        if has_systemd; then
+                systemctl daemon-reload && systemctl try-restart leasekeeperd.service 'leasekeeperd@*.service'
+        fi
+}
+
+# Only for a first installation, so that an upgrade respects `systemctl disable`. The agent starts once it has a configuration.
+services_enable() {
+        if command -v systemctl >/dev/null; then
+                systemctl --quiet enable leasekeeperd.service run-leasekeeper.mount
+        fi
+}
+
+# Runs before the files are removed. It deletes the state, which holds the token, and keeps the configuration and the users.
+services_remove() {
+        if has_systemd; then
+                systemctl stop 'leasekeeperd*.socket' 'leasekeeperd*.service' || return
+                systemctl stop 'run-leasekeeper*.mount' || return
+                rm -rf /run/leasekeeper /run/leasekeeper.d
+        fi
+        rm -f /etc/systemd/system/*.wants/leasekeeperd*.service /etc/systemd/system/*.wants/leasekeeperd*.socket \
+                /etc/systemd/system/*.wants/run-leasekeeper*.mount
+}
+
+# Runs after the files have been removed.
+services_forget() {
+        if has_systemd; then
+                systemctl daemon-reload
+        fi
+}
