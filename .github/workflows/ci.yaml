@@ -47,7 +47,7 @@ jobs:
     needs: test
     if: github.event_name != 'pull_request' && github.event_name != 'schedule' && vars.REGISTRY != ''
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 240 # arm64 compiles under emulation
     outputs:
       digests: ${{ steps.push.outputs.digests }}
     steps:
@@ -58,6 +58,7 @@ jobs:
           REGISTRY: ${{ vars.REGISTRY }}
           REGISTRY_USER: ${{ vars.REGISTRY_USER }}
           PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq qemu-user-static
       - run: docker buildx create --use
       - id: push
         run: |
@@ -67,12 +68,14 @@ jobs:
         shell: bash
         env:
           LEASEKEEPER_IMAGES: ${{ vars.REGISTRY }}
+          LEASEKEEPER_PLATFORMS: linux/amd64,linux/arm64
 
   release:
     needs: [test, images]
     if: ${{ !cancelled() && github.ref_type == 'tag' && needs.test.result == 'success' && needs.images.result != 'failure' }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 60
+    # .ci/release installs the cross compiler and rpmbuild by itself, from Debian 12.
     container: debian:bookworm
     permissions:
       contents: write
