@@ -7,10 +7,16 @@ import shutil
 import subprocess
 import tempfile
 
+import pytest
+
+from daemons import bin_dir
+
 
 @functools.cache
 def preload(name):
     """Return: the library made of tests/fakes/NAME.c, which every user may load."""
+    if b"INTERP" not in subprocess.check_output(["readelf", "--segments", os.path.join(bin_dir(), "leasekeeperd")]):
+        pytest.skip("the agent is linked statically, so LD_PRELOAD has no effect on it")
     folder = tempfile.mkdtemp(prefix=f"leasekeeper-{name}.")  # not the run's folder: that may lie where nothing may be executed
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     os.chmod(folder, 0o755)

@@ -1,9 +1,10 @@
 """Runs the commands of a manual page, for the integration tests and the deployment tests."""
 
 import contextlib
+import pathlib
 import re
 
-from stand import OpenBao, provision
+from stand import TOP, OpenBao, provision
 
 
 def shell_steps(text):
@@ -13,6 +14,12 @@ def shell_steps(text):
         assert language in ("sh", "console"), f"no test would run this {language} block"
         steps += [(body, None)] if language == "sh" else re.findall(r"^\$ (.*)\n((?:(?!\$ ).*\n)*)", body, re.M)
     return steps
+
+
+def readme_steps():
+    """Return the README's three scripts: the installation from the tarball, the first secret, and the make targets."""
+    readme = re.sub(r"^```text\n.*?^```$", "", pathlib.Path(TOP, "README.md").read_text(), flags=re.M | re.S)
+    return [script for script, _ in shell_steps(readme)]
 
 
 def getting_started(page, route):

@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from manual import check_step, empty_servers, getting_started, replace_all, shell_steps
+from manual import check_step, empty_servers, getting_started, readme_steps, replace_all
 from servers import Process, free_port
 from stand import TOP
 
@@ -107,17 +107,15 @@ def test_getting_started_leads_to_a_running_agent_and_app(reader, route):
 @pytest.mark.vault
 @pytest.mark.quick
 def test_readme_reads_a_secret_from_an_existing_vault(reader):
-    readme = re.sub(r"^```text\n.*?^```$", "", pathlib.Path(TOP, "README.md").read_text(), flags=re.M | re.S)
-    (make, _), (script, _) = shell_steps(readme)
-    # test_demo.py runs the first, and this test is a part of the second.
+    install, script, make = readme_steps()
+    # tests/static runs the installation, test_demo.py runs make demo, and this test is a part of make test.
+    version = reader.run("leasekeeper -version").stdout.split()[1]
+    assert set(re.findall(r"leasekeeper-(.*?)-linux", install)) == {version}
     assert re.findall(r"^(make \S+) +#", make, re.M) == ["make demo", "make test"] and make.count("\n") == 2
 
     (reader.home / ".vault-token").write_text(reader.env.pop("VAULT_TOKEN"))
     assert reader.run("vault secrets enable -path=secret kv && vault kv put secret/app password=hunter2").returncode == 0
-    (reader.home / "build").mkdir()
-    for program in ("sbin/leasekeeperd", "bin/leasekeeper"):
-        (reader.home / "build" / os.path.basename(program)).symlink_to(reader.prefix / program)
-    done = reader.run("trap 'kill $!; wait' EXIT\n" + script)
+    done = reader.run("trap 'kill $!; wait' EXIT\n" + script.replace("/usr/local", str(reader.prefix)))
     assert (done.returncode, done.stdout) == (0, "hunter2\n"), done.stderr
 
 

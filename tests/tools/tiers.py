@@ -42,7 +42,9 @@ CI = [
       # These three share their builds, so they must not run at the same time.
       target("test-java", 15), target("test-go", 20), target("test-pools", 30, f"{FEWER_WORKERS} PYTEST_ARGS=--ci")],
      [target("test-deploy", 40, "PYTEST_ARGS=\"-m 'not nightly'\""),
-      Suite("scenarios", f"{MAKE} compat COMPAT_ARGS=--quick", 10)]],
+      Suite("scenarios", f"{MAKE} compat COMPAT_ARGS=--quick", 10),
+      Suite("static-build", f"nice {BUILD} static ARCH=amd64", 30, has_no_count=True),
+      target("test-static", 20, "PYTEST_ARGS=\"-m 'not nightly'\"")]],
     [[target("sanitize", 30)],
      [Suite("lint", f"nice {MAKE} lint", 20), Suite("clang", f"nice {BUILD} CC=clang binaries", 15, has_no_count=True)]],
 ]
@@ -70,7 +72,9 @@ NIGHTLY = [
     target("test-cluster", 30),
     Suite("test-cluster-real", f"{MAKE} test-cluster VAULT=vault DB=mysql PYTEST_ARGS=\"-m 'vault or mysql'\"", 30),
     target("test-oldest", 30),
-    Suite("test-deploy-more", f"{MAKE} test-deploy PYTEST_ARGS='-m nightly'", 45),
+    Suite("test-deploy-more", f"{MAKE} test-deploy PYTEST_ARGS='-m nightly'", 60),
+    target("static-quick", 30),
+    Suite("test-static-more", f"{MAKE} test-static PYTEST_ARGS='-m nightly'", 60),
     target("test-debian13", 100),
     target("test-vm", 30),
     target("test-kubernetes", 45, "SLOW=1"),

@@ -1,0 +1,11 @@
+#!/bin/sh
+# make test-static: runs the static build and its tarball in bare roots. Arguments go to pytest. Ends in "N passed, N failed, N skipped".
+set -eu
+cd "$(dirname "$0")/../.."
+
+if [ "$(id -u)" -ne 0 ]; then
+        echo "test-static: chroot needs root; try: sudo make test-static" >&2
+        exit 1
+fi
+tests/tools/install.sh debootstrap
+exec tests/tools/pytest.sh static tests/static "$@"
