@@ -60,7 +60,7 @@ def test_instances_from_installation_to_purge(own_box, debs, packages):
         box.sh(f"systemctl stop {batch.unit}")
         pid = box.pid(web.unit)
         box.install([debs.agent])
-        assert box.pid(web.unit) not in (0, pid)
+        wait_until("the restart", lambda: box.pid(web.unit) not in (0, pid) and box.is_active(web.unit))
         assert not box.is_active(batch.unit)
         box.sh(f"systemctl start {batch.unit}")
     for instance in (web, batch):
