@@ -15,7 +15,10 @@ services_install() {
                 fi
         fi
         if has_systemd; then
-                systemctl daemon-reload && systemctl try-restart leasekeeperd.service 'leasekeeperd@*.service'
+                systemctl daemon-reload || return
+                # An agent waits without limit for its required secrets. The restart continues after the timeout.
+                timeout --foreground 30 systemctl try-restart leasekeeperd.service 'leasekeeperd@*.service' ||
+                        echo "leasekeeper: an agent is not ready after its restart; see: systemctl status 'leasekeeperd*'" >&2
         fi
 }
 
@@ -35,6 +38,7 @@ services_remove() {
         fi
         rm -f /etc/systemd/system/*.wants/leasekeeperd*.service /etc/systemd/system/*.wants/leasekeeperd*.socket \
                 /etc/systemd/system/*.wants/run-leasekeeper*.mount
+        rmdir /etc/systemd/system/leasekeeperd*.wants 2>/dev/null || :
 }
 
 # Runs after the files have been removed.

@@ -1,11 +1,11 @@
 """The tarball and the RPM of the static build under systemd, from installation to removal."""
 
-import json
 from pathlib import Path
 
 import pytest
 
-from box import INSTALL, TOP, Unchanged, run
+from box import INSTALL, TOP, Unchanged, run, wait_until
+from instance import Instance
 
 pytestmark = pytest.mark.nightly
 STATIC = Path(TOP, "build/static/amd64")
@@ -32,24 +32,28 @@ def test_static_agent_is_installed_upgraded_and_removed(products, own_box, way):
     box.copy_in(products[0], "/var/tmp/agent.tar.gz")
     box.copy_in(products[1], "/var/tmp/agent.rpm")
     box.sh(f"apt-get update -qq && {INSTALL} rpm" if way == "rpm" else "cd /var/tmp && tar -xzf agent.tar.gz --strip-components=1")
-    own_box.status = lambda: json.loads(box.sh(f"{prefix}/bin/leasekeeper status -json"))
+    box.sh(f"ln -s {prefix}/bin/leasekeeper /usr/local/sbin/")  # /opt is not in PATH.
 
     box.sh(install)
     assert box.sh("systemctl is-enabled leasekeeperd run-leasekeeper.mount").split() == ["enabled", "enabled"]
     own_box.provision()
     own_box.configure()
-    box.sh("systemctl start leasekeeperd")
+    web = Instance(own_box, "web")
+    units = ["leasekeeperd", web.unit]
+    box.sh(f"timeout 120 systemctl enable --now leasekeeperd {web.unit}")
     assert box.sh(f"runuser -u notes -- {prefix}/bin/leasekeeper get db username").strip() in own_box.stand.users()
+    web.assert_serves_its_own_lease()
 
     box.sh("systemctl disable leasekeeperd")
-    pid, socket = box.pid("leasekeeperd"), box.show("leasekeeperd.socket", "InvocationID")
-    with Unchanged(own_box):
+    pids, socket = [box.pid(unit) for unit in units], box.show("leasekeeperd.socket", "InvocationID")
+    with Unchanged(own_box), Unchanged(web):
         box.sh(upgrade)
-    assert box.pid("leasekeeperd") not in (0, pid) and box.show("leasekeeperd.socket", "InvocationID") == socket
+        wait_until("both agents to be active", lambda: all(map(box.is_active, units)))
+    assert not {0, *pids} & {box.pid(unit) for unit in units} and box.show("leasekeeperd.socket", "InvocationID") == socket
     assert box.try_sh("systemctl is-enabled leasekeeperd").stdout == "disabled\n"
 
-    box.sh("systemctl enable leasekeeperd")
-    box.sh(remove)
+    box.sh(f"systemctl enable leasekeeperd && rm /usr/local/sbin/leasekeeper && {remove}")
     assert box.try_sh("pgrep leasekeeperd").returncode == 1
-    assert box.sh(f"find /run/ /etc/systemd {prefix} -name '*leasekeeper*' ! -path /opt/leasekeeper ! -path '/run/systemd/*'") == ""
-    box.sh("test -s /etc/leasekeeper/agent.hcl && getent passwd leasekeeper")
+    left = box.sh(f"find /run/ /etc/systemd {prefix}/ -mindepth 1 -name '*leasekeeper*' ! -path '/run/systemd/*'")
+    assert left == f"/etc/systemd/system/{web.unit}.socket.d\n"  # the operator's drop-in
+    box.sh(f"test -s /etc/leasekeeper/agent.hcl && test -s {web.etc}/agent.hcl && getent passwd leasekeeper")
