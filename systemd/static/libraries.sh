@@ -13,6 +13,7 @@ top=$(realpath "$3")
 root=$top/root work=$top/work lib=$top/root/usr/lib/$triplet
 jobs=$(nproc)
 unset MAKEFLAGS MAKELEVEL CC CFLAGS CPPFLAGS LDFLAGS
+PATH=/usr/bin:/bin # The configure steps need Debian's Python, which has jinja2.
 
 LINKED="libc6-dev libssl-dev libevent-dev libjansson-dev libcap-dev"
 # These hold headers, licences, and the shared libraries that the configure steps link with.
