@@ -14,20 +14,11 @@ from roots import BUILD, PATH, output, run
 AGENT = BUILD / "amd64/leasekeeperd"
 BUNDLES = {"debian": "/etc/ssl/certs/ca-certificates.crt", "rhel": "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
            "older-rhel": "/etc/pki/tls/certs/ca-bundle.crt", "suse": "/etc/ssl/ca-bundle.pem", "alpine": "/etc/ssl/cert.pem"}
-# RHEL's OpenSSL knows the option in [evp]; Debian's fails on it. A provider is a shared library.
-FOREIGN_OPENSSL_CNF = """
-config_diagnostics = 1
-openssl_conf = init
-[init]
-alg_section = evp
-providers = providers
-[evp]
-rh-allow-sha1-signatures = no
-[providers]
-legacy = legacy
-[legacy]
-activate = 1
-"""
+FOREIGN_OPENSSL_SETTINGS = {
+    "option-of-rhel": "alg_section = evp\n[evp]\nrh-allow-sha1-signatures = no",
+    "fips-mode": "alg_section = evp\n[evp]\ndefault_properties = fips=yes",
+    "provider-in-a-shared-library": "providers = providers\n[providers]\nlegacy = legacy\n[legacy]\nactivate = 1",
+}
 
 
 def configure(root, server, vault_keys="", more="", address=None):
@@ -165,11 +156,13 @@ def test_https_proxy_is_verified_with_the_bundle(root, server, listener):
     run_until(root, lambda _: "CONNECT" in listener.methods, VAULT_PROXY_ADDR=listener.url)
 
 
-def test_openssl_cnf_of_another_distribution_is_ignored(root, server):
+@pytest.mark.parametrize("name", FOREIGN_OPENSSL_SETTINGS)
+def test_openssl_cnf_of_another_distribution_is_ignored(root, server, name):
+    text = f"config_diagnostics = 1\nopenssl_conf = init\n[init]\n{FOREIGN_OPENSSL_SETTINGS[name]}\n"
     configure(root, server)
     root.copy(server.ca_file, BUNDLES["rhel"])
     for directory in ("/etc/pki/tls", "/etc/ssl", "/usr/lib/ssl"):
-        root.write(f"{directory}/openssl.cnf", FOREIGN_OPENSSL_CNF)
+        root.write(f"{directory}/openssl.cnf", text)
     assert fetch(root) == "hunter2"
     root.at("/password").unlink()
     assert fetch(root, OPENSSL_CONF="/etc/pki/tls/openssl.cnf") == "hunter2"
