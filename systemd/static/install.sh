@@ -59,13 +59,13 @@ target_of() {
         esac
 }
 
-# The files were made for /usr/local. A unit's sandbox must not hide the directory that holds the agent.
+# The units were made for /usr/local, and the manual for /usr. A unit's sandbox must not hide the directory that holds the agent.
 copy() {
         top=${prefix#/}
         top=${top%%/*}
         case $1 in
         *.service) sed -e "/^Exec/s,/usr/local/,$prefix/," -e "/^InaccessiblePaths=/{s,\$, ,;s,-/$top ,,;s, *\$,,;}" "$1" >"$2" ;;
-        *.md | share/man/*) sed "s,/usr/local/share/doc/leasekeeper,$prefix/share/doc/leasekeeper,g" "$1" >"$2" ;;
+        *.md | share/man/*) sed "s,/usr/share/doc/leasekeeper,$prefix/share/doc/leasekeeper,g" "$1" >"$2" ;;
         *) cp -P "$1" "$2" ;;
         esac
         case $1 in

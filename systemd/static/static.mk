@@ -14,9 +14,10 @@ STATIC_CC = $(STATIC_TOOLS)-gcc --sysroot=$(STATIC_ROOT) -B$(STATIC_LIB_DIR) -L$
 STATIC_PACKAGES = gcc libc6-dev pkg-config dpkg-dev debian-archive-keyring meson gperf python3-jinja2 \
         $(if $(filter $(STATIC_CPU),$(shell uname -m)),,gcc-$(subst _,-,$(STATIC_TOOLS)))
 
-# $(MAKE) $(call static_stage,DIR,PREFIX) builds the static programs and installs them below DIR.
+# $(MAKE) $(call static_stage,DIR,PREFIX) builds the static programs and installs them below DIR. The manual keeps its paths
+# below /usr, which install.sh adapts.
 static_stage = --no-print-directory static-stage IS_STATIC=1 BUILD=$(STATIC_DIR)/obj CC='$(STATIC_CC)' SAN= OPT='-O2 -g1' \
-        DESTDIR=$(1) PREFIX=$(2) UNIT_DIR=$(2)/lib/systemd/system SYSCONF_DIR=/etc
+        DESTDIR=$(1) PREFIX=$(2) UNIT_DIR=$(2)/lib/systemd/system SYSCONF_DIR=/etc DOC_PATHS=
 
 $(STATIC_LIBS)/versions: systemd/static/libraries.sh
 	$(Q)tests/tools/install.sh $(STATIC_PACKAGES)
