@@ -87,8 +87,8 @@ def test_slowhttptest_does_not_get_through(stand, tmp_path, scheme):
         assert any(int(row["Connected"]) + int(row["Closed"]) > 0 for row in rows), (name, rows)
     assert most > 300, f"only {most} connections were stuck at once"
     assert served > 50
-    # Stuck connections are closed after 10 s. Only the nightly variant, on an idle machine, can demand much less.
-    assert slowest < (2 if scheme == "https" else 8), f"an honest client waited {slowest:.1f} s"
+    # Stuck connections are closed after 10 s. A lower limit would measure how fast this machine does the tool's handshakes.
+    assert slowest < 8, f"an honest client waited {slowest:.1f} s"
     wait_until("the stuck ones to be gone", lambda: connections(app) < 20)
 
 
