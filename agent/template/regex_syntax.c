@@ -135,6 +135,7 @@ static size_t read_digits(struct parser *p, int base, size_t most, uint32_t *ret
 /* Reads one character, which may be written as an escape sequence. */
 static uint32_t read_literal(struct parser *p)
 {
+        static const unsigned char controls[] = "\a\f\n\r\t\v";
         uint32_t c;
         int control;
 
@@ -156,7 +157,7 @@ static uint32_t read_literal(struct parser *p)
         c = read_character(p);
         control = index_of("afnrtv", (int)c);
         if (control >= 0)
-                return (uint32_t) "\a\f\n\r\t\v"[control];
+                return controls[control];
         if (c >= 128 || (c != '_' && regex_is_word_byte((unsigned char)c)))
                 refuse(p, "unknown escape sequence");
         return c;

@@ -15,7 +15,8 @@
 #include "common/mem.h"
 
 #define LINKS_MAX 40 /* as in the kernel */
-#define NOBODY    ((uid_t)-1)
+
+static const uid_t NOBODY = (uid_t)-1;
 
 struct walk {
         int at;     /* the directory that has been reached */

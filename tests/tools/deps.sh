@@ -14,7 +14,7 @@ SERVER_PACKAGES="ca-certificates mariadb-server-core mariadb-client-core openssl
         procps"
 TEST_PACKAGES="git curl libcmocka-dev python3-pytest python3-pytest-xdist python3-sqlalchemy openssh-client libwrap0 python3-botocore python3-cryptography
         python3-mysqldb"
-CI_PACKAGES="clang libclang-rt-dev clang-format clang-tidy shellcheck chromium chromium-driver slowhttptest galera-4"
+CI_PACKAGES="clang libclang-rt-dev clang-format clang-tidy patch shellcheck chromium chromium-driver slowhttptest galera-4"
 BAO_DIR=build/openbao
 VAULT_PIN=2.0.1
 # This release answers error 1524 instead of 1045 for some unknown users, and the tests need that case.

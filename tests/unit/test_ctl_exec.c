@@ -224,11 +224,13 @@ static void the_secrets_variables_replace_inherited_ones(void **state)
 /* --- the command's clock --- */
 
 /* The command runs in a child process. Its clock is in shared memory and moves only when the test moves it. */
-static struct {
+struct shared_clock {
         _Atomic uint64_t now_usec;
         _Atomic uint64_t due_usec; /* when the command's poll() times out; USEC_NEVER if it has no timeout */
         atomic_uint idle_polls;    /* how often the command has found nothing to do */
-} * command_clock;
+};
+
+static struct shared_clock *command_clock;
 static bool is_command;
 static uint64_t last_reading_usec;
 
