@@ -52,6 +52,16 @@ if $is_system && [ "$(id -u)" -ne 0 ]; then
         fail "changing $unit_dir needs root; run this as root, or set PREFIX to a directory of your own"
 fi
 
+# Our units would hide those of a package, so its updates would never take effect.
+has_package=false
+case $destdir$unit_dir in
+/usr/local/lib/systemd/system | /etc/systemd/system)
+        if [ -e /usr/lib/systemd/system/leasekeeperd.service ] || [ -e /lib/systemd/system/leasekeeperd.service ]; then
+                has_package=true
+        fi
+        ;;
+esac
+
 target_of() {
         case $1 in
         lib/systemd/system/*) echo "$destdir$unit_dir/${1##*/}" ;;
@@ -101,6 +111,7 @@ install_files() {
 }
 
 if [ "$action" = install ]; then
+        ! $has_package || fail "the agent is already installed in /usr; upgrade its package instead, or remove that first"
         is_first=true
         [ ! -e "$unit_dir/leasekeeperd.service" ] || is_first=false
         install_files
@@ -111,11 +122,12 @@ if [ "$action" = install ]; then
         echo "Installed Leasekeeper in $destdir$prefix. Continue with $prefix/share/doc/leasekeeper/README.md."
 else
         [ -e "$(target_of sbin/leasekeeperd)" ] || fail "Leasekeeper is not installed in $destdir$prefix; set the PREFIX that you installed with"
-        if $is_system; then services_remove; fi
+        if $is_system && ! $has_package; then services_remove; fi
         for file in $files; do
                 rm -f "$(target_of "$file")"
         done
         rm -rf "$destdir$prefix/share/doc/leasekeeper"
         if $is_system; then services_forget; fi
+        if $has_package; then services_install /usr; fi
         echo "Removed Leasekeeper from $destdir$prefix. Its configuration and users remain."
 fi

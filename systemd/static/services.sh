@@ -1,6 +1,8 @@
 # shellcheck shell=sh
 # What the tarball's install.sh and the RPM do to the running system. It matches the Debian package's maintainer scripts.
 
+TMPFILES_LINK=/etc/tmpfiles.d/leasekeeper.conf
+
 has_systemd() {
         [ -d /run/systemd/system ]
 }
@@ -12,6 +14,10 @@ services_install() {
                 systemd-sysusers "$1/lib/sysusers.d/leasekeeper.conf" || return
                 if command -v systemd-tmpfiles >/dev/null; then
                         systemd-tmpfiles --create "$1/lib/tmpfiles.d/leasekeeper.conf" || return
+                        # Each boot must create the runtime directory too, or the socket loses its group. systemd searches no other prefix.
+                        if [ "$1" != /usr ] && [ "$1" != /usr/local ] && [ ! -e $TMPFILES_LINK ]; then
+                                mkdir -p /etc/tmpfiles.d && ln -sf "$1/lib/tmpfiles.d/leasekeeper.conf" $TMPFILES_LINK || return
+                        fi
                 fi
         fi
         if has_systemd; then
@@ -33,8 +39,12 @@ services_enable() {
 services_remove() {
         if has_systemd; then
                 systemctl stop 'leasekeeperd*.socket' 'leasekeeperd*.service' || return
-                systemctl stop 'run-leasekeeper*.mount' || return
-                rm -rf /run/leasekeeper /run/leasekeeper.d
+                for directory in /run/leasekeeper /run/leasekeeper.d; do
+                        # A program that has a file open keeps the tmpfs busy, so it is emptied first.
+                        [ ! -d $directory ] || find $directory -mindepth 1 -delete
+                        if mountpoint -q $directory; then umount -l $directory; fi
+                        rm -rf $directory
+                done
         fi
         rm -f /etc/systemd/system/*.wants/leasekeeperd*.service /etc/systemd/system/*.wants/leasekeeperd*.socket \
                 /etc/systemd/system/*.wants/run-leasekeeper*.mount
@@ -43,6 +53,9 @@ services_remove() {
 
 # Runs after the files have been removed.
 services_forget() {
+        if [ -h $TMPFILES_LINK ] && [ ! -e $TMPFILES_LINK ]; then
+                rm $TMPFILES_LINK
+        fi
         if has_systemd; then
                 systemctl daemon-reload
         fi

@@ -52,8 +52,11 @@ def test_static_agent_is_installed_upgraded_and_removed(products, own_box, way):
     assert not {0, *pids} & {box.pid(unit) for unit in units} and box.show("leasekeeperd.socket", "InvocationID") == socket
     assert box.try_sh("systemctl is-enabled leasekeeperd").stdout == "disabled\n"
 
+    assert "d /run/leasekeeper " in box.sh("systemd-tmpfiles --cat-config")  # what a boot applies
+
+    box.sh("systemd-run --service-type=exec --working-directory=/run/leasekeeper sleep 600")  # keeps the tmpfs busy
     box.sh(f"systemctl enable leasekeeperd && rm /usr/local/sbin/leasekeeper && {remove}")
     assert box.try_sh("pgrep leasekeeperd").returncode == 1
-    left = box.sh(f"find /run/ /etc/systemd {prefix}/ -mindepth 1 -name '*leasekeeper*' ! -path '/run/systemd/*'")
+    left = box.sh(f"find /run/ /etc/systemd /etc/tmpfiles.d {prefix}/ -mindepth 1 -name '*leasekeeper*' ! -path '/run/systemd/*'")
     assert left == f"/etc/systemd/system/{web.unit}.socket.d\n"  # the operator's drop-in
     box.sh(f"test -s /etc/leasekeeper/agent.hcl && test -s {web.etc}/agent.hcl && getent passwd leasekeeper")

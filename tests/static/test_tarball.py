@@ -62,6 +62,17 @@ def test_uninstall_removes_only_what_was_installed(unpacked):
     assert files_below(unpacked.path) == before
 
 
+def test_tarball_gives_way_to_a_package(unpacked):
+    output(unpacked.sh(INSTALL))
+    enabled = "/etc/systemd/system/multi-user.target.wants/leasekeeperd.service"
+    for name in ("/lib/systemd/system/leasekeeperd.service", enabled):
+        unpacked.write(name, "the package's")
+    done = unpacked.sh(INSTALL)
+    assert done.returncode == 1 and "already installed in /usr; upgrade its package" in done.stderr
+    output(unpacked.sh(f"{INSTALL} uninstall"))
+    assert files_below(unpacked.at("/usr/local")) == {} and unpacked.at(enabled).exists()
+
+
 def test_running_program_is_replaced(unpacked):
     """Writing into the file of a running program fails with ETXTBSY. This client runs while it waits for an agent."""
     script = f"""{INSTALL}; program=/usr/local/bin/leasekeeper
