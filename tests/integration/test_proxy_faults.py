@@ -122,6 +122,11 @@ def test_hanging_proxy_delays_no_request_of_a_keeper(scene):
         for connection in connections:
             connection.close()
 
+    # Requests that were sent outlive their callers, and would hold more descriptors than the final check allows.
+    wait_until("the rest to be dropped", lambda: scene.metric('leasekeeper_proxy_pending_requests{state="waiting"}') == 0, 60)
+    scene.vault.script("kv/hangs", [])
+    scene.vault.drop_connections()
+
 
 def test_lease_of_a_caller_that_has_gone_is_revoked(scene):
     start(scene)
