@@ -116,12 +116,15 @@ class Scratch:
             os.chmod(self._bin, 0o711)
         return os.path.join(self._bin, name)
 
-    def program(self, path, uid):
-        """Return: a path by which uid can run the program: the same, or a copy where a folder above is closed to it."""
+    def program(self, path, uid, name=None):
+        """Return: a path by which uid can run the program: the same, or a copy where a folder above is closed to it.
+
+        There is one copy for each name, so a second program with the same file name needs a name of its own.
+        """
         path = os.path.realpath(path)
         if self._can_run(path, uid):
             return path
-        copy = self._copy_path(os.path.basename(path))
+        copy = self._copy_path(name or os.path.basename(path))
         if not os.path.exists(copy):
             for library in glob.glob(os.path.join(glob.escape(os.path.dirname(path)), "libmysqlclient.so.*")):
                 link_or_copy(library, self._copy_path(os.path.basename(library)))  # make oracle puts it beside notesd

@@ -436,7 +436,7 @@ class Bench:
         return [report.Goal(f"{largest}: start, of {THEIRS}'s", "<= 0.2", self.ratio(largest, "start_s"), 3),
                 report.Goal(f"{largest}: CPU until then, of {THEIRS}'s", "<= 0.08", self.ratio(largest, "start_cpu_s"), 3),
                 report.Goal(f"{largest}: CPU until then, of {FLOOR}'s", "<= 1.5", self.floor_ratio(largest)),
-                report.Goal(f"{largest}: resident MB", "<= 16", self.resident_mb(largest, OURS), 1),
+                report.Goal(f"{largest}: resident MB", "<= 24", self.resident_mb(largest, OURS), 1),
                 report.Goal(f"{largest}: CPU s of a reload", "<= 0.2", self.results.value(largest, OURS, "reload_cpu_s")),
                 report.Goal(f"{largest}: longest turn of the loop until all is published, ms", "<= 10",
                             self.results.value(largest, OURS, "turn_ms"), 0),

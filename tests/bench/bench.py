@@ -1,4 +1,4 @@
-"""make bench: notesd beside what others would write, and leasekeeperd beside `bao agent`, on this machine, in one run.
+"""make bench: notesd beside what others would write, and leasekeeperd beside the reference agent, on this machine, in one run.
 
 bench.py [app] [agent] [templates] [delivery] [proxy] [python] [java] [go] [image]     all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures

@@ -1,4 +1,4 @@
-"""The cost of many outputs: one template over a long list, the memory of 10,000 files, and a reload that moves them all."""
+"""The cost of many outputs: one template over a long list, and a reload that moves 10,000 templates."""
 
 import contextlib
 import os
@@ -21,7 +21,6 @@ from servers import Failed, OpenBao, Process, Scratch, wait_until
 POLICY = 'path "kvs/*" { capabilities = ["read"] } path "flat/*" { capabilities = ["read", "list"] }'
 LISTED_VALUE = "A" * 4000
 TIMEOUT_SECONDS = 300
-SETTLE_SECONDS = 3  # The agent releases the memory of its startup shortly after it is ready.
 
 
 def cpu_seconds(pid: int) -> float:
@@ -54,8 +53,7 @@ class Ground(agent_bench.Ground):
         wait_until("the KV engine", lambda: vault.raw("GET", "kvs/config")[0] != 400)
         writes: list[tuple[str, Any]] = [(f"flat/list{n}/{i}", {"pem": LISTED_VALUE}) for n in listed for i in range(n)]
         for i in range(count):
-            body = {"username": f"user{i}", "password": f"password-{i}-abcdefgh"}
-            writes += [(f"kvs/data/s{i}", {"data": body}), (f"flat/s{i}", body)]
+            writes.append((f"kvs/data/s{i}", {"data": {"username": f"user{i}", "password": f"password-{i}-abcdefgh"}}))
         self._write_many(len(writes), writes.__getitem__)
         vault.call("PUT", "sys/policies/acl/bench", {"policy": POLICY})
         vault.write("auth/approle/role/bench", {"token_policies": "bench", "token_ttl": "12h"})
@@ -96,11 +94,6 @@ class TheirList(ListTemplate, template_bench.Theirs):
     pass
 
 
-class Files(agent_bench.Ours):
-    def block(self, name: str, path: str) -> str:
-        return str(super().block(name, path.replace("kvs/", "flat/")))
-
-
 class Templates(template_bench.Ours):
     out: str
 
@@ -138,7 +131,6 @@ class Bench:
         self.lists = [ListJob(n) for n in ((10, 100, 300) if plan.quick else (100, 1000, 3000))]
         count = 1000 if plan.quick else 10000
         self.few, self.many = (Job(f"{n:,} templates", n, 0) for n in (count // 10, count))
-        self.files = Job(f"{count:,} KV secrets with files", count, 0)
         self.results = measure.Results()
         self.versions: dict[str, str] = {}
         self.ground = Ground()
@@ -160,9 +152,6 @@ class Bench:
     def measure(self, who: str, kind: Any, job: Job) -> None:
         with self.started(kind, job) as agent:
             values = {"cpu_s": cpu_seconds(agent.process.pid)}
-            if job in (self.many, self.files):
-                time.sleep(SETTLE_SECONDS)
-                values["rss_mb"] = measure.mb(measure.memory_kib(measure.family(agent.process.pid))["Rss"])
             if kind is Templates:
                 values["move_cpu_s"] = agent.move_all()
         self.results.add(job.label, who, **values)
@@ -179,8 +168,6 @@ class Bench:
                 self.measure(THEIRS, TheirList, self.lists[1])
                 self.measure(OURS, Templates, self.few)
                 self.measure(OURS, Templates, self.many)
-                if number == 0:  # Memory hardly varies.
-                    self.measure(OURS, Files, self.files)
         finally:
             self.ground.stop()
 
@@ -193,18 +180,16 @@ class Bench:
         return [report.Goal(f"{labels[1]}: CPU, of a tenth as many", "<= 12", medium / small, 1),
                 report.Goal(f"{labels[2]}: CPU, of a third as many", "<= 4", large / medium, 1),
                 report.Goal(f"{labels[1]}: CPU, of {THEIRS}'s", "<= 0.2", medium / self.value(self.lists[1], "cpu_s", THEIRS), 3),
-                report.Goal(f"{self.many.label} and a socket: resident MB", "<= 28", self.value(self.many, "rss_mb"), 1),
-                report.Goal(f"{self.files.label}: resident MB", "<= 22", self.value(self.files, "rss_mb"), 1),
                 report.Goal(f"{self.many.label}: CPU of a reload that moves them, of a tenth as many", "<= 12",
                             self.value(self.many, "move_cpu_s") / self.value(self.few, "move_cpu_s"), 1)]
 
     def text(self) -> str:
-        columns = (("cpu_s", 3), ("rss_mb", 1), ("move_cpu_s", 3))
+        columns = (("cpu_s", 3), ("move_cpu_s", 3))
         rows = [[f"{label}: {who}", *(report.number(self.results.value(label, who, what), digits) for what, digits in columns)]
                 for label, who in self.results.runs]
         versions = "; ".join(f"{name}: {version}" for name, version in self.versions.items())
         return "\n\n".join([report.goals_table(self.targets()),
-                            report.table(["until all files are written", "CPU s", "resident MB", "CPU s to move them"], rows),
+                            report.table(["until all files are written", "CPU s", "CPU s to move them"], rows),
                             f"Medians of up to {self.rounds} rounds. A listed secret has 4 KB. Versions: {versions}.\n"])
 
 

@@ -1,10 +1,11 @@
 """leasekeeperd as a replacement for HashiCorp's image: its size, and `vault agent -config=...` with either program.
 
 The image's size is that of leasekeeper/agent in the Docker Engine (make images). The programs run outside containers, because
-starting a container costs both the same.
+starting a container costs both the same. The static build (make static) is measured as well, if there is one.
 """
 
 import os
+import platform
 import subprocess
 import time
 
@@ -16,6 +17,8 @@ from programs import bao_program
 from servers import TOP, Process
 
 OURS, THEIRS = agent_bench.OURS, agent_bench.THEIRS
+STATIC = f"{OURS}, static"
+STATIC_PROGRAM = os.path.join(TOP, "build", "static", {"aarch64": "arm64"}.get(platform.machine(), "amd64"), "leasekeeperd")
 JOB = agent_bench.Job("a database lease and a KV secret", 1, 1)
 SETTLE_SECONDS = 4  # leasekeeperd returns the memory that it needed only for starting after 2 s.
 
@@ -38,8 +41,9 @@ class Theirs(agent_bench.Theirs):
         return self.login()
 
     def run(self):
+        command = [*self.ids.prefix(self.ids.agent), *self.command()]  # This may copy the program, which must not be timed.
         began = time.monotonic()
-        self.process = Process("agent", [*self.ids.prefix(self.ids.agent), *self.command()], self.log,
+        self.process = Process("agent", command, self.log,
                                {"PATH": "/usr/bin:/bin", "HOME": self.folder, "RUNTIME_DIRECTORY": self.folder})
         while not self.files() and self.process.running() and time.monotonic() < began + 30:
             time.sleep(0.001)
@@ -57,14 +61,26 @@ class Theirs(agent_bench.Theirs):
 class Ours(Theirs):
     """leasekeeperd with the same file and arguments."""
 
+    def program(self) -> str:
+        return str(self.ground.scratch.program(os.path.join(bin_dir(), "leasekeeperd"), self.ids.agent))
+
     def command(self):
-        return [self.ground.scratch.program(os.path.join(bin_dir(), "leasekeeperd"), self.ids.agent), *super().command()[1:]]
+        return [self.program(), *super().command()[1:]]
+
+
+class Static(Ours):
+    def program(self) -> str:
+        return str(self.ground.scratch.program(STATIC_PROGRAM, self.ids.agent, "static-leasekeeperd"))
 
 
 class Bench(agent_bench.Bench):
     def __init__(self, plan, folder):
         super().__init__(plan, folder)
         self.sizes = {OURS: image_bytes(), THEIRS: os.path.getsize(bao_program())}
+        self.kinds = [(OURS, Ours), (THEIRS, Theirs)]
+        if os.path.exists(STATIC_PROGRAM):
+            self.sizes[STATIC] = os.path.getsize(STATIC_PROGRAM)
+            self.kinds.insert(1, (STATIC, Static))
 
     def run(self):
         self.ground = agent_bench.Ground(JOB.kv, JOB.leases)
@@ -72,8 +88,8 @@ class Bench(agent_bench.Bench):
             self.versions[self.ground.bao.title] = self.ground.bao.vault().read("sys/health")["version"]
             self.noise = measure.noise()
             for _ in range(self.plan.rounds):
-                self.one(JOB, OURS, Ours)
-                self.one(JOB, THEIRS, Theirs)
+                for who, kind in self.kinds:
+                    self.one(JOB, who, kind)
         finally:
             self.ground.stop()
 
@@ -81,15 +97,19 @@ class Bench(agent_bench.Bench):
         columns = (("first_file_s", 3), ("rss_mb", 1), ("private_mb", 1))
         rows = [[who, report.number(self.sizes[who] and self.sizes[who] / 1e6, 1),
                  *(self._cell(JOB.label, who, what, digits) for what, digits in columns)]
-                for who in (OURS, THEIRS)]
-        table = report.table([JOB.label, "our image, their binary, MB", "first file s", "RSS MB", "private MB"], rows)
+                for who, _ in self.kinds]
+        table = report.table([JOB.label, "image or binary, MB", "first file s", "RSS MB", "private MB"], rows)
         missing = [] if self.sizes[OURS] else ["The image was not measured: start Docker and run `make images`."]
+        if STATIC not in self.sizes:
+            missing.append("The static build was not measured: run `make static`.")
         return "\n\n".join([report.goals_table(self.targets()), table, *missing, self.remarks()]) + "\n"
 
     def targets(self):
         size = self.sizes[OURS] and self.sizes[OURS] / self.sizes[THEIRS]
+        static, theirs = (self.results.value(JOB.label, who, "first_file_s") for who in (STATIC, THEIRS))
         return [report.Goal(f"image size, of {THEIRS}'s binary", "<= 0.1", size, 3),
                 report.Goal(f"start to first file, of {THEIRS}'s", "<= 0.2", self.ratio(JOB.label, "first_file_s"), 3),
+                report.Goal(f"static build: start to first file, of {THEIRS}'s", "<= 0.2", static and static / theirs, 3),
                 report.Goal(f"resident memory, of {THEIRS}'s", "<= 0.04", self.ratio(JOB.label, "rss_mb"), 3)]
 
 

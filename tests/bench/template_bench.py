@@ -74,7 +74,7 @@ class Bench(agent_bench.Bench):
 
     def __init__(self, plan, folder):
         super().__init__(plan, folder)
-        counts = (3, 200) if plan.quick else (3, 1000, 10000)
+        counts = (200,) if plan.quick else (1000, 10000)
         self.jobs = [agent_bench.Job(f"{count:,} templates", count, 0) for count in counts]
         Candidate.interval_s = 10 if plan.quick else 60
 
@@ -93,7 +93,7 @@ class Bench(agent_bench.Bench):
         label = self.jobs[-1].label
         return [report.Goal(f"{label}: start, of {THEIRS}'s", "<= 0.2", self.ratio(label, "start_s"), 3),
                 report.Goal(f"{label}: CPU until then, of {THEIRS}'s", "<= 0.1", self.ratio(label, "start_cpu_s"), 3),
-                report.Goal(f"{label}: resident MB", "<= 30", self.resident_mb(label, OURS), 1),
+                report.Goal(f"{label}: resident MB", "<= 28", self.resident_mb(label, OURS), 1),
                 report.Goal(f"{label}: files written for one change", "<= 1", self.results.value(label, OURS, "rewritten"), 0)]
 
 
