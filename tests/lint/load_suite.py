@@ -25,7 +25,9 @@ FORBIDDEN_EVENTS = {"subprocess.Popen", "os.system", "os.exec", "os.fork", "os.p
 
 def forbid_side_effects(event: str, arguments: tuple[Any, ...]) -> None:
     # The benchmarks ask the installed server for its version, to name it in their tables.
-    if event in FORBIDDEN_EVENTS and not (event == "subprocess.Popen" and arguments[1][1:] == ["version"]):
+    # From Python 3.13 on, subprocess.Popen uses os.posix_spawn by default, so one call raises both events.
+    asks_for_version = event in ("subprocess.Popen", "os.posix_spawn") and arguments[1][1:] == ["version"]
+    if event in FORBIDDEN_EVENTS and not asks_for_version:
         raise RuntimeError(f"{event}{arguments[:2]} while loading the suite; move it into a function or a fixture")
 
 
