@@ -1,6 +1,8 @@
 """`leasekeeper relogin` on the real server."""
 
+import contextlib
 import os
+import signal
 import subprocess
 
 import pytest
@@ -40,3 +42,20 @@ def test_relogin_applies_a_new_policy_and_a_refusal_keeps_the_token(stand):
     code, output = relogin(agent)
     assert code == 1 and "could cause a lockout" in output and "the next login is possible in" in output
     assert accessor(stand) == second and agent.status()["token"]["error"] == ""
+
+
+@pytest.mark.smoke
+def test_login_completes_after_the_client_disconnects(stand):
+    method, agent, _ = make(stand, lasting(UserPass))
+    method.put(agent, method.good())
+    relaunch(agent)
+    first = accessor(stand)
+    stand.bao.process.send(signal.SIGSTOP)
+    try:
+        with contextlib.closing(daemons.UnixConnection(agent.socket)) as client:
+            client.request("POST", "/agent/v1/relogin")
+            agent.process.wait_for("the request", lambda: "requested a new login" in agent.process.log_text())
+        assert accessor(stand) == first  # The agent notices the disconnection before it answers this request.
+    finally:
+        stand.bao.process.send(signal.SIGCONT)
+    agent.process.wait_for("a new token", lambda: accessor(stand) != first)

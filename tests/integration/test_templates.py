@@ -222,6 +222,16 @@ def test_a_reload_takes_templates_in_and_leaves_others_alone(run, servers):
     assert agent.log().count("(dynamic, first)") == 1
 
 
+def test_a_reload_applies_a_shorter_render_interval_to_secrets_already_read(run, servers):
+    blocks = template("value", '{{ with secret "kv1/run/interval" }}{{ .Data.v }}{{ end }}')
+    agent = run(blocks + 'template_config { static_secret_render_interval = "1h" }\n', [["POST", "kv1/run/interval", {"v": "1"}]])
+    assert agent.wait_for("value") == "1"
+    agent.reload('on_hup = "reload"\n' + blocks + 'template_config { static_secret_render_interval = "1s" }\n')
+    for value in ("2", "3"):  # A single read during the reload could deliver the first value, but not the second.
+        servers[0].vault().write("kv1/run/interval", {"v": value})
+        wait_until("the new value", lambda value=value: agent.read("value") == value)
+
+
 def test_a_file_that_is_read_is_followed(run):
     agent = run(template("copy", '[{{ file "@DIR@/source" }}]'), before="printf one >../source")
     assert agent.wait_for("copy") == "[one]"
