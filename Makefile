@@ -121,7 +121,7 @@ oracle: all
 deps:
 	$(Q)tests/tools/deps.sh
 deps-build:
-	$(Q)tests/tools/deps.sh build
+	$(Q)systemd/build-deps.sh
 deps-demo:
 	$(Q)tests/tools/deps.sh demo
 demo: deps-demo

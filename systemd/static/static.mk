@@ -20,7 +20,7 @@ static_stage = --no-print-directory static-stage IS_STATIC=1 BUILD=$(STATIC_DIR)
         DESTDIR=$(1) PREFIX=$(2) UNIT_DIR=$(2)/lib/systemd/system SYSCONF_DIR=/etc DOC_PATHS=
 
 $(STATIC_LIBS)/versions: systemd/static/libraries.sh
-	$(Q)tests/tools/install.sh $(STATIC_PACKAGES)
+	$(Q)systemd/apt-install.sh $(STATIC_PACKAGES)
 	$(Q)rm -rf $(STATIC_DIR)/obj
 	$(Q)systemd/static/libraries.sh $(ARCH) $(STATIC_TOOLS) $(STATIC_LIBS) '$(STATIC_CC)'
 
@@ -36,7 +36,7 @@ static: $(STATIC_LIBS)/versions
 	@echo $(STATIC_DIR)/$(STATIC_NAME).tar.gz
 
 rpm: static
-	$(Q)tests/tools/install.sh rpm
+	$(Q)systemd/apt-install.sh rpm
 	$(Q)rm -rf $(STATIC_DIR)/rpm $(STATIC_DIR)/*.rpm
 	$(Q)umask 022 && $(MAKE) $(if $(V),,-s) $(call static_stage,$(STATIC_DIR)/rpm/stage,/usr)
 	$(Q)rpmbuild -bb --quiet --target $(STATIC_CPU)-linux -D '_topdir $(CURDIR)/$(STATIC_DIR)/rpm' -D '_rpmdir $(CURDIR)/$(STATIC_DIR)' \

@@ -53,7 +53,7 @@ run_valgrind() {
         make --no-print-directory -j"$jobs" $programs && echo "$programs" | xargs -n 1 -P "$jobs" tests/analyze/valgrind.sh $out/valgrind
 }
 
-tests/tools/install.sh gcc clang-tidy cppcheck valgrind
+systemd/apt-install.sh gcc clang-tidy cppcheck valgrind
 set --
 for tool in ${ANALYZE:-gcc tidy cppcheck valgrind}; do
         began=$(date +%s)

@@ -11,7 +11,7 @@ die() {
         exit 1
 }
 
-tests/tools/install.sh galera-4 iproute2 rsync liblua5.3-0 libopentracing-c-wrapper0 || die "packages are missing"
+systemd/apt-install.sh galera-4 iproute2 rsync liblua5.3-0 libopentracing-c-wrapper0 || die "packages are missing"
 
 # unpack PACKAGE PROGRAM: for packages that would start a server: they are unpacked, not installed.
 unpack() {

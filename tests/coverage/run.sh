@@ -11,7 +11,7 @@ cd "$(dirname "$0")/../.." || exit 1
 out=build/coverage
 log=build/test-logs/coverage
 mkdir -p $out $log
-tests/tools/install.sh llvm || exit 1
+systemd/apt-install.sh llvm || exit 1
 
 # Without the variable, the counters of a program go nowhere.
 build() {

@@ -35,7 +35,7 @@ trap 'exit 130' INT TERM
 if command -v dockerd >/dev/null; then engine_packages=''; else engine_packages="docker.io iptables"; fi
 command -v docker-compose >/dev/null || engine_packages="$engine_packages docker-compose"
 # shellcheck disable=SC2086  # a list of words
-tests/tools/install.sh debootstrap debhelper dpkg-dev lintian python3-yaml python3-pytest-xdist git curl chromium chromium-driver \
+systemd/apt-install.sh debootstrap debhelper dpkg-dev lintian python3-yaml python3-pytest-xdist git curl chromium chromium-driver \
         $engine_packages || die "packages are missing"
 
 start_engine() {

@@ -36,7 +36,7 @@ def build_released_debs(version):
     if all(os.path.exists(deb) for deb in debs):
         return debs
     if version == "0.4.0":
-        run(os.path.join(TOP, "tests", "tools", "install.sh"), "libpcre2-dev")
+        run(os.path.join(TOP, "systemd", "apt-install.sh"), "libpcre2-dev")
     shutil.rmtree(tree, ignore_errors=True)
     os.makedirs(tree)
     subprocess.run(["tar", "-x", "-C", tree], input=archive.stdout, check=True)

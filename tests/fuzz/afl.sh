@@ -4,7 +4,7 @@
 set -eu
 cd "$(dirname "$0")/../.."
 
-tests/tools/install.sh afl++ clang
+systemd/apt-install.sh afl++ clang
 DIR=build/afl
 export AFL_QUIET=1 AFL_NO_UI=1 AFL_SKIP_CPUFREQ=1 AFL_NO_AFFINITY=1 AFL_I_DONT_CARE_ABOUT_MISSING_CRASHES=1
 make --no-print-directory -j"$(nproc)" CC=afl-clang-fast SAN=fuzzer-no-link OPT=-O2 BUILD=$DIR \

@@ -3,7 +3,7 @@
 set -eu
 cd "$(dirname "$0")/../.."
 
-command -v go >/dev/null || tests/tools/install.sh golang-go
+command -v go >/dev/null || systemd/apt-install.sh golang-go
 out=$PWD/build/history
 mkdir -p "$out"
 cd tests/history/checker

@@ -53,10 +53,10 @@ def test_either_variable_takes_a_program_or_its_prefix(variable, tmp_path):
 @pytest.mark.quick
 def test_missing_micromamba_is_explained(variable, value, tmp_path):
     """In an empty tree, where no pinned build is installed, and with a PATH that holds only what the script needs."""
-    for directory in ("tests", "tests/tools", "bin"):
+    for directory in ("tests", "tests/tools", "systemd", "bin"):
         (tmp_path / directory).mkdir()
     (tmp_path / "tests" / "tools" / "deps.sh").symlink_to(os.path.join(TOP, "tests", "tools", "deps.sh"))
-    (tmp_path / "tests" / "tools" / "install.sh").symlink_to("/bin/true")
+    (tmp_path / "systemd" / "build-deps.sh").symlink_to("/bin/true")
     for program in ("cat", "dirname"):
         (tmp_path / "bin" / program).symlink_to(f"/usr/bin/{program}")
     result = run("tests/tools/deps.sh", "demo", cwd=tmp_path, PATH=str(tmp_path / "bin"), BAO=bao_program(), **{variable: value})

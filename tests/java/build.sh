@@ -9,8 +9,8 @@ mkdir -p build/java
 exec 9>build/java/lock
 flock 9
 
-command -v javac >/dev/null || tests/tools/install.sh default-jdk-headless
-command -v mvn >/dev/null || tests/tools/install.sh maven
+command -v javac >/dev/null || systemd/apt-install.sh default-jdk-headless
+command -v mvn >/dev/null || systemd/apt-install.sh maven
 
 # The tests depend on the Makefile's version, so the library must have the same.
 version=$(sed -n 's/^VERSION := //p' Makefile)

@@ -7,7 +7,7 @@ cd "$(dirname "$0")/../.."
 out=build/model
 model=$PWD/tests/model/rotation.pml
 mkdir -p $out
-tests/tools/install.sh spin gcc
+systemd/apt-install.sh spin gcc
 
 echo "model: each history with up to ${MODEL_FAULTS:=1} fault"
 (cd $out && rm -f ./*.trail && spin -DFAULTS="$MODEL_FAULTS" -a "$model" &&

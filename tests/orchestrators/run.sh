@@ -51,7 +51,7 @@ packages="debootstrap dnsmasq-base iproute2 iptables python3-pytest python3-yaml
 command -v dockerd >/dev/null || packages="$packages docker.io"
 export VAULT="${VAULT:-vault}"
 # shellcheck disable=SC2086  # a list of words
-{ tests/tools/install.sh $packages && tests/tools/deps.sh demo; } || die "packages are missing"
+{ systemd/apt-install.sh $packages && tests/tools/deps.sh demo; } || die "packages are missing"
 [ -n "$PROGRAMS" ] || install_orchestrator
 if [ -z "${IMAGES:-}" ]; then
         IMAGES=$work/images.tar

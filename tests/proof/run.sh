@@ -61,7 +61,7 @@ delivery)
                 tests/proof/delivery.c agent/rules/delivery.c agent/rules/snapshot.c common/backoff.c
         ;;
 "")
-        tests/tools/install.sh frama-c-base gcc
+        systemd/apt-install.sh frama-c-base gcc
         echo "$PROOFS" | xargs -n 1 -P "$(nproc)" tests/proof/run.sh | tee build/proof/summary
         passed=$(grep -c '^  ok ' build/proof/summary || true)
         failed=$(($(echo "$PROOFS" | wc -w) - passed))

@@ -7,5 +7,5 @@ if [ "$(id -u)" -ne 0 ]; then
         echo "test-static: chroot needs root; try: sudo make test-static" >&2
         exit 1
 fi
-tests/tools/install.sh debootstrap
+systemd/apt-install.sh debootstrap
 exec tests/tools/pytest.sh static tests/static "$@"

@@ -9,7 +9,7 @@ HOUR = 3600
 
 
 def test_arm64_build_works_under_qemu(root, server):
-    output(run(TOP / "tests/tools/install.sh", "qemu-user-static", seconds=HOUR))
+    output(run(TOP / "systemd/apt-install.sh", "qemu-user-static", seconds=HOUR))
     output(run("make", "-C", TOP, "-j2", "static", "ARCH=arm64", seconds=HOUR))
     assert (BUILD / "arm64/leasekeeperd").stat().st_size <= 10_000_000
     root.add_busybox()
@@ -50,7 +50,7 @@ def test_arm64_build_works_under_qemu(root, server):
 
 
 def test_release_has_every_file_with_its_checksum():
-    output(run(TOP / "tests/tools/install.sh", "debhelper", "dpkg-dev", "lintian", seconds=HOUR))
+    output(run(TOP / "systemd/apt-install.sh", "debhelper", "dpkg-dev", "lintian", seconds=HOUR))
     output(run(TOP / ".ci/release", f"v{VERSION}", seconds=HOUR))
     files = TOP / "build/publish/files"
     checked = {line.split(":")[0] for line in output(run("env", "-C", files, "sha256sum", "-c", "SHA256SUMS")).splitlines()}
@@ -65,5 +65,6 @@ def test_deps_build_installs_enough_to_build_and_install(root):
     root.at("/src").mkdir()
     output(run("sh", "-ec", 'git -C "$0" ls-files -z | tar -C "$0" -c --null -T - | tar -x -C "$1"', TOP, root.at("/src")))
     output(run("sh", "-ec", 'cp /etc/resolv.conf /etc/hosts "$0/etc/"; apt-config dump Acquire >"$0/etc/apt/apt.conf"', root.path))
+    output(run("rm", "-r", root.at("/src/tests")))  # The build must not need it.
     script = "apt-get update -qq; apt-get install -y -qq make; cd /src; make deps-build; make -j2 install; notesd --version"
     assert VERSION in output(root.sh(script, seconds=HOUR)).splitlines()[-1]

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs what the build, the demo and the tests need and this machine lacks. The arguments `build`, `demo` and `test`
-# restrict that to what `make`, `make demo` and `make test` need.
+# Installs what the build, the demo and the tests need and this machine lacks. The arguments `demo` and `test`
+# restrict that to what `make demo` and `make test` need.
 # VAULT, BAO and DB select the servers: see compose/local/programs.py.
 #
 # Only packages that bring no service are named (the -core ones of MariaDB), and recommended ones stay out, so that
@@ -8,8 +8,6 @@
 set -eu
 cd "$(dirname "$0")/../.."
 
-BUILD_PACKAGES="gcc make pkg-config libc6-dev libevent-dev libcurl4-openssl-dev libjansson-dev libssl-dev libsystemd-dev
-        default-libmysqlclient-dev"
 SERVER_PACKAGES="ca-certificates mariadb-server-core mariadb-client-core openssl python3 python3-venv python3-pymysql util-linux
         procps"
 TEST_PACKAGES="git curl libcmocka-dev python3-pytest python3-pytest-xdist python3-sqlalchemy openssh-client libwrap0 python3-botocore python3-cryptography
@@ -21,14 +19,12 @@ VAULT_PIN=2.0.1
 MYSQL_PIN=8.4.2
 
 level=${1:-all}
-# shellcheck disable=SC2086  # a list of words
-[ "$level" != build ] || exec tests/tools/install.sh $BUILD_PACKAGES
-packages="$BUILD_PACKAGES $SERVER_PACKAGES"
+packages=$SERVER_PACKAGES
 [ "$level" = demo ] || packages="$packages $TEST_PACKAGES"
 [ "$level" != all ] || packages="$packages $CI_PACKAGES"
 
 # shellcheck disable=SC2086  # a list of words
-tests/tools/install.sh $packages
+systemd/build-deps.sh $packages
 
 # install_pinned FOLDER REQUIREMENTS: a venv with what the file pins. The mark is written last: what was interrupted is
 # made again.

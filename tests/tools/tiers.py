@@ -58,7 +58,7 @@ NIGHTLY = [
     target("compat", 15),
     Suite("compat-vault", f"{MAKE} compat VAULT=vault", 15),
     target("faults", 60),
-    Suite("slow", f"(command -v go || tests/tools/install.sh golang-go) && "
+    Suite("slow", f"(command -v go || systemd/apt-install.sh golang-go) && "
                   f"{MAKE} integration PYTEST_ARGS=\"-m 'slow and not fault'\"", 15),
     Suite("vault-all", f"{MAKE} integration VAULT=vault PYTEST_ARGS=\"-m 'not vault and not slow'\"", 30),
     Suite("pools-all", f"{MAKE} test-pools PYTEST_ARGS=--time-limits", 60),

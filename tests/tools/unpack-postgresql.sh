@@ -21,7 +21,7 @@ set -- "$server" "postgresql-client-${server#postgresql-}" pgbouncer
 
 # LLVM is only for the JIT compiler, which the tests switch off.
 # shellcheck disable=SC2046  # a list of words
-tests/tools/install.sh tzdata libnss-wrapper $(dependencies "$@" | grep '^lib' | grep -v '^libllvm')
+systemd/apt-install.sh tzdata libnss-wrapper $(dependencies "$@" | grep '^lib' | grep -v '^libllvm')
 
 [ ! -d "build/postgresql/usr/lib/postgresql/${server#postgresql-}" ] || exit 0
 echo "deps: unpacking $*"

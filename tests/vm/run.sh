@@ -10,6 +10,6 @@ die() {
         exit 1
 }
 [ "$(id -u)" -eq 0 ] || die "making the machine's disk needs root; try: sudo make test-vm"
-tests/tools/install.sh debootstrap debhelper dpkg-dev lintian qemu-system-x86 e2fsprogs || die "packages are missing"
+systemd/apt-install.sh debootstrap debhelper dpkg-dev lintian qemu-system-x86 e2fsprogs || die "packages are missing"
 
 exec tests/tools/pytest.sh vm tests/vm "$@"

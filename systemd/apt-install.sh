@@ -1,5 +1,5 @@
 #!/bin/sh
-# install.sh PACKAGE...: installs those that this machine lacks; who is not root gets the command for it.
+# apt-install.sh PACKAGE...: installs the Debian packages that are missing. Without root, it prints the command instead.
 set -eu
 
 missing=
