@@ -109,7 +109,7 @@ $(EXAMPLES): $(BUILD)/%: %.c $(LIB) common/client/leasekeeper.h
 # Only the library is copied from the prefix, so that OpenSSL remains the system's.
 .PHONY: oracle
 oracle: all
-	$(Q)[ '$(DB)' != mysql ] || tests/tools/deps.sh demo
+	$(Q)[ '$(DB)' != mysql ] || tests/lib/deps.sh demo
 	$(Q)prefix=$$($(PYTHON) -B compose/local/programs.py mysql-prefix) && mkdir -p build/oracle && \
 	library=$$(find "$$prefix"/lib* -maxdepth 2 -name 'libmysqlclient.so.[0-9][0-9]' | head -n 1) && \
 	{ [ -n "$$library" ] || { echo "oracle: $$prefix has no libmysqlclient; install MySQL's development files" >&2; exit 1; }; } && \
@@ -119,11 +119,11 @@ oracle: all
 	        $(patsubst $(BUILD)/%,build/oracle/%,$(BUILD)/notesd $(EXAMPLES)) $(ORACLE_TESTS:%=build/oracle/tests/unit/%)
 
 deps:
-	$(Q)tests/tools/deps.sh
+	$(Q)tests/lib/deps.sh
 deps-build:
 	$(Q)systemd/build-deps.sh
 deps-demo:
-	$(Q)tests/tools/deps.sh demo
+	$(Q)tests/lib/deps.sh demo
 demo: deps-demo
 	$(Q)$(MAKE) --no-print-directory all
 	$(Q)exec $(PYTHON) -B compose/local/demo.py
@@ -131,8 +131,8 @@ demo: deps-demo
 up down images base-image logs db-users db-query-logs vault-revoke rotate:
 	$(Q)exec $(PYTHON) -B compose/stack.py $@
 
-# The container images are built without systemd/ and tests/. A suite may add its own targets in tests/SUITE/*.mk.
--include systemd/install.mk systemd/static/static.mk tests/tests.mk $(wildcard tests/*/*.mk)
+# The container images are built without systemd/ and tests/.
+-include systemd/install.mk systemd/static/static.mk tests/tests.mk tests/unit/unit.mk
 
 define HELP
 Main targets
@@ -178,6 +178,7 @@ Tests that .ci/run runs (PYTEST_ARGS='-k NAME' selects tests in any pytest suite
   test-static       test the static build and its tarball in bare roots (needs root; CI: PYTEST_ARGS="-m 'not nightly'")
 
 Tests that .ci/nightly runs
+  repeat            repeat make test, idle and beside busy loops, and name each test that failed (REPEAT_ROUNDS)
   sanitize-all      run all unit and integration tests under ASan and UBSan
   test-cluster      test failover on three-node clusters
   test-kubernetes   run kubernetes.yaml and injector pods on a real kubelet (needs root and micromamba)

@@ -22,21 +22,19 @@ import resource
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "compose", "local"))
-
 from servers import TOP, Failed  # noqa: E402  (its folder is known only now)
-from programs import is_mysql, is_vault  # noqa: E402
-import agent_bench  # noqa: E402
-import app_bench  # noqa: E402
-import delivery_bench  # noqa: E402
-import go_bench  # noqa: E402
-import image_bench  # noqa: E402
-import java_bench  # noqa: E402
-import peers  # noqa: E402
-import proxy_bench  # noqa: E402
-import python_bench  # noqa: E402
-import report  # noqa: E402
-import template_bench  # noqa: E402
+from programs import is_mysql, is_vault
+import agent_bench
+import app_bench
+import delivery_bench
+import go_bench
+import image_bench
+import java_bench
+import peers
+import proxy_bench
+import python_bench
+import report
+import template_bench
 
 FOLDER = os.path.join(TOP, "build", "bench")
 

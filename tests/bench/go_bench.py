@@ -6,12 +6,9 @@ warm-up. A second pool with a fixed password shows the noise of the method.
 
 import contextlib
 import itertools
-import sys
 import time
 from pathlib import Path
 from typing import Any
-
-sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("integration", "pools", "go")]
 
 from driver import Driver, DriverError, Program
 from pool_fixture import PoolFixture

@@ -9,11 +9,7 @@ import itertools
 import os
 import statistics
 import subprocess
-import sys
 import time
-
-TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path += [os.path.join(TESTS, "integration"), os.path.join(TESTS, "java")]
 
 from jvm import Jvm, jdbc_url
 from pool_fixture import PoolFixture
@@ -70,7 +66,7 @@ class Bench:
 
 def bench(plan, folder):
     """Return the Bench after its run."""
-    if subprocess.run([os.path.join(TESTS, "java", "build.sh")], check=False).returncode:
+    if subprocess.run([os.path.join(servers.TOP, "tests/clients/java/build.sh")], check=False).returncode:
         raise servers.Failed("the Java library could not be built")
     result = Bench()
     with contextlib.ExitStack() as stack:

@@ -5,11 +5,7 @@ The pools take turns in rounds of 100 transactions. A second pool with a fixed p
 """
 
 import contextlib
-import os
 import statistics
-import sys
-
-sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "integration"))
 
 from pool_fixture import PoolFixture
 from postgresql import PostgreSql

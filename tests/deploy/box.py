@@ -6,21 +6,20 @@ import fcntl
 import hashlib
 import json
 import os
+import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import uuid
 
-TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(TOP, "tests", "integration"))
+from servers import TOP
 
 # stand.py makes the modules of compose/ importable: it stands first.
-from stand import Stand  # noqa: E402
-from daemons import App  # noqa: E402
-from servers import Failed  # noqa: E402
-import provision  # noqa: E402
-import servers  # noqa: E402
+from stand import Stand
+from daemons import App
+from servers import Failed
+import provision
+import servers
 
 SUITE = os.environ.get("DEPLOY_SUITE", "bookworm")
 SYSTEM = ["ca-certificates", "dbus", "libnss-systemd", "procps", "systemd", "systemd-sysv"]
@@ -363,3 +362,17 @@ class Unchanged:
     def __exit__(self, kind, error, trace):
         if kind is None:
             assert self._look() == self._before
+
+
+def exposure(deployment, unit):
+    shown = deployment.box.sh(f"systemd-analyze security --no-pager {unit}")
+    return float(re.search(r"Overall exposure level for \S+: ([0-9.]+)", shown).group(1))
+
+
+def listing(deployment):
+    """All that lies there, but what every package's coming and going leaves in logs and lists."""
+    shown = deployment.box.sh(
+        "find / -xdev \\( -path /proc -o -path /sys -o -path /var/log -o -path /var/lib/dpkg -o -path /var/cache -o -path /tmp "
+        "-o -path /var/tmp -o -name '*-' -path '/etc/*' \\) -prune -o -print; find /run /etc/passwd /etc/group -name '*leasekeeper*'")
+    accounts = deployment.box.sh("cat /etc/passwd /etc/group /etc/shadow /etc/gshadow | cut -d: -f1")
+    return set(shown.splitlines()), accounts

@@ -8,21 +8,10 @@ import pytest
 from box import SUITE, TOP, Box, Deployment, make_image, once
 from compose_stack import images, stack  # noqa: F401
 from release import Packages, base_image, build_debs
-from servers import Scratch
-from stand import Pair
 
 LOG_DIR = os.path.join(TOP, "build", "test-logs")
-# Each of these fixtures has a pytest worker of its own, and a fourth worker runs the remaining tests. See run.sh.
+# Each of these fixtures has a pytest worker of its own, and a fourth worker runs the remaining tests.
 WORKER_FIXTURES = ("stack", "mysql", "own_box")
-
-# make test-debian13 sets this variable.
-collect_ignore = [] if os.environ.get("DEBIAN13_ALL") else ["test_debian13.py"]
-
-
-def pytest_configure(config):
-    config.addinivalue_line("markers", "quick: used by the modules that this suite imports from tests/integration")
-    config.addinivalue_line("markers", "nightly: it builds or starts a further stack, so .ci/nightly runs it instead of .ci/run")
-    config.addinivalue_line("markers", "last: it runs after the others, for it leaves the stack unusable")
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -59,20 +48,6 @@ def packages():
     """A folder for packages that a test makes."""
     with tempfile.TemporaryDirectory(prefix="leasekeeper-deploy.") as folder:
         yield folder
-
-
-@pytest.fixture(scope="session")
-def scratch():
-    scratch = Scratch("leasekeeper-deploy")
-    yield scratch
-    scratch.remove()
-
-
-@pytest.fixture(scope="session")
-def pair(scratch):
-    pair = Pair(scratch)
-    yield pair
-    pair.stop()
 
 
 def boot(image, scratch, pair):

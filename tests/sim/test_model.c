@@ -1,5 +1,5 @@
 /*
- * tests/sim/test_model.c: histories of tests/model/rotation.pml, played through agent/rules: what the model says is due next,
+ * tests/sim/test_model.c: histories of tests/verify/model/rotation.pml, played through agent/rules: what the model says is due next,
  * life_next() must say. MODEL_HISTORIES names another file of them.
  */
 #include <setjmp.h>
@@ -284,7 +284,7 @@ static void rules_allow_what_the_model_allows(void **state)
         const char *path = getenv("MODEL_HISTORIES");
         struct player *p = mem_new(sizeof(*p));
 
-        p->histories = fopen(path ? path : "tests/model/histories.txt", "r");
+        p->histories = fopen(path ? path : "tests/verify/model/histories.txt", "r");
         assert_non_null(p->histories);
         play(p);
         assert_true(p->line > 1000);

@@ -1,4 +1,4 @@
-/* tests/unit/support_fake_vault.c: tests/fakes/vault.py as a child process, and calls to it. */
+/* tests/unit/support_fake_vault.c: tests/lib/fakes/vault.py as a child process, and calls to it. */
 #include "tests/unit/support_fake_vault.h"
 #include "tests/unit/support_wait.h"
 
@@ -18,7 +18,7 @@
 #include "common/secret.h"
 
 #define PYTHON     "/usr/bin/python3"
-#define FAKE_VAULT "tests/fakes/vault.py"
+#define FAKE_VAULT "tests/lib/fakes/vault.py"
 
 struct loop *fake_loop;
 struct fake fake_vault;

@@ -1,4 +1,4 @@
-/* tests/unit/support_fake_vault.h: tests/fakes/vault.py as a child process, and calls to it. */
+/* tests/unit/support_fake_vault.h: tests/lib/fakes/vault.py as a child process, and calls to it. */
 #ifndef TESTS_UNIT_SUPPORT_FAKE_VAULT_H
 #define TESTS_UNIT_SUPPORT_FAKE_VAULT_H
 

@@ -15,7 +15,7 @@
 #include "common/secret.h"
 #include "tests/unit/support_memscan.h"
 
-#define EXPRESSIONS     "tests/corpus/templates/_expressions.json"
+#define EXPRESSIONS     "tests/data/templates/_expressions.json"
 #define EXPRESSIONS_MIN 1900
 #define HIDDEN          "hidden-value-7731"
 

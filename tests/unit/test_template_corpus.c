@@ -1,4 +1,4 @@
-/* tests/unit/test_template_corpus.c: the cases of tests/corpus/templates whose outcome is a matter of the language alone. */
+/* tests/unit/test_template_corpus.c: the cases of tests/data/templates whose outcome is a matter of the language alone. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -16,7 +16,7 @@
 #include "common/mem.h"
 #include "common/secret.h"
 
-#define CASES     "tests/corpus/templates/[a-z]*.json"
+#define CASES     "tests/data/templates/[a-z]*.json"
 #define CASES_MIN 97 /* of those that are run: so that none is left out unseen */
 #define FILES_MAX 32
 

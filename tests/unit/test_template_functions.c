@@ -19,7 +19,7 @@
 #include "common/secret.h"
 #include "tests/unit/support_memscan.h"
 
-#define RECORDED "tests/corpus/templates/_functions.json" /* written by tests/integration/record_functions.py */
+#define RECORDED "tests/data/templates/_functions.json" /* written by tests/integration/compat/record_functions.py */
 
 static int answer(void *data, const struct template_ask *ask, struct template_reply *ret, char **ret_error)
 {
@@ -68,7 +68,7 @@ static void assert_result(const char *expression, int code, const char *part)
                 fail_msg("%s\n  gives: %s\n  expected %d and: %s", expression, text, code, part);
 }
 
-/* `make compat` sets FUNCTION_CASES to a file that tests/compat/go has generated. */
+/* `make compat` sets FUNCTION_CASES to a file that tests/integration/compat/go has generated. */
 static json_t *read_recorded(void)
 {
         const char *generated = getenv("FUNCTION_CASES");

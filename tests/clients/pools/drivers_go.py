@@ -1,0 +1,15 @@
+"""The Go libraries. Their driver is in tests/clients/go/driver, and runs under the race detector."""
+
+from driver import Driver
+
+from toolchain import DRIVER, PROGRAMS, go
+
+
+def build() -> None:
+    go(PROGRAMS, "build", "-o", str(DRIVER), "./driver")
+
+
+DRIVERS = [
+    Driver(name="go-sql", command=[str(DRIVER), "sql"], servers=("postgresql", "mysql"), ci=("mysql",), has_get=True),
+    Driver(name="go-pgxpool", command=[str(DRIVER), "pgxpool"], servers=("postgresql",), ci=("postgresql",), has_get=True),
+]

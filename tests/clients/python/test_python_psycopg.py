@@ -1,0 +1,84 @@
+"""What tests/clients/pools does not cover of leasekeeper.psycopg."""
+
+import pytest
+
+from python_support import Program, ProgramError, start_rotation, wait_for_users, wait_until
+
+
+@pytest.fixture
+def pool(pg_pool):
+    return pg_pool.start_agent()
+
+
+@pytest.fixture
+def app(pool):
+    program = Program(pool, "psycopg")
+    program("""
+        import psycopg, psycopg_pool, leasekeeper.psycopg
+        DSN = str(URL.set(drivername="postgresql"))
+        def managed(conninfo=DSN, name="db", kind=psycopg_pool.ConnectionPool, **options):
+            pool = kind(conninfo, open=False, timeout=60, **options)
+            leasekeeper.psycopg.manage(pool, name, client=leasekeeper.Client(timeout=60))
+            pool.open()
+            return pool
+        def user(pool):
+            with pool.connection() as connection:
+                return connection.execute(USER).fetchone()[0]""")
+    yield program
+    assert program.stop() == 0
+    assert "Traceback" not in program.log.read_text().split("expected errors follow")[0]
+
+
+@pytest.mark.quick
+def test_connection_that_is_being_configured_during_a_rotation_is_replaced(pool, app):
+    (old,) = pool.users()
+    app("""
+        started, finish = threading.Event(), threading.Event()
+        pool = managed(min_size=1, configure=lambda connection: (started.set(), finish.wait()))
+        drains, drain = [], pool.drain
+        pool.drain = lambda: (drain(), drains.append(1))
+        assert started.wait(50)""")
+    new = start_rotation(pool)
+    wait_until("a drain that misses the connection", lambda: app("drains"))
+    assert pool.users() == {old, new}
+    app("finish.set()")
+    wait_for_users(pool, new)
+    assert app("user(pool)") == new
+    app("pool.close()")
+
+
+def test_custom_classes_callables_and_closed_pools_follow_a_rotation(pool, app):
+    (old,) = pool.users()
+    assert app("""
+        class Mine(psycopg.Connection): pass
+        custom = managed(lambda: DSN, connection_class=Mine, kwargs=lambda: {"cursor_factory": psycopg.ClientCursor}, min_size=1)
+        null, closed = managed(kind=psycopg_pool.NullConnectionPool), managed(min_size=1)
+        with custom.connection() as connection:
+            assert isinstance(connection, Mine) and isinstance(connection.cursor(), psycopg.ClientCursor)
+        users = [user(pool) for pool in (custom, null, closed)]
+        with closed.connection() as still_referenced:
+            pass
+        closed.close()
+        users""") == [old] * 3
+    new = start_rotation(pool)
+    wait_for_users(pool, new)
+    assert app("user(custom), user(null)") == [new, new]
+    app("custom.close(); null.close()")
+
+
+def test_misuse_raises_an_error_that_names_the_cause(app):
+    app("logging.info('expected errors follow')")
+    for code, message in {
+        "leasekeeper.psycopg.manage(DSN, 'db')": "must be a ConnectionPool or an AsyncConnectionPool, not str",
+        "with managed() as pool: leasekeeper.psycopg.manage(pool, 'db')": "already managed",
+        "with psycopg_pool.NullConnectionPool(DSN) as pool: leasekeeper.psycopg.manage(pool, 'db')": "create it with open=False",
+        "managed(DSN + '?user=app')": "remove the user and password",
+        "managed('dbname=notes password=hunter2')": "remove the user and password",
+        "managed(kwargs={'user': 'app'})": "remove the user and password",
+        "with managed(lambda: DSN + '?user=app', kind=psycopg_pool.NullConnectionPool) as pool: user(pool)": "remove the user",
+        "managed('password=two hunter2')": "not a valid connection string",
+        "del psycopg_pool.ConnectionPool.drain; managed()": "needs psycopg_pool 3.3",
+    }.items():
+        with pytest.raises(ProgramError, match=message):
+            app(code)
+    assert "hunter2" not in app.log.read_text()

@@ -1,0 +1,245 @@
+"""Builds earlier releases from the repository's history and upgrades from them under load."""
+
+import collections
+import os
+import shutil
+import subprocess
+import tempfile
+
+import pytest
+from box import TOP, Unchanged, carry_load, once, run, wait_until
+from daemons import App
+from load import Load
+from stand import Stand
+
+COMMITS = {"0.1.0": "8118b35", "0.2.0": "7358c2c", "0.4.0": "3791e38"}
+# CI builds one release. tests/integration/agent/test_released_state.py covers the saved state of all three.
+RELEASES = [version if version == "0.2.0" else pytest.param(version, marks=pytest.mark.nightly) for version in COMMITS]
+# The packaged /etc/default/notesd has changed since, so dpkg would ask whether to keep the edited one.
+APT_INSTALL = "apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-confold"
+DPKG_INSTALL = "dpkg --force-confold -i"
+
+
+def released_debs(version):
+    """Return the packages that hold the daemons of a release. Before 0.4.0, one package had both."""
+    return once(f"release-{version}", lambda: build_released_debs(version))
+
+
+def build_released_debs(version):
+    archive = subprocess.run(["git", "archive", COMMITS[version]], cwd=TOP, capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip(f"this checkout lacks commit {COMMITS[version]}; run: git fetch --unshallow")
+    tree = os.path.join(TOP, "build", "deploy", f"release-{version}")
+    architecture = run("dpkg", "--print-architecture").strip()
+    names = ["leasekeeper", "leasekeeper-agent"] if version == "0.4.0" else ["leasekeeper"]
+    debs = [os.path.join(os.path.dirname(tree), f"{name}_{version}_{architecture}.deb") for name in names]
+    if all(os.path.exists(deb) for deb in debs):
+        return debs
+    if version == "0.4.0":
+        run(os.path.join(TOP, "systemd", "apt-install.sh"), "libpcre2-dev")
+    shutil.rmtree(tree, ignore_errors=True)
+    os.makedirs(tree)
+    subprocess.run(["tar", "-x", "-C", tree], input=archive.stdout, check=True)
+    shutil.copytree(os.path.join(tree, "systemd", "debian"), os.path.join(tree, "debian"))
+    # Without the variables of an outer make.
+    env = {"PATH": os.environ["PATH"], "OPT": "-O0 -g0", "DPKG_DEB_COMPRESSOR_TYPE": "none",
+           "DEB_BUILD_OPTIONS": f"noopt nostrip parallel={os.cpu_count()}"}
+    run("dpkg-buildpackage", "-us", "-uc", "-b", cwd=tree, env=env)
+    return debs
+
+
+@pytest.fixture
+def daemons(version):
+    """A directory with the daemons of a release. Every user can reach it, which may not be true of the checkout."""
+    with tempfile.TemporaryDirectory(prefix="leasekeeper-release.") as root:
+        os.chmod(root, 0o755)
+        for deb in released_debs(version):
+            run("dpkg-deb", "-x", deb, root)
+        yield os.path.join(root, "usr", "sbin")
+
+
+@pytest.fixture
+def stand(scratch, pair):
+    stand = Stand(scratch, pair, os.path.join(TOP, "build", "test-logs"))
+    yield stand
+    stand.stop()
+
+
+def logins(stand):
+    return sum(entry["type"] == "response" for entry in stand.audit("auth/approle/login"))
+
+
+class Outputs:
+    """Adds every kind of output and action that a release has to a configuration, and observes them through sh(command)."""
+
+    def __init__(self, version, names, directory, sh):
+        self._names, self._directory, self._sh = names, directory, sh
+        # Each action appends its name to the file "ran". Release 0.1.0 has neither hooks nor templates.
+        self._actions = [] if version == "0.1.0" else ["db-command", "db-hook", "kv-command", "kv-hook", "tls-hook"]
+
+    def _hook(self, name):
+        return f'on_change {{ exec = ["/bin/sh", "-c", "echo {name} >>{self._directory}/ran"] }}' if self._actions else ""
+
+    def _template(self, name, path, field, action):
+        contents = f'{{{{ with secret \\"{path}\\" }}}}{{{{ .Data.{field} }}}}{{{{ end }}}}'
+        return f'template {{\n destination = "{self._directory}/{name}.out"\n contents = "{contents}"\n {action}\n}}\n'
+
+    def add_to(self, config):
+        for block, name in (('secret "db" {', "db"), ('certificate "tls" {', "tls")):
+            config = config.replace(block, f'{block}\n file "{self._directory}/{name}.out" {{}}\n {self._hook(f"{name}-hook")}')
+        if self._actions:
+            names, ran = self._names, f"{self._directory}/ran"
+            config += self._template("user", names.creds_path, "username", f'command = "echo db-command >>{ran}"')
+            config += self._template("name", names.kv1_path, "database", f'command = "echo kv-command >>{ran}"')
+            config += self._template("hooked", names.kv1_path, "database", self._hook("kv-hook"))
+        return config
+
+    def checksums(self):
+        return self._sh(f"sha256sum {self._directory}/*.out")
+
+    def _runs(self):
+        return collections.Counter(self._sh(f"cat {self._directory}/ran 2>/dev/null || true").split())
+
+    def wait_for_first_runs(self):
+        wait_until("every action to run", lambda: set(self._runs()) == set(self._actions))
+
+    def assert_only_one_rotation_of_db_ran_actions(self):
+        expected = collections.Counter({name: 2 if name.startswith("db-") else 1 for name in self._actions})
+        wait_until("the actions of the rotation", lambda: self._runs() >= expected)
+        assert self._runs() == expected
+
+
+@pytest.mark.parametrize("version", RELEASES)
+def test_upgrade_needs_no_login_no_lease_and_repeats_no_command(stand, version, daemons, monkeypatch):
+    stand.provision()
+    agent = stand.make_agent(grace="5s")
+    outputs = Outputs(version, stand.names, agent.out, lambda command: run("sh", "-c", command))
+    # The release uses the default state directory, and its wrapped secret-id is spent.
+    text = outputs.add_to(agent.config_text()).replace(f'state_dir = "{agent.state}"', "")
+    text = text.replace('allowed_hosts = ["localhost"]', "")  # Releases before 0.3.0 do not know this key.
+    monkeypatch.setattr(agent, "config_text", lambda: text)
+    env = {"RUNTIME_DIRECTORY": agent.run}
+    stand.app = app = App(stand.scratch, agent, stand.pair.root_ca, name=f"{stand.tag}-notesd")
+    app.allowed_hosts = []  # Release 0.1.0 does not know this option.
+    with monkeypatch.context() as patch:
+        patch.setenv("BIN_DIR", daemons)
+        agent.start(env=env)
+        app.start()
+    assert agent.status()["version"] == version
+    outputs.wait_for_first_runs()
+    before = logins(stand), stand.mints(), agent.versions(), stand.users(), outputs.checksums()
+    assert before[0] > 0
+
+    with Load(app, each=1) as load:
+        carry_load(load, 25)
+        assert agent.stop() == 0
+        agent.launch(env)
+        agent.wait_ready()
+        assert agent.status()["version"] != version
+        assert ("moved the state" in agent.process.log_text()) == (version != "0.4.0")
+        carry_load(load, 25)
+        assert (logins(stand), stand.mints(), agent.versions(), stand.users(), outputs.checksums()) == before
+        # The old notesd follows a rotation by the new agent, which then revokes the adopted lease.
+        assert agent.ask("POST", "/agent/v1/rotate/db").status == 202
+        wait_until("the adopted user to be dropped", lambda: not set(before[3]) & set(stand.users()))
+        carry_load(load, 25)
+    load.check(stand)
+    outputs.assert_only_one_rotation_of_db_ran_actions()
+
+    assert app.stop() == 0
+    app.start()
+    assert app.ask("GET", "/api/v1/notes").status == 200
+    load.check(stand)
+
+
+def deploy_release(deployment, version):
+    if version == "0.1.0":  # It needs a library that the image lacks.
+        deployment.box.install(released_debs(version), f"apt-get update -qq && {APT_INSTALL}")
+    else:
+        deployment.box.install(released_debs(version))
+    deployment.provision()
+    deployment.configure()
+
+
+@pytest.mark.parametrize("version", RELEASES)
+def test_package_upgrade_keeps_configuration_state_and_services(own_box, version, debs):
+    d = own_box
+    units = ("leasekeeperd", "notesd")
+    deploy_release(d, version)
+    outputs = Outputs(version, d.stand.names, "/run/leasekeeper/out", d.box.sh)
+    d.box.put("/etc/leasekeeper/agent.hcl", outputs.add_to(d.agent_config()), "0640", "root:leasekeeper")
+    d.start()
+    outputs.wait_for_first_runs()
+    pids = {d.box.pid(unit) for unit in units}
+    sums = "sha256sum /etc/leasekeeper/* /etc/default/notesd /etc/credstore.encrypted/leasekeeper.secret-id"
+    before = d.box.sh(sums), outputs.checksums()
+    with Unchanged(d), Load(d.app, each=1, name=f"from-{version}") as load:
+        carry_load(load, 25)
+        d.box.install(debs, APT_INSTALL)
+        d.wait_ready()
+        carry_load(load, 25)
+    load.check(d.stand)
+    assert (d.box.sh(sums), outputs.checksums()) == before
+    assert d.status()["version"] != version
+    assert not pids & {d.box.pid(unit) for unit in units}
+    assert d.box.sh("systemctl is-enabled leasekeeperd notesd").split() == ["enabled", "enabled"]
+    d.box.sh("leasekeeper rotate db")
+    outputs.assert_only_one_rotation_of_db_ran_actions()
+    wait_until("the adopted user to be dropped", lambda: len(d.stand.users()) == 1)
+
+    # Dropping the example application afterwards leaves the agent alone.
+    pid = d.box.pid("leasekeeperd")
+    with Unchanged(d):
+        d.box.sh("dpkg -P leasekeeper")
+    assert not d.box.is_active("notesd")
+    assert d.box.pid("leasekeeperd") == pid
+    d.box.sh("systemctl is-enabled leasekeeperd && test -e /etc/leasekeeper/agent.hcl")
+
+
+def test_upgrade_from_the_single_package_leaves_a_disabled_agent_off(own_box, debs):
+    d = own_box
+    deploy_release(d, "0.2.0")
+    d.box.sh("systemctl disable --now leasekeeperd")
+    d.box.install(debs, APT_INSTALL)
+    assert d.box.show("leasekeeperd", "ActiveState", "UnitFileState") == {"ActiveState": "inactive", "UnitFileState": "disabled"}
+
+
+def test_dpkg_refuses_an_upgrade_that_would_delete_the_agent(own_box, debs):
+    d = own_box
+    deploy_release(d, "0.2.0")
+    d.start()
+    d.box.copy_in(debs.app, "/var/tmp/app.deb")
+    d.box.copy_in(debs.agent, "/var/tmp/agent.deb")
+    with Unchanged(d):
+        # dpkg does not unpack the agent's package while the old one is installed, so naming it first does not help.
+        for files in ("app.deb", "agent.deb app.deb"):
+            refused = d.box.try_sh(f"cd /var/tmp && {DPKG_INSTALL} {files}")
+            assert d.box.sh("dpkg --verify leasekeeper | grep missing || true") == ""
+            assert d.box.sh("dpkg-query -W -f='${Version} ${db:Status-Status}' leasekeeper") == "0.2.0 installed"
+            assert refused.returncode != 0
+            assert "dpkg -i leasekeeper_*.deb leasekeeper-agent_*.deb" in refused.stderr
+            assert d.status()["version"] == "0.2.0"
+        d.box.sh(f"cd /var/tmp && {DPKG_INSTALL} app.deb agent.deb")
+        d.wait_ready()
+    assert d.status()["version"] != "0.2.0"
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("command", [
+    f"{DPKG_INSTALL} --auto-deconfigure agent.deb app.deb",
+    f"{APT_INSTALL} ./app.deb ./agent.deb",
+    # The preinst cannot see which packages a directory holds. Installing the agent's package recovers from the mistake.
+    f"mkdir one && mv app.deb one && ! {DPKG_INSTALL} -R one && test ! -e /usr/sbin/leasekeeperd && "
+    f"{DPKG_INSTALL} agent.deb && dpkg --force-confold --configure -a",
+], ids=["agent-first", "apt", "recovery"])
+def test_other_ways_to_upgrade_the_single_package(own_box, debs, command):
+    d = own_box
+    deploy_release(d, "0.2.0")
+    d.start()
+    d.box.copy_in(debs.app, "/var/tmp/app.deb")
+    d.box.copy_in(debs.agent, "/var/tmp/agent.deb")
+    with Unchanged(d):
+        d.box.sh(f"cd /var/tmp && {command}")
+        d.wait_ready()
+    assert d.status()["version"] != "0.2.0"
+    assert d.box.sh("dpkg --audit") == ""

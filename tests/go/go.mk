@@ -1,3 +1,0 @@
-.PHONY: test-go
-test-go: deps all
-	$(Q)tests/go/run.sh $(PYTEST_ARGS)

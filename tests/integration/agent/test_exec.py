@@ -1,0 +1,260 @@
+"""leasekeeper exec on a real agent: programs that live through rotations, signals, process 1, and where the secrets are."""
+
+import os
+import pty
+import re
+import select
+import signal
+import subprocess
+import time
+
+import pytest
+from daemons import base_env, bin_dir
+from lease_support import status_of
+from oracle import SANITIZED
+from servers import Process, wait_until, write_private
+from stand import TOP
+from secret_search import memory, what_is_left
+
+CALM = {"default_ttl": "1h", "max_ttl": "24h"}
+CTRL_C, CTRL_Z, CTRL_BACKSLASH = b"\x03", b"\x1a", b"\x1c"
+# Tells its signals; lives until TERM.
+SERVICE = "trap 'echo int' INT; trap 'echo cont' CONT; trap 'echo term; exit 0' TERM; echo started; while :; do sleep 0.05; done"
+
+
+class Shell:
+    """Commands as a reader types them, in a folder that the app's user may read."""
+
+    def __init__(self, stand):
+        self.stand = stand
+        self.program = stand.scratch.program(os.path.join(bin_dir(), "leasekeeper"), stand.ids.app)
+        self.folder = stand.scratch.folder(f"{stand.tag}-exec", os.geteuid(), 0o755)
+        self.env = {**base_env(), "PATH": f"{os.path.dirname(self.program)}:/usr/bin:/bin",
+                    "LOGNAME": "notes",  # the ids have no account, and Python 3.13 asks for a name
+                    "LEASEKEEPER_SOCKET": stand.agent.socket}
+        self.started = []
+
+    def write(self, name, text):
+        write_private(os.path.join(self.folder, name), text, 0o644)
+
+    def start(self, command, prefix=None):
+        """As the app's user, in the background. Return: its Process."""
+        log = os.path.join(self.stand.scratch.root, f"{self.stand.tag}-exec-{len(self.started)}.log")
+        write_private(log, "")
+        words = prefix if prefix is not None else self.stand.ids.prefix(self.stand.ids.app)
+        process = Process("exec", [*words, "sh", "-c", f"cd {self.folder} && exec {command}"], log, self.env)
+        self.started.append(process)
+        return process
+
+    def operate(self, command):
+        """As ourselves. Return: what it says."""
+        run = subprocess.run(["sh", "-c", command], env=self.env, capture_output=True, text=True, check=False, timeout=60)
+        assert run.returncode == 0, run.stderr
+        return run.stdout
+
+    def stop(self):
+        for process in self.started:
+            process.stop()
+
+
+@pytest.fixture
+def shell(stand):
+    """An agent with db and dbinfo for the app's user."""
+    stand.provision(**CALM).start_agent(mint_burst=12, grace="5m")
+    shell = Shell(stand)
+    yield shell
+    shell.stop()
+
+
+def lines(process, part):
+    return [line for line in process.log_text().splitlines() if part in line]
+
+
+def wait_for_line(process, part, count=1):
+    return process.wait_for(f"{count} lines with {part!r}", lambda: len(lines(process, part)) >= count and lines(process, part))
+
+
+# --- the recipes, as they stand in the document ---
+
+def recipe(heading):
+    """Return: ({file: program}, [(command, what it shows)]) of one section of docs/RECIPES.md."""
+    with open(os.path.join(TOP, "docs", "RECIPES.md"), encoding="utf-8") as f:
+        section = re.search(rf"^## {heading}\n(.*?)(?=^## |\Z)", f.read(), re.M | re.S).group(1)
+    name = re.search(r"`(\w+\.py)`", section).group(1)
+    program = re.search(r"^```python\n(.*?)^```$", section, re.M | re.S).group(1)
+    blocks = re.findall(r"^```console\n\$ (.*?)\n(.*?)^```$", section, re.M | re.S)
+    return {name: program}, blocks
+
+
+def shows(text, expected):
+    """A line of three dots is any lines or none; within a line they are any characters."""
+    pattern = "".join("(?:.*\n)*?" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + "\n"
+                      for line in expected.splitlines())
+    return re.fullmatch(pattern, text)
+
+
+def follow(shell, heading):
+    """Runs a recipe: the program, then the operator's command. Return: the program, the user before, the user after."""
+    programs, ((command, shown), (operators, answer)) = recipe(heading)
+    for name, text in programs.items():
+        shell.write(name, text)
+    process = shell.start(command)
+    wait_for_line(process, "counts")
+    old = shell.stand.users()
+    assert shows(shell.operate(operators), answer)
+    new = process.wait_for("the program as the new user",
+                           lambda: {line.split("@")[0] for line in lines(process, "counts")} - old)
+    process.wait_for("what the recipe shows", lambda: shows(process.log_text(), shown))
+    assert len(old) == len(new) == 1
+    return process, old, new
+
+
+def test_a_sqlalchemy_program_lives_through_rotations_under_exec(shell):
+    process, old, new = follow(shell, "A program under leasekeeper exec")
+    # The new program was acknowledged: the old user goes long before its grace period is over.
+    wait_until("the old user gone", lambda: shell.stand.users() == new)
+    wait_until("the agent to know it gone", lambda: status_of(shell.stand.agent, "db")["state"] == "valid")
+    shell.stand.agent.stop(signal.SIGKILL)
+    shell.stand.agent.launch()
+    shell.stand.agent.wait_ready()
+    assert shell.stand.agent.ask("POST", "/agent/v1/rotate/db").status in (202, 429)  # what has to wait comes by itself
+    wait_for_line(process, "restarting python3", 2)
+    wait_until("the next user alone", lambda: len(shell.stand.users()) == 1 and not shell.stand.users() & (old | new))
+    assert process.stop() == 128 + signal.SIGTERM
+    assert not lines(process, "Error"), process.tail()
+    assert len(lines(process, "restarting python3")) == 2, "an agent that restarts is no reason to restart the program"
+
+
+@pytest.mark.quick
+def test_a_signalled_program_reads_its_login_again(shell):
+    process, old, new = follow(shell, "A program that rereads its credentials")
+    assert shell.stand.users() == old | new, "nobody has said that the old user is not used any more"
+    assert process.stop() == 128 + signal.SIGTERM
+    assert not lines(process, "Error") and not lines(process, "restarting"), process.tail()
+
+
+# --- what it promises ---
+
+def read_proc(pid, name):
+    with open(f"/proc/{pid}/{name}", "rb") as f:
+        return f.read()
+
+
+@pytest.mark.quick
+def test_exec_shows_its_secrets_to_the_program_alone(shell):
+    """Neither arguments, nor messages, nor our own environment; and nobody but root looks into leasekeeper itself."""
+    process = shell.start(f'leasekeeper exec -env-all db -- sh -c "{SERVICE}"')
+    wait_for_line(process, "started")
+    password = shell.stand.secret("db")["data"]["password"].encode()
+    (child,) = read_proc(process.pid, f"task/{process.pid}/children").split()
+    child = int(child)
+    assert password in read_proc(child, "environ")
+    assert password not in read_proc(process.pid, "environ")
+    assert password not in read_proc(process.pid, "cmdline") + read_proc(child, "cmdline")
+    environ = f"/proc/{process.pid}/environ"
+    if shell.stand.ids.enforced and not SANITIZED:  # its leak checker must trace the process
+        assert shell.stand.app_peer.touch(environ)[environ], "the app's user reads leasekeeper's memory"
+    # 0, 1 and 2; what leads to the agent is ours.
+    links = [os.readlink(f"/proc/{child}/fd/{fd}") for fd in os.listdir(f"/proc/{child}/fd")]
+    assert not [link for link in links if "socket:" in link or "anon_inode" in link], links
+    if shell.stand.ids.enforced:
+        assert memory(process.pid).count(password) == 1, "one copy is kept, for the next start"
+    shell.operate("leasekeeper rotate db")
+    wait_for_line(process, "started", 2)
+    if shell.stand.ids.enforced:
+        assert not what_is_left(process.pid, {"password": password})
+    assert process.stop() == 0
+    assert password not in process.log_text().encode()
+
+
+@pytest.mark.root
+def test_exec_starts_nothing_with_a_secret_that_is_forbidden(shell):
+    ids = shell.stand.ids
+    process = shell.start("leasekeeper exec -env-all db -- echo started", ids.prefix(ids.stranger, [ids.app_group]))
+    assert process.popen.wait(20) == 1
+    assert process.log_text() == "leasekeeper: db: permission denied; the program was not started\n"
+
+
+@pytest.mark.root
+def test_exec_reaps_orphans_as_process_1(shell):
+    """In a container: the orphans of the program leave no zombies, and a TERM from outside gets through."""
+    orphans = "for i in 1 2 3; do (sleep 0.1 & ) ; done; echo pid $PPID; " + SERVICE
+    shell.write("service.sh", orphans)
+    ids = shell.stand.ids
+    process = shell.start("leasekeeper exec -env-all db -- sh service.sh",
+                          ["unshare", "--pid", "--fork", "--kill-child", *ids.prefix(ids.app)])
+    wait_for_line(process, "started")
+    assert lines(process, "pid 1")
+    (inner,) = read_proc(process.pid, f"task/{process.pid}/children").split()
+
+    def children():
+        return read_proc(int(inner), f"task/{int(inner)}/children").split()
+    wait_until("the orphans reaped", lambda: len(children()) == 1)
+    os.kill(int(inner), signal.SIGTERM)
+    assert process.popen.wait(20) == 0
+    assert len(lines(process, "term")) == 1
+
+
+class Terminal:
+    """A command under the app's user id on a terminal of its own."""
+
+    def __init__(self, shell, *words):
+        self.said = b""
+        self.pid, self._fd = pty.fork()
+        if self.pid == 0:
+            for number in (signal.SIGINT, signal.SIGQUIT):  # ignored, where a script runs the tests in the background
+                signal.signal(number, signal.SIG_DFL)
+            words = [*shell.stand.ids.prefix(shell.stand.ids.app), *words]
+            os.execvpe(words[0], words, shell.env)
+
+    def read_until(self, line, count=1):
+        deadline = time.monotonic() + 20
+        while self.said.count(line + b"\r\n") < count:
+            readable = select.poll()
+            readable.register(self._fd, select.POLLIN)
+            assert readable.poll(max(deadline - time.monotonic(), 0) * 1000), self.said
+            self.said += os.read(self._fd, 1024)
+
+    def press(self, key):
+        os.write(self._fd, key)
+
+    def end(self):
+        """Return: its exit code."""
+        code = os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
+        os.close(self._fd)
+        return code
+
+
+def has_taken_its_signals(pid):
+    """A second one of a kind is lost while the first is pending."""
+    return all(int(mask, 16) == 0 for mask in re.findall(rb"^(?:Sig|Shd)Pnd:\s*(\w+)$", read_proc(pid, "status"), re.M))
+
+
+def test_the_terminals_keys_reach_the_program_once(shell):
+    """Ctrl-C goes to the whole group in the foreground: leasekeeper does not say it again. What is sent to it alone, it passes on."""
+    terminal = Terminal(shell, "leasekeeper", "exec", "-env-all", "db", "--", "sh", "-c", SERVICE)
+    terminal.read_until(b"started")
+    terminal.press(CTRL_Z)  # no shell could continue us: it stops nobody
+    terminal.press(CTRL_C)
+    terminal.read_until(b"int")
+    wait_until("the key's signal taken", lambda: has_taken_its_signals(terminal.pid))
+    os.kill(terminal.pid, signal.SIGINT)
+    terminal.read_until(b"int", 2)
+    os.kill(terminal.pid, signal.SIGTERM)
+    terminal.read_until(b"term")
+    assert terminal.end() == 0
+    assert terminal.said.count(b"int\r\n") == 2, terminal.said
+
+
+def test_a_shell_stops_and_continues_both(shell):
+    script = f"set -m; leasekeeper exec -env-all db -- sh -c '{SERVICE.replace(chr(39), chr(34))}'; echo code $?; fg; echo code $?"
+    terminal = Terminal(shell, "bash", "-c", script)
+    terminal.read_until(b"started")
+    terminal.press(CTRL_Z)
+    terminal.read_until(b"code %d" % (128 + signal.SIGTSTP))
+    terminal.read_until(b"cont")  # by then the keys are the program's again
+    terminal.press(CTRL_C)
+    terminal.read_until(b"int")
+    terminal.press(CTRL_BACKSLASH)
+    terminal.read_until(b"code %d" % (128 + signal.SIGQUIT))
+    assert terminal.end() == 0

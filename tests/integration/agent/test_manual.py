@@ -1,0 +1,150 @@
+"""README.md and the installed GETTING-STARTED.md, followed on an empty Vault. tests/deploy follows the latter under systemd."""
+
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+
+import pytest
+
+from manual import check_step, empty_servers, getting_started, readme_steps, replace_all
+from servers import Process, free_port
+from stand import TOP
+
+# There is no service manager and only one user here. Reader.systemctl() starts the daemons.
+WITHOUT_SYSTEMD = """
+systemd-creds() { cat >"$HOME/secret-id"; }
+runuser() { shift 3; "$@"; }
+"""
+
+
+@pytest.fixture(scope="module")
+def prefix(tmp_path_factory):
+    path = tmp_path_factory.mktemp("prefix")
+    subprocess.run(["make", "install", f"PREFIX={path}"], cwd=TOP, check=True, stdout=subprocess.DEVNULL)
+    return path
+
+
+class Reader:
+    """A shell that has only the installed files, the vault command and the mysql command."""
+
+    def __init__(self, home, prefix, variables):
+        self.home, self.prefix, self.daemons = home, prefix, {}
+        self.ports = {port: free_port() for port in ("5000", "5443", "8201")}
+        self.env = {**variables, "HOME": str(home), "RUNTIME_DIRECTORY": f"{home}/run",
+                    "PATH": f"{prefix}/bin:{prefix}/sbin:{home}/bin:/usr/bin:/bin",
+                    "LEASEKEEPER_SOCKET": f"{home}/run/agent.sock"}
+        for directory in ("bin", "etc", "run"):
+            (home / directory).mkdir()
+
+    def localize(self, text):
+        return replace_all(text, {
+            "/etc/leasekeeper": self.home / "etc", "/etc/credstore": self.home / "credstore",
+            "/run/leasekeeper": self.home / "run", "/run/credentials/leasekeeperd.service": self.home,
+            'user = "notes"': f'user = "{os.geteuid()}"', 'group = "notes"': f'group = "{os.getegid()}"',
+            **{f":{usual}": f":{ours}" for usual, ours in self.ports.items()}})
+
+    def run(self, script):
+        return subprocess.run(["bash", "-euo", "pipefail", "-c", WITHOUT_SYSTEMD + script], cwd=self.home, env=self.env,
+                              capture_output=True, text=True, check=False, timeout=120)
+
+    def systemctl(self, unit):
+        """Start or restart a daemon, and wait until it is ready."""
+        if unit in self.daemons:
+            assert self.daemons[unit].stop() == 0
+        arguments, ready = {
+            "leasekeeperd": ("-config /etc/leasekeeper/agent.hcl", "leasekeeper health"),
+            "notesd": ("--agent /run/leasekeeper/agent.sock --listen http://127.0.0.1:5000 --listen https://127.0.0.1:5443",
+                       "curl -sfk https://127.0.0.1:5443/readyz")}[unit]
+        self.daemons[unit] = Process(unit, [f"{self.prefix}/sbin/{unit}", *self.localize(arguments).split()],
+                                     self.home / f"{unit}.log", {"RUNTIME_DIRECTORY": self.env["RUNTIME_DIRECTORY"]})
+        self.daemons[unit].wait_for(f"{unit} to be ready", lambda: self.run(self.localize(ready)).returncode == 0, 60)
+
+    def follow(self, steps):
+        for script, expected in steps:
+            if expected and "permission denied" in expected:
+                expected = "Hello from Vault"  # the same user as before; the deployment test has two
+            commands, _, systemctl = self.localize(script).partition("systemctl ")
+            assert "\n" not in systemctl.strip(), "systemctl must be the last command of its block"
+            check_step(commands, expected, self.run(commands))
+            if systemctl:
+                self.systemctl(systemctl.split()[-1])
+
+
+@pytest.fixture
+def reader(request, scratch, pair, prefix):
+    name = "manual-" + re.sub(r"\W", "", request.node.name)[-12:]
+    with empty_servers(scratch, pair.mariadb, name) as (server, variables, option_file):
+        reader = Reader(pathlib.Path(scratch.folder(name + "-home", os.geteuid(), 0o755)), prefix, variables)
+        (reader.home / "bin/vault").symlink_to(server.program)
+        (reader.home / "bin/mysql").symlink_to(shutil.which(pair.mariadb.client_program))
+        (reader.home / ".my.cnf").write_text(option_file)
+        yield reader
+        for daemon in reader.daemons.values():
+            daemon.stop()
+
+
+@pytest.mark.vault
+@pytest.mark.mysql
+@pytest.mark.parametrize("route", ["steps", "shortcut"])
+def test_getting_started_leads_to_a_running_agent_and_app(reader, route):
+    doc = reader.prefix / "share/doc/leasekeeper"
+    example = reader.home / "example.hcl"
+    example.write_text(reader.localize((doc / "examples/agent.hcl").read_text()))
+    page = (doc / "GETTING-STARTED.md").read_text().replace("$examples/agent.hcl", str(example))
+
+    reader.follow(getting_started(page, route))
+    assert set(reader.daemons) == {"leasekeeperd", "notesd"}
+
+    if route == "steps":  # which leave Vault's defaults alone; the example configuration must work there too
+        reader.daemons["leasekeeperd"].stop()
+        reader.follow([(f'sed "s,https://vault.example.org:8200,$VAULT_ADDR," {example} >/etc/leasekeeper/agent.hcl\n'
+                        "rm -r /run/leasekeeper/state*\nsystemctl start leasekeeperd", None),
+                       ("leasekeeper get tls certificate", "-----BEGIN CERTIFICATE-----...")])
+
+
+@pytest.mark.vault
+@pytest.mark.quick
+def test_readme_reads_a_secret_from_an_existing_vault(reader):
+    install, script, make = readme_steps()
+    # tests/deploy/static runs the installation, test_demo.py runs make demo, and this test is a part of make test.
+    version = reader.run("leasekeeper -version").stdout.split()[1]
+    assert set(re.findall(r"leasekeeper-(.*?)-linux", install)) == {version}
+    assert re.findall(r"^(make \S+) +#", make, re.M) == ["make demo", "make test"] and make.count("\n") == 2
+
+    (reader.home / ".vault-token").write_text(reader.env.pop("VAULT_TOKEN"))
+    assert reader.run("vault secrets enable -path=secret kv && vault kv put secret/app password=hunter2").returncode == 0
+    done = reader.run("trap 'kill $!; wait' EXIT\n" + script.replace("/usr/local", str(reader.prefix)))
+    assert (done.returncode, done.stdout) == (0, "hunter2\n"), done.stderr
+
+
+@pytest.mark.quick
+def test_installed_pages_refer_only_to_installed_files(prefix):
+    doc = prefix / "share/doc/leasekeeper"
+    links = [(page.name, target) for page in doc.glob("*.md") for target in re.findall(r"\]\(([^)#:]+)[)#]", page.read_text())]
+    for page in [*doc.glob("*.md"), *prefix.glob("share/man/*/*")]:
+        text = page.read_text().replace("\\-", "-")
+        links += [(page.name, path) for path in re.findall(rf"{doc}[\w/.-]*\w", text)]
+        links += [(page.name, name) for name in re.findall(r"\b[A-Z][A-Z-]+\.md", text) if page.suffix != ".md"]
+    assert len(links) > 50
+    assert [link for link in links if not (doc / link[1]).exists()] == []
+
+
+@pytest.mark.parametrize(("where", "hidden"), [("/usr/local", {"/srv", "/opt"}), ("/opt/leasekeeper", {"/srv"}), ("/srv", {"/opt"})])
+def test_no_unit_hides_its_own_program(tmp_path, where, hidden):
+    subprocess.run(["make", "install", f"PREFIX={where}", f"DESTDIR={tmp_path}"], cwd=TOP, check=True, stdout=subprocess.DEVNULL)
+    for daemon in ("leasekeeperd", "notesd"):
+        unit = pathlib.Path(f"{tmp_path}{where}/lib/systemd/system/{daemon}.service").read_text()
+        paths = {path.lstrip("-") for path in re.search("^InaccessiblePaths=(.*)", unit, re.M)[1].split()}
+        assert f"ExecStart={where}/sbin/{daemon}" in unit
+        assert paths >= {"/boot", "/mnt", "/media"} and paths & {"/srv", "/opt"} == hidden
+
+
+def test_install_agent_neither_builds_nor_installs_the_app(tmp_path):
+    planned = subprocess.run(["make", "-n", "install-agent", f"BUILD={tmp_path}/build"], cwd=TOP, check=True,
+                             capture_output=True, text=True)
+    assert "-lcurl" in planned.stdout and not re.search(r"-lmariadb|-lmysqlclient|app/\w+\.c", planned.stdout)
+    subprocess.run(["make", "install-agent", f"PREFIX={tmp_path}"], cwd=TOP, check=True, stdout=subprocess.DEVNULL)
+    assert {path.name for path in tmp_path.glob("*bin/*")} == {"leasekeeperd", "leasekeeper"}
+    assert {path.name for path in tmp_path.glob("lib/systemd/system/*.service")} == {"leasekeeperd.service", "leasekeeperd@.service"}

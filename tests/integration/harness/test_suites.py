@@ -1,0 +1,130 @@
+"""The runner of the suites, the list of suites, and the time limit of a test."""
+
+import concurrent.futures
+import os
+import re
+import signal
+import sys
+from pathlib import Path
+
+import pytest
+
+from servers import TOP, wait_until
+
+import repeat
+import run
+from suites import Runner, Suite, with_prerequisites
+
+
+def run_suites(directory, capfd, suites, allowed_skips=None):
+    runner = Runner(directory, {"one": 1}, allowed_skips)
+    runner.run(suites)
+    status = runner.report()
+    return status, capfd.readouterr().out.splitlines()
+
+
+def is_running(pid):
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    except (FileNotFoundError, ProcessLookupError):
+        return False
+
+
+@pytest.mark.parametrize(("command", "has_no_count", "total"), [
+    ("echo 9 passed, 0 failed; echo 3 passed, 0 failed, 2 skipped", False, "12 passed, 0 failed, 2 skipped"),
+    ("echo 3 passed, 2 failed", False, "3 passed, 2 failed, 0 skipped"),
+    ("echo 3 passed, 0 failed; exit 1", False, "3 passed, 1 failed, 0 skipped"),
+    ("echo 0 passed, 0 failed, 4 skipped", False, "0 passed, 1 failed, 4 skipped"),
+    ("true", False, "0 passed, 1 failed, 0 skipped"),
+    ("true", True, "1 passed, 0 failed, 0 skipped"),
+    ("kill -9 $$", True, "0 passed, 1 failed, 0 skipped"),
+], ids=["parts", "failures", "exit-status", "only-skips", "no-count", "build", "killed-build"])
+def test_suite_is_judged_by_its_count_and_its_exit_status(tmp_path, capfd, command, has_no_count, total):
+    status, lines = run_suites(tmp_path, capfd, [Suite("one", command, 1, has_no_count=has_no_count)])
+    assert (status, lines[-1]) == (int(" 0 failed" not in total), total)
+
+
+def test_suite_that_hangs_is_ended_with_its_children_and_the_next_one_runs(tmp_path, capfd):
+    # The shell starts a background job with SIGINT ignored.
+    hanging = Suite("hanging", f"sleep 600 & echo $! >>{tmp_path}/pids; wait", 0.03, uses=("one",), has_no_count=True)
+    (tmp_path / "pids").touch()
+    status, lines = run_suites(tmp_path, capfd, [hanging, Suite("next", "echo 2 passed, 0 failed", 1, uses=("one",))])
+    assert (status, lines[-1]) == (1, "2 passed, 1 failed, 0 skipped")
+    assert any(line.startswith("hanging ") and "timed out" in line for line in lines)
+    wait_until("its child to exit", lambda: not any(map(is_running, (tmp_path / "pids").read_text().split())))
+
+
+def test_independent_suites_run_at_the_same_time(tmp_path, capfd):
+    os.mkfifo(tmp_path / "fifo")
+    writer = Suite("writer", f"echo 1 passed, 0 failed >{tmp_path}/fifo", 1, has_no_count=True)
+    reader = Suite("reader", f"cat {tmp_path}/fifo", 1)
+    status, lines = run_suites(tmp_path, capfd, [writer, reader])
+    assert (status, lines[-1]) == (0, "2 passed, 0 failed, 0 skipped")
+
+
+def test_signal_ends_the_running_suite_and_fails_the_run(tmp_path):
+    runner = Runner(tmp_path, {"one": 1})
+    lane = [Suite("first", f"touch {tmp_path}/first; exec sleep 600", 1, uses=("one",)),
+            Suite("second", f"touch {tmp_path}/second", 1, uses=("one",))]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        run = pool.submit(runner.run, lane)
+        wait_until("the first suite", (tmp_path / "first").exists)
+        runner.stop(signal.SIGTERM, None)
+        run.result()
+    assert [result.verdict for result in runner.runs.values()] == ["FAILED", "not run"]
+    assert runner.report() == 1 and not (tmp_path / "second").exists()
+
+
+def test_unknown_nightly_suite_is_refused_with_the_choices():
+    with pytest.raises(SystemExit, match="no suite prof; choose from: .*proof"):
+        run.names_of(["nightly", "model", "prof"])
+
+
+def test_failed_prerequisite_stops_only_the_suites_that_need_it(tmp_path, capfd):
+    suites = {suite.name: suite for suite in [
+        Suite("good", f"echo 5 passed, 0 failed >{tmp_path}/made", 1, has_no_count=True), Suite("bad", "echo the cause; false", 1),
+        Suite("runs", f"cat {tmp_path}/made", 1, needs=("good",)), Suite("stops", f"touch {tmp_path}/ran", 1, needs=("good", "bad"))]}
+    status, lines = run_suites(tmp_path, capfd, with_prerequisites(["stops", "runs"], suites))
+    assert (status, lines[-1]) == (1, "6 passed, 2 failed, 0 skipped")
+    assert "the cause" in lines and not (tmp_path / "ran").exists()
+
+
+def test_output_of_a_suite_stays_in_its_log_except_for_failures(tmp_path, capfd):
+    suite = run.suite("one", 1, "", "(echo CC a.c; echo FAILED test_a; false)", "echo 2 passed, 0 failed", uses="")
+    status, lines = run_suites(tmp_path, capfd, [suite])
+    assert (status, lines[-1]) == (1, "2 passed, 1 failed, 0 skipped")
+    assert "FAILED test_a" in lines and "CC a.c" not in lines and "\nCC a.c\n" in (tmp_path / "one.log").read_text()
+
+
+@pytest.mark.parametrize(("skipped", "allowed", "status"), [(1, None, 0), (1, ["a: *: no Go"], 0), (1, ["b: *"], 1), (2, ["*"], 1)],
+                         ids=["no-list", "listed", "not-listed", "not-named"])
+def test_skip_must_be_on_the_list(tmp_path, capfd, skipped, allowed, status):
+    suite = Suite("one", f"echo '  skip  a: test_a: no Go'; echo 1 passed, 0 failed, {skipped} skipped", 1)
+    assert run_suites(tmp_path, capfd, [suite], allowed)[0] == status
+
+
+def test_pytest_ends_a_hanging_test_and_reports_its_skips(tmp_path, capfd, pytestconfig):
+    assert float(pytestconfig.getini("timeout")) > 0
+    (tmp_path / "conftest.py").write_text("pytest_plugins = ['totals']")
+    (tmp_path / "test_a.py").write_text("import pytest, signal\n@pytest.mark.timeout(1, func_only=True)\n"
+                                        "def test_hangs(): signal.pause()\ndef test_skips(): pytest.skip('no Go')\ndef test_a(): pass")
+    command = f"{sys.executable} -B -m pytest -c {TOP}/tests/pytest.ini --rootdir {tmp_path} {tmp_path}"
+    _, lines = run_suites(tmp_path, capfd, [Suite("one", command, 2)], [])
+    assert lines[-1] == "1 passed, 1 failed, 1 skipped"
+    assert "FAILED test_a: test_skips: no Go - this skip is not in tests/skips.txt" in lines
+
+
+def test_repeat_names_a_test_that_failed_once(tmp_path, capfd):
+    script = f"cd {tmp_path}; echo >>runs; [ $(wc -l <runs) != 2 ] || ! echo 'FAILED a.py::test_a - why' >logs/a.log"
+    assert repeat.repeat(["sh", "-c", script], 2, tmp_path / "logs", tmp_path / "kept") == 1
+    assert capfd.readouterr().out.splitlines()[-2:] == [f"FAILED a.py::test_a - in busy-1; see {tmp_path}/kept", "3 passed, 1 failed"]
+    assert (tmp_path / "kept/busy-1/a.log").exists()
+
+
+def test_every_target_is_a_suite_that_can_start_and_is_in_the_readme():
+    targets = set(re.search(r"^SUITES :=(.*)", Path(TOP, "tests/tests.mk").read_text().replace("\\\n", " "), re.M)[1].split())
+    assert "proof" in targets and targets - set(run.SUITES) == {"test"}
+    assert {f"{suite.name}-ci" for suite in run.WHOLE} <= set(run.names_of(["ci"]))
+    for suite in with_prerequisites(run.SUITES, run.SUITES):
+        assert all(suite.uses.count(slot) <= run.SLOTS[slot] for slot in suite.uses)
+    assert not set(run.SUITES) - set(re.findall(r"`([\w-]+)`", Path(TOP, "tests/README.md").read_text()))

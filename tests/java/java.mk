@@ -1,3 +1,0 @@
-.PHONY: test-java
-test-java: deps all
-	$(Q)tests/java/run.sh $(PYTEST_ARGS)

@@ -1,0 +1,127 @@
+"""Records the state directory of a released leasekeeperd, and restores it for a test.
+
+    tests/lib/launch.py tests/lib/frozen_state.py PATH/TO/leasekeeperd VERSION
+
+runs that program with tests/data/state/VERSION/blocks.hcl against the fake Vault, so that every secret is fake.
+Beside blocks.hcl it stores state/ and files/, byte for byte as the program left them, and world.json: the clocks,
+the paths and what the fake Vault knew.
+"""
+
+import hashlib
+import json
+import os
+import re
+import shutil
+import sys
+import time
+from pathlib import Path
+from typing import Any
+
+from plain_agent import TOP, PlainAgent, servers
+from vault import FakeVault
+
+SAMPLES = TOP / "tests" / "data" / "state"
+BOOT_TIMES = {"end_usec", "late_usec", "renew_usec", "last_start_usec", "login_usec", "hidden_login_usec", "at_usec"}
+
+
+def clocks() -> dict[str, Any]:
+    return {
+        "boot_id": Path("/proc/sys/kernel/random/boot_id").read_text().strip(),
+        "boot_usec": time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1000,
+        "wall_usec": time.time_ns() // 1000,
+    }
+
+
+def leave_actions_pending(agent: PlainAgent) -> None:
+    """Rotate "stuck" while its actions fail, so that they are pending and hold the replaced lease."""
+    agent.wait_file("ran", 6)
+    (agent.dir / "broken").touch()
+    before = agent.read("pending-hook.txt")
+    assert agent.ask("POST", "rotate/stuck").status == 202
+    servers.wait_until("the rotation", lambda: agent.read("pending-hook.txt") != before)
+    servers.wait_until("three failing actions", lambda: len(agent.ask("GET", "health").json()["reasons"]) >= 3)
+
+
+def freeze(program: str, sample: Path, scratch: Any) -> None:
+    blocks = (sample / "blocks.hcl").read_text()
+    with FakeVault(tls=False) as vault:
+        agent = PlainAgent(scratch, vault.address).configure(blocks)
+        agent.program = program
+        try:
+            agent.launch().wait_file("db.json")
+            servers.wait_until("readiness", lambda: agent.ask("GET", "health").status == 200)
+            if "broken" in blocks:
+                leave_actions_pending(agent)
+            secrets = {n: agent.ask("GET", f"secrets/{n}?consumer=app").json() for n in ("db", "dbinfo", "tls")}
+        finally:
+            agent.stop()
+        world = {
+            **clocks(),
+            "address": vault.address,
+            "directory": str(agent.dir),
+            "uid": os.geteuid(),
+            "tokens": list(vault.model.tokens),
+            "leases": {lease: facts["token"] for lease, facts in vault.model.leases.items()},
+            "secrets": {name: {"version": s["version"], "data": s["data"]} for name, s in secrets.items()},
+        }
+    (sample / "world.json").write_text(json.dumps(world, indent=1) + "\n")
+    shutil.copytree(agent.state, sample / "state")
+    (sample / "files").mkdir()
+    for path in [*agent.dir.glob("*.json"), *agent.dir.glob("*.txt")]:
+        shutil.copy(path, sample / "files")
+
+
+def shift(value: Any, key: str, boot_usec: int, wall_usec: int) -> Any:
+    """Move the points in time within a JSON value. Durations, and the markers for "never", stay."""
+    if isinstance(value, dict):
+        return {k: shift(v, k, boot_usec, wall_usec) for k, v in value.items()}
+    if isinstance(value, list):
+        return [shift(v, key, boot_usec, wall_usec) for v in value]
+    if isinstance(value, int) and value > 0 and key.endswith("_wall_usec"):
+        return value + wall_usec
+    if isinstance(value, int) and value > 0 and key in BOOT_TIMES:
+        return max(1, value + boot_usec)
+    return value
+
+
+def thaw(version: str, agent: PlainAgent, vault: Any) -> Any:
+    """Restore a sample as if that release had just exited here, and return its world.json.
+
+    Only the boot ID, the times, Vault's address, the directory and the user ID are changed.
+    """
+    sample, now = SAMPLES / version, clocks()
+    world = json.loads((sample / "world.json").read_text())
+    agent.configure((sample / "blocks.hcl").read_text())
+    agent.state.mkdir(0o700)
+    for path in (sample / "state").iterdir():
+        text, name = path.read_text(), path.name
+        for key, ours in (("boot_id", now["boot_id"]), ("address", vault.address), ("directory", str(agent.dir))):
+            text = text.replace(world[key], ours)
+        text = text.replace(f'"uid":{world["uid"]}', f'"uid":{os.geteuid()}')
+        if name.startswith(("secret-", "tokens")):
+            deltas = (now[clock] - world[clock] for clock in ("boot_usec", "wall_usec"))
+            text = json.dumps(shift(json.loads(text), "", *deltas), separators=(",", ":"))
+        if name == "outputs.jsonl":  # A command's ID begins with its length, which includes the directory.
+            text = re.sub(r'"id":"\d+:([^"]*)"', lambda found: f'"id":"{len(found[1])}:{found[1]}"', text)
+        if name.startswith("owed-"):
+            name = f"owed-{hashlib.sha256(json.loads(text)['destination'].encode()).hexdigest()}.json"
+        servers.write_private(agent.state / name, text)
+    for path in (sample / "files").iterdir():
+        servers.write_private(agent.dir / path.name, path.read_text())
+    model, end = vault.model, time.monotonic() + 3600
+    model.kv["kv/notes/dbinfo"] = world["secrets"]["dbinfo"]["data"]  # in the order in which it was saved
+    for token in world["tokens"]:
+        model.tokens[token] = model.tokens.pop(model.add_token())
+    for lease, token in world["leases"].items():
+        model.leases[lease] = {"token": token, "end": end, "max_end": end + 86400, "ttl": 3600, "renewable": True}
+    return world
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 3:
+        sys.exit(__doc__)
+    run_directory = servers.Scratch("leasekeeper-freeze")
+    try:
+        freeze(os.path.abspath(sys.argv[1]), SAMPLES / sys.argv[2], run_directory)
+    finally:
+        run_directory.remove()

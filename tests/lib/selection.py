@@ -1,0 +1,67 @@
+"""A pytest plugin that decides where each integration test runs: in which tier, on which servers, and in which worker."""
+
+import os
+import zlib
+
+import pytest
+
+from oracle import SANITIZED
+
+# The other suites order and group their own tests.
+DIRECTORIES = ("integration/", "clients/python/")
+
+# Files whose tests, except the slow ones, get a marker. For `quick`, the tests of faults are excepted too.
+MARKED_FILES = {
+    "quick": ("test_agent", "test_app", "test_aws_login", "test_check", "test_command_lines", "test_compat_mode", "test_compat_server",
+              "test_completion", "test_consumer_reports", "test_contract_metrics", "test_flags", "test_harness", "test_http_clients",
+              "test_http_strict", "test_made_is_owned", "test_operators", "test_outputs", "test_postgresql", "test_process_life",
+              "test_program_environment", "test_provisioning", "test_released_state", "test_static_role", "test_templates",
+              "test_suites", "test_unrevoked_leases", "test_vault_connection", "test_vault_engines"),
+    "vault": ("test_logins", "test_engine_tokens", "test_rotation", "test_fault_leases", "test_made_is_owned", "test_static_role",
+              "test_templates", "test_policy", "test_provisioning", "test_engine_restart", "test_engine_outage"),
+    "mysql": ("test_app", "test_database", "test_fault_app_database", "test_fault_app_rotation", "test_provisioning"),
+}
+
+
+def pytest_configure(config):
+    config.option.loadscopereorder = False  # newer releases of xdist would begin with the groups of most tests
+
+
+def group_of(item):
+    """Return the name of the tests that must run in the same worker as this one, one after the other, or None."""
+    marker = item.get_closest_marker("xdist_group")
+    if marker:
+        return marker.args[0]
+    fixtures = item._fixtureinfo.name2fixturedefs.values()
+    return item.path.stem if any(definitions[-1].scope == "module" for definitions in fixtures) else None
+
+
+def position(item):
+    """Start what is long first. Mix the rest, the same way in every run, so that tests that compute run beside tests that wait."""
+    return not item.get_closest_marker("slow"), not group_of(item), zlib.crc32((group_of(item) or item.nodeid).encode())
+
+
+def derived_markers(item):
+    marked = {marker.name for marker in item.iter_markers()}
+    if "xdist_group" not in marked and group_of(item):
+        yield pytest.mark.xdist_group(group_of(item))
+    for name, files in MARKED_FILES.items():
+        if item.path.stem in files and "slow" not in marked and not (name == "quick" and "fault" in marked):
+            yield name
+    if "smoke" in marked:
+        yield "quick"
+    if "no_sanitizer" in marked and SANITIZED:
+        yield pytest.mark.skip(reason="not under a sanitizer: " + item.get_closest_marker("no_sanitizer").args[0])
+    if "root" in marked and os.geteuid() != 0:
+        yield pytest.mark.skip(reason="needs root: without it all runs under one user id and there is no boundary")
+
+
+@pytest.hookimpl(tryfirst=True)  # xdist reads the groups, and -m the markers, in later hooks
+def pytest_collection_modifyitems(config, items):
+    if not all(item.nodeid.startswith(DIRECTORIES) for item in items):
+        return
+    for item in items:
+        for marker in derived_markers(item):
+            item.add_marker(marker)
+    if hasattr(config, "workerinput"):
+        items.sort(key=position)

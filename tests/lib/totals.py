@@ -1,0 +1,14 @@
+"""A pytest plugin that prints the skipped tests and the totals in the form that suites.py reads."""
+
+from pathlib import Path
+
+
+def pytest_unconfigure(config):
+    terminal = config.pluginmanager.get_plugin("terminalreporter")
+    if not terminal or hasattr(config, "workerinput") or config.option.collectonly or config.option.help:
+        return
+    passed, failed, errors, skipped = (terminal.stats.get(name, []) for name in ("passed", "failed", "error", "skipped"))
+    for report in skipped:
+        path, _, test = report.nodeid.partition("::")
+        terminal.write_line(f"  skip  {Path(path).stem}: {test}: {report.longrepr[2].removeprefix('Skipped: ')}")
+    terminal.write_line(f"{len(passed)} passed, {len(failed) + len(errors)} failed, {len(skipped)} skipped")

@@ -1,0 +1,246 @@
+#!/usr/bin/python3 -B
+"""The list of all test suites, which tests/README.md describes. Each suite runs after its prerequisites.
+
+    run.py test                 make test
+    run.py ci                   .ci/run
+    run.py nightly [SUITE...]   .ci/nightly
+    run.py SUITE                one suite, with its output
+    run.py --list TIER          the names of a tier's suites, as a JSON array
+"""
+
+import dataclasses
+import json
+import math
+import os
+import shlex
+import signal
+import sys
+from pathlib import Path
+
+from lib.suites import Runner, Suite, with_prerequisites
+
+TOP = Path(__file__).resolve().parents[1]
+CORES = len(os.sched_getaffinity(0))
+MAKE = f"make --no-print-directory -j{CORES}"
+INSTALL = "systemd/apt-install.sh"
+LAUNCH = "tests/lib/launch.py"
+PYTEST_ARGS = shlex.split(os.environ.get("PYTEST_ARGS", ""))
+# Tests that are picked by name or path run in one process, where a debugger works.
+IS_PICKED = any(word.startswith(("tests/", "-k", "-s", "--pdb")) for word in PYTEST_ARGS)
+
+# Suites with servers mostly wait, so two of them run at once, and one job under nice uses the time that they leave.
+# A suite with servers must not run under nice, because its requests would time out. The client suites share their builds.
+SLOTS = {"servers": 2, "background": 1, "installer": 1, "clients": 1}
+ALONE = "servers servers background installer"
+
+
+def setting(name: str, default: str = "") -> str:
+    return os.environ.get(name) or default
+
+
+def suite(name: str, minutes: float, needs: str, *parts: str, uses: str = "servers", has_no_count: bool = False) -> Suite:
+    """The time limit only ends a hang. Each part runs even if an earlier one failed."""
+    # With a trap, the shell waits until an interrupted part has stopped its servers.
+    command = f"trap 'exit 130' INT TERM HUP; status=0; {''.join(f'{part} || status=1; ' for part in parts)}exit $status"
+    return Suite(name, command, minutes, tuple(needs.split()), tuple(uses.split()), has_no_count)
+
+
+def step(name: str, needs: str, command: str, uses: str = "background") -> Suite:
+    return suite(name, 40, needs, command, uses=uses, has_no_count=True)
+
+
+def alone(name: str, minutes: float, needs: str, *parts: str) -> Suite:
+    return suite(name, minutes, needs, *parts, uses=ALONE)
+
+
+def pytest(paths: str, options: str = "", workers: int = 0) -> str:
+    """PYTEST_ARGS overrides the paths and the options."""
+    if any(word.startswith("tests/") for word in PYTEST_ARGS):
+        paths = ""
+    if workers:
+        options += f" --dist loadgroup -n {setting('WORKERS', '0' if IS_PICKED else str(workers))}"
+    # Debian's pytest and database drivers belong to this interpreter.
+    return f"env PYTHONDONTWRITEBYTECODE=1 /usr/bin/python3 -m pytest -c tests/pytest.ini {paths} {options} {shlex.join(PYTEST_ARGS)}"
+
+
+def integration(marks: str, options: str = "", workers: int = 4 * CORES) -> str:
+    return pytest("tests/integration tests/clients/python",
+                  f"--ignore=tests/integration/cluster --ignore=tests/integration/compat -m '{marks}' {options}", workers)
+
+
+def pools(options: str, workers: int = 2 * CORES) -> str:
+    return pytest("tests/clients/pools", f"--timeout=900 {options}", workers)
+
+
+def java(marks: str) -> str:
+    return "tests/clients/java/build.sh checkstyle:check $MAVEN_ARGS && " + pytest("tests/clients/java", f"--timeout=900 -m '{marks}'")
+
+
+def deploy(marks: str) -> str:
+    """tests/deploy/conftest.py divides the tests among four workers, whatever the number of cores."""
+    return "tests/deploy/with-engine.sh " + pytest("tests/deploy/packages tests/deploy/containers", f"--timeout=1800 -m '{marks}'", 4)
+
+
+def static(marks: str) -> str:
+    return f"{AS_ROOT} && {INSTALL} debootstrap && " + pytest("tests/deploy/static", f"--timeout=2400 -m '{marks}'")
+
+
+def cluster(environment: str, marks: str) -> str:
+    directory = "tests/integration/cluster"
+    return f"{directory}/install.sh && {environment} " + pytest(directory, f"--timeout=600 -m '{marks}'")
+
+
+def orchestrator(name: str) -> str:
+    return f"tests/deploy/orchestrators/run.sh {name} " + pytest(f"tests/deploy/{name}", "--timeout=1500")
+
+
+def history(script: str) -> str:
+    return f"tests/integration/history/build.sh && {LAUNCH} tests/integration/history/{script}"
+
+
+def compat(options: str) -> str:
+    return f"tests/integration/compat/run.sh {options}"
+
+
+AS_ROOT = "{ [ $(id -u) = 0 ] || { echo 'This suite needs root; run it with sudo.'; false; }; }"
+# The pinned builds, unless VAULT or DB names another build of that server.
+VAULT = "VAULT=vault" if setting("VAULT", "openbao") == "openbao" else ""
+MYSQL = "DB=mysql" if setting("DB", "mariadb") == "mariadb" else ""
+WITHOUT_C_CLIENT = ("--ignore=tests/integration/harness --ignore=tests/integration/app/test_provisioning.py "
+                    "--ignore=tests/clients/python/test_python_sqlalchemy.py")
+SANITIZE = f"env UBSAN_OPTIONS=print_stacktrace=1 {MAKE} SAN={setting('SAN', 'address,undefined')}"
+# The daemons cannot be traced, so only the unit tests can check for leaks. A larger quarantine would look like growth.
+SANITIZED = ('BIN_DIR="$PWD/build/san" UBSAN_OPTIONS=print_stacktrace=1 '
+             "ASAN_OPTIONS=detect_leaks=0:abort_on_error=0:exitcode=99:quarantine_size_mb=64")
+# The thread sanitizer of gcc 12 does not know pthread_clockjoin_np(), and would report the joined threads as leaked.
+THREAD_SANITIZED = ('BIN_DIR="$PWD/build/thread" '
+                    'TSAN_OPTIONS="halt_on_error=1 exitcode=66 second_deadlock_stack=1 report_thread_leaks=0"')
+LINT_FLAGS = "$(make --no-print-directory lint-flags)"
+SLOW = "--timeout=900"
+
+# The columns are the name, the time limit in minutes, the prerequisites and the commands.
+STEPS = [
+    step("deps-build", "", "systemd/build-deps.sh", "installer"),
+    step("deps-test", "deps-build", "tests/lib/deps.sh test", "installer"),
+    step("deps", "deps-test", "tests/lib/deps.sh", "installer"),
+    step("deps-vault", "deps-test", f"{VAULT} tests/lib/deps.sh demo", "installer"),
+    step("deps-mysql", "deps-test", f"{MYSQL} tests/lib/deps.sh demo", "installer"),
+    step("build", "deps-build", f"{MAKE} SAN= all sanitized-example"),
+    step("oracle-build", "build deps-mysql", f"{MYSQL} nice {MAKE} oracle"),
+    step("sanitize-build", "build deps-test", f"nice {SANITIZE} binaries test-programs"),
+    step("threads-build", "build", f"{MAKE} SAN=thread BUILD=build/thread binaries"),
+    step("static-build", "deps-build", f"nice {MAKE} static ARCH=amd64"),
+]
+
+TEST = [
+    # Collecting first compiles the tests once, instead of in every worker.
+    suite("quick", 20, "build deps-test", integration("quick", "--collect-only", workers=0), integration("quick")),
+    suite("unit", 20, "build deps-test", f"{MAKE} unit"),
+]
+
+CI = [
+    suite("first-tier", 25, "build deps-test", "UNIT_FULL=1 make --no-print-directory test"),
+    suite("test-deploy-ci", 40, "build deps", deploy("not nightly")),
+    # These are the tests that neither the first tier nor sanitize runs. make faults repeats the faults on the normal build.
+    suite("integration-ci", 25, "build deps", integration("not quick and not slow and (not fault or no_sanitizer)")),
+    suite("sanitize", 30, "sanitize-build deps", f"{SANITIZE} unit", f"{SANITIZED} {integration('smoke or (fault and not slow)')}"),
+    suite("test-vault", 20, "build deps deps-vault", f"{VAULT} {integration('vault')}"),
+    suite("test-java", 15, "build deps-vault", java("not slow"), uses="servers clients"),
+    suite("test-go", 20, "build deps-test", pytest("tests/clients/go", "--timeout=900"), uses="servers clients"),
+    suite("test-pools-ci", 30, "build deps-test", pools("--ci", 3 * CORES), uses="servers clients"),
+    suite("test-mysql", 20, "oracle-build deps", f"{MYSQL} {integration('mysql', workers=3 * CORES)}",
+          f"{MYSQL} BIN_DIR=\"$PWD/build/oracle\" {integration('mysql', WITHOUT_C_CLIENT, 3 * CORES)}"),
+    suite("test-static-ci", 20, "static-build deps", static("not nightly")),
+    suite("scenarios", 10, "build deps", compat("--quick")),
+    suite("lint", 30, "deps", *(f"nice {LAUNCH} tests/verify/lint/{script}" for script in (
+        "test_fences.py", "lint.py", "test_outside.py", f"outside.py {LINT_FLAGS}", f"linters.py {LINT_FLAGS}")), uses="background"),
+    step("clang", "deps", f"nice {MAKE} CC=clang binaries"),
+]
+
+NIGHTLY = [
+    alone("repeat", 180, "build deps-test", f"{LAUNCH} tests/lib/repeat.py"),
+    alone("proof", 30, "deps-build", "tests/verify/proof/run.sh"),
+    alone("model", 15, "deps-test", "tests/verify/model/run.sh"),
+    alone("mutants", 60, "build deps", f"{LAUNCH} tests/verify/mutants/mutants.py $MUTANTS"),
+    alone("fuzz", 45, "deps", "tests/verify/fuzz/run.sh"),
+    alone("analyze", 90, "deps", "tests/verify/analyze/run.sh"),
+    alone("compat", 15, "build deps", compat(setting("COMPAT_ARGS"))),
+    alone("compat-vault", 15, "build deps deps-vault", f"{VAULT} {compat(setting('COMPAT_ARGS'))}"),
+    alone("faults", 60, "build deps", integration("", f"{SLOW} --faults='{setting('FAULTS', 'all')}'")),
+    alone("slow", 15, "build deps", f"(command -v go || {INSTALL} golang-go) && {integration('slow and not fault', SLOW)}"),
+    alone("vault-all", 30, "build deps deps-vault", f"{VAULT} {integration('not vault and not slow')}"),
+    alone("pools-all", 60, "build deps-test", pools("--time-limits")),
+    alone("pools-mysql", 45, "build deps-vault deps-mysql", f"{VAULT} {MYSQL} {pools('--time-limits --server=mysql')}"),
+    alone("java-slow", 15, "build deps-test", java("slow")),
+    alone("sanitize-all", 60, "sanitize-build deps", f"UNIT_FULL=1 {SANITIZE} unit", f"{SANITIZED} {integration('not slow')}",
+          f"{SANITIZED} {compat('')}"),
+    alone("sanitize-threads", 20, "threads-build deps",
+          THREAD_SANITIZED + " " + integration("", f'{SLOW} -k "${{THREAD_TESTS:-under_load or test_database}}"', CORES + 1)),
+    alone("coverage", 45, "build deps", f"tests/verify/coverage/run.sh {integration('not slow')}"),
+    alone("history", 15, "build deps-test", history("history.py")),
+    # With a number of requests or rotations, it runs without faults.
+    alone("soak", 30, "build deps-test", history("soak.py" if setting("SOAK_REQUESTS") or setting("SOAK_ROTATIONS") else "day.py")),
+    alone("test-cluster", 30, "build deps", cluster("", "")),
+    alone("test-cluster-real", 30, "build deps deps-vault deps-mysql", cluster(f"{VAULT} {MYSQL}", "vault or mysql")),
+    alone("test-oldest", 30, "build deps", "tests/deploy/oldest/run.sh", f"BIN_DIR=\"$PWD/build/oldest/out\" {integration('smoke')}"),
+    alone("test-deploy-more", 60, "build deps", deploy("nightly")),
+    alone("static-quick", 30, "build static-build deps-test",
+          f"{MAKE} static-bin && BIN_DIR=\"$PWD/build/static/bin\" {integration('quick')}"),
+    alone("test-static-more", 60, "static-build deps", static("nightly")),
+    alone("test-debian13", 100, "deps", "tests/deploy/with-engine.sh " + pytest("tests/deploy/debian13", "--timeout=5700")),
+    alone("test-vm", 45, "build deps", f"{AS_ROOT} && {INSTALL} debootstrap debhelper dpkg-dev lintian qemu-system-x86 e2fsprogs && "
+          + pytest("tests/deploy/vm", "--timeout=2400")),
+    alone("test-kubernetes", 45, "build deps-test", orchestrator("kubernetes")),
+    alone("test-nomad", 30, "build deps-test", orchestrator("nomad")),
+    suite("bench", 60, "build deps", f"{INSTALL} wrk && {LAUNCH} tests/bench/bench.py {setting('BENCH_ARGS')}", uses=ALONE,
+          has_no_count=True),
+]
+
+# The tiers run these in parts.
+WHOLE = [
+    suite("integration", 45, "build deps", integration("" if IS_PICKED else "not slow")),
+    suite("test-pools", 60, "build deps-test", pools("")),
+    suite("test-deploy", 90, "build deps", deploy("")),
+    suite("test-static", 60, "static-build deps", static("")),
+]
+
+TIERS = {"test": TEST, "ci": CI, "nightly": NIGHTLY}
+SUITES = {each.name: each for each in STEPS + TEST + CI + NIGHTLY + WHOLE}
+
+
+def names_of(arguments: list[str]) -> list[str]:
+    match arguments:
+        case [tier, *names] if tier in TIERS:
+            known = [each.name for each in TIERS[tier]]
+            if unknown := [name for name in names if name not in known]:
+                raise SystemExit(f"{tier}: there is no suite {unknown[0]}; choose from: {' '.join(known)}")
+            return names or known
+        case [name] if name in SUITES:
+            return [name]
+    raise SystemExit(f"{__doc__}\nThe suites are: {' '.join(SUITES)}")
+
+
+def allowed_skips() -> list[str] | None:
+    lines = (TOP / "tests/skips.txt").read_text(encoding="utf-8").splitlines()
+    return [line for line in lines if line and not line.startswith("#")] if setting("LISTED_SKIPS_ONLY") else None
+
+
+def main(arguments: list[str]) -> int:
+    if arguments[:1] == ["--list"]:
+        print(json.dumps(names_of(arguments[1:])))
+        return 0
+    suites = with_prerequisites(names_of(arguments), SUITES)
+    is_tier = arguments[0] in TIERS
+    if not is_tier:
+        # Somebody is watching, and a setting such as FUZZ_SECONDS may ask for a long run.
+        suites[-1] = dataclasses.replace(suites[-1], minutes=math.inf)
+    os.chdir(TOP)
+    runner = Runner(Path("build/test-logs", arguments[0] if is_tier else "single"), SLOTS, allowed_skips())
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, runner.stop)
+    runner.run(suites, live="" if is_tier else arguments[0])
+    return runner.report()
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

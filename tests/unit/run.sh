@@ -1,7 +1,0 @@
-#!/bin/sh
-# run.sh [NAME...]: builds and runs the named unit tests (test_loop, for example), or all of them. Ends in "N passed, N failed, N skipped".
-set -eu
-cd "$(dirname "$0")/../.."
-
-[ $# -gt 0 ] || set -- 'test_%'
-exec make --no-print-directory unit ONLY="$(printf 'unit/%s ' "$@")"

@@ -1,0 +1,128 @@
+"""The checks of lint.py refuse what they are there for: each case is a small tree of its own."""
+
+import subprocess
+import sys
+
+import lint
+from scratch_tree import a_tree
+
+INCLUDES = [  # the file, what it includes, the check, is it refused?
+    ("common/x.c", "common/http/http_server.h", lint.check_floors, True),
+    ("common/x.c", "common/buf.h", lint.check_floors, False),
+    ("common/http/x.c", "agent/config/config.h", lint.check_floors, True),
+    ("agent/rules/x.c", "agent/login/auth.h", lint.check_floors, True),
+    ("agent/output/x.c", "agent/keeper/keepers.h", lint.check_floors, True),
+    ("agent/output/x.c", "agent/store/store.h", lint.check_floors, False),
+    ("agent/store/x.c", "agent/output/output.h", lint.check_floors, True),
+    ("agent/output/x.c", "buf.h", lint.check_floors, True),
+    ("app/x.c", "agent/store/store.h", lint.check_floors, True),
+    ("agent/new/x.c", "common/buf.h", lint.check_floors, True),
+    ("agent/vault/x.c", "agent/config/config.h", lint.check_floors, True),
+    ("agent/login/x.c", "agent/keeper/keepers.h", lint.check_floors, True),
+    ("agent/login/x.c", "agent/pki/certificate.h", lint.check_floors, False),
+    ("agent/output/x.c", "agent/rules/token.h", lint.check_token, True),
+    ("agent/output/x.c", "agent/state/state.h", lint.check_token, True),
+    ("agent/store/x.c", "agent/client/vault_link.h", lint.check_token, True),
+    ("agent/keeper/x.c", "agent/client/vault_link.h", lint.check_token, False),
+    ("agent/api/x.c", "agent/client/vault_queue.h", lint.check_token, True),
+    ("agent/output/x.c", "agent/state/records.h", lint.check_token, False),
+    ("agent/state/records.h", "agent/state/state.h", lint.check_token, True),
+    ("agent/output/x.c", "agent/api/socket.h", lint.check_floors, True),
+    ("agent/client/x.c", "agent/login/auth.h", lint.check_floors, True),
+    ("agent/rules/x.c", "common/json/json.h", lint.check_floors, False),
+    ("common/loop/x.c", "common/http/http_server.h", lint.check_floors, True),
+    ("app/db/x.c", "app/http/exchange.h", lint.check_floors, True),
+    ("app/service/x.c", "app/http/exchange.h", lint.check_floors, True),
+]
+
+MAIN = "int main(void)\n{\n        return first();\n}\n"
+FIRST = "int first(void)\n{\n        return second();\n}\n"
+TABLE = "static int (*const table[])(void) = {second};\n"
+SECOND = "int second(void)\n{\n        return 0;\n}\n"
+BACK = "int second(void)\n{\n        return first();\n}\n"
+UNUSED = "/* main() once called unused(). */\nint unused(void);\nint unused(void)\n{\n        return unused();\n}\n"
+CODE = [  # the files, the check, is it refused?
+    ({"app/main.c": MAIN, "app/a.c": FIRST, "app/b.c": SECOND}, lint.check_dead_code, False),
+    ({"app/main.c": MAIN, "app/a.c": FIRST, "app/b.c": SECOND + UNUSED}, lint.check_dead_code, True),
+    ({"app/main.c": MAIN, "app/a.c": FIRST, "app/b.c": SECOND, "tests/x.c": MAIN.replace("first", "unused"), "app/c.c": UNUSED},
+     lint.check_dead_code, True),
+    ({"app/main.c": TABLE, "app/b.c": SECOND}, lint.check_dead_code, False),
+    ({"app/main.c": MAIN, "app/a.c": FIRST, "app/b.c": SECOND}, lint.check_circles, False),
+    ({"app/main.c": MAIN, "app/a.c": FIRST, "app/b.c": BACK}, lint.check_circles, True),
+    ({"app/main.c": MAIN, "app/a.c": FIRST, "app/b.c": SECOND.replace("return 0", "return (struct first *)arg->first")},
+     lint.check_circles, False),
+    ({"app/main.c": MAIN, "app/a.c": FIRST, "app/db/b.c": BACK}, lint.check_circles, False),  # the floors judge folders
+    ({"app/main.c": MAIN, "common/a.c": FIRST, "common/json/b.c": BACK}, lint.check_circles, True),
+]
+
+ACYCLIC = {"common/json/a.c": '#include "common/sys/b.h"\n#include "common/json/a.h"\n', "common/sys/b.c": '#include "common/c.h"\n'}
+CODE += [
+    (ACYCLIC, lint.check_include_cycles, False),
+    ({**ACYCLIC, "common/c.h": '#include "common/sys/b.h"\n'}, lint.check_include_cycles, True),
+    ({**ACYCLIC, "common/c.h": '#include "common/json/a.h"\n'}, lint.check_include_cycles, True),
+]
+CODE += [({name: text}, lint.check_paths, is_refused) for name, text, is_refused in [
+    ("agent/render/x.c", "int fd = open(path, O_RDONLY);\n", True),
+    ("agent/output/x.c", "(void)unlink(path);\n", True),
+    ("agent/render/x.c", "int fd = fs_open(path, O_RDONLY, 0, &st); /* not open(2) */\nkind->open(path);\n", False),
+    ("common/fs/x.c", "int fd = open(path, O_RDONLY);\n", False),
+]]
+
+METRIC = 'metrics_add(m, METRIC_GAUGE,\n "app_up", "Help.");\nlog_warn("%s: the disk is " "full", path);\n'
+DOCUMENTED = {"app/a.c": METRIC, lint.ALERTS: "- alert: Down\n  runbook: docs/MONITORING.md#down\n",
+              lint.MONITORING: "# M\n## Metrics\n`app_up{job}`\n## Alerts\n### Down\n",
+              lint.TROUBLESHOOTING: "| `...: the disk is full` | [See](MONITORING.md#down) |\n"}
+CODE += [({**DOCUMENTED, **changes}, check, bool(changes)) for check, changes in [
+    (lint.check_links, {}), (lint.check_monitoring, {}), (lint.check_quoted_messages, {}),
+    (lint.check_links, {"docs/a.md": "[x](b.md)"}),
+    (lint.check_links, {"docs/a.md": "[x](MONITORING.md#up)"}),
+    (lint.check_links, {"docs/a.md": "```\n# comment\n```\n[x](#comment)"}),
+    (lint.check_links, {lint.ALERTS: "runbook: docs/MONITORING.md#up\n"}),
+    (lint.check_monitoring, {"app/b.c": METRIC.replace("app_up", "app_other")}),
+    (lint.check_monitoring, {"app/a.c": ""}),
+    (lint.check_monitoring, {lint.ALERTS: "- alert: Down\n- alert: Slow\n"}),
+    (lint.check_quoted_messages, {lint.TROUBLESHOOTING: "| `the disk is empty` | x |\n"}),
+]]
+
+SUBJECTS = [  # of the newest commit, is it refused?
+    ("loop: a turn's length is a metric", False),
+    ("agent, app: one word for it", False),
+    ("Loop a turn's length", True),
+    ("loop:", True),
+    ("loop: " + "very " * 14 + "long", True),
+]
+
+
+def commit(subject):
+    subprocess.run(["git", "init", "-q"], check=True)
+    subprocess.run(["git", "-c", "user.name=x", "-c", "user.email=x@example", "-c", "commit.gpgsign=false", "commit", "-q",
+                    "--allow-empty", "-m", subject], check=True)
+
+
+def verdicts():
+    """Each case: what it is, the check, was it refused, should it be?"""
+    for name, what, check, refused in INCLUDES:
+        with a_tree({name: f'/* A file. */\n#include "{what}"\n'}) as tree:
+            yield f'{name} with "{what}"', check, bool(list(check(tree))), refused
+    for files, check, refused in CODE:
+        with a_tree(files) as tree:
+            yield f"{files}", check, bool(list(check(tree))), refused
+    for subject, refused in SUBJECTS:
+        with a_tree({}) as tree:
+            commit(subject)
+            yield f'"{subject}"', lint.check_subject, bool(list(lint.check_subject(tree))), refused
+
+
+def main():
+    failed = count = 0
+    for what, check, was_refused, refused in verdicts():
+        count += 1
+        if was_refused != refused:
+            failed += 1
+            print(f'  FAIL  fences: {what} is {"let pass" if refused else "refused"} by {check.__name__}')
+    print(f"  {'FAIL' if failed else 'ok  '}  fences: {count} cases")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,459 @@
+/*
+ * tests/verify/proof/rules.c: agent/rules for Frama-C's Eva: each call that its headers offer, once, in each state and with each argument that
+ * they allow. What a call leaves is such a state again, so any sequence of calls is covered.
+ */
+#include <stdlib.h>
+
+#include <__fc_builtin.h>
+#include "agent/rules/bucket.h"
+#include "agent/rules/kind.h"
+#include "agent/rules/life.h"
+#include "agent/rules/outage.h"
+#include "agent/rules/token.h"
+#include "common/mem.h"
+#include "common/secret.h"
+
+#define any(least, most)     Frama_C_unsigned_long_interval(least, most)
+#define any_int(least, most) Frama_C_interval(least, most)
+#define any_usec()           Frama_C_unsigned_long_interval(0, UINT64_MAX)
+#define any_flag()           ((bool)Frama_C_interval(0, 1))
+
+#define CLOCK_MAX    (UINT64_C(1) << 55)                     /* a thousand years */
+#define ANSWER_MAX   (3660 * UINT64_C(86400) * USEC_PER_SEC) /* durations of Vault: vault_api.h */
+#define CONFIG_MAX   ((uint64_t)INT64_MAX)                   /* durations of the configuration: common/parse.c */
+#define VERSIONS_MAX ((uint64_t)INT64_MAX)
+#define BURST_MAX    1000000
+#define TOKENS_MAX   0x1p900
+
+/* --- the rest of the program, by its contracts --- */
+
+struct secret {
+        char byte;
+};
+
+struct secret *secret_free(struct secret *s)
+{
+        free(s);
+        return NULL;
+}
+
+void *mem_new(size_t size)
+{
+        return calloc(1, size);
+}
+
+void *mem_free(void *ptr)
+{
+        free(ptr);
+        return NULL;
+}
+
+char *mem_strdup(const char *s)
+{
+        char *copy = s ? calloc(2, 1) : NULL;
+
+        if (copy)
+                *copy = (char)any_int(0, 127);
+        return copy;
+}
+
+void *mem_resize(void *ptr, size_t count, size_t size)
+{
+        return realloc(ptr, count * size);
+}
+
+/* --- values. What is chosen is chosen in a function of its own: where it returns, Eva makes one state of both --- */
+
+static const char *any_id(void)
+{
+        return any_flag() ? "id" : "";
+}
+
+static struct token *any_maker(struct token *t)
+{
+        return any_flag() ? t : NULL;
+}
+
+static uint64_t any_verify(void)
+{
+        return any_flag() ? USEC_NEVER : any(0, CONFIG_MAX);
+}
+
+/* The configuration allows 0, or 0.1 to 0.9. */
+static float any_renew_at(void)
+{
+        return Frama_C_float_interval(0.0F, 0.9F);
+}
+
+static struct life_config any_config(void)
+{
+        return (struct life_config){
+                .grace_usec = any(0, CONFIG_MAX),
+                .refresh_usec = any(0, CONFIG_MAX),
+                .verify_usec = any_verify(),
+                .mints = any_flag(),
+                .writes = any_flag(),
+                .has_refresh = any_flag(),
+                .renew_at = any_renew_at(),
+                .lease_threshold = Frama_C_float_interval(0.1F, 0.9F), /* ask() adds 0 */
+        };
+}
+
+static struct instant any_instant(void)
+{
+        return (struct instant){
+                .boot_usec = any(0, CLOCK_MAX),
+                .wall_usec = any(0, CLOCK_MAX),
+                .random = Frama_C_double_interval(0.0, 0x1.fffffffffffffp-1),
+        };
+}
+
+static struct backoff any_backoff(void)
+{
+        return (struct backoff){
+                .cap_usec = any(0, ANSWER_MAX),
+                .base_usec = any(0, (UINT64_C(1) << 40) - 1),
+                .failures = any_int(0, (1 << 24) - 1),
+        };
+}
+
+/* --- the budget --- */
+
+static struct bucket any_bucket(void)
+{
+        return (struct bucket){
+                .burst = any_int(0, BURST_MAX),
+                .tokens = Frama_C_double_interval(0.0, TOKENS_MAX),
+                .interval_usec = any(USEC_PER_SEC, 60 * USEC_PER_SEC),
+                .at_usec = any_usec(),
+                .shut_usec = any_usec(),
+        };
+}
+
+static void use_bucket(void)
+{
+        struct bucket b = any_bucket(), saved = any_bucket();
+        uint64_t now = any(0, CLOCK_MAX);
+
+        saved.tokens = Frama_C_double_interval(-0x1p900, 0x1p900); /* a file says so */
+        saved.interval_usec = any_usec();
+        switch (any_int(0, 7)) {
+        case 0: bucket_init(&b, any_int(0, BURST_MAX), now); break;
+        case 1: bucket_adopt(&b, now, &saved, any_flag()); break;
+        case 2: bucket_set_life(&b, now, any_usec()); break;
+        case 3: bucket_ready(&b, now, any_int(BUCKET_WISH, BUCKET_NEED)); break;
+        case 4: bucket_grow(&b, any_int(0, BURST_MAX)); break;
+        case 5: bucket_take(&b, now); break;
+        case 6: bucket_give_back(&b, now); break;
+        default: bucket_empty_until(&b, now, any_usec()); break;
+        }
+        //@ assert 1000000 <= b.interval_usec <= 60000000;
+        //@ assert 0 <= b.tokens <= 0x1p900;
+}
+
+/* --- tokens --- */
+
+static struct token *any_token(void)
+{
+        struct token *t = token_new(any(0, VERSIONS_MAX), calloc(1, 1), any_id());
+
+        t->refs = any_int(10, 1000000); /* more than one call gives back: the last one is use_references()'s */
+        t->leases = any_int(10, 1000000);
+        t->first_usec = any_usec();
+        t->end_usec = any_usec();
+        t->last_start_usec = any_usec();
+        t->renew_usec = any_usec();
+        t->replace_usec = any_usec();
+        t->renewable = any_flag();
+        t->is_batch = any_flag();
+        t->dead = any_flag();
+        t->failing = any_flag();
+        t->backoff = any_backoff();
+        return t;
+}
+
+static void use_token(void)
+{
+        struct instant now = any_instant();
+        struct token *t = any_token();
+        uint64_t asked = any(0, CLOCK_MAX), ttl = any(0, ANSWER_MAX), at;
+
+        switch (any_int(0, 7)) {
+        case 0: token_granted(t, now, asked, ttl, any_flag(), any_flag()); break;
+        case 1: token_renewed(t, now, asked, ttl, any_flag()); break;
+        case 2: token_renew_failed(t, now, any_int(VAULT_UNREACHABLE, VAULT_MALFORMED), any_usec()); break;
+        case 3: token_vault_back(t, now, any_usec()); break;
+        case 4: token_next(t, now, &at); break;
+        case 5: token_urgent_usec(any_maker(t)); break;
+        case 6: token_is_extendable(t); break;
+        default: token_alive(t, now); break;
+        }
+}
+
+static void use_new_life(void)
+{
+        struct life_config config = any_config();
+        struct bucket b = any_bucket();
+        struct life l;
+
+        life_init(&l, &config, any_int(KIND_STATIC, KIND_CERTIFICATE), &b, any(0, VERSIONS_MAX));
+        life_next(&l, any_instant());
+        life_done(&l);
+}
+
+/* Who gives the last reference back frees it; nobody before. */
+static void use_references(void)
+{
+        struct token *t = token_new(1, calloc(1, 1), NULL);
+
+        token_ref(NULL);
+        token_unref(NULL);
+        token_ref(t);
+        token_unref(t);
+        //@ assert t->refs == 1;
+        token_unref(t);
+        //@ assert \dangling(&t);
+}
+
+/* --- a secret's life --- */
+
+static struct lease any_lease(struct token *t)
+{
+        return (struct lease){
+                .number = any(0, VERSIONS_MAX),
+                .id = lease_id_new(any_id()),
+                .token = any_maker(t),
+                .issued_wall_usec = any_usec(),
+                .first_usec = any_usec(),
+                .end_usec = any_usec(),
+                .late_usec = any_usec(),
+                .end_wall_usec = any_usec(),
+                .replace_wall_usec = any_usec(),
+                .renew_usec = any_usec(),
+                .extend_usec = any_usec(),
+                .verify_usec = any_usec(),
+                .verify_every_usec = any_usec(),
+                .backoff = any_backoff(),
+                .movable = any_flag(),
+                .failing = any_flag(),
+                .doubtful = any_flag(),
+                .gone = any_flag(),
+                .acked = any_flag(),
+                .rejected = any_flag(),
+                .held = any_flag(),
+                .unnamed = any_flag(),
+                .revoke_refused = any_flag(),
+                .revoke_usec = any_usec(),
+                .revoke_backoff = any_backoff(),
+                .replaced_usec = any_usec(),
+        };
+}
+
+static struct lease_grant any_grant(struct token *t)
+{
+        return (struct lease_grant){
+                .id = any_id(),
+                .token = any_maker(t),
+                .asked_usec = any(0, CLOCK_MAX),
+                .duration_usec = any(0, ANSWER_MAX),
+                .renewable = any_flag(),
+                .not_after_usec = any_usec(),
+        };
+}
+
+static void any_life(struct life *l, struct bucket *b, struct token *t, bool has_current, size_t replaced_len)
+{
+        *l = (struct life){
+                .config = any_config(),
+                .bucket = b,
+                .last_number = any(0, VERSIONS_MAX),
+                .replaced = replaced_len > 0 ? calloc(replaced_len, sizeof(*l->replaced)) : NULL,
+                .replaced_len = replaced_len,
+                .wish_usec = any_usec(),
+                .mint_backoff = any_backoff(),
+                .mint_retry_usec = any_usec(),
+                .refresh_usec = any_usec(),
+                .change_usec = any_usec(),
+                .change_backoff = any_backoff(),
+                .ttl_usec = any(0, ANSWER_MAX),
+                .in_flight_number = any(0, VERSIONS_MAX),
+                .denied_usec = any_usec(),
+                .reject_look_up_usec = any_usec(),
+                .kind = any_int(KIND_STATIC, KIND_CERTIFICATE),
+                .wish = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED),
+                .outranked = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED),
+                .lost_why = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED),
+                .in_flight = any_int(LIFE_WAIT, LIFE_DROP),
+                .in_flight_wish = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED),
+                .has_current = has_current,
+                .ttl_decides = any_flag(),
+                .mint_failing = any_flag(),
+                .in_flight_drew = any_flag(),
+                .leaving = any_flag(),
+                .retiring = any_flag(),
+                .away = any_flag(),
+                .denied_again = any_flag(),
+                .no_look_ups = any_flag(),
+                .lost_unwanted = any_flag(),
+                .spent_unacked = any_flag(),
+        };
+        if (has_current)
+                l->current = any_lease(t);
+        for (size_t i = 0; i < replaced_len; i++)
+                l->replaced[i] = any_lease(t);
+}
+
+static void answer(struct life *l, struct token *t, struct instant now)
+{
+        struct lease_grant grant = any_grant(t);
+        uint64_t asked = any(0, CLOCK_MAX), usec = any(0, ANSWER_MAX), retry = any_usec();
+        enum vault_outcome outcome = any_int(VAULT_UNREACHABLE, VAULT_MALFORMED);
+
+        switch (any_int(0, 16)) {
+        case 0: life_on_content(l, now, &grant); break;
+        case 1: life_on_read(l, now, usec); break;
+        case 2: life_on_same(l, now, usec); break;
+        case 3: life_on_unwanted(l, now, &grant); break;
+        case 4: life_discard(l, now, &grant); break;
+        case 5: life_on_mint_failed(l, now, outcome, retry); break;
+        case 6: life_on_mint_turned_away(l, now, retry); break;
+        case 7: life_on_mint_aborted(l, now, retry); break;
+        case 8: life_on_unsent(l, now); break;
+        case 9: life_on_renewed(l, now, asked, usec, any_flag()); break;
+        case 10: life_on_renew_failed(l, now, outcome, any_int(VAULT_LEASE_UNKNOWN, VAULT_LEASE_INVALID), retry); break;
+        case 11: life_on_looked_up(l, now, asked, usec); break;
+        case 12: life_on_look_up_failed(l, now, retry); break;
+        case 13: life_on_look_up_forbidden(l, now); break;
+        case 14: life_on_revoked(l); break;
+        case 15: life_on_lifetime(l, now, usec, any_usec(), any_flag()); break;
+        default: life_on_revoke_failed(l, now, outcome, retry); break;
+        }
+}
+
+static void disturb(struct life *l, struct token *t, struct instant now)
+{
+        struct lease saved = any_lease(t);
+        uint64_t number = any_usec(), usec = any_usec();
+        enum life_why why = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED);
+
+        switch (any_int(0, 19)) {
+        case 0: life_lost(l, why); break;
+        case 1: life_dropped(l, number); break;
+        case 2: life_stale(l); break;
+        case 3: life_wish(l, why, usec); break;
+        case 4: life_wish_unfulfilled(l); break;
+        case 5: life_open_wish(l); break;
+        case 6: life_match(l, any_flag()); break;
+        case 7: life_on_parameters(l); break;
+        case 8: life_reconfigured(l, now); break;
+        case 9: life_on_acked(l, number); break;
+        case 10: life_all_moved_on(l, now, number); break;
+        case 11: life_put_off(l, usec); break;
+        case 12: life_hold(l, now, number, any_flag()); break;
+        case 13:
+                if (any_flag())
+                        life_on_suspect(l, now);
+                else
+                        life_on_reject(l, now, any_flag());
+                break;
+        case 14: life_on_vault_away(l); break;
+        case 15: life_on_vault_back(l, now, any_usec()); break;
+        case 16: life_on_token_gone(l, now, t); break;
+        case 17: life_adopt_replaced(l, now, &saved); break;
+        case 18: life_withdraw_reject(l); break;
+        default: life_adopt_current(l, now, &saved); break;
+        }
+}
+
+static void ask(struct life *l, struct instant now)
+{
+        struct life_action action = life_next(l, now);
+
+        life_mints(l);
+        life_step_text(action.step);
+        life_why_text(action.why);
+        secret_kind_text(l->kind);
+        life_next_step(l, now);
+        life_wish_wait_usec(l, now);
+        life_urgent_usec(l, now);
+        life_find(l, any_usec());
+        l->config.lease_threshold = 0;
+        life_next(l, now);
+        life_begin(l, now, &action);
+}
+
+static void use_life(bool has_current, size_t replaced_len)
+{
+        struct instant now = any_instant();
+        struct token *t = any_token();
+        struct bucket b = any_bucket();
+        struct life l;
+
+        any_life(&l, &b, t, has_current, replaced_len);
+        switch (any_int(0, 3)) {
+        case 0: answer(&l, t, now); break;
+        case 1: disturb(&l, t, now); break;
+        case 2: ask(&l, now); break;
+        default: life_done(&l); break;
+        }
+        //@ assert l.replaced_len <= replaced_len + 1;
+}
+
+/* The keeper also calls these directly, with other arguments than a struct life passes. */
+static void use_lease(void)
+{
+        struct instant now = any_instant();
+        struct token *t = any_token();
+        struct lease_grant grant = any_grant(t);
+        struct lease l = any_lease(t);
+        uint64_t asked = any(0, CLOCK_MAX), usec = any(0, ANSWER_MAX), retry = any_usec();
+        enum vault_outcome outcome = any_int(VAULT_UNREACHABLE, VAULT_MALFORMED);
+
+        switch (any_int(0, 16)) {
+        case 0: lease_begin(&l, now, &grant, any_verify()); break;
+        case 1: lease_set_verify(&l, now, any_verify()); break;
+        case 2: lease_set_renew_at(&l, now, any_renew_at()); break;
+        case 3: lease_end_usec(&l, now); break;
+        case 4: lease_boot_end_usec(&l); break;
+        case 5: lease_last_usec(&l, now); break;
+        case 6: lease_last_tenth_usec(&l, now); break;
+        case 7: lease_replace_usec(&l, now, any(0, CONFIG_MAX)); break;
+        case 8: lease_renewed(&l, now, asked, usec, any_flag()); break;
+        case 9: lease_renew_failed(&l, now, outcome, any_int(VAULT_LEASE_UNKNOWN, VAULT_LEASE_INVALID), retry); break;
+        case 10: lease_looked_up(&l, now, asked, usec); break;
+        case 11: lease_look_up_failed(&l, now, retry); break;
+        case 12: lease_fix_end(&l, now); break;
+        case 13: lease_vault_back(&l, now, any_usec()); break;
+        case 14: lease_replaced(&l, now, any(0, CONFIG_MAX)); break;
+        case 15: lease_revoke_failed(&l, now, outcome, retry); break;
+        default: lease_end(&l); break;
+        }
+}
+
+static void use_times(void)
+{
+        usec_add(any_usec(), any_usec());
+        usec_sub(any_usec(), any_usec());
+        usec_min(any_usec(), any_usec());
+        usec_max(any_usec(), any_usec());
+        instant_wall_to_boot(any_instant(), any_usec());
+        outage_urgent_usec(any_usec());
+        outage_probe_wait_usec(any_instant(), any_usec(), any_usec());
+        outage_resume_usec(any_instant(), any_usec(), any_usec());
+}
+
+/* REPLACED: how many replaced versions there are; each number is a run of its own, side by side. */
+int main(void)
+{
+        if (REPLACED == 0) {
+                use_bucket();
+                use_token();
+                use_references();
+                use_new_life();
+                use_lease();
+                use_times();
+        }
+        use_life(false, REPLACED);
+        use_life(true, REPLACED);
+        return 0;
+}
