@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from fixtures import LOG_DIR, finish
+from shared_fixtures import LOG_DIR, finish
 from lease_support import CALM, Made, relaunch, under_load, user_of, version_of, versions
 from load import Client, Load
 from servers import wait_until

@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from fixtures import LOG_DIR, finish
+from shared_fixtures import LOG_DIR, finish
 from lease_support import CALM, block, run_leasekeeperd
 from servers import wait_until
 from stand import Stand

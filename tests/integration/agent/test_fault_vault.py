@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from fixtures import LOG_DIR, finish
+from shared_fixtures import LOG_DIR, finish
 from lease_support import (CALM, Made, block, most_connections, relaunch, under_load, user_of, version_of, versions,
                            wait_for_other_version)
 from servers import wait_until

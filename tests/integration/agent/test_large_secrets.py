@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import oracle
-from fixtures import LOG_DIR
+from shared_fixtures import LOG_DIR
 from lease_support import CALM, block, relaunch
 from scene import Scene, secret
 from servers import OpenBao, provision, wait_until

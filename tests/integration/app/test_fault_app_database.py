@@ -15,7 +15,7 @@ import pytest
 
 import oracle
 import provision
-from fixtures import LOG_DIR, finish
+from shared_fixtures import LOG_DIR, finish
 from daemons import ask
 from load import Load
 from servers import is_mysql, wait_until

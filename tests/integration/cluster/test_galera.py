@@ -5,7 +5,7 @@ import types
 
 import pytest
 
-from fixtures import LOG_DIR
+from shared_fixtures import LOG_DIR
 from galera import Galera
 from servers import OpenBao, is_mysql, wait_until
 from stand import Stand

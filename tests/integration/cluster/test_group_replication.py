@@ -5,7 +5,7 @@ import types
 
 import provision
 import pytest
-from fixtures import LOG_DIR
+from shared_fixtures import LOG_DIR
 from group_replication import Group
 from servers import OpenBao, is_mysql, wait_until
 from stand import Stand
