@@ -71,7 +71,7 @@ def replace_directories(scene, count, after_each=lambda: None):
     for _ in range(ROUNDS):
         made = scene.model.counts["ready"]
         assert scene.ask("POST", "/agent/v1/rotate").status == 202
-        wait_until("new ones", lambda: scene.model.counts["ready"] >= made + len(names), 30, 0.002)
+        wait_until("new ones", lambda made=made: scene.model.counts["ready"] >= made + len(names), 30, 0.002)
         after_each()
     wait_until("the files", lambda: scene.health()["status"] == "ok")
     for reader in readers:
@@ -82,4 +82,5 @@ def replace_directories(scene, count, after_each=lambda: None):
     assert scene.model.counts["ready"] >= count * ROUNDS
     for name in names:
         # The current one, and the one before for a reader that opened it. The last may just be written.
-        wait_until(f"two directories of {name}", lambda: len([f for f in os.listdir(out) if f.startswith(f".{name}.")]) == 2)
+        wait_until(f"two directories of {name}",
+                   lambda name=name: len([f for f in os.listdir(out) if f.startswith(f".{name}.")]) == 2)

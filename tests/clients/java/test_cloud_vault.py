@@ -27,7 +27,8 @@ def recipe(language):
 
 @pytest.fixture(scope="module")
 def classpath():
-    subprocess.run(["flock", TOP / "build/java/lock", "mvn", "--batch-mode", "--quiet", "-f", TOP / "tests/clients/java/cloud-vault/pom.xml",
+    subprocess.run(["flock", TOP / "build/java/lock", "mvn", "--batch-mode", "--quiet",
+                    "-f", TOP / "tests/clients/java/cloud-vault/pom.xml",
                     f"-Dmaven.repo.local={TOP}/build/java/repository", "compiler:compile", "dependency:build-classpath"],
                    env={"MAVEN_OPTS": " ".join(JAVA_OPTIONS), **os.environ}, check=True)
     return f"{BUILD}/classes:{(BUILD / 'classpath').read_text()}"

@@ -1,4 +1,4 @@
-"""Unmodified Vault clients on the API proxy: the vault or bao command, hvac and Go's api. tests/clients/java has Spring Cloud Vault."""
+"""Unmodified Vault clients on the API proxy: the vault or bao command, hvac and Go's api. The Java suite has Spring Cloud Vault."""
 
 import json
 import re
@@ -144,7 +144,8 @@ def test_hvac_example_works_with_the_rules_of_its_recipe(stand):
 @pytest.mark.skipif(not shutil.which("micromamba"), reason="needs micromamba, which installs Go")
 def test_go_api_and_its_lifetime_watcher(stand):
     program = Path(TOP, "build/go-proxy-client")
-    subprocess.run([Path(TOP, "tests/lib/go.sh"), "build", "-o", program, "./proxy"], cwd=Path(TOP, "tests/clients/vault-api"), check=True)
+    subprocess.run([Path(TOP, "tests/lib/go.sh"), "build", "-o", program, "./proxy"], cwd=Path(TOP, "tests/clients/vault-api"),
+                   check=True)
     client = Client(stand)
     for settings in ({}, {"VAULT_TOKEN": PLACEHOLDER, "VAULT_ADDR": f"unix://{stand.agent.socket}"}):
         client.env.update(settings)
