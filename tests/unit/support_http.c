@@ -1,14 +1,18 @@
 /* tests/unit/support_http.c: a real HTTP server on loopback in this process, and raw clients that send bytes of any kind. */
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/sockios.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -25,6 +29,7 @@
 #include "tests/unit/support_http.h"
 
 static struct rlimit descriptors; /* a test that fails with a lower limit must not take the next ones with it */
+static const struct http_scene *current_scene;
 
 int http_scene_set_up(void **state)
 {
@@ -44,6 +49,7 @@ int http_scene_set_up(void **state)
         };
         for (size_t i = 0; i < HTTP_SCENE_CLIENTS; i++)
                 s->clients[i].fd = -1;
+        current_scene = s;
         *state = s;
         return 0;
 }
@@ -82,11 +88,49 @@ int http_scene_tear_down(void **state)
                 raw_close(&s->clients[i]);
         if (s->socket_path[0])
                 unlink(s->socket_path);
+        current_scene = NULL;
         mem_free(s);
         return 0;
 }
 
 /* --- the server's side --- */
+
+static const struct http_client_raw *find_tcp_client(int server_fd)
+{
+        struct sockaddr_in peer = {0}, own = {0};
+        socklen_t len = sizeof(peer);
+
+        if (!current_scene || getpeername(server_fd, (struct sockaddr *)&peer, &len) < 0 || peer.sin_family != AF_INET)
+                return NULL;
+        for (size_t i = 0; i < HTTP_SCENE_CLIENTS; i++) {
+                const struct http_client_raw *c = &current_scene->clients[i];
+
+                if (c->fd >= 0 && getsockname(c->fd, (struct sockaddr *)&own, &len) == 0 &&
+                    own.sin_port == peer.sin_port)
+                        return c;
+        }
+        return NULL;
+}
+
+/*
+ * The server takes a change of SIOCOUTQ for progress. Over TCP, the kernel's timers also change it for a client that reads nothing,
+ * at an arbitrary time of the stepped clock. Here, only the client's reads change it. UNIX sockets get the kernel's value.
+ */
+int __wrap_ioctl(int fd, unsigned long request, ...);
+int __wrap_ioctl(int fd, unsigned long request, ...)
+{
+        const struct http_client_raw *c = request == SIOCOUTQ ? find_tcp_client(fd) : NULL;
+        va_list args;
+        int *value;
+
+        va_start(args, request);
+        value = va_arg(args, int *);
+        va_end(args);
+        if (!c)
+                return (int)syscall(SYS_ioctl, fd, request, value);
+        *value = INT32_MAX - (int)c->received.len;
+        return 0;
+}
 
 static int on_accept(struct http_conn *conn, void *arg)
 {
@@ -374,6 +418,15 @@ void raw_receive(struct http_client_raw *c)
                 receive_plain(c);
 }
 
+void raw_read_some(struct http_client_raw *c)
+{
+        char bytes[16384];
+        ssize_t n = c->ssl ? SSL_read(c->ssl, bytes, sizeof(bytes)) : recv(c->fd, bytes, sizeof(bytes), 0);
+
+        if (n > 0)
+                buf_add(&c->received, bytes, (size_t)n);
+}
+
 void http_scene_turn(struct http_scene *s)
 {
         for (size_t i = 0; i < HTTP_SCENE_CLIENTS; i++)
@@ -401,6 +454,17 @@ void http_scene_assert_at_rest(struct http_scene *s)
         assert_true(after.ru_nvcsw - before.ru_nvcsw >= TURNS / 10);
 }
 
+/*
+ * Keep TCP from waiting for the kernel's timers, which ignore the stepped clock: a small write must not wait for a delayed ACK, and the
+ * window must hold several segments. The receive buffer is so small that filling it does not make a blocked server writable again.
+ */
+static void set_tcp_options(int fd)
+{
+        assert_int_equal(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)), 0);
+        assert_int_equal(setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &(int){8192}, sizeof(int)), 0);
+        assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &(int){32768}, sizeof(int)), 0);
+}
+
 static int dial(enum http_transport transport, unsigned short port, const char *path)
 {
         struct sockaddr_in addr = {.sin_family = AF_INET, .sin_port = htons(port)};
@@ -412,6 +476,7 @@ static int dial(enum http_transport transport, unsigned short port, const char *
                 addr.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
                 fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
                 assert_true(fd >= 0);
+                set_tcp_options(fd);
                 assert_int_equal(connect(fd, (const struct sockaddr *)&addr, sizeof(addr)), 0);
         }
         assert_int_equal(fcntl(fd, F_SETFL, O_NONBLOCK), 0);

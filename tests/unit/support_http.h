@@ -10,7 +10,7 @@
 #include "common/http/http_server.h"
 
 #define HTTP_SCENE_CLIENTS 16
-#define HTTP_SCENE_BIG     ((size_t)16 << 20) /* what /big answers: more than any kernel buffer takes at once */
+#define HTTP_SCENE_BIG     ((size_t)2 << 20) /* The length of /big. The fixed socket buffers hold a quarter of it. */
 
 enum http_transport { OVER_TCP, OVER_UNIX, OVER_TLS };
 
@@ -63,6 +63,7 @@ struct http_client_raw *http_scene_client(struct http_scene *s); /* connects one
 const struct http_tls *raw_server_tls(void);
 void raw_dial(struct http_client_raw *c, enum http_transport transport, unsigned short port, const char *path);
 void raw_receive(struct http_client_raw *c); /* and sends what waits */
+void raw_read_some(struct http_client_raw *c); /* Reads up to 16 KiB, even if the client is paused. */
 void raw_send(struct http_client_raw *c, const char *text);
 void raw_send_bytes(struct http_client_raw *c, const void *bytes, size_t len);
 void raw_shut(struct http_client_raw *c); /* sends no more, and says so */

@@ -449,6 +449,7 @@ static void clients_that_read_nothing_make_way(void **state)
         slow = http_scene_client(s);
         slow->paused = true;
         raw_send(slow, GET("/big"));
+        wait_for(s, s->requests == 1); /* It is the oldest, so only its progress protects it. */
         for (size_t i = 0; i < array_len(deaf); i++) {
                 deaf[i] = http_scene_client(s);
                 deaf[i]->paused = true;
@@ -459,15 +460,13 @@ static void clients_that_read_nothing_make_way(void **state)
         raw_send(c, GET("/healthz"));
         wait_for(s, raw_has(c, HELLO));
         raw_close(c);
-        for (unsigned i = 0; i < 250; i++) {
-                slow->paused = i % 10 != 0; /* it takes some now and then */
-                stepped_skip(9 * USEC_PER_MSEC);
-                http_scene_turn(s);
+        for (unsigned i = 0; i < 4; i++) {
+                stepped_pass(s->loop, 500 * USEC_PER_MSEC);
+                /* A UNIX socket shows progress only when one of the kernel's buffers has been read completely. */
+                for (unsigned k = 0; k < (s->transport == OVER_UNIX ? 4 : 1); k++)
+                        raw_read_some(slow);
         }
         for (size_t i = 0; i < array_len(deaf); i++) { /* each newcomer takes the place of a deaf one */
-                slow->paused = false;
-                raw_receive(slow);
-                slow->paused = true;
                 c = http_scene_client(s);
                 raw_send(c, GET("/later"));
                 wait_for(s, s->held);
@@ -476,8 +475,7 @@ static void clients_that_read_nothing_make_way(void **state)
                 wait_for(s, raw_has(c, "late\n"));
                 raw_send(c, GET("/big")); /* and keeps it */
                 c->paused = true;
-                for (unsigned k = 0; k < 20; k++)
-                        http_scene_turn(s);
+                wait_for(s, strcmp(s->last_path, "/big") == 0);
         }
         assert_int_equal(http_server_conns(s->server), 6);
         slow->paused = false;

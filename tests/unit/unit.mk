@@ -17,6 +17,10 @@ $(patsubst %,$(BUILD)/tests/unit/test_%,file_watch rotation sdnotify): \
 $(patsubst %,$(BUILD)/tests/unit/test_%,output_socket socket_port): \
                 LDFLAGS += $(call unit_wrap,clock_boottime_usec clock_monotonic_usec timerfd_settime turn_for loop_free)
 
+# These fill a connection's buffers. See support_send_buffer.c, and __wrap_ioctl() in support_http.c.
+$(patsubst %,$(BUILD)/tests/unit/test_%,http_limits http_server http_transport socket_watch): LDFLAGS += $(call unit_wrap,accept4)
+$(patsubst %,$(BUILD)/tests/unit/test_http_%,limits server transport): LDFLAGS += $(call unit_wrap,ioctl)
+
 # Each of these explains its replacement where it defines it.
 $(BUILD)/tests/unit/test_db_conn: LDFLAGS += $(call unit_wrap,mysql_options)
 $(BUILD)/tests/unit/test_manager: LDFLAGS += $(call unit_wrap,sd_bus_set_method_call_timeout)
