@@ -403,7 +403,9 @@ static void a_running_one_gets_signals(void **state)
 static void what_a_text_runs_gets_signals_too(void **state)
 {
         struct world *w = *state;
-        cleanup_free char *shell = mem_printf("trap 'exit 5' USR1; sleep 60 & echo $! >%s/pid; wait", w->folder);
+        /* The child writes the file itself. Just after the fork, it still has the shell's handler and would lose the signal. */
+        cleanup_free char *shell =
+                mem_printf("trap 'exit 5' USR1; sh -c 'echo $$ >%s/pid; exec sleep 1000' & wait", w->folder);
         struct ended e;
         struct runner_run *r = begin(w, &(struct runner_command){.shell = shell, .shares_output = true}, &e);
         pid_t sleeper = wait_for_pid(w, "pid");

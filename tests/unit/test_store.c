@@ -171,7 +171,9 @@ static void the_end_is_told_by_the_wall_clock(void **state)
         assert_int_equal(store_expires_at(&v), 5000);
         v.end_wall_usec = USEC_NEVER;
         v.end_boot_usec = clock_boottime_usec() + 60 * USEC_PER_SEC;
-        assert_in_range(store_expires_at(&v), now + 59 * USEC_PER_SEC, now + 62 * USEC_PER_SEC);
+        uint64_t expiry = store_expires_at(&v), elapsed = clock_realtime_usec() - now;
+
+        assert_in_range(expiry, now + 59 * USEC_PER_SEC - elapsed, now + 61 * USEC_PER_SEC + elapsed);
         v.end_boot_usec = 0; /* long ago */
         assert_true(store_expires_at(&v) < now);
 }
