@@ -43,6 +43,7 @@
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
 #include "common/parse.h"
+#include "tests/unit/support_clock.h"
 #include "tests/unit/support_http.h"
 #include "tests/unit/support_wait.h"
 
@@ -75,11 +76,8 @@ static struct stand {
 
         struct rotation_status rotation;
 
-        struct loop_timer *tick;
         enum http_transport transport;
         struct http_client_raw client;
-        uint64_t give_up_usec;
-        bool (*until)(void);
 } stand;
 
 /* --- stand-ins --- */
@@ -160,26 +158,17 @@ void rotation_status(const struct rotation *r, struct rotation_status *ret_statu
 
 /* --- the scene --- */
 
-static inline void stand_on_tick(void *arg)
-{
-        (void)arg;
-        raw_receive(&stand.client);
-        if (stand.until()) {
-                loop_stop(stand.loop);
-                return;
-        }
-        if (clock_monotonic_usec() > stand.give_up_usec)
-                fail_msg("waited in vain; received \"%s\", asked \"%s\"", buf_text(&stand.client.received),
-                         buf_text(&stand.asked));
-        loop_timer_in(stand.tick, USEC_PER_MSEC);
-}
-
 static inline void stand_run_until(bool (*until)(void))
 {
-        stand.until = until;
-        stand.give_up_usec = clock_monotonic_usec() + GIVE_UP_USEC;
-        loop_timer_in(stand.tick, 0);
-        assert_int_equal(loop_run(stand.loop), 0);
+        uint64_t end = give_up_time();
+
+        do {
+                if (has_given_up(end))
+                        fail_msg("waited in vain; received \"%s\", asked \"%s\"", buf_text(&stand.client.received),
+                                 buf_text(&stand.asked));
+                stepped_run(stand.loop);
+                raw_receive(&stand.client);
+        } while (!until());
 }
 
 static inline int stand_set_up(enum http_transport transport)
@@ -193,7 +182,6 @@ static inline int stand_set_up(enum http_transport transport)
         stand.transport = transport;
         stand.loop = loop_new();
         stand.metrics = metrics_new();
-        stand.tick = loop_timer_new(stand.loop, stand_on_tick, NULL);
         stand.client.fd = -1;
         stand.items[0] = (struct note){7, "buy milk", 8, ADDED_USEC};
         stand.items[1] = (struct note){6, "a <b> & \"c\"", 11, ADDED_USEC};
@@ -257,8 +245,8 @@ static inline int stand_tear_down(void **state)
         tls_free(stand.services.tls);
         http_stats_free(stand.services.stats);
         metrics_free(stand.metrics);
-        loop_timer_free(stand.tick);
         loop_free(stand.loop);
+        stepped_forget();
         buf_done(&stand.asked);
         return 0;
 }

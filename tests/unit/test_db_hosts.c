@@ -113,13 +113,6 @@ static uint64_t inserts(struct mariadb *m)
                                  "'Com_insert'");
 }
 
-/* Tries are counted here: a run of short back-offs, drawn by chance, would look like hammering. */
-double __wrap_backoff_random(void);
-double __wrap_backoff_random(void)
-{
-        return 0.5;
-}
-
 /* A trigger makes the real server refuse each insert with an error of the test's choice; reading works. */
 static void refuse_inserts(struct mariadb *m, unsigned code)
 {

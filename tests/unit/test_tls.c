@@ -496,8 +496,7 @@ static void the_end_of_the_certificate_is_known(void **state)
 
         swap_to(s->tls, "one");
         end_usec = tls_not_after_usec(s->tls);
-        assert_true(end_usec > now_usec + (HOUR - 10) * USEC_PER_SEC &&
-                    end_usec < now_usec + (HOUR + 10) * USEC_PER_SEC);
+        assert_in_range(end_usec, now_usec + (HOUR - 2) * USEC_PER_SEC, clock_realtime_usec() + HOUR * USEC_PER_SEC);
 }
 
 static void a_connection_ends_with_close_notify(void **state)

@@ -191,6 +191,19 @@ static void health_says_who_waits(void **state)
         assert_true(health_is_empty(&told_all));
 }
 
+static int write_timeout_ms;
+
+/* Record how long the agent would wait for the reader, but do not let that time pass: the reader may not have been scheduled yet. */
+int __real_poll(struct pollfd *fds, nfds_t len, int timeout_ms);
+int __wrap_poll(struct pollfd *fds, nfds_t len, int timeout_ms);
+int __wrap_poll(struct pollfd *fds, nfds_t len, int timeout_ms)
+{
+        if (len != 1 || fds->events != POLLOUT)
+                return __real_poll(fds, len, timeout_ms);
+        write_timeout_ms = timeout_ms;
+        return __real_poll(fds, len, GIVE_UP_SEC * 1000);
+}
+
 /* An end of the stream would be an empty credential, and the unit would start with an empty password. */
 static void an_agent_that_ends_fails_the_start(void **state)
 {
@@ -217,6 +230,7 @@ static void an_agent_that_ends_fails_the_start(void **state)
         world_stop(w);
         assert_int_equal(read(pipes[0], &total, sizeof(total)), sizeof(total));
         assert_true(total > 1 << 20);
+        assert_int_equal(write_timeout_ms, 1000);
         close(pipes[0]);
         close(pipes[1]);
         world_start(w);

@@ -108,6 +108,13 @@ int __wrap_timerfd_settime(int fd, int flags, const struct itimerspec *when, str
         return 0;
 }
 
+/* With random jitter, the number of attempts before a deadline would differ between runs. */
+double __wrap_backoff_random(void);
+double __wrap_backoff_random(void)
+{
+        return 0.5;
+}
+
 void thread_clock_forget_loop(void)
 {
         loop_due_usec = USEC_NEVER;
