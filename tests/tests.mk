@@ -31,9 +31,8 @@ $(RUNNER_BIN): LDFLAGS += $(patsubst %,-Wl$(,)--wrap=runner_%,attach drop run si
 # Their clock moves when they move it: tests/unit/support_clock.h.
 STEPPED_BIN := $(patsubst %,$(BUILD)/tests/unit/test_http_%,limits server transport)
 $(STEPPED_BIN): LDFLAGS += $(patsubst %,-Wl$(,)--wrap=%,clock_boottime_usec clock_monotonic_usec timerfd_settime)
-# These hold the clock, and the jitter, still.
+# These hold the clock still.
 $(BUILD)/tests/unit/test_auth: LDFLAGS += -Wl,--wrap=clock_boottime_usec
-$(BUILD)/tests/unit/test_db_hosts: LDFLAGS += -Wl,--wrap=backoff_random
 $(BUILD)/tests/unit/test_old_libcurl: LDFLAGS += -Wl,--wrap=curl_easy_setopt -Wl,--wrap=clock_boottime_usec
 # Its system calls fail one by one.
 $(BUILD)/tests/unit/test_fs_faults: LDFLAGS += $(patsubst %,-Wl$(,)--wrap=%,close fchmod fsync getrandom mkdirat openat renameat symlinkat write)
