@@ -142,7 +142,7 @@ CI = [
     suite("first-tier", 25, "build deps-test", "UNIT_FULL=1 make --no-print-directory test"),
     suite("test-deploy-ci", 40, "build deps", deploy("not nightly")),
     # These are the tests that neither the first tier nor sanitize runs. make faults repeats the faults on the normal build.
-    suite("integration-ci", 25, "build deps", integration("not quick and not slow and (not fault or no_sanitizer)")),
+    suite("integration-ci", 25, "build deps", integration("not quick and not slow and (not fault or no_sanitizer or real_time)")),
     suite("sanitize", 30, "sanitize-build deps", f"{SANITIZE} unit", f"{SANITIZED} {integration('smoke or (fault and not slow)')}"),
     suite("test-vault", 20, "build deps deps-vault", f"{VAULT} {integration('vault')}"),
     suite("test-java", 15, "build deps-vault", java("not slow"), uses="servers clients"),
@@ -185,7 +185,7 @@ NIGHTLY = [
     alone("test-oldest", 30, "build deps", "tests/deploy/oldest/run.sh", f"BIN_DIR=\"$PWD/build/oldest/out\" {integration('smoke')}"),
     alone("test-deploy-more", 60, "build deps", deploy("nightly")),
     alone("static-quick", 30, "build static-build deps-test",
-          f"{MAKE} static-bin && BIN_DIR=\"$PWD/build/static/bin\" {integration('quick')}"),
+          f"{MAKE} static-bin && BIN_DIR=\"$PWD/build/static/bin\" {integration('quick or real_time')}"),
     alone("test-static-more", 60, "static-build deps", static("nightly")),
     alone("test-debian13", 100, "deps", "tests/deploy/with-engine.sh " + pytest("tests/deploy/debian13", "--timeout=5700")),
     alone("test-vm", 45, "build deps", f"{AS_ROOT} && {INSTALL} debootstrap debhelper dpkg-dev lintian qemu-system-x86 e2fsprogs && "

@@ -10,7 +10,7 @@ from oracle import SANITIZED
 # The other suites order and group their own tests.
 DIRECTORIES = ("integration/", "clients/python/")
 
-# Files whose tests, except the slow ones, get a marker. For `quick`, the tests of faults are excepted too.
+# Files whose tests, except the slow ones, get a marker. For `quick`, those marked `fault` or `real_time` are excepted too.
 MARKED_FILES = {
     "quick": ("test_agent", "test_app", "test_aws_login", "test_check", "test_command_lines", "test_compat_mode", "test_compat_server",
               "test_completion", "test_consumer_reports", "test_contract_metrics", "test_flags", "test_harness", "test_http_clients",
@@ -46,9 +46,9 @@ def derived_markers(item):
     if "xdist_group" not in marked and group_of(item):
         yield pytest.mark.xdist_group(group_of(item))
     for name, files in MARKED_FILES.items():
-        if item.path.stem in files and "slow" not in marked and not (name == "quick" and "fault" in marked):
+        if item.path.stem in files and "slow" not in marked and not (name == "quick" and marked & {"fault", "real_time"}):
             yield name
-    if "smoke" in marked:
+    if "smoke" in marked and "real_time" not in marked:
         yield "quick"
     if "no_sanitizer" in marked and SANITIZED:
         yield pytest.mark.skip(reason="not under a sanitizer: " + item.get_closest_marker("no_sanitizer").args[0])

@@ -173,6 +173,7 @@ def test_root_needs_a_rule_like_anybody_else(stand):
 
 
 @pytest.mark.smoke
+@pytest.mark.real_time("the leases last 4 s")
 def test_no_secret_in_log(stand):
     """At the most talkative level, through minting, rotation, a wrapped login and a reject: not one secret stands in a log."""
     note = provision.random_password()

@@ -77,6 +77,7 @@ def test_stop_and_start_adopts_everything(stand):
 
 
 @pytest.mark.smoke
+@pytest.mark.real_time("the second lease lasts 10 s")
 def test_what_ended_while_nobody_was_there_is_not_served(stand):
     """Down for longer than the lease: one new lease under the saved token, and no login."""
     stand.provision(default_ttl="10s", max_ttl="10s", quota=False).start_agent()

@@ -43,7 +43,7 @@ def test_leases_revoked_by_prefix(stand):
     assert (after["dbinfo"], after["tls"]) == (before["dbinfo"], before["tls"])
 
 
-@pytest.mark.quick
+@pytest.mark.real_time("it limits the recovery time")
 def test_a_database_user_dropped_by_hand(stand):
     """Vault does not notice, the lease lives on: the app's second word is enough."""
     start_app_that_waits(stand)
@@ -67,6 +67,7 @@ def test_a_revocation_that_nobody_reports_is_noticed(stand):
 
 @pytest.mark.fault(5)
 @pytest.mark.smoke
+@pytest.mark.real_time("it limits the recovery time")
 def test_the_token_revoked(stand):
     """Its lease dies with it: one login, one lease, no failed request; the certificate keeps its version."""
     start_app_that_waits(stand)

@@ -145,6 +145,7 @@ def test_tls_is_modern_and_the_certificate_is_vaults(stand, app):
             old.wrap_socket(raw, server_hostname="localhost")
 
 
+@pytest.mark.real_time("a write must succeed within 500 ms")
 def test_without_an_agent_it_lives_and_says_so(stand):
     """It listens at once; data routes answer 503, the TLS port closes a handshake until there is a certificate."""
     stand.provision(**CALM)
