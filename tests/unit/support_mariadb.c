@@ -463,6 +463,8 @@ struct mariadb *server;
 int mariadb_set_up(void **state)
 {
         (void)state;
+        /* The client library would parse the system's CA bundle for every TCP connection. No test uses those CAs. */
+        setenv("SSL_CERT_FILE", "/dev/null", 1);
         server = mariadb_new();
         if (server)
                 mariadb_add_user(server, "app", "p");
