@@ -438,8 +438,10 @@ void http_scene_turn(struct http_scene *s)
 
 void http_scene_pass(struct http_scene *s, uint64_t usec)
 {
-        for (uint64_t i = 0; i < usec / USEC_PER_MSEC; i++)
+        for (uint64_t i = 0; i < usec / (10 * USEC_PER_MSEC); i++) {
+                stepped_skip(9 * USEC_PER_MSEC);
                 http_scene_turn(s);
+        }
 }
 
 /* An idle loop goes to sleep once in each turn, unless it is preempted just then. A spinning loop never does. */
@@ -449,7 +451,8 @@ void http_scene_assert_at_rest(struct http_scene *s)
         struct rusage before, after;
 
         assert_int_equal(getrusage(RUSAGE_THREAD, &before), 0);
-        http_scene_pass(s, TURNS * USEC_PER_MSEC);
+        for (unsigned i = 0; i < TURNS; i++)
+                http_scene_turn(s);
         assert_int_equal(getrusage(RUSAGE_THREAD, &after), 0);
         assert_true(after.ru_nvcsw - before.ru_nvcsw >= TURNS / 10);
 }

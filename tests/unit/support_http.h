@@ -54,7 +54,7 @@ int http_scene_set_up_tls(void **state);
 int http_scene_tear_down(void **state);
 void http_scene_start(struct http_scene *s, enum http_transport transport);
 void http_scene_turn(struct http_scene *s); /* a millisecond of the clock in support_clock.h, then all clients read */
-void http_scene_pass(struct http_scene *s, uint64_t usec); /* turns for so long */
+void http_scene_pass(struct http_scene *s, uint64_t usec); /* Lets that time pass, in steps of 10 ms. */
 void http_scene_assert_at_rest(struct http_scene *s);      /* Lets half a second pass, and fails if the loop spins. */
 
 struct http_client_raw *http_scene_client(struct http_scene *s); /* connects one more */

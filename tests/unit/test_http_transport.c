@@ -280,6 +280,7 @@ static void stray_empty_lines_are_no_request(void **state)
                 assert_int_equal(count(c, "HTTP/1.1 "), 1);
                 raw_send(c, strays[i][strlen(strays[i]) - 1] == '\r' ? "\n" GET("/x") : GET("/x"));
                 wait_for(s, count(c, HELLO) == 1);
+                http_scene_pass(s, s->limits.idle_usec);
                 wait_for(s, c->closed); /* idle, without a word */
                 assert_false(raw_has(c, "408"));
                 raw_close(c);
@@ -502,6 +503,7 @@ static void kept_places_are_for_vital_requests(void **state)
         raw_close(c);
         c = http_scene_client(s); /* says nothing, for two seconds at most */
         wait_for(s, http_server_conns(s->server) == 2);
+        http_scene_pass(s, 2 * USEC_PER_SEC);
         wait_for(s, c->closed);
         raw_close(c);
         c = http_scene_client(s);

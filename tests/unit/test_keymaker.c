@@ -14,6 +14,15 @@
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/secret.h"
+#include "tests/unit/support_scale.h"
+
+/* The search for RSA primes takes a random time, so only a full run generates RSA keys here. */
+int __real_keypair_new(enum key_type type, struct keypair **ret_key);
+int __wrap_keypair_new(enum key_type type, struct keypair **ret_key);
+int __wrap_keypair_new(enum key_type type, struct keypair **ret_key)
+{
+        return __real_keypair_new(is_full_run() ? type : KEY_EC_P256, ret_key);
+}
 
 struct scene {
         struct loop *loop;
