@@ -30,8 +30,8 @@ LONGEST = "\N{PILE OF POO}" * 4096  # 16 KiB
 
 @pytest.fixture(scope="module")
 def own_pair(scratch):
-    # Without TLS, which MySQL offers by default, so that a proxy can read the protocol.
-    pair = Pair(scratch, name="-refusing", database_options=["--tls-version="] if is_mysql() else [])
+    # Without TLS, which MySQL and MariaDB 11.4 offer by default, so that a proxy can read the protocol.
+    pair = Pair(scratch, name="-refusing", database_options=["--tls-version=" if is_mysql() else "--skip-ssl"])
     yield pair
     pair.stop()
 
@@ -48,9 +48,10 @@ class Session:
     """A database session of the administrator's own that stays open: transactions, locks."""
 
     def __init__(self, stand):
+        tls = ["--skip-ssl"] if stand.mariadb.client_program == "mariadb" else []  # Since 11.4, this client requires TLS by default.
         self._popen = subprocess.Popen(
             [stand.mariadb.client_program, f"--defaults-file={stand.mariadb.client_config}", "--batch", "--skip-column-names",
-             "--unbuffered", "--force", stand.names.database],
+             "--unbuffered", "--force", *tls, stand.names.database],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
 
     def tell(self, sql):

@@ -19,8 +19,7 @@ LONG_LEASES = {"default_ttl": "1h", "max_ttl": "24h", "quota": False}
 def plain_server(scratch):
     """A second server, without TLS."""
     server = new_database(scratch, "without-tls")
-    if is_mysql():
-        server.options = ["--tls-version="]
+    server.options = ["--tls-version=" if is_mysql() else "--skip-ssl"]
     server.start()
     yield server
     server.stop(signal.SIGKILL)
