@@ -1,5 +1,7 @@
-# .ci/run tests each push and each pull request. .ci/nightly runs every night, on request, and for a tag v*. A push to main that passes
-# becomes images. A tag that passes both becomes images and a release.
+# .ci/run tests each push and each pull request. The suites of .ci/nightly run every night, on request, and for a tag v*, each in a job
+# of its own. A push to main that passes becomes images. A tag that passes both becomes images and a release.
+#
+# The demo's MySQL images come from Debian sid, which can break on any day. A release waits neither for them nor for their tests.
 #
 # The repository's settings say where images go: the variables REGISTRY (a host and a folder) and REGISTRY_USER, the secret
 # REGISTRY_PASSWORD. Without REGISTRY none are made.
@@ -16,19 +18,30 @@ permissions:
   contents: read
 
 jobs:
+  plan:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      commands: ${{ steps.list.outputs.commands }}
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with: {persist-credentials: false}
+      - id: list
+        run: python3 tests/run.py --list nightly | python3 .github/plan.py >>"$GITHUB_OUTPUT"
+
   test:
+    name: ${{ matrix.command }}
+    needs: plan
     strategy:
       fail-fast: false
       matrix:
-        tier: >-
-          ${{ fromJSON(github.event_name == 'schedule' && '["nightly"]' ||
-                       (github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && '["run", "nightly"]' || '["run"]') }}
+        command: ${{ fromJSON(needs.plan.outputs.commands) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
-    # Debian 12, as root, and free to start a Docker Engine of its own.
+    timeout-minutes: 180
+    # Debian 12, as root, and free to start a Docker Engine of its own. Without --init, nothing would reap orphaned processes.
     container:
       image: debian:bookworm
-      options: --privileged --cgroupns=host -v /sys/fs/cgroup:/sys/fs/cgroup
+      options: --init --privileged --shm-size=4g --cgroupns=host -v /sys/fs/cgroup:/sys/fs/cgroup
     steps:
       - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates curl git make
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
@@ -38,10 +51,10 @@ jobs:
           curl -fsSL -o /usr/local/bin/micromamba \
             https://github.com/mamba-org/micromamba-releases/releases/download/2.0.5-0/micromamba-linux-64
           chmod 0755 /usr/local/bin/micromamba
-      - run: git config --system --add safe.directory "$PWD" && .ci/${{ matrix.tier }}
+      - run: git config --system --add safe.directory "$PWD" && .ci/${{ matrix.command }}
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: ${{ failure() || cancelled() }}
-        with: {name: "test-logs-${{ matrix.tier }}", path: build/test-logs}
+        with: {name: "logs of ${{ matrix.command }}", path: build/test-logs}
 
   images:
     needs: test
@@ -70,13 +83,32 @@ jobs:
           LEASEKEEPER_IMAGES: ${{ vars.REGISTRY }}
           LEASEKEEPER_PLATFORMS: linux/amd64,linux/arm64
 
+  mysql-images:
+    needs: images
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with: {persist-credentials: false}
+      - run: printf %s "$PASSWORD" | docker login --username "$REGISTRY_USER" --password-stdin "${REGISTRY%%/*}"
+        env:
+          REGISTRY: ${{ vars.REGISTRY }}
+          REGISTRY_USER: ${{ vars.REGISTRY_USER }}
+          PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq qemu-user-static
+      - run: docker buildx create --use
+      - run: DB=mysql .ci/images --push --sbom=true --provenance=mode=max
+        env:
+          LEASEKEEPER_IMAGES: ${{ vars.REGISTRY }}
+          LEASEKEEPER_PLATFORMS: linux/amd64,linux/arm64
+
   release:
     needs: [test, images]
     if: ${{ !cancelled() && github.ref_type == 'tag' && needs.test.result == 'success' && needs.images.result != 'failure' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     # .ci/release installs the cross compiler and rpmbuild by itself, from Debian 12.
-    container: debian:bookworm
+    container: {image: "debian:bookworm", options: --init}
     permissions:
       contents: write
     steps:

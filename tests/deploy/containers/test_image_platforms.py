@@ -1,4 +1,4 @@
-"""Which platforms .ci/images asks for. A script stands in for docker, because a builder for two platforms needs a registry."""
+"""What .ci/images builds. A script stands in for docker, because a builder for two platforms needs a registry."""
 
 import os
 import subprocess
@@ -13,7 +13,7 @@ DOCKER = r"""#!/bin/sh
 case $* in
 "buildx inspect --bootstrap$BUILDER") printf 'Name:   b\nDriver: %s\n\nNodes:\nName: b0\nPlatforms: %b\n' "$DRIVER" "$PLATFORMS" ;;
 "info "*) echo "[[driver-type $STORE]]" ;;
-"buildx bake "*) echo "$*" >>"$0.log" ;;
+"buildx bake "*) echo "${DB:-mariadb} $*" >>"$0.log" ;;
 *) exit 1 ;;
 esac
 """
@@ -40,7 +40,7 @@ def build(tmp_path, *arguments, **variables):
     ([], {"PLATFORMS": "linux/amd64", "LEASEKEEPER_PLATFORMS": BOTH}),
 ], ids=["emulation", "named-builder", "two-nodes", "containerd-store", "required"])
 def test_images_are_built_for_both_platforms(tmp_path, arguments, variables):
-    assert build(tmp_path, *arguments, **variables) == ([BOTH, BOTH], f"images: the images are for {BOTH}")
+    assert build(tmp_path, *arguments, **variables) == ([BOTH], f"images: the images are for {BOTH}")
 
 
 @pytest.mark.parametrize(("arguments", "variables", "expected"), [
@@ -51,5 +51,15 @@ def test_images_are_built_for_both_platforms(tmp_path, arguments, variables):
 ], ids=["amd64", "arm64", "docker-driver", "load"])
 def test_a_build_for_one_platform_ends_with_the_reason(tmp_path, arguments, variables, expected):
     platforms, message = build(tmp_path, *arguments, **variables)
-    assert platforms == ["", ""]
+    assert platforms == [""]
     assert f"warning: the images are {expected}" in message
+
+
+@pytest.mark.parametrize(("variables", "database", "services"), [
+    ({}, "mariadb", "agent app db provisioner prometheus vault"),
+    ({"DB": "mysql"}, "mysql", "app db"),
+], ids=["default", "mysql"])
+def test_images_from_sid_are_built_separately(tmp_path, variables, database, services):
+    build(tmp_path, "--push", **variables)
+    (bake,) = (tmp_path / "docker.log").read_text(encoding="ascii").splitlines()
+    assert bake.startswith(f"{database} ") and bake.endswith(f" --push {services}")
