@@ -15,9 +15,11 @@ from box import INSTALL, SUITE, TOP, has_image, locked, run
 from servers import Failed
 
 STACK = os.path.join(TOP, "compose", "stack.py")
-# What the tests do as root: they mount, they set clocks of a process's own, they try to look into the daemons.
-FLAGS = ["--network", "host", "--tmpfs", "/run:exec", "--shm-size", "2g", "--cap-add", "SYS_ADMIN", "--cap-add", "SYS_PTRACE",
-         "--cap-add", "SYS_TIME", "--security-opt", "seccomp=unconfined", "--security-opt", "apparmor=unconfined"]
+# The tests mount file systems, set the clocks of time namespaces, inspect the daemons and pin them to a processor.
+# /run is a tmpfs, as under systemd, so the scratch directories are there.
+FLAGS = ["--init", "--network", "host", "--tmpfs", "/run:exec", "--shm-size", "2g",
+         *(f"--cap-add={name}" for name in ("SYS_ADMIN", "SYS_TIME", "SYS_PTRACE", "SYS_NICE")),
+         "--security-opt", "seccomp=unconfined", "--security-opt", "apparmor=unconfined"]
 Packages = collections.namedtuple("Packages", "app agent")
 
 
