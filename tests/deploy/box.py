@@ -49,6 +49,10 @@ def run(*words, **kwargs):
     return done.stdout
 
 
+def install_on_host(*packages):
+    run(os.path.join(TOP, "systemd", "apt-install.sh"), *packages)
+
+
 def wait_until(what, condition, seconds=120, step=0.1):
     """Like servers.wait_until(), with defaults for a busy machine and for conditions that start a process."""
     return servers.wait_until(what, condition, seconds, step)

@@ -15,7 +15,7 @@ import urllib.request
 import pytest
 import yaml
 
-from box import TOP, once, run, wait_until
+from box import TOP, install_on_host, once, run, wait_until
 from daemons import App
 from release import STACK, base_image
 from servers import Failed, free_port
@@ -61,6 +61,7 @@ def compose_two():
             shutil.copy(os.path.join(folder, "x/usr/libexec/docker/cli-plugins/docker-compose"), plugin)
         except (Failed, OSError, IndexError) as e:
             print(f"Docker Compose 2 cannot be had here: {e}", file=sys.stderr)
+            install_on_host("docker-compose")
             return None
         finally:
             shutil.rmtree(folder, ignore_errors=True)

@@ -9,9 +9,7 @@ import subprocess
 import sys
 import tempfile
 
-import pytest
-
-from box import INSTALL, SUITE, TOP, has_image, locked, run
+from box import INSTALL, SUITE, TOP, has_image, install_on_host, locked, run
 from servers import Failed
 
 STACK = os.path.join(TOP, "compose", "stack.py")
@@ -24,15 +22,14 @@ Packages = collections.namedtuple("Packages", "app agent")
 
 
 def base_image(suite):
-    """Return the base image of that suite, and build it if it is missing. Only an optional suite is skipped if that fails."""
+    """Return the base image of that suite, and build it if it is missing. Every use of the engine begins here."""
+    engine = os.environ.get("DEPLOY_DOCKER_HOST")
+    if not engine or engine != os.environ.get("DOCKER_HOST"):
+        raise Failed("no Docker Engine was chosen for the tests; run them with make, or under tests/deploy/with-engine.sh")
     name = f"leasekeeper-base:{suite}"
     with locked(f"base-{suite}"):
         if not has_image(name):
-            done = subprocess.run([sys.executable, "-B", STACK, "base-image"], capture_output=True, text=True, check=False,
-                                  env={**os.environ, "SUITE": suite})
-            if done.returncode:
-                give_up = pytest.fail if suite in ("bookworm", SUITE) else pytest.skip
-                give_up(f"no base image of Debian {suite}: {done.stderr.strip()[-300:]}")
+            run(sys.executable, "-B", STACK, "base-image", env={**os.environ, "SUITE": suite})
     return name
 
 
@@ -88,6 +85,7 @@ def build_debs():
     if os.environ.get("DEB"):
         return packages_in(os.environ["DEB"])
     if SUITE == platform.freedesktop_os_release().get("VERSION_CODENAME"):
+        install_on_host("debhelper", "dpkg-dev", "lintian")
         run("make", "--no-print-directory", "-C", TOP, "deb", env={**os.environ, "DPKG_DEB_COMPRESSOR_LEVEL": "0"})
         return packages_in(os.path.join(TOP, "build", "deb"))
     folder = os.path.join(TOP, "build", "deploy", f"deb-{SUITE}")

@@ -1,5 +1,6 @@
 #!/bin/sh
-# with-engine.sh COMMAND...: runs the command with a Docker Engine: the one that answers, else one of our own that ends with us.
+# with-engine.sh COMMAND...: starts a Docker Engine, runs the command with it, and stops it. DOCKERD_OPTIONS go to dockerd.
+# The tests replace images and start containers with wide privileges, so they use another engine only if DEPLOY_DOCKER_HOST names it.
 set -u
 cd "$(dirname "$0")/../.." || exit 1
 
@@ -29,21 +30,22 @@ trap clean_up EXIT
 trap 'exit 130' INT TERM
 
 [ "$(id -u)" -eq 0 ] || die "systemd in a container and a Docker Engine of our own need root; try: sudo make test-deploy"
-if command -v dockerd >/dev/null; then engine_packages=''; else engine_packages="docker.io iptables"; fi
-command -v docker-compose >/dev/null || engine_packages="$engine_packages docker-compose"
-# shellcheck disable=SC2086  # a list of words
-systemd/apt-install.sh debootstrap debhelper dpkg-dev lintian python3-yaml python3-pytest-xdist git curl chromium chromium-driver \
-        $engine_packages || die "packages are missing"
+systemd/apt-install.sh debootstrap procps || die "packages are missing"
 
 start_engine() {
         # Images are kept in build/ from run to run: one engine at a time may have them.
         exec 9>build/deploy/lock
         flock -n 9 || die "another test-deploy runs in this tree"
+        if other=$(pgrep --oldest --exact --ns $$ --nslist net dockerd); then
+                die "a Docker Engine is running (PID $other), and a second one would replace its firewall rules; stop it, or let \
+the tests use it, for example with DEPLOY_DOCKER_HOST=unix:///var/run/docker.sock"
+        fi
+        command -v dockerd >/dev/null || systemd/apt-install.sh docker.io iptables || die "packages are missing"
         run=$(mktemp -d /run/leasekeeper-deploy.XXXXXX)
-        DOCKER_HOST=unix://$run/docker.sock
-        export DOCKER_HOST
+        export DOCKER_HOST="unix://$run/docker.sock"
+        # shellcheck disable=SC2086  # a list of words
         dockerd --data-root "$PWD/build/deploy/docker" --exec-root "$run/exec" --pidfile "$run/pid" --host "$DOCKER_HOST" \
-                >build/test-logs/dockerd.log 2>&1 9>&- &
+                ${DOCKERD_OPTIONS:-} >build/test-logs/dockerd.log 2>&1 9>&- &
         engine=$!
         tries=0
         until docker info >/dev/null 2>&1; do
@@ -54,6 +56,16 @@ start_engine() {
                 sleep 0.1
         done
 }
-docker info >/dev/null 2>&1 || start_engine
 
-"$@" 9>&-
+# A context or a selected builder would take precedence over DOCKER_HOST.
+unset DOCKER_CONTEXT
+export BUILDX_BUILDER=default
+if [ -n "${DEPLOY_DOCKER_HOST:-}" ]; then
+        export DOCKER_HOST="$DEPLOY_DOCKER_HOST"
+        docker info >/dev/null || die "no Docker Engine responds at $DOCKER_HOST; start it, or unset DEPLOY_DOCKER_HOST"
+else
+        unset DOCKER_TLS DOCKER_TLS_VERIFY
+        start_engine
+fi
+
+DEPLOY_DOCKER_HOST=$DOCKER_HOST "$@" 9>&-

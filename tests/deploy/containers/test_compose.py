@@ -11,7 +11,7 @@ import tempfile
 
 import pytest
 
-from box import TOP, carry_load, run, wait_until
+from box import TOP, carry_load, install_on_host, run, wait_until
 from compose_stack import Stack, Unchanged, one_line
 from load import Load
 from release import STACK
@@ -339,6 +339,8 @@ def test_no_right_to_the_engine_is_said_in_one_line(stack):
 @pytest.mark.nightly
 def test_compose_1_29_and_the_notes_outlast_down(stack):
     """The same file with Compose 1.29: up, down, up again; the notes stay, memory does not. The test's stack runs beside it."""
+    if not shutil.which("docker-compose"):
+        install_on_host("docker-compose")
     done = subprocess.run(["docker-compose", "version", "--short"], capture_output=True, text=True, check=False)
     if not done.stdout.startswith("1.29"):
         pytest.skip("Compose 1.29 is not installed here")

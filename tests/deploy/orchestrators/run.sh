@@ -59,7 +59,8 @@ export VAULT="${VAULT:-vault}"
 [ -n "$PROGRAMS" ] || install_orchestrator
 if [ -z "${IMAGES:-}" ]; then
         IMAGES=$work/images.tar
-        tests/deploy/orchestrators/images.sh "$IMAGES" 9>&- || die "the images could not be built"
+        DOCKERD_OPTIONS="--bridge none --iptables=false --ip-forward=false" tests/deploy/with-engine.sh \
+                tests/deploy/orchestrators/images.sh "$IMAGES" 9>&- || die "the images could not be built"
 fi
 
 cgroups=$cgroup

@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 
 import pytest
-from box import TOP, Unchanged, carry_load, once, run, wait_until
+from box import TOP, Unchanged, carry_load, install_on_host, once, run, wait_until
 from daemons import App
 from load import Load
 from stand import Stand
@@ -35,8 +35,7 @@ def build_released_debs(version):
     debs = [os.path.join(os.path.dirname(tree), f"{name}_{version}_{architecture}.deb") for name in names]
     if all(os.path.exists(deb) for deb in debs):
         return debs
-    if version == "0.4.0":
-        run(os.path.join(TOP, "systemd", "apt-install.sh"), "libpcre2-dev")
+    install_on_host("debhelper", "dpkg-dev", *(["libpcre2-dev"] if version == "0.4.0" else []))
     shutil.rmtree(tree, ignore_errors=True)
     os.makedirs(tree)
     subprocess.run(["tar", "-x", "-C", tree], input=archive.stdout, check=True)
