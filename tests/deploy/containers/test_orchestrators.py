@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 import nomad_job
-from box import TOP, WORK, locked, run, wait_until
+from box import TOP, locked, run, wait_until
 from compose_stack import StackApp
 from servers import Failed, free_port
 from manifests import COMPOSE, KUBERNETES, NOMAD, documents, of_kind
@@ -22,19 +22,11 @@ RUN = "/run/leasekeeper"
 
 
 def tool(name):
-    """Return: the path of a checker, installed into build/tools where there is a Go that can."""
+    """Return the path of a checker. It is built with the Go suites' toolchain and flags, to share their compiled standard library."""
     path = shutil.which(name) or os.path.join(TOP, "build", "tools", name)
-    if os.path.exists(path):
-        return path
-    if not shutil.which("go"):
-        pytest.skip(f"neither {name} nor Go is installed")
-    # Each checker runs once, so it is compiled as cheaply as possible.
-    env = {**os.environ, "GOBIN": os.path.dirname(path), "GOCACHE": os.path.join(WORK, "go-cache"),
-           "GOMODCACHE": os.path.join(WORK, "go-modules"), "CGO_ENABLED": "0", "GOGC": "800"}
-    done = subprocess.run(["go", "install", "-modcacherw", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w", TOOLS[name]], env=env,
-                          capture_output=True, text=True, check=False)
-    if done.returncode:
-        pytest.skip(f"{name} cannot be installed: {done.stderr.strip()[-300:]}")
+    if not os.path.exists(path):
+        run(os.path.join(TOP, "tests", "lib", "go.sh"), "install", "-ldflags=-s -w", TOOLS[name],
+            env={**os.environ, "GOBIN": os.path.dirname(path)})
     return path
 
 
