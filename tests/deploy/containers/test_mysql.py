@@ -9,7 +9,7 @@ from compose_stack import SQL, Stack
 from load import Load
 from release import base_image
 
-pytestmark = pytest.mark.nightly
+pytestmark = [pytest.mark.nightly, pytest.mark.sid]
 
 
 @pytest.fixture(scope="module")
@@ -21,17 +21,11 @@ def no_swarm():
 
 @pytest.fixture(scope="module")
 def mysql(no_swarm, images):
-    """MySQL comes from Debian sid, which moves: where its packages are gone, this says so and skips."""
     # The images have names of their own. Compose labels an image with its project, so building the usual names again would
     # replace the images of the other stack while it runs.
     stack = Stack("mysql", DB="mysql", DB_TTL="1h", DB_MAX_TTL="24h", SID_IMAGE=base_image("sid"),
                   LEASEKEEPER_IMAGES="leasekeeper/with-mysql")
-    built = stack.try_make("images")
-    if built.returncode:
-        said = built.stdout + built.stderr
-        if any(word in said for word in ("Unable to locate package", "has no installation candidate", "unmet dependencies")):
-            pytest.skip(f"MySQL cannot be had from Debian sid today: {said.strip()[-300:]}")
-        pytest.fail(said[-3000:])
+    stack.make("images")
     try:
         yield stack.up()
     finally:
