@@ -10,6 +10,7 @@ import re
 import shutil
 import subprocess
 import tempfile
+import time
 import uuid
 
 from servers import TOP
@@ -54,8 +55,13 @@ def install_on_host(*packages):
 
 
 def wait_until(what, condition, seconds=120, step=0.1):
-    """Like servers.wait_until(), with defaults for a busy machine and for conditions that start a process."""
-    return servers.wait_until(what, condition, seconds, step)
+    """Like servers.wait_until(), for conditions that start processes. The pause grows to a second, so that a long wait stays cheap."""
+    began = time.monotonic()
+
+    def paced():
+        time.sleep(min((time.monotonic() - began) / 5, max(1 - step, 0)))
+        return condition()
+    return servers.wait_until(what, paced, seconds, step)
 
 
 @contextlib.contextmanager
@@ -324,7 +330,7 @@ certificate "tls" {{
 
     def logins(self):
         """Return: how many logins the server has granted in all."""
-        return sum(1 for e in self.bao.audit_entries() if e["type"] == "response" and not e.get("error")
+        return sum(1 for e in self.bao.audit_entries("auth/approle/login") if e["type"] == "response" and not e.get("error")
                    and e["request"].get("path") == "auth/approle/login" and e.get("response", {}).get("auth"))
 
     def keep_logs(self, test_name):
@@ -341,7 +347,7 @@ certificate "tls" {{
 def carry_load(load, requests=20):
     """Wait until every client has sent that many more requests. A client sends at most 20 per second."""
     targets = [(client, client.requests + requests) for client in load.clients]
-    wait_until(f"{requests} more requests from each client", lambda: all(c.requests >= n for c, n in targets))
+    servers.wait_until(f"{requests} more requests from each client", lambda: all(c.requests >= n for c, n in targets), 120)
 
 
 def settle(deployment, load, requests=20):

@@ -92,6 +92,7 @@ class Stack:
         if config:
             self.env["DOCKER_CONFIG"] = config
         self.app = None
+        self._names = {}
 
     def try_make(self, target, timeout=2400, **variables):
         return subprocess.run([sys.executable, STACK, *target.split()], env={**self.env, **variables}, capture_output=True,
@@ -125,14 +126,23 @@ class Stack:
 
     # Containers
 
-    def ids(self):
-        """Return: {service: container}, those that have ended too."""
+    def _containers(self, field):
         shown = run("docker", "ps", "-a", "--no-trunc", "--filter", f"label=com.docker.compose.project={self.project}", "--format",
-                    '{{.Label "com.docker.compose.service"}} {{.ID}}')
+                    '{{.Label "com.docker.compose.service"}} ' + field)
         return dict(line.split() for line in shown.splitlines())
 
+    def ids(self):
+        """Return: {service: container}, those that have ended too."""
+        return self._containers("{{.ID}}")
+
+    def name(self, service):
+        """Unlike its ID, a container's name stays the same when Compose recreates it, so it is looked up once."""
+        if service not in self._names:
+            self._names = self._containers("{{.Names}}")
+        return self._names[service]
+
     def inspect(self, service):
-        return json.loads(run("docker", "inspect", self.ids()[service]))[0]
+        return json.loads(run("docker", "inspect", self.name(service)))[0]
 
     def pid(self, service):
         return self.inspect(service)["State"]["Pid"]
@@ -153,7 +163,7 @@ class Stack:
 
     def try_exec(self, service, *words, user=None):
         options = ["-u", user] if user else []
-        return subprocess.run(["docker", "exec", *options, self.ids()[service], *words], capture_output=True, text=True, check=False)
+        return subprocess.run(["docker", "exec", *options, self.name(service), *words], capture_output=True, text=True, check=False)
 
     def exec(self, service, *words, user=None):
         done = self.try_exec(service, *words, user=user)
@@ -162,7 +172,7 @@ class Stack:
         return done.stdout
 
     def log(self, service):
-        done = subprocess.run(["docker", "logs", self.ids()[service]], capture_output=True, text=True, check=False)
+        done = subprocess.run(["docker", "logs", self.name(service)], capture_output=True, text=True, check=False)
         return done.stdout + done.stderr
 
     def tails(self):

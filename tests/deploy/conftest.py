@@ -10,16 +10,23 @@ from compose_stack import images, stack  # noqa: F401
 from release import Packages, base_image, build_debs
 
 LOG_DIR = os.path.join(TOP, "build", "test-logs")
-# Each of these fixtures has a pytest worker of its own, and a fourth worker runs the remaining tests.
-WORKER_FIXTURES = ("stack", "mysql", "own_box")
+
+
+def worker_of(item):
+    """Name one of four workers. Tests that share a stack or a box need the same one, and the rest evens out their time."""
+    if "stack" in item.fixturenames:
+        return "stack"
+    if "deployed" in item.fixturenames or "mysql" in item.fixturenames:
+        return "shared"
+    return "boxes" if "own_box" in item.fixturenames and item.path.stem != "test_upgrade" else "other"
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
     for item in items:
-        item.add_marker(pytest.mark.xdist_group(next((name for name in WORKER_FIXTURES if name in item.fixturenames), "other")))
-    # The tests of the shared box mostly wait, so they start early and overlap with the builds that the other tests need.
-    items.sort(key=lambda item: (item.get_closest_marker("last") is not None, "deployed" not in item.fixturenames))
+        item.add_marker(pytest.mark.xdist_group(worker_of(item)))
+    # The images take longest to build, so a worker first runs the tests that do not wait for them.
+    items.sort(key=lambda item: (item.get_closest_marker("last") is not None, "images" in item.fixturenames))
 
 
 @pytest.hookimpl(hookwrapper=True)
