@@ -90,9 +90,9 @@ def reader(request, scratch, pair, prefix):
 @pytest.mark.parametrize("route", ["steps", "shortcut"])
 def test_getting_started_leads_to_a_running_agent_and_app(reader, route):
     doc = reader.prefix / "share/doc/leasekeeper"
-    example = reader.home / "example.hcl"
-    example.write_text(reader.localize((doc / "examples/agent.hcl").read_text()))
-    page = (doc / "GETTING-STARTED.md").read_text().replace("$examples/agent.hcl", str(example))
+    example = "$HOME/example.hcl"  # The full path may begin with /run/leasekeeper, which localize() would replace.
+    (reader.home / "example.hcl").write_text(reader.localize((doc / "examples/agent.hcl").read_text()))
+    page = (doc / "GETTING-STARTED.md").read_text().replace("$examples/agent.hcl", example)
 
     reader.follow(getting_started(page, route))
     assert set(reader.daemons) == {"leasekeeperd", "notesd"}
