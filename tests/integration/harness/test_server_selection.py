@@ -71,7 +71,7 @@ def test_dry_run_of_the_demo_starts_nothing():
 
 def test_help_names_every_target():
     declared = re.findall(r"^\.PHONY:(.*)", run("make", "-pn", "help").stdout, re.M)
-    internal = {"binaries", "browser", "deps-demo", "fuzz-targets", "sanitized-example", "test-programs"}
+    internal = {"binaries", "browser", "deps-demo", "fuzz-targets", "lint-flags", "sanitized-example", "static-bin", "test-programs"}
     targets = set(" ".join(declared).split()) - internal
     assert "demo" in targets
     assert not targets - set(re.findall(r"[\w-]+", run("make", "help").stdout))
