@@ -1,5 +1,8 @@
 """What the Kubernetes and Nomad tests share inside sandbox.sh: DNS, a CA, Vault and the database."""
 
+import contextlib
+import http.client
+import itertools
 import os
 import re
 import socket
@@ -12,6 +15,7 @@ import pytest
 TOP = Path(__file__).resolve().parents[2]
 
 from daemons import policy_of, schema
+from load import Client, Load
 from programs import bao_program
 from servers import Failed, OpenBao, Process, Scratch, new_database, openssl, wait_until, write_private
 import provision
@@ -166,6 +170,33 @@ class Backends:
             wait_until("all database users and tokens to be revoked", lambda: self.credentials() == (set(), set()), 20, 0.3)
         except Failed as error:
             raise Failed(f"{error}; left: {self.credentials()}") from None
+
+
+class Balancer:
+    """Connects twice to each of addresses() in turn, so that every instance gets writes and reads."""
+
+    def __init__(self, addresses):
+        self._addresses, self._turns = addresses, itertools.count()
+
+    def connection(self, _tls, timeout):
+        addresses = self._addresses()
+        assert addresses, "no instance is available"
+        return http.client.HTTPConnection(*addresses[next(self._turns) // 2 % len(addresses)], timeout=timeout)
+
+
+def request(address, host):
+    """Return the status of one read, or 0 if there was no response."""
+    return Client(Balancer(lambda: [address]), "probe", host=host).note("").status
+
+
+@contextlib.contextmanager
+def traffic(addresses, host):
+    """Send requests before, during and after the block. None may fail or be slow."""
+    with Load(clients=[Client(Balancer(addresses), "traffic", host=host)], pause=0.025) as load:
+        load.wait_enough(40)
+        yield
+        load.wait_enough(load.requests + 40)
+    load.check_requests()
 
 
 @pytest.fixture(scope="session")

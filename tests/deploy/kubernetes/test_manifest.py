@@ -7,9 +7,8 @@ import time
 
 import pytest
 
-from backends import complaints, replace_once, wait_until
+from backends import complaints, replace_once, request, traffic, wait_until
 from cluster import container_status, is_ready
-from traffic import Traffic, request
 
 HOST = "notes.notes.svc"
 ROLE = "auth/kubernetes/role/notes"
@@ -36,7 +35,7 @@ class Deployment:
 
     def traffic(self, *pods):
         """Requests to the Service, and directly to these pods."""
-        return Traffic(lambda: [self.service, *((pod["status"]["podIP"], 5000) for pod in pods)], HOST)
+        return traffic(lambda: [self.service, *((pod["status"]["podIP"], 5000) for pod in pods)], HOST)
 
     def delete(self):
         self.cluster.kubectl("-n", "notes", "delete", "deployment", "notes", "--ignore-not-found")

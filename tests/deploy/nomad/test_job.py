@@ -6,8 +6,7 @@ import time
 
 import pytest
 
-from backends import complaints, replace_once, wait_until
-from traffic import Traffic, request
+from backends import complaints, replace_once, request, traffic, wait_until
 
 HOST = "notes.service.consul"
 ROLE = "auth/jwt-nomad/role/notes"
@@ -43,7 +42,7 @@ class Job:
         return self._addresses
 
     def traffic(self):
-        return Traffic(self.addresses, HOST)
+        return traffic(self.addresses, HOST)
 
     def stop(self):
         self.node.describe(self.namespace)
@@ -93,7 +92,7 @@ def test_no_request_fails_during_a_rollout(job, backends):
 def test_a_restarted_sidecar_adopts_its_leases_and_no_request_fails(job, node, backends):
     before, allocations, addresses = backends.credentials(), node.allocations(), job.addresses()
     assert len(addresses) == 2
-    with Traffic(lambda: addresses, HOST):
+    with traffic(lambda: addresses, HOST):
         job.nomad("alloc", "restart", "-task=agent", allocations[0]["ID"])
         os.kill(node.container(allocations[1], "agent")["State"]["Pid"], signal.SIGKILL)
         wait_until("both agents to be ready again", lambda: all(node.log(a, "agent").count(READY) == 2 for a in allocations), 90, 0.5)

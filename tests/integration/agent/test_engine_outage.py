@@ -9,7 +9,7 @@ import pytest
 
 from shared_fixtures import LOG_DIR, finish
 from lease_support import CALM, Made, relaunch, under_load, user_of, version_of, versions
-from load import Client, Load
+from load import Load
 from servers import wait_until
 from stand import Pair, Stand
 
@@ -92,42 +92,8 @@ def test_openbao_restarted(stand):
     assert (made.logins(), made.leases()) == (0, 0)
 
 
-class PatientClient(Client):
-    """Takes a 503 with Retry-After for an answer."""
-
-    def _one(self, connection, turn):
-        self.requests += 1
-        text = f"{self.load.name} {self.number}-{turn}" if turn % 2 else None
-        if text:
-            connection.request("POST", "/api/v1/notes", '{"text": "%s"}' % text, {"Content-Type": "application/json"})
-        else:
-            connection.request("GET", "/api/v1/notes")
-        answer = connection.getresponse()
-        content = answer.read()
-        if answer.status == 503 and answer.getheader("Retry-After"):
-            self.load.refused += 1
-        elif answer.status != (201 if text else 200):
-            self._failed(turn, f"{answer.status} {answer.getheaders()} {content[:300]!r}")
-        elif text:
-            self.written.append(text)
-
-
-class PatientConnections:
-    """A write that was on its way is settled when the database is back, or answered one second after --db-wait."""
-
-    def __init__(self, app):
-        self._app = app
-
-    def connection(self, tls, timeout):
-        return self._app.connection(tls, timeout=40)
-
-
-class PatientLoad(Load):
-    refused = 0
-
-    def __init__(self, app, name):
-        super().__init__(PatientConnections(app), each=1, name=name)
-        self.clients = [PatientClient(self, c.number, c.tls, c.keep_alive) for c in self.clients]
+def is_refused(request):
+    return request.status == 503 and "Retry-After" in request.headers
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL], ids=["stopped", "killed"])
@@ -136,14 +102,14 @@ def test_mariadb_restarted(stand, number):
     stand.provision(**CALM).start_agent()
     stand.start_app("--db-wait", "1s")
     before, made = versions(stand), Made(stand)
-    with PatientLoad(stand.app, f"mariadb-{number.name}") as load:
+    with Load(stand.app, each=1, name=f"mariadb-{number.name}") as load:
         wait_until("some notes", lambda: len(load.written) > 20)
         stand.mariadb.stop(number)
-        wait_until("refused requests", lambda: load.refused > 4)
+        wait_until("refused requests", lambda: sum(map(is_refused, load.log)) > 4)
         stand.mariadb.start()
         written = len(load.written)
         wait_until("notes again", lambda: len(load.written) > written + 50)
-    load.check(stand)
+    load.check(stand, may_fail=is_refused)
     assert (made.logins(), made.leases()) == (0, 0)
     assert versions(stand) == before
 

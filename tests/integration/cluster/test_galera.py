@@ -7,14 +7,12 @@ import pytest
 
 from shared_fixtures import LOG_DIR
 from galera import Galera
+from load import DB_WAIT_SECONDS, Load, readers_and_writers
 from servers import OpenBao, is_mysql, wait_until
 from stand import Stand
-from traffic import Traffic
 import provision
 
 pytestmark = pytest.mark.skipif(is_mysql(), reason="with DB=mysql, test_group_replication.py runs instead")
-
-DB_WAIT = 5  # seconds: notesd's default of --db-wait
 
 
 @pytest.fixture(scope="module")
@@ -51,17 +49,16 @@ def texts(stand, node):
     return [text for text, in rows]
 
 
-def check_notes(stand, galera, traffic):
-    """Every write was answered; what was confirmed is on every node once, and nothing else is."""
-    confirmed, _ = traffic.settle()
+def check_notes(stand, galera, load):
+    """Repeat each write whose outcome is unknown. Every node must then have each confirmed note once, and no other note."""
+    confirmed = load.written
+    for write in load.log:
+        if write.text and write.is_unknown():
+            again = write.client.note(write.text)
+            assert again.status in (200, 201), f"{write}; then {again}"
+            confirmed.append(write.text)
     for node in galera.nodes:
-        assert texts(stand, node) == sorted(confirmed), f"{node.name}: {traffic.summary()}"
-
-
-def check_reads(traffic, fault):
-    """No read fails that began later than --db-wait after the fault."""
-    late = [str(read) for read in traffic.failed(traffic.reads) if read.begun > fault + DB_WAIT]
-    assert not late, "\n".join([traffic.summary(), *late[:10]])
+        assert texts(stand, node) == sorted(confirmed), f"{node.name}: {load.summary()}"
 
 
 def check_log(stand, most):
@@ -71,8 +68,8 @@ def check_log(stand, most):
 
 
 def under_load(stand, galera, name, fault, seconds, end=lambda: None):
-    """Requests before, during and after a fault. Return: the traffic, after its checks."""
-    with Traffic(stand.app, name) as traffic:
+    """Requests before, during and after a fault. Return: the load, after its checks."""
+    with Load(clients=readers_and_writers(stand.app, name), pause=0.1) as load:
         time.sleep(1)
         begun = time.monotonic()
         fault()
@@ -80,9 +77,10 @@ def under_load(stand, galera, name, fault, seconds, end=lambda: None):
         end()
         time.sleep(3)
     galera.heal()
-    check_reads(traffic, begun)
-    check_notes(stand, galera, traffic)
-    return traffic
+    # A write may be refused, but must get a response. A read may fail only if it began within --db-wait of the fault.
+    load.check_requests(may_fail=lambda request: request.status != 0 if request.text else request.begun <= begun + DB_WAIT_SECONDS)
+    check_notes(stand, galera, load)
+    return load
 
 
 def test_the_node_in_use_is_killed(stand, galera):
@@ -117,9 +115,9 @@ def test_the_node_in_use_gives_another_all_its_data(stand, galera):
         joiner.make_empty()
         joiner.join(galera.others(joiner), donor=donor.name)
     donated = donor.process.log_text().count("Shifting SYNCED -> DONOR/DESYNCED")
-    traffic = under_load(stand, galera, "donor", join_anew, 1)
+    load = under_load(stand, galera, "donor", join_anew, 1)
     assert donor.process.log_text().count("Shifting SYNCED -> DONOR/DESYNCED") > donated
-    assert not traffic.failed(traffic.requests), traffic.summary()
+    load.check_requests()
 
 
 def test_commits_that_collide_with_another_node(stand, galera):
@@ -136,11 +134,11 @@ def test_commits_that_collide_with_another_node(stand, galera):
                     IF SECOND(NOW()) % 2 THEN UPDATE hot SET others = others + 1; ELSE DO SLEEP(0.01); END IF;
                 END WHILE;
         END"""):
-        traffic = under_load(stand, galera, "collisions", lambda: None, 5)
+        load = under_load(stand, galera, "collisions", lambda: None, 5)
     assert "1213" in stand.app.process.log_text()
-    assert not traffic.failed(traffic.requests), traffic.summary()
+    load.check_requests()
     notes = galera.nodes[0].sql(f"SET SESSION wsrep_sync_wait = 1; SELECT notes FROM `{database}`.hot")
-    assert int(notes[0][0]) == len(traffic.writes)
+    assert int(notes[0][0]) == len(load.written)
 
 
 def user_in_use(stand):
@@ -155,10 +153,10 @@ def test_a_login_that_has_not_arrived_at_the_node_in_use(stand, galera):
         with galera.nodes[0].lag(3):
             time.sleep(0.5)
             assert stand.agent.ask("POST", "/agent/v1/rotate/db").status == 202
-    traffic = under_load(stand, galera, "fresh login", rotate, 3)
+    load = under_load(stand, galera, "fresh login", rotate, 3)
     assert "1045" in stand.app.process.log_text()
     assert user_in_use(stand) != before
-    assert not traffic.failed(traffic.requests), traffic.summary()
+    load.check_requests()
 
 
 def test_a_revoked_login_whose_sessions_live_on(stand, galera):
@@ -168,5 +166,5 @@ def test_a_revoked_login_whose_sessions_live_on(stand, galera):
     def revoke():
         stand.vault.write("sys/leases/revoke-prefix/" + stand.names.creds_path, {"sync": True})
         wait_until("a new login", lambda: user_in_use(stand) != before, 10)
-    traffic = under_load(stand, galera, "revoked login", revoke, 1)
-    assert not traffic.failed(traffic.requests), traffic.summary()
+    load = under_load(stand, galera, "revoked login", revoke, 1)
+    load.check_requests()

@@ -7,9 +7,9 @@ import provision
 import pytest
 from shared_fixtures import LOG_DIR
 from group_replication import Group
+from load import Load, readers_and_writers
 from servers import OpenBao, is_mysql, wait_until
 from stand import Stand
-from traffic import Traffic
 
 pytestmark = [pytest.mark.mysql, pytest.mark.skipif(not is_mysql(), reason="needs Oracle MySQL (DB=mysql)")]
 
@@ -48,22 +48,20 @@ def stand(scratch, group, bao):
     assert stand.stop() == [0, 0]
 
 
-def wait_for_more_writes(traffic):
-    def confirmed():
-        return sum(write.is_good() for write in traffic.writes)
-    target = confirmed() + 30
-    wait_until("30 more confirmed notes", lambda: confirmed() >= target, 90)
+def wait_for_more_writes(load):
+    target = len(load.written) + 30
+    wait_until("30 more confirmed notes", lambda: len(load.written) >= target, 90)
 
 
 def check_under_load(stand, group, name, fault):
-    with Traffic(stand.app, name) as traffic:
-        wait_for_more_writes(traffic)
+    with Load(clients=readers_and_writers(stand.app, name), pause=0.1) as load:
+        wait_for_more_writes(load)
         fault()
         group.primary()
-        wait_for_more_writes(traffic)
-    assert not traffic.failed(traffic.requests), "\n".join(map(str, traffic.failed(traffic.requests)[:10]))
+        wait_for_more_writes(load)
+    load.check_requests()
     rows = group.primary().sql(f"SELECT text FROM `{stand.names.database}`.notes")
-    assert sorted(text for (text,) in rows) == sorted(write.text for write in traffic.writes)
+    assert sorted(text for (text,) in rows) == sorted(load.written)
 
 
 def test_revoked_credentials_are_replaced(stand, group):

@@ -14,7 +14,7 @@ import time
 
 import history_run
 from chain import NOTESDS, Chain
-from clients import Clients, read_all
+from clients import FAILED, History, read_all, recorded_load, unexpected
 from nemesis import Nemesis
 from servers import Failed, wait_until
 
@@ -76,15 +76,15 @@ class Witness(threading.Thread):
 def reason(failure, spans, witness):
     """Return: the name of the fault for which our documents announce that a request may fail so; None: there is none."""
     for begin, end, fault in spans:
-        if begin > failure.end or end + RECOVERY < failure.end:
+        if begin > failure.ended or end + RECOVERY < failure.ended:
             continue
-        if fault.kills and fault.part == NOTESDS[failure.app]:
+        if fault.kills and fault.part == NOTESDS[witness.chain.apps.index(failure.app)]:
             return fault.name
         # An outage that is shorter than --db-wait is never seen.
-        has_waited = failure.status == 503 and failure.end - failure.begin > DATABASE_WAIT - 0.1
+        has_waited = failure.status == 503 and failure.seconds > DATABASE_WAIT - 0.1
         if has_waited and (fault.part in ("MariaDB", "the way to MariaDB") or fault.name == "leases are revoked"):
             return fault.name
-        if has_waited and fault.part in ("OpenBao", "the way to OpenBao", "the agent") and witness.login_ended(begin, failure.end):
+        if has_waited and fault.part in ("OpenBao", "the way to OpenBao", "the agent") and witness.login_ended(begin, failure.ended):
             return fault.name
     return None
 
@@ -123,11 +123,11 @@ def live(stand, seed, seconds):
     """Return: what is wrong, line by line."""
     chain = Chain(stand, seed, LEASE, LONGEST, token_longest=TOKEN_LONGEST, certificate_ttl="60s",
                   db_extra='on_change { exec = ["/bin/true"] }')
-    at_first, witness, faults = left_behind(stand, []), Witness(chain), []
+    at_first, witness, history, faults = left_behind(stand, []), Witness(chain), History(), []
     history_run.say(f"at first: {at_first}")
     try:
         witness.start()
-        with Clients(seed, chain.apps, pause=PAUSE) as clients:
+        with recorded_load(seed, chain.apps, history, PAUSE) as load:
             nemesis = Nemesis(seed, chain.server_faults() + chain.daemon_faults(), calm=(1, 8))
             nemesis.run(seconds / 5)
             chain.wait_ready()
@@ -137,11 +137,12 @@ def live(stand, seed, seconds):
             chain.wait_ready()
         witness.ended.set()
         chain.bring_near()
-        reasons = collections.Counter(reason(f, nemesis.spans, witness) for f in clients.failures)
-        history_run.say(f"{len(clients.history.operations)} requests, {len(clients.failures)} failed" +
+        failures = [request for request in load.log if request.status in FAILED]
+        reasons = collections.Counter(reason(f, nemesis.spans, witness) for f in failures)
+        history_run.say(f"{len(history.operations)} requests, {len(failures)} failed" +
                 "".join(f"; {count} because {why}" for why, count in reasons.items()))
-        faults += [str(f) for f in clients.failures if not reason(f, nemesis.spans, witness)]
-        faults += clients.odd + read_all(chain.apps, clients.history) + history_run.judge(clients.history, "day")
+        faults += [str(f) for f in failures if not reason(f, nemesis.spans, witness)]
+        faults += unexpected(load.log) + read_all(chain.apps, history) + history_run.judge(history, "day")
         for name, pid in processes.items():
             faults += witness.growth(name, pid, since)
         faults += wait_for_order(stand, at_first, nemesis.spans) + history_run.ask_oracle(stand)

@@ -7,22 +7,23 @@ import sys
 
 import history_run
 from chain import Chain
-from clients import Clients, read_all
+from clients import History, read_all, recorded_load, unexpected
 from nemesis import Nemesis
 
 
 def record(stand, seed, seconds):
     """Return: the history, and what is wrong without a look at it."""
     faults, chain = [], Chain(stand, seed, 20, 60, words=("--db-wait", "2s"), certificate_ttl="30s")
+    history = History()
     try:
-        with Clients(seed, chain.apps) as clients:
+        with recorded_load(seed, chain.apps, history) as load:
             Nemesis(seed, chain.server_faults() + chain.daemon_faults()).run(seconds)
             chain.wait_ready()
         chain.bring_near()
-        faults += clients.odd + read_all(chain.apps, clients.history) + history_run.ask_oracle(stand)
+        faults += unexpected(load.log) + read_all(chain.apps, history) + history_run.ask_oracle(stand)
     finally:
         faults += chain.stop()
-    return clients.history, faults
+    return history, faults
 
 
 def main():
