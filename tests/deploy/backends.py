@@ -17,6 +17,7 @@ TOP = Path(__file__).resolve().parents[2]
 from daemons import policy_of, schema
 from load import Client, Load
 from programs import bao_program
+from revocations import assert_token_was_revoked
 from servers import Failed, OpenBao, Process, Scratch, new_database, openssl, wait_until, write_private
 import provision
 
@@ -163,6 +164,13 @@ class Backends:
         """Return the number of successful logins so far."""
         return sum(entry["type"] == "response" and entry["request"]["path"].endswith("/login") and "auth" in entry.get("response", {})
                    for entry in self.server.audit_entries())
+
+    def wait_until_revoked(self, users, tokens, seconds):
+        """For tokens with a short TTL, which would also disappear by themselves and take their users with them."""
+        wait_until("the tokens and their users to be gone", lambda: not users & self.users() and not tokens & set(self.tokens()),
+                   seconds, 1)
+        for accessor in tokens:
+            assert_token_was_revoked(self.server, accessor)
 
     def wait_until_nothing_is_left(self):
         """The TTLs are an hour, so whatever disappears in this time was revoked."""

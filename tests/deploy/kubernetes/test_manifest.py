@@ -96,8 +96,7 @@ def test_no_request_fails_while_vault_tokens_are_replaced(undeployed, backends):
     undeployed.apply()
     users, tokens = backends.credentials()
     with undeployed.traffic(*undeployed.pods()):
-        wait_until("the first tokens and their users to be gone",
-                   lambda: not users & backends.users() and not tokens & set(backends.tokens()), 120, 1)
+        backends.wait_until_revoked(users, tokens, 120)
 
 
 @pytest.mark.skipif(not os.environ.get("SLOW"), reason="a service account token lasts at least ten minutes; set SLOW=1")
@@ -107,5 +106,4 @@ def test_the_agent_logs_in_with_a_replaced_service_account_token(undeployed, bac
     expired = time.monotonic() + 600 + 60  # the API server allows for a minute of clock skew
     with undeployed.traffic():
         wait_until("the first service account tokens to expire", lambda: time.monotonic() > expired, 700, 1)
-        users = backends.users()
-        wait_until("both agents to log in again", lambda: not users & backends.users(), 180, 1)
+        backends.wait_until_revoked(*backends.credentials(), 180)

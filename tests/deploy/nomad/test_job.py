@@ -106,8 +106,7 @@ def test_no_request_fails_while_identities_and_vault_tokens_are_replaced(undeplo
     undeployed.deploy(replace_once(undeployed.text, 'ttl  = "1h"', 'ttl  = "25s"'))
     users, tokens = backends.credentials()
     with undeployed.traffic():
-        wait_until("the first tokens and their users to be gone",
-                   lambda: not users & backends.users() and not tokens & set(backends.tokens()), 150, 1)
+        backends.wait_until_revoked(users, tokens, 150)
 
 
 def test_a_job_of_the_same_name_in_another_namespace_cannot_log_in(node, backends, job_file):

@@ -7,6 +7,7 @@ import pytest
 
 from lease_support import (BEFORE_LOGIN_RETRY, CALM, Made, accessor, put_file, set_role, token_lives, under_load, user_of, versions,
                            wait_for_log, wait_for_only_user, wait_for_other_version)
+from revocations import assert_token_was_revoked, assert_user_was_revoked
 from servers import wait_until
 from daemons import policy_text
 
@@ -102,6 +103,7 @@ def test_the_token_at_its_max_ttl(stand):
     with under_load(stand, "max-ttl"):
         wait_until("another token", lambda: accessor(stand) != old, step=0.05)
         wait_until("the old one to be gone", lambda: not token_lives(stand, old), step=0.05)
+        assert_token_was_revoked(stand.bao, old)
         assert (made.logins(), made.leases()) == (1, 1)
     after = versions(stand)
     assert after["db"] != before["db"]
@@ -117,11 +119,13 @@ def test_a_batch_token(stand):
     stand.start_agent(grace="1s")
     stand.start_app()
     before, made = versions(stand), Made(stand)
+    (user,) = stand.users()
     with under_load(stand, "batch"):
         wait_for_other_version(stand, before["db"])
         assert time.monotonic() - began > 12
         wait_for_only_user(stand, user_of(stand))
         assert (made.logins(), made.leases()) == (1, 1)  # here: the next login comes in 14 s
+    assert_user_was_revoked(stand.bao, user)
     assert versions(stand)["tls"] == before["tls"]
     assert not made.asked("auth/token/renew-self")
 
@@ -198,6 +202,7 @@ def test_a_token_that_may_not_renew_itself_is_replaced_before_it_ends(stand):
         wait_until("another token", lambda: accessor(stand) != old, step=0.05)
         wait_for_other_version(stand, before["db"])
         wait_until("the old one to be gone", lambda: not token_lives(stand, old), step=0.05)
+        assert_token_was_revoked(stand.bao, old)
         assert (made.logins(), made.leases()) == (1, 1)
     wait_for_log(stand.agent, 'path "auth/token/renew-self"')
     assert versions(stand)["tls"] == before["tls"]

@@ -9,6 +9,7 @@ import provision
 from lease_support import (CALM, Made, accessor, put_file, set_role, under_load, user_of, version_of, versions,
                            wait_for_log, wait_for_other_version)
 from proxy import DOWN, UP, Proxy, Way
+from revocations import assert_user_was_revoked
 from servers import is_vault, wait_until
 from lease_support import unix_time
 
@@ -18,13 +19,17 @@ def test_a_lease_that_reaches_its_max_ttl_is_replaced_in_time(stand):
     """Renewed while that helps; replaced before it expires, and both users live while somebody may use the old one."""
     stand.start({"default_ttl": "20s", "max_ttl": "28s", "quota": False}, grace="4s")
     watch, made = stand.watch("db"), Made(stand)
-    user_of(stand)  # who reads and never acknowledges is given the grace
+    user_of(stand)  # This reader keeps the old user until it acknowledges, or for the grace period.
     with under_load(stand, "cap"):
         watch.wait_for_version("db", 1)
         both = wait_until("two users at once", lambda: u if len(u := stand.users()) == 2 else None, step=0.05)
         watch.wait_for_version("db", 2)
+        # The whole grace period would leave only 2 s for the revocation.
+        ack = {"version": stand.secret("db")["version"], "consumer": "looker"}
+        assert stand.app_peer.ask(stand.agent.socket, "POST", "/agent/v1/secrets/db/ack", ack).status == 204
         wait_until("the old user to be dropped", lambda: len(stand.users()) == 1)
     first, second, *_ = watch.secrets("db")
+    assert_user_was_revoked(stand.bao, first["data"]["username"])
     left = unix_time(first["expires_at"]) - unix_time(second["issued_at"])
     assert left > 0, f"{left} s were left"  # 6 s are planned; tests/sim checks that (rule 2).
     assert {v["data"]["username"] for v in (first, second)} == both

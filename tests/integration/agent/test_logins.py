@@ -8,6 +8,7 @@ import pytest
 
 from lease_support import BEFORE_LOGIN_RETRY, accessor, relaunch, reload, token_lives, user_of, wait_for_log
 from login_methods import Cert, Jwt, Kubernetes, Ldap, UserPass
+from revocations import assert_token_was_revoked
 from servers import wait_until
 from secret_search import memory, read_bytes
 from login_support import lasting, logins, make
@@ -15,7 +16,13 @@ from login_support import lasting, logins, make
 
 def lives_on(stand, kind):
     """A wrong credential is named, the right one used at once; the token is renewed, and replaced before its max_ttl."""
-    method, agent, made = make(stand, kind, kind.keep)
+    class Capped(kind):
+        def set_up(self, vault):
+            # The first renewal is capped, and the login is due over 5 s before the expiry, which leaves time for the revocation.
+            self.token.update(token_ttl="24s", token_max_ttl="36s")
+            super().set_up(vault)
+
+    method, agent, made = make(stand, Capped, kind.keep)
     method.put(agent, method.bad())
     agent.launch()
     wait_for_log(agent, method.refusal)
@@ -29,6 +36,7 @@ def lives_on(stand, kind):
     method.put(agent, method.good())
     wait_until("another token", lambda: accessor(stand) != first, step=0.05)
     wait_until("the old one to be gone", lambda: not token_lives(stand, first), step=0.05)
+    assert_token_was_revoked(stand.bao, first)
     assert user_of(stand) and agent.health() == 200
     # Vault counts whole seconds: with so short a life a renewal may fall behind max_ttl.
     assert not re.search("renewing the Vault token failed: (?!past the max TTL)", agent.process.log_text())

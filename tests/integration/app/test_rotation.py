@@ -2,13 +2,13 @@
 
 import re
 import signal
-import threading
 import time
 
 import pytest
 
-from lease_support import status_of
+from lease_support import audit_time, status_of
 from load import Load
+from revocations import assert_user_was_revoked
 from servers import wait_until
 from lease_support import unix_time
 
@@ -17,50 +17,24 @@ BRIEF = {"default_ttl": "20s", "max_ttl": "28s", "quota": True}
 CALM = {"default_ttl": "1h", "max_ttl": "24h"}
 
 
-class UserLog:
-    """Notes when each short-lived database user was last seen."""
-
-    def __init__(self, stand):
-        self.last_seen = {}
-        self._stand = stand
-        self._ended = threading.Event()
-        self._thread = threading.Thread(target=self._run, daemon=True)
-
-    def _run(self):
-        while not self._ended.wait(0.1):
-            began = time.time()
-            for user in self._stand.users():
-                self.last_seen[user] = began
-
-    def __enter__(self):
-        self._thread.start()
-        return self
-
-    def __exit__(self, *error):
-        self._ended.set()
-        self._thread.join(10)
-
-
 def test_rotate_under_load(stand):
     """A minute with short leases and the quota: nothing fails, users and certificates are replaced."""
     stand.start(BRIEF, certificate_ttl="24s")
     watch = stand.watch("db", "tls")
     watch.wait_for_version("db", 1)
-    with UserLog(stand) as users, Load(stand.app, name="rotate") as load:
+    with Load(stand.app, name="rotate") as load:
         watch.wait_for_version("db", 4, 120)
         replaced = watch.secrets("db")[:-1]
         gone = {version["data"]["username"] for version in replaced}
         wait_until("the replaced users to be gone", lambda: not gone & stand.users())  # the last may be in its grace
-        end = time.time()
     load.check(stand)
 
     assert len(watch.secrets("tls")) >= 3, "less than 2 certificates were replaced"
     assert len(load.serials) >= 3, f"clients saw {len(load.serials)} certificates"
     assert stand.throttled() == 0
     for version in replaced:
-        user, expiry = version["data"]["username"], unix_time(version["expires_at"])
-        seen = users.last_seen.get(user, 0)
-        assert seen < min(expiry, end), f"{user} was still there {seen - expiry:+.1f} s from the end of its lease"
+        revocation = assert_user_was_revoked(stand.bao, version["data"]["username"])
+        assert audit_time(revocation) < unix_time(version["expires_at"])
     assert not watch.of("lost", "db")
 
 
