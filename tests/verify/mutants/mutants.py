@@ -2,9 +2,11 @@
 
 RULE-NAME.patch breaks a rule of docs/LEASES.md, and a simulation test named rule_RULE_... must fail.
 promises/PROGRAM.NAME.patch breaks a promise of docs/SECURITY.md, and a test of that unit test program must fail.
+integration/NAME.patch begins with "Test:" lines, and each of those integration tests must fail with the text of its "Message:" line.
 The arguments select patches; the default is all of them. Ends in "N passed, N failed".
 """
 
+import contextlib
 import fcntl
 import functools
 import os
@@ -13,7 +15,9 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
 from pathlib import Path
+from xml.etree import ElementTree
 
 PATCHES = Path("tests/verify/mutants")
 COPY = Path("build/mutants")
@@ -27,11 +31,25 @@ class MutantError(Exception):
 
 
 def all_patches() -> list[Path]:
-    return sorted(PATCHES.glob("[0-9]*.patch")) + sorted(PATCHES.glob("promises/*.patch"))
+    return sorted(PATCHES.glob("[0-9]*.patch")) + sorted(PATCHES.glob("*/*.patch"))
+
+
+def header(patch: Path, name: str) -> list[str]:
+    return re.findall(rf"^{name}: (.+)$", patch.read_text(encoding="utf-8"), re.MULTILINE)
+
+
+def integration_tests(patch: Path) -> list[str]:
+    """Return the pytest IDs of the tests that a patch names, or an empty list if one of them does not exist."""
+    names = [name.split("::") for name in header(patch, "Test")]
+    found = [f"{path}::{test}" for file, test in names for path in Path("tests/integration").rglob(file)
+             if f"def {test}(" in path.read_text(encoding="utf-8")]
+    return found if len(found) == len(names) else []
 
 
 def catchers(patch: Path) -> tuple[list[str], str]:
     """Return the test programs that may catch a patch, and the prefix that the failing test's name must have."""
+    if patch.parent.name == "integration":
+        return integration_tests(patch), ""
     if patch.parent.name == "promises":
         program = "unit/" + patch.name.split(".")[0]
         return [program] if Path(f"tests/{program}.c").exists() else [], ""
@@ -67,7 +85,7 @@ def copy_sources() -> None:
 def make(target: str) -> None:
     # Compiling costs more than running the selected tests, so optimization and debug information are off.
     command = ["make", "-s", f"-j{os.cpu_count()}", "BUILD=out", "OPT=-O0 -g0", "HARD=-fPIE", "WERROR=-Wno-unused", target]
-    env = {**os.environ, "LDFLAGS": f"{FIRST_FAILURE} -Wl,--wrap=_cmocka_run_group_tests"}
+    env = {**os.environ, "LDFLAGS": f"{FIRST_FAILURE} -Wl,--wrap=_cmocka_run_group_tests"} if target.startswith("out/tests/") else None
     run = subprocess.run(command, cwd=COPY, env=env, capture_output=True, text=True, check=False)
     if run.returncode != 0:
         raise MutantError(f"{target} does not build:\n{run.stderr[-2000:]}")
@@ -104,22 +122,62 @@ def apply(patch: Path, *options: str) -> subprocess.CompletedProcess[bytes]:
     return subprocess.run(command, capture_output=True, check=False)
 
 
-def catch(patch: Path) -> str:
-    """Return the first test that passes without the patch and fails with it. The fastest program is tried first."""
-    programs, prefix = catchers(patch)
-    for program in programs:
-        if error := run_unpatched(program, prefix)[1]:
-            raise MutantError(error)
+@contextlib.contextmanager
+def applied(patch: Path) -> Iterator[None]:
     if apply(patch, f"--directory={COPY}", "--dry-run").returncode != 0:
         raise MutantError("the patch no longer applies")
     apply(patch, f"--directory={COPY}").check_returncode()
     try:
+        yield
+    finally:
+        apply(patch, f"--directory={COPY}", "--reverse").check_returncode()
+
+
+def run_integration(tests: list[str]) -> dict[str, str]:
+    """Run tests on the programs of the copy. Return the error message of each test, which is empty if it passed."""
+    for program in ("leasekeeperd", "leasekeeper", "notesd"):
+        make(f"out/{program}")
+    report = COPY / "report.xml"
+    report.unlink(missing_ok=True)
+    command = [sys.executable, "-B", "-m", "pytest", "-n", "4", f"--junitxml={report}", *tests]
+    env = {**os.environ, "BIN_DIR": str(COPY.resolve() / "out")}
+    run = subprocess.run(command, env=env, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    errors: dict[str, str] = {}
+    for case in ElementTree.parse(report).iter("testcase") if report.exists() else ():
+        name = case.attrib["name"]  # A test whose teardown also fails is listed twice.
+        errors[name] = errors.get(name, "") + "".join(outcome.get("message", "") for outcome in case)
+    if len(errors) < len(tests):
+        raise MutantError(f"pytest did not run all tests:\n{(run.stdout + run.stderr)[-2000:]}")
+    return errors
+
+
+def catch_in_integration(patch: Path) -> str:
+    """Every test that the patch names must pass without the patch, and fail with it for the stated reason."""
+    tests, messages = integration_tests(patch), header(patch, "Message")
+    if not tests or not messages:
+        raise MutantError('the patch needs "Test:" lines that name existing tests, and a "Message:" line')
+    if failed := {test: error for test, error in run_integration(tests).items() if error}:
+        raise MutantError(f"tests fail without a patch: {failed}")
+    with applied(patch):
+        errors = run_integration(tests)
+    if missed := {test: error or "passed" for test, error in errors.items() if messages[0] not in error}:
+        raise MutantError(f'tests did not fail with "{messages[0]}": {missed}')
+    return f"all {len(errors)} integration tests"
+
+
+def catch(patch: Path) -> str:
+    """Return the first test that passes without the patch and fails with it. The fastest program is tried first."""
+    if patch.parent.name == "integration":
+        return catch_in_integration(patch)
+    programs, prefix = catchers(patch)
+    for program in programs:
+        if error := run_unpatched(program, prefix)[1]:
+            raise MutantError(error)
+    with applied(patch):
         for program in sorted(programs, key=lambda name: run_unpatched(name, prefix)):
             make(f"out/tests/{program}")
             if test := failed_test(run_tests(program, prefix)[1], prefix):
                 return f"{program}, {test}"
-    finally:
-        apply(patch, f"--directory={COPY}", "--reverse").check_returncode()
     raise MutantError(f"survives the {prefix}* tests of {', '.join(programs) or 'no program'}")
 
 
