@@ -1,7 +1,9 @@
-"""Writes the configuration of leasekeeperd, starts it and notesd under their user ids, and asks them things."""
+"""Configures, starts, queries and stops an agent and notesd, for the demo, the tests and the benchmarks."""
 
 import dataclasses
+import functools
 import http.client
+import itertools
 import json
 import os
 import signal
@@ -9,9 +11,12 @@ import socket
 import ssl
 import subprocess
 import tempfile
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any, Self
 
 # servers.py makes provision importable: it stands first.
-from servers import DEADLINE_SECONDS, TOP, Failed, Process, free_port, write_private
+from servers import DEADLINE_SECONDS, TOP, Failed, Process, Scratch, free_port, wait_until, write_private
 import provision
 
 
@@ -100,8 +105,9 @@ def ask(connection, method, path, body=None, headers=None):
 
 @dataclasses.dataclass
 class AgentConfig:
-    """What the demo and the tests vary in the agent's configuration."""
+    """The configuration of the agent that serves notesd, and what the demo and the tests vary in it."""
 
+    names: provision.Names
     grace: str = "30s"
     certificate_ttl: str = "24h"
     refresh: str = "5m"
@@ -116,120 +122,260 @@ class AgentConfig:
     method: str = ""  # another method's block in place of approle's
     log_level: str = "info"
 
-
-class Agent:
-    """leasekeeperd with a folder of its own: configuration (0700), run folder with the socket, state, outputs."""
-
-    def __init__(self, scratch, bao, names, config=None, name="agent"):
-        self.scratch, self.ids, self.bao, self.names = scratch, scratch.ids, bao, names
-        self.config = config or AgentConfig()
-        self.name = name
-        self.uid = self.ids.agent
-        self.conf = scratch.folder(f"{name}-conf", self.uid, 0o700)
-        # The app's group may pass to the socket; it can neither list the folder nor enter state.
-        self.run = scratch.folder(f"{name}-run", self.uid, 0o710, gid=self.ids.app_group)
-        self.out = scratch.folder(f"{name}-out", self.uid, 0o711)
-        self.socket = os.path.join(self.run, "agent.sock")
-        self.state = os.path.join(self.run, "state")
-        self.config_file = os.path.join(self.conf, "agent.hcl")
-        self.log = os.path.join(scratch.root, f"{name}.log")
-        self.metrics_port = free_port()
-        self.before = []  # words before the command that starts it
-        self.process = None
-        write_private(self.log, "")
-
-    def _own(self, path, text):
-        write_private(path, text)
-        self.ids.give(path, self.uid, 0o600)
-
-    def write_credentials(self):
-        """A new secret-id, wrapped or plain as configured, and the role-id."""
-        vault = self.bao.vault()
-        make = provision.wrapped_secret_id if self.config.wrapped else provision.secret_id
-        self._own(os.path.join(self.conf, "role-id"), provision.role_id(vault, self.names))
-        self._own(os.path.join(self.conf, "secret-id"), make(vault, self.names))
-
-    def _wrapping(self):
-        return f'secret_id_response_wrapping_path = "{self.names.secret_id_path}"' if self.config.wrapped else ""
-
-    def config_text(self):
-        c, names = self.config, self.names
-        method = c.method or f"""method "approle" {{
-    mount_path = "auth/approle"
-    config {{
-      role_id_file_path   = "{self.conf}/role-id"
-      secret_id_file_path = "{self.conf}/secret-id"
-      {self._wrapping()}
-      remove_secret_id_file_after_reading = {"true" if c.wrapped else "false"}
-    }}
-  }}"""
+    def text(self, agent: "Agent") -> str:
+        names = self.names
         return f"""
-vault {{
-  address = "{self.bao.address}"
-  ca_cert = "{self.bao.ca_file}"
-}}
-auto_auth {{
-  {method}
-}}
 listener "unix" {{
-  address = "{self.socket}"
+  address = "{agent.socket}"
   socket_mode = "0660"
-  socket_group = "{self.ids.app_group}"
+  socket_group = "{agent.ids.app_group}"
 }}
 listener "tcp" {{
-  address = "127.0.0.1:{self.metrics_port}"
+  address = "127.0.0.1:{agent.metrics_port}"
   role = "metrics_only"
   allowed_hosts = ["localhost"]
 }}
 secret "db" {{
   path = "{names.creds_path}"
-  grace = "{c.grace}"
-  mint_burst = {c.mint_burst}
-  allow {{ user = "{self.ids.app}" }}
-  {c.db_extra}
+  grace = "{self.grace}"
+  mint_burst = {self.mint_burst}
+  allow {{ user = "{agent.ids.app}" }}
+  {self.db_extra}
 }}
 secret "dbinfo" {{
-  path = "{c.dbinfo_path or names.kv1_path}"
-  refresh = "{c.refresh}"
-  allow {{ user = "{self.ids.app}" }}
+  path = "{self.dbinfo_path or names.kv1_path}"
+  refresh = "{self.refresh}"
+  allow {{ user = "{agent.ids.app}" }}
 }}
 certificate "tls" {{
-  path = "{c.certificate_path or names.sign_path}"
+  path = "{self.certificate_path or names.sign_path}"
   common_name = "notes.localhost"
   alt_names = ["localhost"]
   ip_sans = ["127.0.0.1", "::1"]
-  ttl = "{c.certificate_ttl}"
-  grace = "{c.grace}"
-  allow {{ user = "{self.ids.app}" }}
-  {c.tls_extra}
+  ttl = "{self.certificate_ttl}"
+  grace = "{self.grace}"
+  allow {{ user = "{agent.ids.app}" }}
+  {self.tls_extra}
 }}
-{c.secrets}
-state_dir = "{self.state}"
-{c.top_extra}
+{self.secrets}
+{self.top_extra}
 """
 
-    def write_config(self):
+
+@dataclasses.dataclass
+class Login:
+    """The content of auto_auth, and a function that returns the credential files by name."""
+
+    block: str
+    files: Callable[[], dict[str, str]] = dict
+
+
+def approle(role_id: Callable[[], str], secret_id: Callable[[], str], wrapping_path: str = "", keys: str = "") -> Login:
+    wrapping = f'secret_id_response_wrapping_path = "{wrapping_path}"' if wrapping_path else ""
+    return Login(f"""method "approle" {{
+    {keys}
+    config {{
+      role_id_file_path = "@/role-id"
+      secret_id_file_path = "@/secret-id"
+      {wrapping}
+      remove_secret_id_file_after_reading = {"true" if wrapping else "false"}
+    }}
+  }}""", lambda: {"role-id": role_id(), "secret-id": secret_id()})
+
+
+def token_file(token: str) -> Login:
+    return Login('method "token_file" { config { token_file_path = "@/token" } }', lambda: {"token": token})
+
+
+class Agent:
+    """An agent with a directory of its own. In a configuration, "@/" stands for that directory and "@UID" for the calling user.
+
+    program  The default is leasekeeperd. bao_program() is the reference, which is vault or bao.
+    mode     "agent" or "proxy". Without one, leasekeeperd runs in its native mode.
+    login    The default is AppRole with role_id and secret_id.
+    user     The agent runs as this uid, with `groups`. Its socket and outputs get directories that other users can enter.
+    config   An object like AgentConfig, from which each start() writes the configuration. Without one, call configure().
+    """
+
+    unchecked: list["Agent"] = []  # The tests' oracle takes every agent from here.
+    _numbers = itertools.count(1)
+
+    def __init__(self, scratch: Scratch, address: str, ca_file: str = "", role_id: str = "role", secret_id: str = "secret", *,
+                 program: str = "", mode: str = "", login: Login | None = None, user: int | None = None,
+                 groups: Sequence[int] = (), config: Any = None, name: str = "") -> None:
+        self.scratch, self.ids, self.name = scratch, scratch.ids, name or f"agent{next(self._numbers)}"
+        self.address, self.ca_file, self.config = address, ca_file, config
+        self.login = login or approle(lambda: role_id, lambda: secret_id)
+        self.program, self.link = program or os.path.join(bin_dir(), "leasekeeperd"), ""
+        self.words = [mode] if mode else []
+        self.uid = os.geteuid() if user is None else user
+        self.conf = self.run_dir = self.out = scratch.folder(self.name, self.uid, 0o700)
+        self.dir = Path(self.conf)
+        self.config_file, self.log_file = self.dir / "agent.hcl", os.path.join(self.conf, "log")
+        # The command line begins with `before`, which still runs as the caller, and then `prefix`.
+        self.before: list[str] = []
+        self.prefix = ["setpriv", "--pdeathsig", "KILL"]
+        if user is not None:
+            # The application's group can reach the socket, but can neither list the directory nor enter the state.
+            self.run_dir = scratch.folder(f"{self.name}-run", user, 0o710, gid=self.ids.app_group)
+            self.out = scratch.folder(f"{self.name}-out", user, 0o711)
+            self.log_file = os.path.join(scratch.root, f"{self.name}.log")
+            self.prefix, self.program = self.ids.prefix(user, groups), scratch.program(self.program, user)
+        self.socket, self.state = os.path.join(self.run_dir, "agent.sock"), Path(self.run_dir, "state")
+        self.env: dict[str, str] = {}
+        self.vault_lines: list[str] = []
+        self.blocks: list[str] = []
+        self.credentials: set[str] = set()  # every secret that write_credentials() has written
+        self.process: Any = None  # A test that sets this to None takes over the check of the process's exit.
+        self.earlier_processes: list[Process] = []
+        self.is_stopped, self._has_state_dir, self._log_start = True, True, 0
+        write_private(self.log_file, "")
+        if not config:
+            self.write_credentials()
+        self.unchecked.append(self)
+
+    @classmethod
+    def as_vault(cls, *arguments: Any, mode: str = "agent", **keywords: Any) -> Self:
+        """Return an agent that is run through a link named vault, as in the image."""
+        agent = cls(*arguments, mode=mode, **keywords)
+        agent.link = str(agent.dir / "vault")
+        os.symlink(agent.program, agent.link)
+        return agent
+
+    @property
+    def is_reference(self) -> bool:
+        return any(name in os.path.basename(self.program) for name in ("vault", "bao"))
+
+    @functools.cached_property
+    def metrics_port(self) -> int:
+        return free_port()
+
+    # Configuration
+
+    def _own(self, path: str | Path, text: str) -> None:
+        write_private(f"{path}.new", text)
+        self.ids.give(f"{path}.new", self.uid, 0o600)
+        os.rename(f"{path}.new", path)
+
+    def write_credentials(self) -> None:
+        for name, text in self.login.files().items():
+            self._own(self.dir / name, text)
+            if name != "role-id":
+                self.credentials.add(text)
+
+    def write_ca(self, source: str) -> None:
+        self.ca_file = os.path.join(self.conf, "vault-ca.pem")
+        self._own(self.ca_file, Path(source).read_text())
+
+    @property
+    def vault_keys(self) -> str:
+        lines = [f'address = "{self.address}"', self.ca_file and f'ca_cert = "{self.ca_file}"', *self.vault_lines]
+        return "".join(f"  {line}\n" for line in lines if line)
+
+    def config_text(self) -> str:
+        text = f"vault {{\n{self.vault_keys}}}\nauto_auth {{\n  {self.config and self.config.method or self.login.block}\n}}\n"
+        if self._has_state_dir and not self.is_reference:
+            text += f'state_dir = "{self.state}"\n'
+        text += (self.config.text(self) if self.config else "") + "".join(self.blocks) + "\n"
+        return text.replace("@/", f"{self.dir}/").replace("@UID", str(os.geteuid()))
+
+    def write_config(self) -> None:
         self._own(self.config_file, self.config_text())
 
-    def start(self, ready=True, env=None):
+    def configure(self, text: str, state_dir: bool = True) -> Self:
+        """Write the configuration, with `text` after the blocks vault and auto_auth."""
+        self.blocks, self._has_state_dir = [text], state_dir
         self.write_config()
-        self.write_credentials()
-        self.launch(env)
+        return self
+
+    def edit(self, old: str, new: str) -> Self:
+        text = self.config_file.read_text()
+        if old not in text:
+            raise ValueError(f"{old!r} is not in the configuration")
+        self.config_file.write_text(text.replace(old, new.replace("@/", f"{self.dir}/")))
+        return self
+
+    def configure_as_injector(self, home: os.PathLike[str], **more: Any) -> Self:
+        """Write JSON of the injector's shape: always a sink, and role and token_path whatever the method is."""
+        method = {"role_id_file_path": f"{self.dir}/role-id", "secret_id_file_path": f"{self.dir}/secret-id",
+                  "remove_secret_id_file_after_reading": False, "role": "app", "token_path": "/none/token"}
+        self.config_file.write_text(json.dumps({
+            "auto_auth": {"method": {"type": "approle", "mount_path": "auth/approle", "config": method},
+                          "sink": [{"type": "file", "config": {"path": f"{home}/.vault-token"}}]},
+            "exit_after_auth": False, "pid_file": f"{home}/.pid", "vault": {"address": self.address},
+            "template": [{"destination": f"{self.dir}/out", "contents": '{{ (secret "database/creds/db").Data.username }}'}],
+            "template_config": {"exit_on_retry_failure": True}, **more}))
+        return self
+
+    # The process
+
+    def _environment(self, env: dict[str, str] | None) -> dict[str, str]:
+        reference = {"HOME": self.conf, "CHECKPOINT_DISABLE": "1"} if self.is_reference else {}
+        return {**base_env(), **reference, **self.env, **(env or {})}
+
+    def launch(self, *flags: str, env: dict[str, str] | None = None) -> Self:
+        """Start the process with the files as they are, and do not wait for it."""
+        level = ["-log-level", self.config.log_level] if self.config else []
+        command = [*self.before, *self.prefix, self.link or self.program, *self.words, "-config", self.config_file, *level, *flags]
+        if self.process:
+            self.earlier_processes.append(self.process)
+        self.is_stopped, self._log_start = False, os.path.getsize(self.log_file)
+        self.process = Process(os.path.basename(self.program), command, self.log_file, self._environment(env))
+        return self
+
+    def start(self, env: dict[str, str] | None = None, *, ready: bool = True) -> Self:
+        if self.config:
+            self.write_config()
+            self.write_credentials()
+        self.launch(env=env)
         if ready:
             self.wait_ready()
         return self
 
-    def launch(self, env=None):
-        """Starts the process alone, with the files as they are."""
-        program = self.scratch.program(os.path.join(bin_dir(), "leasekeeperd"), self.uid)
-        # The app's group is one of the agent's: it hands the socket to it.
-        command = [*self.before, *self.ids.prefix(self.uid, groups=[self.ids.app_group]), program, "-config", self.config_file,
-                   "-log-level", self.config.log_level]
-        self.process = Process("leasekeeperd", command, self.log, {**base_env(), **(env or {})})
+    def run(self, *flags: str, env: dict[str, str] | None = None) -> int:
+        """Run the agent until it exits by itself, and return its exit code."""
+        return self.launch(*flags, env=env).wait()
+
+    def wait(self) -> int:
+        wait_until("the agent to exit", lambda: not self.process.running(), 40)
+        return self.process.popen.returncode
+
+    def stop(self, number: int = signal.SIGTERM) -> int | None:
+        """Return the exit code, or None if the agent was never started."""
+        self.is_stopped = True
+        return self.process.stop(number) if self.process else None
+
+    def command(self, *words: str, env: dict[str, str] | None = None) -> subprocess.CompletedProcess[str]:
+        """Run another command of the program to its end, as the caller. Both of its output streams are in stdout."""
+        return subprocess.run([self.link or self.program, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                              check=False, timeout=40, cwd=self.dir, env={"HOME": self.conf, **self._environment(env)})
+
+    def check(self, *flags: str, env: dict[str, str] | None = None) -> subprocess.CompletedProcess[str]:
+        return self.command(*self.words, f"-config={self.config_file}", "-check", *flags, env=env)
+
+    # Its log, files and API
+
+    def log(self) -> str:
+        """Return the output since the last start. log_file has that of every run."""
+        return Path(self.log_file).read_bytes()[self._log_start:].decode(errors="replace")
+
+    def wait_log(self, text: str) -> None:
+        self.process.wait_for(f"{text!r} in the log", lambda: text in self.log())
+
+    def read(self, name: str) -> str:
+        """Return the content of a file in the agent's directory, or "" if it does not exist."""
+        try:
+            return (self.dir / name).read_text(errors="replace")
+        except (FileNotFoundError, NotADirectoryError):
+            return ""
+
+    def wait_file(self, name: str, lines: int = 1) -> list[str]:
+        self.process.wait_for(f"{lines} lines in {name}", lambda: len(self.read(name).splitlines()) >= lines)
+        return self.read(name).splitlines()
 
     def ask(self, method, path, body=None, headers=None, timeout=40):
-        """As ourselves: root, or the one user of an unenforced run."""
-        return ask(UnixConnection(self.socket, timeout), method, path, body, headers)
+        """Send a request to the socket, as the caller. A relative path is below /agent/v1/."""
+        return ask(UnixConnection(self.socket, timeout), method, os.path.join("/agent/v1", path), body, headers)
 
     def health(self):
         try:
@@ -238,11 +384,15 @@ state_dir = "{self.state}"
             return 0
 
     def is_ready(self):
-        return self.health() == 200
+        """Only a generated configuration is known to have a socket. The reference reports no readiness beyond its login."""
+        if self.config:
+            return self.health() == 200
+        return ("authentication successful" if self.is_reference else "ready: ") in self.log()
 
     def wait_ready(self, seconds=DEADLINE_SECONDS):
-        self.process.wait_for("the agent's required secrets", self.is_ready, seconds)
-        self.process.when_ready = self.process.when_ready or self.process.usage()
+        self.process.wait_for("the agent to be ready", self.is_ready, seconds)
+        if self.process.running():
+            self.process.when_ready = self.process.when_ready or self.process.usage()
 
     def metrics(self):
         return ask(http.client.HTTPConnection("127.0.0.1", self.metrics_port, timeout=30), "GET", "/metrics").text
@@ -254,10 +404,16 @@ state_dir = "{self.state}"
         """Return: {name: version} of what status tells."""
         return {s["name"]: s["version"] for s in self.status()["secrets"]}
 
-    def stop(self, number=signal.SIGTERM):
-        """Return: the exit code, None if it did not run."""
-        process, self.process = self.process, None
-        return process.stop(number) if process else None
+
+def notes_agent(scratch: Scratch, bao: Any, names: provision.Names, name: str = "agent", **settings: Any) -> Agent:
+    """Return the agent that serves notesd. `settings` are those of AgentConfig."""
+    config = AgentConfig(names, **settings)
+    secret_id = provision.wrapped_secret_id if config.wrapped else provision.secret_id
+    login = approle(lambda: provision.role_id(bao.vault(), names), lambda: secret_id(bao.vault(), names),
+                    names.secret_id_path if config.wrapped else "", 'mount_path = "auth/approle"')
+    # The agent is in the application's group, so that it can give the socket to that group.
+    return Agent(scratch, bao.address, bao.ca_file, login=login, user=scratch.ids.agent, groups=[scratch.ids.app_group],
+                 config=config, name=name)
 
 
 def base_env():

@@ -25,7 +25,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 # servers.py makes provision importable: it stands first.
 from servers import TOP, Failed, OpenBao, Scratch, new_database, tmpfs_folders, write_private  # noqa: E402
-from daemons import Agent, AgentConfig, App, ask, bin_dir, policy_of, schema  # noqa: E402
+from daemons import App, ask, bin_dir, notes_agent, policy_of, schema  # noqa: E402
 from programs import is_mysql, is_vault  # noqa: E402
 import provision  # noqa: E402
 
@@ -102,7 +102,7 @@ class Demo:
         vault = self.bao.vault()
         settings = provision.Settings(connection=self.mariadb.connection, database_kind=self.mariadb.kind, **SETTINGS, dbinfo={
             "socket": self.mariadb.socket, "database": self.names.database})
-        self.agent = Agent(self.scratch, self.bao, self.names, AgentConfig(**CONFIG))
+        self.agent = notes_agent(self.scratch, self.bao, self.names, **CONFIG)
         self.agent.write_config()
         provision.provision(vault, self.names, settings, self.mariadb.sql, schema(), policy_of(self.agent.config_file))
         root_ca = provision.root_certificate(vault)
@@ -133,7 +133,7 @@ class Demo:
 The notes page:     http://localhost:{self.port}
 with TLS:           https://localhost:{self.tls_port}   (CA certificate: {self.root_ca_file})
 agent's metrics:    http://127.0.0.1:{self.agent.metrics_port}/metrics
-logs:               {self.agent.log}
+logs:               {self.agent.log_file}
                     {self.app.log}
 
 To watch, in another terminal{sudo}:

@@ -1,11 +1,8 @@
 """leasekeeperd beside `bao agent` or `vault agent` with templates: start, CPU, memory, rest, and reads of what is cached."""
 
-import http.client
-import json
 import os
 import re
 import shutil
-import signal
 import subprocess
 import threading
 import time
@@ -13,10 +10,10 @@ import time
 import ceilings
 import measure
 import report
+from daemons import Agent, UnixConnection, ask, policy_text, schema
 from measure import Cost, Results, load
-from programs import reference_agent
-from servers import Failed, OpenBao, Process, Scratch, new_database, wait_until, write_private
-from daemons import UnixConnection, ask, bin_dir, policy_text, schema
+from programs import bao_program, reference_agent
+from servers import Failed, OpenBao, Process, Scratch, new_database, wait_until
 import provision
 
 IDLE_SECONDS = 10
@@ -108,52 +105,39 @@ class Job:
 
 
 class Candidate:
-    """An agent in a fresh folder, without any state of a former life."""
+    """A job, a new agent that does it, and the measurements."""
+
+    program = mode = ""  # as for Agent
+    vault_lines = ()
+    log_level = "warn"
 
     def __init__(self, ground, job, number):
-        self.ground, self.job, self.ids, self.number = ground, job, ground.scratch.ids, number
-        uid = self.ids.agent
-        self.folder = ground.scratch.folder(f"run{number}", uid, 0o711)
-        self.out = os.path.join(self.folder, "out")
-        os.mkdir(self.out)
-        self.ids.give(self.out, uid, 0o755)
-        self.socket = os.path.join(self.folder, "agent.sock")
-        self.config = os.path.join(self.folder, "conf")
-        os.mkdir(self.config)
-        self.ids.give(self.config, uid, 0o700)
-        texts = {"role-id": ground.role_id, "secret-id": ground.secret_id, "conf/agent.hcl": self.head()}
+        self.ground, self.job, self.number = ground, job, number
+        self.agent = agent = Agent(ground.scratch, ground.bao.address, ground.bao.ca_file, ground.role_id, ground.secret_id,
+                                   program=self.program, mode=self.mode, user=ground.scratch.ids.agent)
+        self.out, self.socket, self.stop = agent.out, agent.socket, agent.stop
+        agent.env = {"HOME": agent.conf, "RUNTIME_DIRECTORY": agent.run_dir}
+        agent.vault_lines += self.vault_lines
+        agent.configure(self.head(), state_dir=False)
         blocks = [self.block(name, path) for name, path in job.secrets()]
         for i in range(0, len(blocks), FILE_BLOCKS):
-            texts[f"conf/secrets-{i}.hcl"] = "\n".join(blocks[i:i + FILE_BLOCKS]) + "\n"
-        for name, text in texts.items():
-            write_private(os.path.join(self.folder, name), text)
-            self.ids.give(os.path.join(self.folder, name), uid, 0o600)
-        self.log = os.path.join(self.folder, "log")
+            agent._own(agent.dir / f"secrets-{i}.hcl", "\n".join(blocks[i:i + FILE_BLOCKS]) + "\n")
+        agent.config_file = agent.dir
         self.most_kib, self.stopped = 0, False
 
     def head(self):
-        """Return: the configuration but for the secrets."""
+        """Return the configuration without the login and the secrets."""
         raise NotImplementedError
 
     def block(self, name, path):
         raise NotImplementedError
 
-    def command(self):
-        raise NotImplementedError
+    def launch(self):
+        self.process = self.agent.launch(f"-log-level={self.log_level}").process
 
     def published(self):
         """Return: is everything there?"""
         return len(os.listdir(self.out)) >= self.job.count
-
-    def login(self, extra=""):
-        return f"""
-vault {{ address = "{self.ground.bao.address}"  ca_cert = "{self.ground.bao.ca_file}" {extra} }}
-auto_auth {{ method "approle" {{ config {{
-  role_id_file_path = "{self.folder}/role-id"
-  secret_id_file_path = "{self.folder}/secret-id"
-  remove_secret_id_file_after_reading = false
-}} }} }}
-"""
 
     def look_after_memory(self):
         """Ends what would take the machine's memory from all others."""
@@ -171,8 +155,7 @@ auto_auth {{ method "approle" {{ config {{
     def run(self):
         """Return: what was measured until all is published, and at rest afterwards."""
         began = time.monotonic()
-        self.process = Process("agent", [*self.ids.prefix(self.ids.agent), *self.command()], self.log,
-                               {"PATH": "/usr/bin:/bin", "HOME": self.folder, "RUNTIME_DIRECTORY": self.folder})
+        self.launch()
         while not self.published():
             if not self.process.running():
                 raise Failed(f"the agent ended:\n{self.process.tail()}")
@@ -197,36 +180,25 @@ auto_auth {{ method "approle" {{ config {{
         done = load(tools.load, "--unix", self.socket, "--path", path, "--connections", connections, "--seconds", seconds)
         return {**done, **cost.per(done["requests"])}
 
-    def stop(self):
-        self.process.stop(signal.SIGTERM)
-
 
 class Ours(Candidate):
     """leasekeeperd. files: it writes each secret to a file too, as the other does; else the socket alone serves."""
 
     files = True
+    vault_lines = ("rate_limit = 0",)
 
     def head(self):
-        return self.login("rate_limit = 0") + f"""
+        return f"""
 listener "unix" {{ address = "{self.socket}"  socket_mode = "0666" }}
-state_dir = "{self.folder}/state"
+state_dir = "{self.agent.state}"
 """
 
     def block(self, name, path):
         out = f'file "{self.out}/{name}" {{ format = "env" }}' if self.files else ""
         return f'secret "{name}" {{ path = "{path}"  refresh = "1h"  allow {{ user = "0" }} {out} }}'
 
-    def command(self):
-        program = self.ground.scratch.program(os.path.join(bin_dir(), "leasekeeperd"), self.ids.agent)
-        return [program, "-config", self.config, "-log-level", "warn"]
-
     def published(self):
-        if self.files and not super().published():
-            return False
-        try:
-            return ask(UnixConnection(self.socket, 5), "GET", "/agent/v1/health").status == 200
-        except (OSError, http.client.HTTPException):
-            return False
+        return (not self.files or super().published()) and self.agent.health() == 200
 
     def run(self):
         done = super().run()
@@ -271,8 +243,10 @@ class OursOnSocket(Ours):
 class Theirs(Candidate):
     """The reference agent: a template for each secret, its cache on for what is leased."""
 
+    program, mode = bao_program(), "agent"
+
     def head(self):
-        return self.login() + f"""
+        return f"""
 template_config {{ static_secret_render_interval = "1h" }}
 cache {{ }}
 api_proxy {{ use_auto_auth_token = true }}
@@ -285,9 +259,6 @@ listener "unix" {{ address = "{self.socket}"  tls_disable = true  socket_mode = 
   destination = "{self.out}/{name}"
   contents = "{{{{ with secret \\"{path}\\" }}}}{fields}{{{{ end }}}}"
 }}'''
-
-    def command(self):
-        return [self.ground.bao.program, "agent", f"-config={self.config}", "-log-level=warn"]
 
 
 def jobs(quick):

@@ -15,7 +15,7 @@ import measure
 import peers
 from measure import Cost, Results, family, load, wrk
 from servers import TOP, MariaDb, OpenBao, Scratch, free_port, write_private
-from daemons import Agent, AgentConfig, App, policy_text, schema
+from daemons import App, notes_agent, policy_text, schema
 import provision
 
 CELLS = [(mode, connections) for mode in ("list", "insert", "mix") for connections in (8, 32, 128)]
@@ -108,8 +108,7 @@ class Bench:
                                       dbinfo={"socket": self.mariadb.socket, "database": self.names.database})
         provision.provision(vault, self.names, settings, self.mariadb.sql, schema(), policy_text(self.names))
         self.root_ca = provision.root_certificate(vault)
-        config = AgentConfig(mint_burst=100, log_level="warn")
-        self.agent = Agent(self.scratch, self.bao, self.names, config)
+        self.agent = notes_agent(self.scratch, self.bao, self.names, mint_burst=100, log_level="warn")
         self.agent.start()
         self.started.append(self.agent)
         password = provision.random_password()

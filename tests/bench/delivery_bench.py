@@ -16,7 +16,7 @@ import report
 import template_bench
 from agent_bench import OURS, THEIRS, Job, say
 from daemons import UnixConnection, ask
-from servers import Failed, OpenBao, Process, Scratch, wait_until
+from servers import Failed, OpenBao, Scratch, wait_until
 
 POLICY = 'path "kvs/*" { capabilities = ["read"] } path "flat/*" { capabilities = ["read", "list"] }'
 LISTED_VALUE = "A" * 4000
@@ -102,10 +102,10 @@ class Templates(template_bench.Ours):
 
     def move_all(self) -> float:
         """Give every template another destination, reload, and return the CPU time until all files are there."""
-        old, self.out = self.out, f"{self.folder}/moved"
+        old, self.out = self.out, f"{self.agent.run_dir}/moved"
         os.mkdir(self.out)
-        self.ids.give(self.out, self.ids.agent, 0o755)
-        for path in Path(self.config).glob("secrets-*.hcl"):
+        self.agent.ids.give(self.out, self.agent.uid, 0o755)
+        for path in self.agent.dir.glob("secrets-*.hcl"):
             path.write_text(path.read_text().replace(old, self.out))
         before = cpu_seconds(self.process.pid)
         response = ask(UnixConnection(self.socket, TIMEOUT_SECONDS), "POST", "/agent/v1/reload")
@@ -140,14 +140,14 @@ class Bench:
     def started(self, kind: Any, job: Job) -> Iterator[Any]:
         self.agents += 1
         agent = kind(self.ground, job, self.agents)
-        agent.process = Process("agent", [*agent.ids.prefix(agent.ids.agent), *agent.command()], agent.log,
-                                {"PATH": "/usr/bin:/bin", "HOME": agent.folder, "RUNTIME_DIRECTORY": agent.folder})
+        agent.launch()
         try:
             wait_until_idle(agent)
             yield agent
         finally:
             agent.stop()
-            shutil.rmtree(agent.folder)
+            for directory in (agent.agent.dir, agent.agent.run_dir, agent.agent.out):
+                shutil.rmtree(directory)
 
     def measure(self, who: str, kind: Any, job: Job) -> None:
         with self.started(kind, job) as agent:

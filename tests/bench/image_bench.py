@@ -12,9 +12,8 @@ import time
 import agent_bench
 import measure
 import report
-from daemons import bin_dir
 from programs import bao_program
-from servers import TOP, Process
+from servers import TOP
 
 OURS, THEIRS = agent_bench.OURS, agent_bench.THEIRS
 STATIC = f"{OURS}, static"
@@ -38,13 +37,11 @@ class Theirs(agent_bench.Theirs):
     """The reference agent with two templates and no listener, as the injector configures a sidecar."""
 
     def head(self):
-        return self.login()
+        return ""
 
     def run(self):
-        command = [*self.ids.prefix(self.ids.agent), *self.command()]  # This may copy the program, which must not be timed.
         began = time.monotonic()
-        self.process = Process("agent", command, self.log,
-                               {"PATH": "/usr/bin:/bin", "HOME": self.folder, "RUNTIME_DIRECTORY": self.folder})
+        self.launch()
         while not self.files() and self.process.running() and time.monotonic() < began + 30:
             time.sleep(0.001)
         first_file_s = time.monotonic() - began
@@ -61,16 +58,13 @@ class Theirs(agent_bench.Theirs):
 class Ours(Theirs):
     """leasekeeperd with the same file and arguments."""
 
-    def program(self) -> str:
-        return str(self.ground.scratch.program(os.path.join(bin_dir(), "leasekeeperd"), self.ids.agent))
-
-    def command(self):
-        return [self.program(), *super().command()[1:]]
+    program = ""
 
 
 class Static(Ours):
+    @property
     def program(self) -> str:
-        return str(self.ground.scratch.program(STATIC_PROGRAM, self.ids.agent, "static-leasekeeperd"))
+        return str(self.ground.scratch.program(STATIC_PROGRAM, self.ground.scratch.ids.agent, "static-leasekeeperd"))
 
 
 class Bench(agent_bench.Bench):

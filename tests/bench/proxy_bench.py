@@ -9,9 +9,9 @@ import measure
 import provision
 import report
 from agent_bench import POLICY, Candidate, Ground, Job
-from daemons import UnixConnection, ask, bin_dir
+from daemons import UnixConnection, ask
 from programs import reference_agent
-from servers import Failed, Process
+from servers import Failed
 
 OURS, THEIRS = "leasekeeperd proxy", reference_agent().replace("agent", "proxy")
 CONNECTIONS = 8
@@ -21,14 +21,15 @@ REQUESTS = {ENCRYPT: ("--path", "/v1/transit/encrypt/key", "--post", "--body", '
 
 
 class Proxy(Candidate):  # type: ignore[misc]
+    mode, log_level = "proxy", "info"
+
     def __init__(self, ground: Ground, number: int, program: str):
+        self.program = program
         super().__init__(ground, Job("proxy", 0, 0), number)
-        command = [*self.ids.prefix(self.ids.agent), program, "proxy", f"-config={self.config}", "-log-level=info"]
-        self.process = Process("proxy", command, self.log,
-                               {"PATH": "/usr/bin:/bin", "HOME": self.folder, "RUNTIME_DIRECTORY": self.folder})
+        self.launch()
 
     def head(self) -> str:
-        return f"""{self.login()}
+        return f"""
 cache {{ }}
 api_proxy {{ use_auto_auth_token = "force" }}
 listener "unix" {{ address = "{self.socket}"  tls_disable = true  socket_mode = "0666" }}
@@ -56,10 +57,8 @@ class Bench:
             vault.write("transit/keys/key")
             vault.write("sys/policies/acl/bench", {"policy": POLICY + ' path "transit/encrypt/key" { capabilities = ["update"] }'})
             self.versions[ground.bao.title] = vault.read("sys/health")["version"]
-            programs = {OURS: ground.scratch.program(os.path.join(bin_dir(), "leasekeeperd"), ground.scratch.ids.agent),
-                        THEIRS: ground.bao.program}
             for number, who in enumerate([OURS, THEIRS] * self.plan.rounds):
-                proxy = Proxy(ground, number, programs[who])
+                proxy = Proxy(ground, number, "" if who == OURS else ground.bao.program)
                 try:
                     self.measure(proxy, who)
                 finally:

@@ -6,7 +6,7 @@ import time
 import agent_bench
 import measure
 import report
-from daemons import bin_dir
+from programs import bao_program
 
 OURS, THEIRS = agent_bench.OURS, agent_bench.THEIRS
 
@@ -15,9 +15,10 @@ class Candidate(agent_bench.Candidate):
     """Either agent: the file is the same (bao agent passes over rate_limit), and so is how often static secrets are read again."""
 
     interval_s = 60
+    vault_lines = ("rate_limit = 0",)
 
     def head(self):
-        return self.login("rate_limit = 0") + f'template_config {{ static_secret_render_interval = "{self.interval_s}s" }}\n'
+        return f'template_config {{ static_secret_render_interval = "{self.interval_s}s" }}\n'
 
     def block(self, name, path):
         fields = "username={{ .Data.data.username }}\\npassword={{ .Data.data.password }}\\n"
@@ -53,16 +54,11 @@ class Candidate(agent_bench.Candidate):
 class Ours(Candidate):
     """leasekeeperd."""
 
-    def command(self):
-        program = self.ground.scratch.program(os.path.join(bin_dir(), "leasekeeperd"), self.ids.agent)
-        return [program, "-config", self.config, "-log-level", "warn"]
-
 
 class Theirs(Candidate):
     """The reference agent."""
 
-    def command(self):
-        return [self.ground.bao.program, "agent", f"-config={self.config}", "-log-level=warn"]
+    program, mode = bao_program(), "agent"
 
 
 class Bench(agent_bench.Bench):

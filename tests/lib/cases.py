@@ -5,15 +5,14 @@ import concurrent.futures
 import json
 import os
 import re
-import shutil
 import signal
 import subprocess
 import time
 
+import oracle
+from daemons import Agent
 from servers import TOP
 
-from servers import bao_program  # noqa: E402  (its folder is known only now)
-from daemons import base_env, bin_dir
 
 CORPUS = os.path.join(TOP, "tests", "data", "templates")
 SIDE_BY_SIDE = 12
@@ -79,61 +78,32 @@ def write(path, content):
 
 
 class Case:
-    """One case in a folder of its own."""
+    """One case, and the agent that runs it. `options` are those of Agent."""
 
-    def __init__(self, name, folder, vault, kind="leasekeeperd"):
-        self.name, self.folder, self.vault, self.kind = name, folder, vault, kind
-        self.case = json.loads(json.dumps(load(name + ".json")).replace("@DIR@", folder))
-        self.said, self.code, self.written = "", None, []
-
-    def prepare(self):
-        case, folder = self.case, self.folder
-        os.makedirs(os.path.join(folder, "out"))
-        os.makedirs(os.path.join(folder, "run"), 0o700)
+    def __init__(self, scratch, vault, case, **options):
+        role = vault.read("auth/approle/role/agent/role-id")["data"]["role_id"]
+        secret = vault.write("auth/approle/role/agent/secret-id", {})["data"]["secret_id"]
+        self.agent = agent = Agent(scratch, vault.address, vault.ca_file, role, secret, **options)
+        self.folder, self.vault, self.code = agent.conf, vault, None
+        self.case = case = json.loads(json.dumps(case).replace("@DIR@", self.folder))
+        agent.dir.chmod(0o755)
+        (agent.dir / "out").mkdir()
+        agent.state = agent.dir / "run"
+        agent.state.mkdir(0o700)
         for path, content in {**case.get("files", {}), **case.get("before", {})}.items():
-            write(os.path.join(folder, path), content)
+            write(agent.dir / path, content)
         for request in case.get("requests", []):
-            send(self.vault, *request)
-        role = self.vault.read("auth/approle/role/agent/role-id")["data"]["role_id"]
-        write(os.path.join(folder, "role-id"), {"text": role, "mode": "0600"})
-        secret = self.vault.write("auth/approle/role/agent/secret-id", {})["data"]["secret_id"]
-        write(os.path.join(folder, "secret-id"), {"text": secret, "mode": "0600"})
-        write(os.path.join(folder, "agent.hcl"), self.config())
+            send(vault, *request)
+        agent.before = ["env", "-C", self.folder, "sh", "-c", 'umask 022; exec "$@"', "sh"]
+        agent.env = {"PATH": os.environ["PATH"], "HOME": self.folder, "RUNTIME_DIRECTORY": str(agent.state), **case.get("env", {})}
+        agent.vault_lines = case.get("vault", [])
+        self.configure(case["config"])
 
-    def config(self):
-        more = "".join(f"  {line}\n" for line in self.case.get("vault", []))
-        return f"""vault {{
-  address = "{self.vault.address}"
-  ca_cert = "{self.vault.ca_file}"
-{more}}}
-auto_auth {{
-  method "approle" {{
-    config = {{
-      role_id_file_path = "{self.folder}/role-id"
-      secret_id_file_path = "{self.folder}/secret-id"
-      remove_secret_id_file_after_reading = false
-    }}
-  }}
-}}
-{"" if "template_config" in self.case["config"] else TEMPLATE_CONFIG}
-{self.case["config"]}"""
-
-    def command(self):
-        config = os.path.join(self.folder, "agent.hcl")
-        if self.kind == "bao":
-            return [bao_program(), "agent", "-config", config, "-exit-after-auth"]
-        return [os.path.join(bin_dir(), "leasekeeperd"), "-config", config, "-exit-after-auth"]
-
-    def start(self):
-        env = {**base_env(), "PATH": os.environ["PATH"], "HOME": self.folder,
-               "RUNTIME_DIRECTORY": os.path.join(self.folder, "run"), **self.case.get("env", {})}
-        with open(os.path.join(self.folder, "log"), "ab") as log:
-            return subprocess.Popen(self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env, cwd=self.folder,
-                                    umask=0o022, start_new_session=True)
+    def configure(self, text):
+        self.agent.configure(text if "template_config" in text else f"{TEMPLATE_CONFIG}\n{text}", state_dir=False)
 
     def log(self):
-        with open(os.path.join(self.folder, "log"), encoding="utf-8", errors="replace") as f:
-            return f.read()
+        return oracle.read_text(self.agent.log_file)
 
     def says_all(self):
         text = self.log().lower()
@@ -141,7 +111,7 @@ auto_auth {{
 
     def run_once(self):
         """An agent that goes on trying is right where the failure may heal: it is ended two seconds after it has told."""
-        process, told = self.start(), None
+        process, told = self.agent.launch("-exit-after-auth").process.popen, None
         deadline = time.monotonic() + DEADLINE_S
         while process.poll() is None and time.monotonic() < deadline:
             if self.case["expect"].get("retries") and told is None and self.says_all():
@@ -165,7 +135,6 @@ auto_auth {{
 
     def run(self):
         """Return: what is wrong, a line each."""
-        self.prepare()
         before = None
         for _ in range(self.case.get("runs", 1)):
             before = self.stamps()
@@ -251,17 +220,15 @@ def openssl(text, *words):
     return subprocess.run(["openssl", *words], input=text + "\n", capture_output=True, text=True, check=True).stdout
 
 
-def run_all(which, folder, vault, kind="leasekeeperd"):
+def run_all(which, scratch, vault, **options):
     """Return: {name: what is wrong}. Side by side: they mostly wait."""
     def run(name):
-        case = Case(name, os.path.join(folder, name), vault, kind)
+        case, wrong = Case(scratch, vault, load(name + ".json"), **options), []
         try:
-            wrong = case.run()
+            wrong += case.run()
+            oracle.close_agent(case.agent)
         except (OSError, subprocess.SubprocessError, AssertionError, UnicodeError) as e:
-            wrong = [f"{type(e).__name__}: {e}"]
-        if wrong and os.path.exists(os.path.join(case.folder, "log")):
-            wrong.append("it said:\n" + case.log()[-3000:])
-        shutil.rmtree(case.folder, ignore_errors=True)
-        return wrong
+            wrong.append(f"{type(e).__name__}: {e}")
+        return wrong and [*wrong, "it said:\n" + case.log()[-3000:]]
     with concurrent.futures.ThreadPoolExecutor(SIDE_BY_SIDE) as pool:
         return dict(zip(which, pool.map(run, which)))

@@ -11,9 +11,9 @@ import subprocess
 import tempfile
 import threading
 
-from cases import TOP, bao_program, bin_dir
-from programs import reference_agent
-from servers import free_port
+from daemons import bin_dir
+from programs import bao_program, reference_agent
+from servers import TOP, free_port
 
 FOLDER = os.path.join(TOP, "tests", "data", "configs")
 REFUSED = ("error loading configuration", "error validating configuration")

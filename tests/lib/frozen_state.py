@@ -17,7 +17,9 @@ import time
 from pathlib import Path
 from typing import Any
 
-from plain_agent import TOP, PlainAgent, servers
+from agent_support import TOP
+from daemons import Agent
+import servers
 from vault import FakeVault
 
 SAMPLES = TOP / "tests" / "data" / "state"
@@ -32,7 +34,7 @@ def clocks() -> dict[str, Any]:
     }
 
 
-def leave_actions_pending(agent: PlainAgent) -> None:
+def leave_actions_pending(agent: Agent) -> None:
     """Rotate "stuck" while its actions fail, so that they are pending and hold the replaced lease."""
     agent.wait_file("ran", 6)
     (agent.dir / "broken").touch()
@@ -45,7 +47,7 @@ def leave_actions_pending(agent: PlainAgent) -> None:
 def freeze(program: str, sample: Path, scratch: Any) -> None:
     blocks = (sample / "blocks.hcl").read_text()
     with FakeVault(tls=False) as vault:
-        agent = PlainAgent(scratch, vault.address).configure(blocks)
+        agent = Agent(scratch, vault.address).configure(blocks)
         agent.program = program
         try:
             agent.launch().wait_file("db.json")
@@ -84,7 +86,7 @@ def shift(value: Any, key: str, boot_usec: int, wall_usec: int) -> Any:
     return value
 
 
-def thaw(version: str, agent: PlainAgent, vault: Any) -> Any:
+def thaw(version: str, agent: Agent, vault: Any) -> Any:
     """Restore a sample as if that release had just exited here, and return its world.json.
 
     Only the boot ID, the times, Vault's address, the directory and the user ID are changed.

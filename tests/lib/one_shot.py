@@ -1,11 +1,11 @@
 """Runs leasekeeperd on one template or configuration, under a memory cap, and measures the CPU time that it uses."""
 
 import os
-import subprocess
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
-from daemons import base_env, bin_dir
+from daemons import Agent, bin_dir, token_file
 
 MIB = 1 << 20
 
@@ -22,35 +22,26 @@ def is_sanitized() -> bool:
 
 
 class OneShot:
-    """A directory with a configuration that logs in with a token file."""
+    """An agent that logs in with a token file."""
 
-    def __init__(self, directory: str, address: str, ca_file: str, token: str) -> None:
-        self.dir = Path(directory)
+    def __init__(self, scratch: Any, vault: Any) -> None:
+        self.agent = Agent(scratch, vault.address, vault.ca_file, login=token_file(vault.token))
+        self.dir, self.env, self.head = self.agent.dir, self.agent.env, self.agent.config_text()
         self.output = self.dir / "output"
-        self.env = {**base_env(), "PATH": os.environ["PATH"], "STAGE": "prod"}
-        (self.dir / "token").touch(0o600)
-        (self.dir / "token").write_text(token)
-        self.head = (f'vault {{ address = "{address}" ca_cert = "{ca_file}" }}\n'
-                     f'auto_auth {{ method "token_file" {{ config {{ token_file_path = "{self.dir}/token" }} }} }}\n'
-                     f'state_dir = "{self.dir}/state"\n')
+        self.env.update(PATH=os.environ["PATH"], STAGE="prod")
 
     def configure(self, template: str | bytes, keys: str = "", top: str = "") -> None:
         (self.dir / "template").write_bytes(template.encode() if isinstance(template, str) else template)
-        (self.dir / "agent.hcl").write_text(
-            f'{self.head}{top}\ntemplate {{ source = "{self.dir}/template" destination = "{self.output}" perms = "0600" {keys} }}\n')
-
-    def command(self, *flags: str) -> list[str]:
-        return [os.path.join(bin_dir(), "leasekeeperd"), "-config", str(self.dir / "agent.hcl"), *flags]
+        self.agent.configure(f'{top}\ntemplate {{ source = "@/template" destination = "@/output" perms = "0600" {keys} }}')
 
     def run(self, flag: str, cap_mib: int | None = 256) -> Result:
         # AddressSanitizer reserves terabytes of address space, so a sanitized build runs without the cap.
         cap = [f"--as={cap_mib * MIB}"] if cap_mib and not is_sanitized() else []
-        command = ["timeout", "-sKILL", "120", "prlimit", "--cpu=20", *cap, *self.command(flag)]
-        with open(self.dir / "log", "wb") as log:
-            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.env, cwd=self.dir)
+        self.agent.before = ["env", "-C", str(self.dir), "timeout", "-sKILL", "120", "prlimit", "--cpu=20", *cap]
+        process = self.agent.launch(flag).process.popen
         _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
-        return Result(process.returncode, (self.dir / "log").read_text(errors="replace"), usage.ru_utime + usage.ru_stime)
+        return Result(process.returncode, self.agent.log(), usage.ru_utime + usage.ru_stime)
 
     def render(self, template: str | bytes, keys: str = "", cap_mib: int | None = 256) -> Result:
         self.configure(template, keys, "template_config { exit_on_retry_failure = true }")

@@ -1,8 +1,9 @@
-"""What must hold for both daemons after each test, whatever it did to them; asked before they are stopped.
+"""What must hold for the daemons after each test, whatever it did to them.
 
-check() for all of them: no password, token, secret-id or key that lived in the test stands in a log, in /metrics, in a command line
-or an environment. Of tests that are marked with a fault (faults.py) more: nobody crashed, /metrics answers within a second, memory
-and descriptors are back to where they were when the daemon became ready, and it is ready again.
+close_agent() checks every agent: it did not crash, and its log has no secret and no sanitizer report.
+check() examines the running daemons of a stand: no password, token, secret ID or key is in a log, a command line or an environment.
+If the test is marked with a fault (faults.py), /metrics must also respond within a second and contain no secret, memory and
+descriptors must be back to their first values, and the daemon must be ready again.
 """
 
 import contextlib
@@ -10,8 +11,10 @@ import glob
 import json
 import os
 import re
+import signal
 import time
 
+from daemons import Agent
 from servers import wait_until
 
 SANITIZED = "ASAN_OPTIONS" in os.environ
@@ -22,6 +25,7 @@ MORE_DESCRIPTORS = 6  # the pool of database sessions and the ways to Vault brea
 CALM_AGAIN = 20  # seconds: idle connections of clients that are gone
 RECOVERY = 60  # seconds: four steps of the longest back-off of what is asked for at once (docs/LEASES.md, rule 4)
 NEVER_SAID = ("AddressSanitizer", "runtime error", "BEGIN PRIVATE KEY", "BEGIN EC PRIVATE KEY", "BEGIN RSA PRIVATE KEY")
+CRASHES = {-signal.SIGSEGV, -signal.SIGABRT, -signal.SIGBUS, -signal.SIGILL, -signal.SIGFPE, -signal.SIGSYS}
 TOKEN = re.compile(r"\b(?:hv[sb]\.[\w-]{20,}|[sb]\.[A-Za-z0-9]{24}\b)")
 SECRET_KEYS = {"value", "kept", "wrapping", "password", "private_key"}
 
@@ -117,7 +121,7 @@ def process_texts(pid):
     return texts
 
 
-# A stand on real servers
+# Every agent
 
 def strings_of(value, key=""):
     """Each text in an object of JSON that stands under one of the names of SECRET_KEYS."""
@@ -127,9 +131,48 @@ def strings_of(value, key=""):
     elif isinstance(value, list):
         for below in value:
             yield from strings_of(below, key)
+    elif isinstance(value, str) and key == "data" and value.startswith("{"):  # The state keeps Vault's data as JSON text.
+        yield from strings_of(json.loads(value))
     elif isinstance(value, str) and key in SECRET_KEYS:
-        yield from (line for line in value.splitlines() if len(line) >= 12 and not line.startswith("-"))
+        yield from (line for line in value.splitlines() if len(line) >= 12 and not line.startswith("-----"))
 
+
+def agent_secrets(agent):
+    """Return the agent's credentials, and the secrets that its state holds now."""
+    found = set(agent.credentials)
+    for path in filter(os.path.isfile, glob.glob(os.path.join(agent.state, "**", "*.json"), recursive=True)):
+        with contextlib.suppress(OSError, ValueError):  # replaced or removed meanwhile, or damaged by the test
+            found.update(strings_of(json.loads(read_text(path))))
+    if (agent.dir / "secret-id").is_file():
+        with contextlib.suppress(OSError):
+            found.add(agent.read("secret-id").strip())
+    return {s for s in found if len(s) >= 8}
+
+
+def close_agent(agent):
+    """Stop an agent. Unless it is the reference, none of its runs may have crashed or logged a secret or a sanitizer's report."""
+    Agent.unchecked.remove(agent)
+    secrets = agent_secrets(agent)  # A shutdown may delete the state.
+    codes = [*(process.stop() for process in agent.earlier_processes), agent.stop()]
+    if not agent.is_reference:
+        log = read_text(agent.log_file)
+        assert not CRASHES.intersection(codes), f"{agent.name} crashed; its exit codes are {codes}:\n{log[-3000:]}"
+        check_texts({agent.log_file: log}, secrets)
+
+
+@contextlib.contextmanager
+def closing_agents():
+    """Close every agent that the block creates, even if one of them fails its check."""
+    older = set(Agent.unchecked)
+    try:
+        yield
+    finally:
+        with contextlib.ExitStack() as stack:
+            for agent in set(Agent.unchecked) - older:
+                stack.callback(close_agent, agent)
+
+
+# A stand on real servers
 
 def secrets_of(stand):
     """Return: each password that the database was ever told for this stand, and what the agent's files hold now."""
@@ -140,21 +183,13 @@ def secrets_of(stand):
         for line in f:
             if b"IDENTIFIED BY" in line and role in line:
                 found.update(p.decode() for p in re.findall(rb"IDENTIFIED BY '([^']{8,})'", line))
-    if stand.agent:
-        for path in glob.glob(os.path.join(stand.agent.state, "**", "*.json"), recursive=True):
-            with contextlib.suppress(OSError, ValueError):  # replaced or removed meanwhile, or damaged by the test
-                found.update(strings_of(json.loads(read_text(path))))
-        with contextlib.suppress(OSError):
-            found.add(read_text(os.path.join(stand.agent.conf, "secret-id")).strip())
-    return {s for s in found if len(s) >= 8}
+    return found | (agent_secrets(stand.agent) if stand.agent else set())
 
 
 def check(stand, fault=False, recovers=False):
     """fault: the test is marked with one. recovers: all is to be well again."""
     texts = {log: read_text(log) for log in stand.logs()}
-    for part in (stand.app, stand.agent):
-        if not part or not part.process:
-            continue  # the test itself has stopped it
+    for part in stand.daemons():
         texts.update(process_texts(part.process.pid))
         if fault:
             texts.update(check_daemon(part, recovers))

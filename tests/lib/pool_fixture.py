@@ -8,7 +8,7 @@ import itertools
 import time
 from typing import Any, Self
 
-from plain_agent import PlainAgent  # also puts compose/local on the path
+from daemons import Agent
 from postgresql import PostgreSql
 from servers import wait_until
 import provision
@@ -51,7 +51,7 @@ class PoolFixture:
         self.vault.call("PUT", f"sys/policies/acl/{self.mount}", {"policy": POLICY.replace("MOUNT", self.mount)})
         approle = f"auth/approle/role/{self.mount}"
         self.vault.write(approle, {"token_policies": [self.mount], "token_ttl": "24h"})
-        self.agent = PlainAgent(scratch, bao.address, bao.ca_file, self.vault.read(f"{approle}/role-id")["data"]["role_id"],
+        self.agent = Agent(scratch, bao.address, bao.ca_file, self.vault.read(f"{approle}/role-id")["data"]["role_id"],
                                 self.vault.write(f"{approle}/secret-id")["data"]["secret_id"])
         self.agent_env: dict[str, str] = {}  # added to the agent's environment at a restart
         self.socket = str(self.agent.dir / "agent.sock")
@@ -89,7 +89,7 @@ class PoolFixture:
             "revocation_statements": ["DROP USER IF EXISTS '{{name}}'", *(["KILL USER '{{name}}'"] if is_mariadb else [])]}
 
     def start_agent(self, in_secret: str = "", more: str = "", grace: str = "10m") -> Self:
-        """Start the agent, with more lines in the block of the secret "db" and at the top level (see PlainAgent)."""
+        """Start the agent, with more lines in the block of the secret "db" and at the top level (see Agent)."""
         self.agent.configure(f"""
             listener "unix" {{ address = "@/agent.sock" }}
             secret "db" {{

@@ -3,7 +3,7 @@
 import re
 
 from manual import replace_all
-from plain_agent import TOP
+from agent_support import TOP
 
 
 def localise(pool, text, **more):

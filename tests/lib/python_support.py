@@ -5,7 +5,7 @@ import select
 import subprocess
 import textwrap
 
-from plain_agent import TOP
+from agent_support import TOP
 import servers
 
 LIBRARY = TOP / "common" / "client" / "python"

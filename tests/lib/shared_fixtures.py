@@ -44,8 +44,11 @@ def pytest_runtest_makereport(item, call):
 @pytest.fixture(scope="session")
 def scratch(pytestconfig):
     scratch = servers.Scratch("leasekeeper-test", seeds=getattr(pytestconfig, "workerinput", {}).get("seeds"))
-    yield scratch
-    scratch.remove()
+    try:
+        with oracle.closing_agents():  # those of fixtures that outlive a test
+            yield scratch
+    finally:
+        scratch.remove()
 
 
 @pytest.fixture(scope="session")
@@ -93,8 +96,15 @@ def mysql_pool(scratch, pair):
     fixture.stop()
 
 
+@pytest.fixture
+def closing_agents():
+    """After the test's other fixtures have ended, the oracle stops and checks every agent that the test has created."""
+    with oracle.closing_agents():
+        yield
+
+
 @pytest.fixture(autouse=True)
-def witness(request):
+def witness(request, closing_agents):
     """The oracle looks at the test's daemons after its body, before they are stopped."""
     stands = [request.getfixturevalue(name) for name in STANDS if name in request.fixturenames]
     yield

@@ -10,11 +10,10 @@ import shutil
 import subprocess
 import threading
 
-from servers import TOP  # noqa: F401
+from servers import TOP, OpenBao, new_database, wait_until
 
 # servers.py makes provision importable: it stands first.
-from servers import OpenBao, new_database, wait_until
-from daemons import Agent, AgentConfig, Answer, App, policy_text, schema
+from daemons import Answer, App, notes_agent, policy_text, schema
 import provision
 
 with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "peer.py"), encoding="utf-8") as _f:
@@ -158,7 +157,7 @@ class Stand:
 
     def make_agent(self, **config):
         config.setdefault("log_level", "trace")
-        self.agent = Agent(self.scratch, self.bao, self.names, AgentConfig(**config), name=f"{self.tag}-agent")
+        self.agent = notes_agent(self.scratch, self.bao, self.names, f"{self.tag}-agent", **config)
         return self.agent
 
     def start_agent(self, **config):
@@ -214,13 +213,17 @@ class Stand:
         return sum(1 for e in self.audit(self.names.creds_path) if "quota exceeded" in e.get("error", ""))
 
     def logs(self):
-        return [part.log for part in (self.agent, self.app) if part]
+        return [log for log in (self.agent and self.agent.log_file, self.app and self.app.log) if log]
+
+    def daemons(self):
+        """Return the daemons that the test has started and has not stopped itself."""
+        agent = self.agent and not self.agent.is_stopped and self.agent
+        return [part for part in (self.app, agent) if part and part.process]
 
     def stop(self):
         for watch in self._watches:
             watch.stop()
-        codes = [part.stop() for part in (self.app, self.agent) if part]
-        return [code for code in codes if code is not None]
+        return [part.stop() for part in self.daemons()]
 
     def keep_logs(self, test_name):
         folder = os.path.join(self.log_dir, re.sub(r"[^\w.-]+", "-", test_name)[:100])

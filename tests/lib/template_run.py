@@ -4,6 +4,7 @@ import os
 import signal
 import subprocess
 
+from programs import bao_program
 from servers import Failed, wait_until
 
 import cases  # noqa: E402  (its folder is known only now)
@@ -12,26 +13,15 @@ import cases  # noqa: E402  (its folder is known only now)
 class Run(cases.Case):
     """An agent that stays, on template blocks of the test's own."""
 
-    number = 0
-    prefix = ()  # in the place of the program
-
-    def __init__(self, folder, vault, config, requests=()):
-        Run.number += 1
-        self.folder, self.vault, self.kind, self.process = folder, vault, "leasekeeperd", None
-        self.case = {"config": config.replace("@DIR@", folder), "requests": requests}
-        self.prepare()
-
-    def command(self):
-        command = super().command()[:-1]
-        return [*self.prefix, *command[1:]] if self.prefix else command
+    def __init__(self, scratch, vault, config, requests=(), user=None):
+        super().__init__(scratch, vault, {"config": config, "requests": requests}, user=user)
+        self.kind, self.stop = "leasekeeperd", self.agent.stop
+        self._commands = {"leasekeeperd": (self.agent.program, []), "bao": (bao_program(), ["agent"])}
 
     def start(self):
-        self.process = super().start()
+        self.agent.program, self.agent.words = self._commands[self.kind]
+        self.process = self.agent.launch().process.popen
         return self
-
-    def stop(self, number=signal.SIGTERM):
-        self.process.send_signal(number)
-        return self.process.wait(20)
 
     def read(self, name):
         try:
@@ -54,6 +44,5 @@ class Run(cases.Case):
             raise Failed(f"{e}:\n{self.log()}") from None
 
     def reload(self, config):
-        self.case["config"] = config.replace("@DIR@", self.folder)
-        cases.write(os.path.join(self.folder, "agent.hcl"), self.config())
+        self.configure(config.replace("@DIR@", self.folder))
         self.process.send_signal(signal.SIGHUP)

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from jvm import JAVA_OPTIONS
-from plain_agent import PlainAgent
+from daemons import Agent
 import daemons
 import programs
 import provision
@@ -73,16 +73,16 @@ def vault(hashicorp_vault, postgresql):
 def agent(scratch, hashicorp_vault, vault):
     """Its policy is the one that it prints for the recipe's rules."""
     role = "auth/approle/role/billing"
-    agent = PlainAgent(scratch, hashicorp_vault.address, hashicorp_vault.ca_file, vault.read(f"{role}/role-id")["data"]["role_id"],
+    agent = Agent(scratch, hashicorp_vault.address, hashicorp_vault.ca_file, vault.read(f"{role}/role-id")["data"]["role_id"],
                        vault.write(f"{role}/secret-id")["data"]["secret_id"])
-    agent.address = f"127.0.0.1:{servers.free_port()}"
+    agent.proxy_address = f"127.0.0.1:{servers.free_port()}"
     agent.configure(f"""
-        listener "tcp" {{ address = "{agent.address}" }}
+        listener "tcp" {{ address = "{agent.proxy_address}" }}
         proxy "billing" {{
           allow {{ user = "@UID" }}
           {recipe("hcl")}
         }}""")
-    vault.write("sys/policies/acl/billing", {"policy": daemons.policy_of(agent.config)})
+    vault.write("sys/policies/acl/billing", {"policy": daemons.policy_of(agent.config_file)})
     yield agent.start()
     agent.stop()
     print(agent.log()[-3000:])
@@ -91,7 +91,7 @@ def agent(scratch, hashicorp_vault, vault):
 @pytest.mark.parametrize("login", [(), PLACEHOLDER_LOGIN], ids=["no_token", "placeholder"])
 def test_spring_reads_kv_renews_its_lease_and_revokes_it_at_shutdown(classpath, postgresql, agent, login):
     assert "127.0.0.1:8100" in recipe("properties")
-    (agent.dir / "application.properties").write_text(recipe("properties").replace("127.0.0.1:8100", agent.address))
+    (agent.dir / "application.properties").write_text(recipe("properties").replace("127.0.0.1:8100", agent.proxy_address))
     command = ["setpriv", "--pdeathsig", "KILL", "java", *JAVA_OPTIONS, "-cp", classpath, "example.Billing", *login, *EARLY_RENEWAL,
                "--spring.profiles.active=production", f"--spring.datasource.url=jdbc:postgresql://127.0.0.1:{postgresql.port}/billing"]
     with (agent.dir / "spring.log").open("w") as log:

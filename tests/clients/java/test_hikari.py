@@ -8,7 +8,7 @@ import zipfile
 
 import pytest
 from jvm import BUILD, JAVA_OPTIONS, JavaError, Jvm, classpath, jdbc_url, libraries
-from plain_agent import TOP
+from agent_support import TOP
 from servers import wait_until
 import provision
 

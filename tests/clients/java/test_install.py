@@ -6,7 +6,7 @@ import shutil
 import subprocess
 
 from jvm import BUILD, JAVA_OPTIONS, jdbc_url, libraries
-from plain_agent import TOP
+from agent_support import TOP
 
 
 def test_copied_library_installs_and_runs_a_program_written_for_0_4_0(pool, tmp_path):

@@ -108,7 +108,7 @@ def test_watch_raises_when_the_secret_is_removed(pool, client):
     pool.start_agent(more=f'secret "other" {{\npath = "{pool.path}"\nallow {{ user = "@UID" }}\n}}')
     versions = client.watch("db")
     next(versions)
-    pool.agent.config.write_text(pool.agent.config.read_text().replace('secret "db"', 'secret "renamed"'))
+    pool.agent.config_file.write_text(pool.agent.config_file.read_text().replace('secret "db"', 'secret "renamed"'))
     assert pool.agent.ask("POST", "reload").status == 200
     with pytest.raises(leasekeeper.Error, match="403"):
         next(versions)

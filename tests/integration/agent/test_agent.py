@@ -68,7 +68,7 @@ def test_a_wrapped_secret_id_that_somebody_unwrapped_first_is_told(stand):
         stand.vault.with_token(f.read()).write("sys/wrapping/unwrap")
     for name in os.listdir(agent.state) if os.path.isdir(agent.state) else []:
         os.unlink(os.path.join(agent.state, name))
-    size = os.path.getsize(agent.log)
+    size = os.path.getsize(agent.log_file)
     agent.launch()
     # The words that docs/TROUBLESHOOTING.md tells operators to take for an intrusion.
     said = wait_until("the agent to say so", lambda: [

@@ -12,7 +12,8 @@ import threading
 
 import pytest
 
-from plain_agent import PlainAgent, servers
+from daemons import Agent
+import servers
 
 import aws as fake_aws
 import programs
@@ -107,7 +108,7 @@ def aws(vault):
     aws.close()
 
 
-class AwsAgent(PlainAgent):
+class AwsAgent(Agent):
     def __init__(self, scratch, vault, aws):
         super().__init__(scratch, vault.address, vault.ca_file)
         self.aws = aws
@@ -117,7 +118,7 @@ class AwsAgent(PlainAgent):
 
     def write_config(self):
         keys = "\n".join(f'{key} = "{value}"' for key, value in self.keys.items())
-        self.config.write_text(f"""
+        self.config_file.write_text(f"""
             vault {{\n{self.vault_keys}\n}}
             auto_auth {{ method "aws" {{\n{self.method}\nconfig = {{\n{keys}\n}} }} }}
             state_dir = "{self.state}"

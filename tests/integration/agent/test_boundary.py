@@ -89,7 +89,7 @@ def test_the_apps_open_files_lead_nowhere_secret(stand):
             target = os.readlink(f"/proc/{pid}/fd/{fd}")
         except FileNotFoundError:
             continue
-        assert not target.startswith((stand.agent.conf, stand.agent.state)), target
+        assert not target.startswith((stand.agent.conf, str(stand.agent.state))), target
     with open(f"/proc/{pid}/status", encoding="utf-8") as f:
         status = dict(line.split(":\t", 1) for line in f if ":\t" in line)
     assert set(status["Uid"].split()) == {str(stand.ids.app)}
@@ -220,9 +220,9 @@ def test_the_agent_leaves_no_core_and_is_not_dumpable(stand):
         pid = part.process.pid
         with open(f"/proc/{pid}/limits", encoding="utf-8") as f:
             core = next(line for line in f if line.startswith("Max core file size"))
-        assert core.split()[4:6] == ["0", "0"], part.log
+        assert core.split()[4:6] == ["0", "0"], part.process.name
         # The kernel gives the files of an undumpable process to root.
-        assert os.stat(f"/proc/{pid}/mem").st_uid == 0, part.log
+        assert os.stat(f"/proc/{pid}/mem").st_uid == 0, part.process.name
 
 
 def private_number(pem):

@@ -159,20 +159,13 @@ def vault(scratch):
 @pytest.fixture
 def run(scratch, vault):
     """run(kind, config, files): started, with these files in out/; kind "bao" is the reference."""
-    runs = []
-
     def make(kind, config, **files):
-        folder = scratch.folder(f"exec{time.monotonic_ns()}", os.geteuid(), 0o755)
-        runs.append(Run(folder, vault, config, [["POST", "kv1/exec", {"v": "one", "empty": "", "lines": "a\nb "}]]))
-        runs[-1].kind = kind
+        one = Run(scratch, vault, config, [["POST", "kv1/exec", {"v": "one", "empty": "", "lines": "a\nb "}]])
+        one.kind = kind
         for name, text in files.items():
-            cases.write(os.path.join(folder, "out", name), text)
-        return runs[-1].start()
-    yield make
-    for one in runs:
-        if one.process.poll() is None:
-            one.process.kill()
-            one.process.wait()
+            cases.write(os.path.join(one.folder, "out", name), text)
+        return one.start()
+    return make
 
 
 VALUES = "".join(variable(name, f'{{{{ with secret "kv1/exec" }}}}{text}{{{{ end }}}}') for name, text in

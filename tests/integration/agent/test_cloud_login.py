@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from plain_agent import PlainAgent, servers
+from daemons import Agent
+import servers
 
 import aws as fake_aws
 import cloud as fake
@@ -121,7 +122,7 @@ def vault(cloud, scratch):
         server.stop()
 
 
-class CloudAgent(PlainAgent):
+class CloudAgent(Agent):
     def __init__(self, scratch, vault, cloud):
         super().__init__(scratch, vault.address, vault.ca_file)
         self.vault, self.cloud = vault, cloud
@@ -158,7 +159,7 @@ class CloudAgent(PlainAgent):
         fake_aws.require_isolation()
         assert all(self.env[name].split("//")[-1].startswith(("127.0.0.1:", "127.0.0.1/")) for name in endpoints(self.cloud))
         keys = "\n".join(f"{key} = {json.dumps(value)}" for key, value in self.keys.items())
-        self.config.write_text(f"""
+        self.config_file.write_text(f"""
             vault {{\n{self.vault_keys}\n}}
             auto_auth {{ method "{self.method}" {{\nexit_on_err = true\nconfig = {{\n{keys}\n}} }} }}
             state_dir = "{self.state}"

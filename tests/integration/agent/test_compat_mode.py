@@ -9,8 +9,10 @@ import socket
 import subprocess
 
 import pytest
-from compat_agent import TEMPLATE, CompatAgent
-from plain_agent import daemons, servers
+from agent_support import TEMPLATE
+from daemons import Agent
+import daemons
+import servers
 from vault import FakeVault
 
 POD = {"KUBERNETES_SERVICE_HOST": "127.0.0.1"}
@@ -26,7 +28,7 @@ def vault():
 
 @pytest.fixture
 def agent(scratch, vault):
-    agent = CompatAgent(scratch, vault.address).configure(TEMPLATE)
+    agent = Agent.as_vault(scratch, vault.address).configure(TEMPLATE)
     yield agent
     agent.stop()
 
@@ -179,7 +181,7 @@ def test_empty_log_flags_count_as_not_given(agent):
 @pytest.mark.parametrize("path", ["/dev/stdout", "/proc/self/fd/1", "/dev/fd/2", "link.log"])
 def test_log_file_may_be_a_link_to_the_output_pipe(agent, path):
     (agent.dir / "link.log").symlink_to("/dev/stdout")
-    result = agent.command("agent", f"-config={agent.config}", f"-log-file={path}", "-exit-after-auth")
+    result = agent.command("agent", f"-config={agent.config_file}", f"-log-file={path}", "-exit-after-auth")
     assert result.returncode == 0 and result.stdout.count(" starts\n") == 1, result.stdout
 
 
@@ -367,7 +369,7 @@ def saved_tokens(agent):
 def test_init_container_hands_over_through_the_persistent_cache(agent, vault, volume):
     assert agent.configure_as_injector(agent.dir, cache=persist(volume), exit_after_auth=True).run(env=INJECTED) == 0
     user = agent.read("out")
-    agent.config = agent.dir / "sidecar.json"
+    agent.config_file = agent.dir / "sidecar.json"
     agent.configure_as_injector(agent.dir, cache=persist(volume)).start(env=INJECTED)
     assert agent.read("out") == user and counts(vault) == (1, 1)
     assert saved_tokens(agent) == ["volume/leasekeeper/tokens.json"]

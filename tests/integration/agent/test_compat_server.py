@@ -4,7 +4,7 @@ import itertools
 import json
 
 import pytest
-from compat_agent import CompatAgent
+from daemons import Agent
 from servers import is_vault, wait_until
 
 pytestmark = pytest.mark.vault
@@ -33,7 +33,7 @@ def test_login_renewal_and_revocation(scratch, pair, vault_keys, method_keys):
     root.write(f"{login}sys/policies/acl/{tag}", {"policy": 'path "*" { capabilities = ["read", "update"] }'})
     root.write(role, {"token_policies": tag, "token_ttl": "4s" if vault_keys else "1h", "token_max_ttl": "1h", "role_id": tag})
     secret_id = root.write(f"{role}/secret-id")["data"]["secret_id"]
-    agent = CompatAgent(scratch, pair.bao.address, ca_file=pair.bao.ca_file, role_id=tag, secret_id=secret_id)
+    agent = Agent.as_vault(scratch, pair.bao.address, ca_file=pair.bao.ca_file, role_id=tag, secret_id=secret_id)
     agent.configure(f'template {{\n destination = "@/out"\n contents = <<EOF\n'
                     f'{{{{ (secret "{relative}{tag}/issue/r" "common_name=a").Data.serial_number }}}}\nEOF\n}}\n'
                     'listener "unix" { address = "@/agent.sock" }')

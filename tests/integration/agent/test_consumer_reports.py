@@ -1,14 +1,15 @@
 """The agent reports each lease's grace period to consumers, and logs why a consumer rejects a version."""
 
 import pytest
-from plain_agent import PlainAgent, daemons
+from daemons import Agent
+import daemons
 from vault import FakeVault
 
 
 @pytest.fixture
 def start(scratch):
     with FakeVault(tls=False) as vault:
-        agent = PlainAgent(scratch, vault.address)
+        agent = Agent(scratch, vault.address)
 
         def start(grace="30s", ttl=3600):
             vault.model.lease_ttl = ttl

@@ -5,7 +5,7 @@ import os
 import uuid
 
 import pytest
-from plain_agent import PlainAgent
+from daemons import Agent
 
 pytestmark = [pytest.mark.quick, pytest.mark.vault]
 
@@ -28,7 +28,7 @@ def mount(vault):
 
 @pytest.fixture
 def agent(scratch, vault):
-    made = PlainAgent(scratch, vault.address, vault.ca_file)
+    made = Agent(scratch, vault.address, vault.ca_file)
     yield made
     made.stop()
 
@@ -47,7 +47,7 @@ def replace_file(path, text):
 
 
 def configure(agent, text):
-    agent.config.write_text(f"""vault {{\n {agent.vault_keys} }}
+    agent.config_file.write_text(f"""vault {{\n {agent.vault_keys} }}
         auto_auth {{\n method "token_file" {{\n config {{ token_file_path = "@/token" }}\n }}\n }}
         state_dir = "@/state"
         listener "unix" {{ address = "@/agent.sock" }}

@@ -139,7 +139,7 @@ def stuff(folder):
 def test_the_state_cannot_be_written(scene):
     """Without space, and then without inodes, secrets are rotated and renewed. They are saved once there is room."""
     scene.model.lease_ttl = 8
-    folder = scene.agent.state = os.path.join(scene.agent.run, "small")
+    folder = scene.agent.state = os.path.join(scene.agent.run_dir, "small")
     with tmpfs(scene, folder, "size=256k,nr_inodes=40,noswap"):
         scene.start(secret("db", None, "mint_burst = 100", f'file "{folder}-out/db.json" {{ format = "json" }}'))
         version = scene.versions()["db"]
@@ -169,7 +169,7 @@ def test_the_state_cannot_be_written(scene):
 @pytest.mark.root
 def test_an_output_cannot_be_written(scene):
     """The old file stays whole, the socket serves, status and log tell; written as soon as there is room."""
-    folder = os.path.join(scene.agent.run, "out")
+    folder = os.path.join(scene.agent.run_dir, "out")
     with tmpfs(scene, folder, "size=64k"):
         scene.model.kv["kv/notes/dbinfo"] = {"value": "first"}
         scene.start(secret("info", "kv/notes/dbinfo", f'file "{folder}/info.json" {{ format = "json" }}'))

@@ -17,7 +17,7 @@ def test_vault_below_a_path(scene):
 def test_vault_on_a_unix_socket(scene):
     plain = scene.other_vault(tls=False)
     plain.model.secret_ids = scene.model.secret_ids
-    path = os.path.join(scene.agent.run, "vault.sock")
+    path = os.path.join(scene.agent.run_dir, "vault.sock")
     scene.agent.address = f"unix://{path}"
     with Proxy(("127.0.0.1", plain.port), listen=path):
         scene.start(secret("db"))

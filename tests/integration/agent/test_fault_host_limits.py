@@ -164,7 +164,7 @@ def test_a_crash_leaves_no_core(stand):
             process, part.process = part.process, None
             process.send(number)
             assert process.popen.wait(20) == -number
-            assert not os.listdir(folder), part.log
+            assert not os.listdir(folder), process.name
     finally:
         shutil.rmtree(folder)
 

@@ -13,7 +13,7 @@ import time
 
 import pytest
 
-from scene import FakeAgent, certificate, secret
+from scene import agent_on_fake, certificate, secret
 from daemons import App
 from lease_support import CALM
 import oracle
@@ -31,14 +31,14 @@ class Life:
     """One agent with a state of its own: a start, a replacement of everything, the end."""
 
     def __init__(self, scene, name):
-        self.agent = agent = FakeAgent(scene.scratch, scene.vault, f"{scene.agent.name}-{name}")
+        self.agent = agent = agent_on_fake(scene.scratch, scene.vault, f"{scene.agent.name}-{name}")
         agent.write_ca(scene.vault.ca_cert)
         agent.blocks = [secret("db", None, "mint_burst = 100", f'file "{agent.out}/db.json" {{ format = "json" }}'),
                         secret("info", "kv/notes/dbinfo", f'file "{agent.out}/info.json" {{ format = "json" }}'),
                         certificate("tls", "pki/issue/notes", "mint_burst = 100", f'directory "{agent.out}/tls" {{ }}')]
         agent.write_config()
         agent.write_credentials()
-        self.count_file = os.path.join(agent.run, "count")
+        self.count_file = os.path.join(agent.run_dir, "count")
 
     def _until(self, what, condition, seconds=30):
         """Waits for a condition of the living agent. Return: does it live?"""
@@ -58,7 +58,7 @@ class Life:
     def live(self, failing=""):
         """failing: as $FAILING has it. Return: the exit code."""
         env = {"LD_PRELOAD": preload("failing"), "FAILING": failing, "FAILING_IN": "leasekeeperd", "FAILING_COUNT": self.count_file}
-        self.agent.launch(env if failing else None)
+        self.agent.launch(env=env if failing else None)
         before = {}
         if self._until("it to be ready", lambda: self.agent.health() == 200) and failing and (
                 self._until("its versions", lambda: before.update(self.agent.versions()) or True)):
@@ -69,7 +69,7 @@ class Life:
 
     def check_files(self):
         """Whatever was being written when it ended: each file is the old or the new one."""
-        for path in glob.glob(self.agent.state + "/*.json") + glob.glob(self.agent.out + "/*.json"):
+        for path in glob.glob(f"{self.agent.state}/*.json") + glob.glob(self.agent.out + "/*.json"):
             with open(path, encoding="utf-8") as f:
                 json.load(f)
         folder = os.path.join(self.agent.out, "tls")
@@ -99,7 +99,7 @@ def torture(scene, call, number):
     life, what = Life(scene, f"{call}{number}"), f"{call}:{number}:{CALLS[call]}"
     try:
         code = life.live(what)
-        log = life.agent.log
+        log = life.agent.log_file
         assert code in (0, 1), f"{what}: it ended with {code}: {oracle.read_text(log)[-1500:]}"
         life.check_files()
         assert life.live() == 0, f"after {what}: {oracle.read_text(log)[-1500:]}"

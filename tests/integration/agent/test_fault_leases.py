@@ -73,7 +73,7 @@ def test_a_secret_id_that_cannot_be_read_costs_no_login(stand):
     agent, made = stand.agent, Made(stand)
     path = os.path.join(agent.conf, "secret-id")
     for what, (text, why) in BAD_FILES.items():
-        size = os.path.getsize(agent.log)
+        size = os.path.getsize(agent.log_file)
         put_file(agent, "secret-id", text)
         lose_token(stand)
         said = [line for line in agent.process.log_text()[size:].splitlines() if path in line]

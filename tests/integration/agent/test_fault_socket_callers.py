@@ -106,18 +106,18 @@ def test_no_answer_tells_which_names_there_are(stand):
 # The socket's place
 
 def symlink_to_a_file(agent, _):
-    target = os.path.join(agent.run, "victim")
+    target = os.path.join(agent.run_dir, "victim")
     with open(target, "w", encoding="ascii") as f:
         f.write("of somebody else")
     os.symlink(target, agent.socket)
 
 
 def symlink_to_nothing(agent, _):
-    os.symlink(os.path.join(agent.run, "made-by-the-agent"), agent.socket)
+    os.symlink(os.path.join(agent.run_dir, "made-by-the-agent"), agent.socket)
 
 
 def open_folder(agent, _):
-    os.chmod(agent.run, 0o777)
+    os.chmod(agent.run_dir, 0o777)
 
 
 def living_socket(agent, ids):
@@ -136,14 +136,14 @@ def test_a_socket_path_that_is_a_trap_is_refused(stand, trap):
     stand.provision(**CALM)
     agent = stand.make_agent()
     held = trap(agent, stand.ids)
-    before = {name: os.lstat(os.path.join(agent.run, name)) for name in os.listdir(agent.run)}
+    before = {name: os.lstat(os.path.join(agent.run_dir, name)) for name in os.listdir(agent.run_dir)}
     agent.start(ready=False)
     assert agent.process.popen.wait(20) == 1
-    assert agent.socket in agent.process.log_text() or agent.run in agent.process.log_text()
+    assert agent.socket in agent.process.log_text() or agent.run_dir in agent.process.log_text()
     for name, was in before.items():
-        now = os.lstat(os.path.join(agent.run, name))
+        now = os.lstat(os.path.join(agent.run_dir, name))
         assert (now.st_ino, now.st_mode, now.st_uid, now.st_mtime) == (was.st_ino, was.st_mode, was.st_uid, was.st_mtime), name
-    assert "made-by-the-agent" not in os.listdir(agent.run)
+    assert "made-by-the-agent" not in os.listdir(agent.run_dir)
     code, _ = run_leasekeeperd(agent, "-check")
     assert code == 1 or held, "-check accepts it"
     agent.process = None

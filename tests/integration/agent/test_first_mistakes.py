@@ -6,8 +6,8 @@ import socket
 import subprocess
 
 import pytest
-from compat_agent import TEMPLATE, CompatAgent
-from daemons import base_env
+from agent_support import TEMPLATE
+from daemons import Agent, base_env
 from lease_support import CALM
 from servers import wait_until
 
@@ -28,7 +28,7 @@ def test_owner_that_the_agent_cannot_set(stand, key, advice):
 
 
 def test_plain_http_to_a_tls_port(scratch, pair):
-    agent = CompatAgent(scratch, pair.bao.address.replace("https:", "http:")).configure(TEMPLATE).launch()
+    agent = Agent.as_vault(scratch, pair.bao.address.replace("https:", "http:")).configure(TEMPLATE).launch()
     try:
         agent.wait_log("this port expects TLS; write https://")
     finally:
@@ -39,7 +39,7 @@ def test_plain_http_to_a_tls_port(scratch, pair):
 def test_status_line_shows_a_failed_login(scratch, pair, secret_id, cause):
     root, tag = pair.bao.vault(), f"mistake-{secret_id}".lower()
     root.write(f"sys/auth/{tag}", {"type": "approle"})
-    agent = CompatAgent(scratch, pair.bao.address, ca_file=pair.bao.ca_file, role_id=tag, secret_id="expired").configure(TEMPLATE)
+    agent = Agent.as_vault(scratch, pair.bao.address, ca_file=pair.bao.ca_file, role_id=tag, secret_id="expired").configure(TEMPLATE)
     agent.edit('method "approle" {', f'method "approle" {{\n mount_path = "auth/{tag}"')
     if not secret_id:
         (agent.dir / "secret-id").unlink()
@@ -55,7 +55,7 @@ def test_status_line_shows_a_failed_login(scratch, pair, secret_id, cause):
 
 
 def test_template_source_that_is_too_large(scratch):
-    agent = CompatAgent(scratch, "https://127.0.0.1:1").configure('template { source = "@/large"  destination = "@/out" }')
+    agent = Agent.as_vault(scratch, "https://127.0.0.1:1").configure('template { source = "@/large"  destination = "@/out" }')
     (agent.dir / "large").write_text("a" * (2 << 20))
     said = agent.check().stdout
     assert "more than 1 MiB; split it into several templates" in said and "permissions" not in said
@@ -81,7 +81,7 @@ class Installation:
     """
 
     def __init__(self, scratch, pair, directory="/etc/leasekeeper", group=64010):
-        self.agent = CompatAgent(scratch, "https://127.0.0.1:1")
+        self.agent = Agent.as_vault(scratch, "https://127.0.0.1:1")
         self.directory = directory
         for name in ("/etc", "/run"):
             self.put(name, None, 0o755)

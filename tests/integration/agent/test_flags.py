@@ -8,8 +8,8 @@ import signal
 import subprocess
 
 import pytest
-from compat_agent import TEMPLATE, CompatAgent
-from plain_agent import TOP
+from agent_support import TEMPLATE, TOP
+from daemons import Agent
 from vault import FakeVault
 
 SOCKET = 'listener "unix" { address = "@/agent.sock" }\n'
@@ -23,7 +23,7 @@ def vault():
 
 @pytest.fixture
 def agent(scratch, vault):
-    agent = CompatAgent(scratch, vault.address, ca_file=vault.ca_cert).configure(TEMPLATE)
+    agent = Agent.as_vault(scratch, vault.address, ca_file=vault.ca_cert).configure(TEMPLATE)
     agent.words = []
     yield agent
     agent.stop()
@@ -42,7 +42,7 @@ def archives(agent):
                                    ["-config=agent.hcl", "--log-format=standard", "-exit-after-auth", "---check"]])
 def test_command_lines_of_earlier_releases_mean_the_same(agent, words):
     for name in ("--odd", "agent", "policy"):
-        shutil.copy(agent.config, agent.dir / name)
+        shutil.copy(agent.config_file, agent.dir / name)
     result = agent.command(*words, "-check=syntax")
     assert result.returncode == 0 and "Valid: " in result.stdout and "Not checked: users" in result.stdout, result.stdout
 
@@ -73,7 +73,7 @@ def test_login_namespace_may_differ(agent, vault):
     agent.edit("template {", 'on_stop = "revoke"\ntemplate {').start().stop()
     assert namespaces(vault, "auth/*") == {"org"} and vault.requests("auth/token/revoke-self")
     assert namespaces(vault, "database/*") == {"org/team"}
-    policy = agent.command("policy", "-config", str(agent.config)).stdout
+    policy = agent.command("policy", "-config", str(agent.config_file)).stdout
     assert 'path "team/database/creds/db"' in policy and 'path "auth/token/renew-self"' in policy
 
 

@@ -1,8 +1,8 @@
 """Status names the socket as the holder of a replaced version only if a client read that version there."""
 
-import compat_agent
+import agent_support
 import pytest
-from plain_agent import PlainAgent
+from daemons import Agent
 from servers import wait_until
 from vault import FakeVault
 
@@ -16,7 +16,7 @@ SECRET = """
     }}
 """
 FILE = SECRET.format(file='file "@/out" { }')
-TEMPLATE = SECRET.format(file="") + compat_agent.TEMPLATE
+TEMPLATE = SECRET.format(file="") + agent_support.TEMPLATE
 
 
 def entry(agent):
@@ -38,7 +38,7 @@ def old_holders(agent):
     pytest.param(SECRET.format(file=""), True, ["socket:(unnamed)"], id="socket")])
 def test_unnamed_readers_are_listed_by_what_they_read(scratch, config, reads, expected):
     with FakeVault(tls=False) as vault:
-        agent = PlainAgent(scratch, vault.address).configure(config)
+        agent = Agent(scratch, vault.address).configure(config)
         try:
             agent.start()
             if reads:

@@ -37,16 +37,16 @@ def recipe(agent, language):
     """Return: the blocks of one language in the section nginx of docs/RECIPES.md, with the agent's own paths."""
     with open(os.path.join(TOP, "docs", "RECIPES.md"), encoding="utf-8") as f:
         section = re.search(r"^## nginx$(.*?)(?=^## |\Z)", f.read(), re.M | re.S).group(1)
-    return [text.replace("/run/leasekeeper/out", agent.out).replace("/run/nginx.pid", f"{agent.run}/nginx.pid")
+    return [text.replace("/run/leasekeeper/out", agent.out).replace("/run/nginx.pid", f"{agent.run_dir}/nginx.pid")
             for text in re.findall(rf"^```{language}\n(.*?)^```", section, re.M | re.S)]
 
 
 def start_nginx(stand):
     """nginx as the agent's user: its signal needs no privilege then. Return: (process, port)."""
     agent, port = stand.agent, free_port()
-    config = os.path.join(agent.run, "nginx.conf")
+    config = os.path.join(agent.run_dir, "nginx.conf")
     agent._own(config, f"""
-pid {agent.run}/nginx.pid;
+pid {agent.run_dir}/nginx.pid;
 daemon off;
 worker_processes 2;
 events {{ }}
@@ -60,7 +60,7 @@ http {{
   }}
 }}
 """)
-    command = [*agent.ids.prefix(agent.uid), agent.scratch.program(NGINX, agent.uid), "-e", "stderr", "-p", agent.run + "/",
+    command = [*agent.ids.prefix(agent.uid), agent.scratch.program(NGINX, agent.uid), "-e", "stderr", "-p", agent.run_dir + "/",
                "-c", config]
     return Process("nginx", command, os.path.join(agent.scratch.root, f"{agent.name}-nginx.log")), port
 
@@ -76,7 +76,7 @@ def test_nginx_is_reloaded_under_load(stand):
     nginx, port = start_nginx(stand)
     clients = [Handshakes(port, stand.pair.root_ca) for _ in range(4)]
     try:
-        nginx.wait_for("nginx", lambda: lines(f"{agent.run}/nginx.pid"))
+        nginx.wait_for("nginx", lambda: lines(f"{agent.run_dir}/nginx.pid"))
         wait_until("the hook to succeed", lambda: agent.ask("GET", "/agent/v1/health").json()["status"] == "ok", 60)
         for client in clients:
             client.start()
@@ -101,7 +101,7 @@ def test_what_a_program_uses_is_kept_while_its_hook_fails(stand):
     """The database user before lives on, longer than its grace; it goes once the program was told of the new one."""
     stand.provision(**CALM)
     agent = stand.make_agent(grace="1s")
-    log, broken = f"{agent.out}/log", f"{agent.run}/broken"
+    log, broken = f"{agent.out}/log", f"{agent.run_dir}/broken"
     agent.config.db_extra = (f'file "{agent.out}/db.json" {{ }}\n  ' +
                              shell("on_change", f"test ! -e {broken} && echo $LEASEKEEPER_NAME $LEASEKEEPER_VERSION >>{log}"))
     agent.start()
@@ -130,7 +130,7 @@ def test_what_a_program_uses_is_kept_while_its_hook_fails(stand):
 def test_a_restart_repeats_only_the_hook_that_was_cut_off(stand):
     stand.provision(**CALM)
     agent = stand.make_agent()
-    log, slow = f"{agent.out}/log", f"{agent.run}/slow"
+    log, slow = f"{agent.out}/log", f"{agent.run_dir}/slow"
     agent.config.db_extra = shell("on_change", f"echo begun >>{log}; while test -e {slow}; do sleep 0.1; done; echo done >>{log}")
     agent.start()
     wait_until("the first hook", lambda: lines(log) == ["begun", "done"])

@@ -55,7 +55,7 @@ def leaves_nothing(stand, kind):
         assert accessor(stand).encode() in found, "the agent's memory was not read well enough"
         assert needle not in found
         assert needle not in read_bytes(os.path.join(agent.state, "tokens.json"))
-        assert needle not in read_bytes(agent.log)
+        assert needle not in read_bytes(agent.log_file)
         assert reload(agent).status == 200
 
 
@@ -139,7 +139,7 @@ def test_cert_leaves_nothing_of_a_replaced_key(stand):
     wait_until("the old token to be gone", lambda: not token_lives(stand, first), 30, 0.1)
     wait_until("its key to leave the state", lambda: needle not in read_bytes(os.path.join(agent.state, "tokens.json")))
     wait_until("its key to be wiped", lambda: needle not in memory(agent.process.pid), 30, 0.5)
-    assert needle not in read_bytes(agent.log)
+    assert needle not in read_bytes(agent.log_file)
 
 
 def test_cert_lives_on(stand):
@@ -215,12 +215,12 @@ def test_cert_of_the_vault_block_after_a_restart(stand):
     env = {"VAULT_CLIENT_CERT": path, "VAULT_CLIENT_KEY": f"{path}-key"}
     other = method.good()  # not while the token's 16 s run
     method.put(agent, method.good())
-    agent.launch(env)
+    agent.launch(env=env)
     agent.wait_ready()
     first = accessor(stand)
     agent.stop()
     method.put(agent, other)
-    agent.launch(env)
+    agent.launch(env=env)
     agent.wait_ready()
     renewals = len(made.asked("auth/token/renew-self"))
     wait_until("two renewals", lambda: len(made.asked("auth/token/renew-self")) >= renewals + 2, step=0.1)

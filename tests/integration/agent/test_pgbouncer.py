@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from plain_agent import TOP
+from agent_support import TOP
 from postgresql import program
 from postgresql_doc import blocks, localise
 from servers import Process, free_port, wait_until, write_private

@@ -6,7 +6,8 @@ import stat
 import subprocess
 
 import pytest
-from plain_agent import PlainAgent, snapshot
+from daemons import Agent
+from agent_support import snapshot
 from vault import FakeVault
 
 pytestmark = pytest.mark.root
@@ -89,7 +90,7 @@ def vault():
 
 @pytest.fixture
 def agent(scratch, vault):
-    made = PlainAgent(scratch, vault.address)
+    made = Agent(scratch, vault.address)
     (made.dir / "private").mkdir(mode=0o700)
     (made.dir / "private/tokens.json").write_text(PRIVATE)
     (made.dir / "private/tokens.json").chmod(0o600)

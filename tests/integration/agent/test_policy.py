@@ -90,7 +90,7 @@ template_config {{
   static_secret_render_interval = "1s"
 }}
 template {{
-  destination = "{agent.run}/out"
+  destination = "{agent.run_dir}/out"
   contents    = <<EOT
 {text}
 EOT

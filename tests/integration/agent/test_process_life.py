@@ -11,7 +11,9 @@ import time
 
 import pytest
 from frozen_state import thaw
-from plain_agent import PlainAgent, daemons, snapshot
+from daemons import Agent
+import daemons
+from agent_support import snapshot
 from vault import FakeVault
 
 DB = 'listener "unix" { address = "@/agent.sock" }\nsecret "db" {\n path = "database/creds/db"\n allow { user = "@UID" }\n}\n'
@@ -30,7 +32,7 @@ def new_agent(scratch, vault):
     agents = []
 
     def make():
-        agents.append(PlainAgent(scratch, vault.address))
+        agents.append(Agent(scratch, vault.address))
         return agents[-1]
 
     yield make
@@ -75,7 +77,7 @@ def test_two_configurations_do_not_share_the_default_state(new_agent, vault):
 
 def thaw_at_old_default(version, agent, vault):
     thaw(version, agent, vault)
-    agent.config.write_text(agent.config.read_text().replace(f'state_dir = "{agent.state}"', ""))
+    agent.config_file.write_text(agent.config_file.read_text().replace(f'state_dir = "{agent.state}"', ""))
     return {"RUNTIME_DIRECTORY": str(agent.dir)}
 
 

@@ -1,7 +1,7 @@
 """Template commands and the exec program inherit the agent's environment and umask."""
 
 import pytest
-from plain_agent import PlainAgent
+from daemons import Agent
 from vault import FakeVault
 
 USER = '{{ (secret `database/creds/db`).Data.username }}'
@@ -20,7 +20,7 @@ WITHHELD = {"LISTEN_PID": "1", "LISTEN_FDS": "1", "LISTEN_FDNAMES": "x", "WATCHD
 def run_program(request, scratch):
     config, stay = PROGRAMS[request.param]
     with FakeVault(tls=False) as vault:
-        agent = PlainAgent(scratch, vault.address).configure(config)
+        agent = Agent(scratch, vault.address).configure(config)
 
         def run(umask="022", env=None):
             agent.prefix += ["/bin/sh", "-c", f'umask {umask}; exec "$@"', "sh"]
@@ -46,7 +46,7 @@ def test_umask_is_inherited(run_program, umask):
 @pytest.mark.root
 def test_program_with_its_own_user_does_not_get_the_headers_for_vault(scratch):
     with FakeVault(tls=False) as vault:
-        agent = PlainAgent(scratch, vault.address)
+        agent = Agent(scratch, vault.address)
         program = 'exec {\n command = ["/usr/bin/env"]\n user = "64444"\n group = "64444"\n}\n'
         agent.configure(f'env_template "DB_USER" {{ contents = "{USER}" }}\n{program}')
         assert agent.run(env={"VAULT_HEADERS": '{"X-Gateway": "key"}', "AWS_SECRET_ACCESS_KEY": "its own"}) == 0

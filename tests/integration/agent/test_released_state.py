@@ -4,7 +4,8 @@ import json
 
 import pytest
 from frozen_state import thaw
-from plain_agent import PlainAgent, servers
+from daemons import Agent
+import servers
 from vault import FakeVault
 
 PENDING = ["pending-command", "pending-secret-hook", "pending-template-hook"]
@@ -19,7 +20,7 @@ def vault():
 
 @pytest.fixture
 def agent(scratch, vault):
-    agent = PlainAgent(scratch, vault.address)
+    agent = Agent(scratch, vault.address)
     yield agent
     assert agent.stop() == 0
 
@@ -71,8 +72,8 @@ def test_lease_held_by_failing_actions_is_kept(agent, vault, version):
 def test_recorded_file_is_removed_with_its_block(agent, vault, version):
     thaw(version, agent, vault)
     block = f'file "{agent.dir}/dbinfo.json" {{}}'
-    assert block in agent.config.read_text()
-    agent.config.write_text(agent.config.read_text().replace(block, ""))
+    assert block in agent.config_file.read_text()
+    agent.config_file.write_text(agent.config_file.read_text().replace(block, ""))
     agent.start()
     servers.wait_until("the file to be removed", lambda: not (agent.dir / "dbinfo.json").exists())
     assert agent.read("db.json")

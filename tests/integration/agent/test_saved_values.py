@@ -3,7 +3,8 @@
 import json
 
 import pytest
-from plain_agent import PlainAgent, servers
+from daemons import Agent
+import servers
 from stand import provision
 
 pytestmark = pytest.mark.vault
@@ -26,8 +27,8 @@ def job(path, field):
 def agent(scratch, stand):
     stand.provision()
     ids = provision.role_id(stand.vault, stand.names), provision.secret_id(stand.vault, stand.names)
-    agent = PlainAgent(scratch, stand.bao.address, stand.bao.ca_file, *ids)
-    agent.vault_keys += "retry { num_retries = -1 }"
+    agent = Agent(scratch, stand.bao.address, stand.bao.ca_file, *ids)
+    agent.vault_lines.append("retry { num_retries = -1 }")
     yield agent
     agent.stop()
 

@@ -7,8 +7,7 @@ import subprocess
 from datetime import datetime, timedelta
 
 import pytest
-from daemons import base_env
-from plain_agent import PlainAgent
+from daemons import Agent, base_env
 from servers import OpenBao, wait_until
 
 
@@ -43,7 +42,7 @@ def vault(server):
 def agent(scratch, vault):
     role_id = vault.read("auth/approle/role/agent/role-id")["data"]["role_id"]
     secret_id = vault.write("auth/approle/role/agent/secret-id", {})["data"]["secret_id"]
-    made = PlainAgent(scratch, vault.address, vault.ca_file, role_id, secret_id)
+    made = Agent(scratch, vault.address, vault.ca_file, role_id, secret_id)
     yield made
     made.stop()
 
@@ -200,7 +199,7 @@ def test_an_empty_list_is_not_an_absent_optional_secret(agent):
 
 def test_check_and_policy_know_optional_secrets(agent):
     configure(agent, "{{ optionalSecret `kv/data/extra` }}")
-    policy = subprocess.run([agent.program, "policy", "-config", agent.config], capture_output=True, text=True, check=True).stdout
+    policy = subprocess.run([agent.program, "policy", "-config", agent.config_file], capture_output=True, text=True, check=True).stdout
     assert re.search(r'path "kv/data/extra" {\s+capabilities = \["read"\]', policy), policy
     assert configure(agent, "{{ optionalSecret `auth/token/lookup-self` }}").run("-check") == 1
     assert "never hands out tokens" in agent.log()
@@ -268,7 +267,7 @@ def test_pki_cert_adopts_its_destination_after_a_reboot(agent, contents):
 def test_pki_cert_adopts_its_destination_in_compatibility_mode(agent):
     first = render_once(agent, certificate())
     reboot(agent)
-    command = [agent.program, "agent", f"-config={agent.config}", "-exit-after-auth"]
+    command = [agent.program, "agent", f"-config={agent.config_file}", "-exit-after-auth"]
     result = subprocess.run(command, env=base_env(), capture_output=True, text=True, check=True, timeout=60)
     assert agent.read("out") == first, result.stderr
 

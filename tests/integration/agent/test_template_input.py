@@ -1,6 +1,5 @@
 """Templates and configurations as input: the manual's examples, limits, function_denylist, pasted characters, terminal output."""
 
-import itertools
 import json
 import os
 import pty
@@ -14,8 +13,6 @@ from stand import TOP
 from daemons import bin_dir
 from one_shot import MIB, OneShot, is_sanitized
 from servers import OpenBao, wait_until
-
-numbers = itertools.count()
 
 
 @pytest.fixture(scope="module")
@@ -46,7 +43,7 @@ def write_succeeds(client, path, body):
 
 @pytest.fixture
 def agent(scratch, vault):
-    return OneShot(scratch.folder(f"input{next(numbers)}", os.geteuid(), 0o700), vault.address, vault.ca_file, vault.token)
+    return OneShot(scratch, vault)
 
 
 def assert_refused(result, *words):
@@ -336,15 +333,12 @@ def test_the_command_line_escapes_control_characters(agent, vault):
     agent.configure('{{ secret (print "kv1/" (secret "kv1/pointer").Data.to) }}', top=f"""
         listener "unix" {{ address = "{agent.dir}/sock" }}
         secret "s" {{ path = "kv1/pointer" allow {{ user = {os.geteuid()} }} }}""")
-    with subprocess.Popen(agent.command(), env=agent.env, stderr=subprocess.DEVNULL) as process:
-        try:
-            for arguments in (["status"], ["health"], ["explain"], ["get", "s", "absent"], ["status", "-json"]):
-                text = wait_until(f"the name in {arguments}", lambda a=arguments: "FORGED" in (seen := output(*a)) and seen)
-                assert not re.search(r"[\x00-\x09\x0b-\x1f\x7f-\x9f]|^FORGED", text, re.M), text
-            assert r"a\x1b]0;title\x07\xc2\x9b31m\x7f\nFORGED" in output("get", "s", "absent")
-            assert output("get", "s", "to") == HOSTILE
-            assert on_terminal(command("get", "s", "to")) == r"a\x1b]0;title\x07\xc2\x9b31m\x7f" + "\nFORGED\n"
-            shown = on_terminal(command("get", "s"))
-            assert "\x9b" not in shown and json.loads(shown)["data"]["to"] == HOSTILE
-        finally:
-            process.terminate()
+    agent.agent.launch()
+    for arguments in (["status"], ["health"], ["explain"], ["get", "s", "absent"], ["status", "-json"]):
+        text = wait_until(f"the name in {arguments}", lambda a=arguments: "FORGED" in (seen := output(*a)) and seen)
+        assert not re.search(r"[\x00-\x09\x0b-\x1f\x7f-\x9f]|^FORGED", text, re.M), text
+    assert r"a\x1b]0;title\x07\xc2\x9b31m\x7f\nFORGED" in output("get", "s", "absent")
+    assert output("get", "s", "to") == HOSTILE
+    assert on_terminal(command("get", "s", "to")) == r"a\x1b]0;title\x07\xc2\x9b31m\x7f" + "\nFORGED\n"
+    shown = on_terminal(command("get", "s"))
+    assert "\x9b" not in shown and json.loads(shown)["data"]["to"] == HOSTILE

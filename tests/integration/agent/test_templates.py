@@ -33,7 +33,7 @@ def servers(scratch):
 @pytest.fixture(scope="module")
 def results(scratch, servers):
     """All cases are run at once; each test looks at its own."""
-    return cases.run_all(cases.names(), scratch.folder("template-cases", os.geteuid(), 0o755), servers[0].vault())
+    return cases.run_all(cases.names(), scratch, servers[0].vault())
 
 
 @pytest.mark.smoke
@@ -51,11 +51,10 @@ def run(scratch, servers):
     runs = []
 
     def make(config, requests=(), before=":", uid=None):
-        folder = scratch.folder(f"run{Run.number}", os.geteuid(), 0o755)  # short: the path of a socket is
-        runs.append(Run(folder, servers[0].vault(), 'on_hup = "reload"\n' + config, requests))
+        runs.append(Run(scratch, servers[0].vault(), 'on_hup = "reload"\n' + config, requests, uid))
+        folder = runs[-1].folder
         if uid:
             subprocess.run(["chown", "-R", str(uid), folder], check=True)
-            runs[-1].prefix = [*scratch.ids.prefix(uid), scratch.program(runs[-1].command()[0], uid)]
         subprocess.run(["sh", "-ec", before], cwd=os.path.join(folder, "out"), check=True)
         return runs[-1].start()
     yield make

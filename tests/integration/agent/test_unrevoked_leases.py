@@ -3,8 +3,7 @@
 import subprocess
 
 import pytest
-from daemons import base_env, bin_dir
-from plain_agent import PlainAgent
+from daemons import Agent, base_env, bin_dir
 from servers import wait_until
 from vault import FakeVault
 
@@ -21,7 +20,7 @@ def vault():
 
 @pytest.fixture
 def agent(scratch, vault):
-    agent = PlainAgent(scratch, vault.address)
+    agent = Agent(scratch, vault.address)
     yield agent
     agent.stop()
 

@@ -3,14 +3,11 @@
 import base64
 import itertools
 import json
-import os
-import subprocess
-from pathlib import Path
 
 import pytest
 
-from daemons import base_env, bin_dir, policy_of
-from servers import Failed, is_vault, wait_until
+from daemons import Agent, policy_of, token_file
+from servers import is_vault, wait_until
 
 pytestmark = pytest.mark.vault
 NUMBERS = itertools.count()
@@ -22,8 +19,9 @@ class Setup:
 
     def __init__(self, scratch, bao):
         self.tag = f"e{next(NUMBERS)}"
-        self.dir = Path(scratch.folder(f"engines-{self.tag}", os.geteuid(), 0o700))
-        self.bao, self.vault, self.process = bao, bao.vault(), None
+        self.bao, self.vault = bao, bao.vault()
+        self.agent = Agent(scratch, bao.address, bao.ca_file, login=token_file(""))
+        self.dir, self.read = self.agent.dir, self.agent.read
 
     def mount(self, name, kind, prefix="", **more):
         path = f"{self.tag}{name}"
@@ -35,29 +33,21 @@ class Setup:
         wait_until(f"a write to {path}", lambda: self.vault.raw("POST", path, body)[0] < 300, 30)
 
     def configure(self, blocks, namespace=""):
-        (self.dir / "agent.hcl").write_text(f"""
-vault {{ address = "{self.bao.address}"  ca_cert = "{self.bao.ca_file}"
-  {f'namespace = "{namespace}"' if namespace else ""} }}
-auto_auth {{ method "token_file" {{ config {{ token_file_path = "{self.dir}/token" }} }} }}
-state_dir = "{self.dir}/state"
-{blocks}""")
+        self.agent.vault_lines = [f'namespace = "{namespace}"'] if namespace else []
+        self.agent.configure(blocks)
 
     def printed_policy(self):
         return policy_of(str(self.dir / "agent.hcl"))
 
     def start(self, policy=EVERYTHING, prefix=""):
         self.vault.write(f"{prefix}sys/policies/acl/{self.tag}", {"policy": policy})
-        if not (self.dir / "token").exists():
+        if not self.read("token"):
             auth = self.vault.write(f"{prefix}auth/token/create", {"policies": [self.tag], "ttl": "1h"})["auth"]
-            (self.dir / "token").touch(0o600)
             (self.dir / "token").write_text(auth["client_token"])
-        with (self.dir / "log").open("ab") as log:
-            self.process = subprocess.Popen([f"{bin_dir()}/leasekeeperd", "-config", self.dir / "agent.hcl"],
-                                            stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=base_env())
+        self.agent.launch()
 
     def stop(self):
-        self.process.terminate()
-        assert self.process.wait(30) == 0, self.read("log")
+        assert self.agent.stop() == 0, self.read("log")
 
     def template(self, name, path, body):
         contents = json.dumps(f"{{{{ with secret {path} }}}}{body}{{{{ end }}}}")
@@ -66,17 +56,8 @@ state_dir = "{self.dir}/state"
     def secret(self, name, path, more=""):
         return f'secret "{name}" {{ path = "{path}"  {more}\n file "{self.dir}/{name}" {{ }} }}\n'
 
-    def read(self, name):
-        try:
-            return (self.dir / name).read_text()
-        except FileNotFoundError:
-            return ""
-
     def until(self, what, condition):
-        try:
-            return wait_until(what, condition)
-        except Failed as e:
-            raise Failed(f"{e}:\n{self.read('log')}") from None
+        return self.agent.process.wait_for(what, condition)
 
     def expect(self, name, text=""):
         return self.until(f"{text!r} in {name}", lambda: text in self.read(name) and self.read(name))
@@ -86,7 +67,7 @@ state_dir = "{self.dir}/state"
 def s(scratch, pair):
     setup = Setup(scratch, pair.bao)
     yield setup
-    if setup.process:
+    if not setup.agent.is_stopped:
         setup.stop()
 
 
@@ -301,14 +282,11 @@ def test_certificate_does_not_survive_an_identity_change(s):
 
     (s.dir / "out").unlink()
     use_new_token("default")
-    config = s.dir / "agent.hcl"
-    config.write_text(config.read_text() + "\ntemplate_config { exit_on_retry_failure = true }\n")
-    config.write_text(config.read_text().replace("vault { ", "vault { retry { num_retries = -1 }\n ", 1))
+    s.agent.edit("vault {", "template_config { exit_on_retry_failure = true }\nvault { retry { num_retries = -1 }")
     for _ in range(2):  # The second run finds the weak token in the saved state.
-        run = subprocess.run([f"{bin_dir()}/leasekeeperd", "-config", config, "-exit-after-auth"],
-                             capture_output=True, text=True, env=base_env(), timeout=30, check=False)
-        assert run.returncode != 0 and "permission denied" in run.stderr, run.stderr
+        assert s.agent.run("-exit-after-auth") != 0 and "permission denied" in s.agent.log(), s.agent.log()
         assert not s.read("out")
+    assert s.agent.stop() == 1
 
 
 def test_decrypting_is_not_limited_by_the_mint_budget(s):

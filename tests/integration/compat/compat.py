@@ -58,8 +58,8 @@ def main(words):
         mariadb.start()
         bao.start()
         cases.provision(bao.vault(), mariadb)
-        results = {kind: cases.run_all(which, scratch.folder(kind, os.geteuid(), 0o755), bao.vault(), kind)
-                   for kind in ("leasekeeperd", "bao")}
+        results = {"leasekeeperd": cases.run_all(which, scratch, bao.vault()),
+                   "bao": cases.run_all(which, scratch, bao.vault(), program=bao.program, mode="agent")}
     finally:
         bao.stop()
         mariadb.stop()

@@ -8,29 +8,28 @@ All expressions share $d in Vault Agent, so none may modify it.
 """
 
 import json
-import os
 import sys
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[3]
 
 import servers
+from daemons import Agent, token_file
 
 
 def render(scratch: servers.Scratch, server: servers.OpenBao, expressions: list[str]) -> list[str | None]:
-    directory = Path(scratch.folder("reference", os.geteuid(), 0o700))
-    servers.write_private(directory / "token", server.vault().token)
+    agent = Agent(scratch, server.address, login=token_file(server.vault().token), program=servers.bao_program(), mode="agent")
+    directory, agent.config_file = agent.dir, agent.dir / "agent.json"
     # Templates are rendered in order, so the last file shows that all have been tried.
     templates = [{"contents": '{{ with secret "kv/d" }}{{ $d := .Data }}={{ ' + text + " }}{{ end }}",
                   "destination": str(directory / str(i)), "error_fatal": False}
                  for i, text in enumerate([*expressions, "1"])]
     login = {"type": "token_file", "config": {"token_file_path": str(directory / "token")}}
     config = {"vault": {"address": server.address, "ca_cert": server.ca_file}, "auto_auth": {"method": [login]}, "template": templates}
-    (directory / "agent.json").write_text(json.dumps(config, ensure_ascii=False))
-    agent = servers.Process("vault agent", [servers.bao_program(), "agent", "-config", str(directory / "agent.json")],
-                            str(directory / "log"), {"HOME": str(directory), "TZ": "UTC"})
+    agent.config_file.write_text(json.dumps(config, ensure_ascii=False))
+    agent.launch(env={"TZ": "UTC"})
     try:
-        agent.wait_for("the last template", (directory / str(len(expressions))).exists)
+        agent.process.wait_for("the last template", (directory / str(len(expressions))).exists)
     finally:
         agent.stop()
     files = [directory / str(i) for i in range(len(expressions))]

@@ -179,8 +179,8 @@ def one_shot_five_times(f: Fixture) -> None:
     f.configure(template(secret.text()))
     for _ in range(5):
         f.start("-exit-after-auth")
-        f.expect("no run takes 30 s", f.poll(lambda: not f.agent.running(), seconds=30))
-        if f.agent.running():
+        f.expect("no run takes 30 s", f.poll(lambda: not f.agent.process.running(), seconds=30))
+        if f.agent.process.running():
             return
     f.expect("issued", secret.issued(), 5)
 
@@ -971,12 +971,12 @@ def command_restarts_the_agent(f: Fixture) -> None:
     secret = PkiCert(f)
     f.configure(hcl(pid_file="@/pid") + template(secret.text(), command=f"{COUNT}; kill $(cat @/pid); sleep 3"), ticks=True)
     f.start()
-    f.require("the command to stop the agent", lambda: f.runs() and not f.agent.running())
+    f.require("the command to stop the agent", lambda: f.runs() and not f.agent.process.running())
     for _ in range(3):
         f.start()
         if f.poll(f.requests(8, "/tick")):
             break
-    f.expect("settles", f.agent.running())
+    f.expect("settles", f.agent.process.running())
     f.count("runs", f.runs(), 2)
     f.count("issued", secret.issued(), 1)
 
@@ -1125,7 +1125,7 @@ def sighup_keeps_secrets(f: Fixture) -> None:
     app = App(f, Lease(f))
     app.start()
     f.tick(2)
-    f.agent.send(signal.SIGHUP)
+    f.agent.process.send(signal.SIGHUP)
     app.expect_counts(issued=1, runs=1)
 
 
@@ -1135,7 +1135,7 @@ def stop_keeps_files_and_leases(f: Fixture) -> None:
     secret = Lease(f)
     f.configure(hcl(pid_file="@/pid") + template(secret.text()))
     f.started()
-    f.eventually("pid_file", lambda: f.read("pid").strip() == str(f.agent.pid))
+    f.eventually("pid_file", lambda: f.read("pid").strip() == str(f.agent.process.pid))
     f.expect("exit status", f.stop(), 0)
     f.expect("works", secret.works(f.read()))
     f.expect("pid_file is removed", not (f.dir / "pid").exists())

@@ -6,7 +6,6 @@ import dataclasses
 import fcntl
 import http.server
 import json
-import os
 import signal
 import subprocess
 import sys
@@ -18,10 +17,11 @@ from typing import Any
 
 TOP = Path(__file__).resolve().parents[3]
 
-from daemons import base_env, bin_dir
+import oracle
+from daemons import Agent, Login
 from ports import free_port
 from programs import Failed, bao_program
-from servers import OpenBao, Process, Scratch, new_database, openssl, wait_until
+from servers import OpenBao, Scratch, new_database, openssl, wait_until
 
 DEADLINE_SECONDS = 60
 ALLOW_ALL = 'path "*" { capabilities = ["create", "read", "update", "list"] }\n'
@@ -177,24 +177,26 @@ class Fixture:
     """In configurations, @/ stands for the scenario's directory, and file names are relative to it."""
 
     def __init__(self, servers: Servers, name: str, is_ours: bool) -> None:
-        self.servers, self.vault, self.name, self.is_ours = servers, servers.vault, name, is_ours
-        self.dir = Path(servers.scratch.folder(name, os.geteuid(), 0o755))
-        (self.dir / "run").mkdir(0o700)
-        (self.dir / "app").mkdir()
+        self.servers, self.vault, self.name = servers, servers.vault, name
         self.relay = Relay(self.vault)
+        self.agent = agent = Agent(servers.scratch, f"http://127.0.0.1:{self.relay.server_port}", login=Login(""), name=name,
+                                   program="" if is_ours else bao_program(), mode="agent")
+        self.dir, agent.state = agent.dir, agent.dir / "run"
+        agent.env = {"HOME": str(self.dir), "RUNTIME_DIRECTORY": str(agent.state), "GOMAXPROCS": "1", "GOGC": "400"}
+        self.dir.chmod(0o755)
+        agent.state.mkdir(0o700)
+        (self.dir / "app").mkdir()
         self.observed: dict[str, Observation] = {}
-        self.processes: list[Any] = []
         self.cleanup = contextlib.ExitStack()
+        self.cleanup.callback(self.relay.server_close)
+        self.cleanup.callback(self.relay.shutdown)
         fcntl.flock(self.cleanup.enter_context((self.dir / "running").open("w")), fcntl.LOCK_EX)
         self.role = f"auth/approle/role/{name}"
         self._method = ""
 
     def close(self) -> None:
-        for process in self.processes:
-            process.stop()
-        self.cleanup.close()
-        self.relay.shutdown()
-        self.relay.server_close()
+        with self.cleanup:
+            oracle.close_agent(self.agent)
 
     # Vault
 
@@ -254,10 +256,7 @@ class Fixture:
     # Files
 
     def read(self, name: str = "app/out") -> str:
-        try:
-            return (self.dir / name).read_text(errors="replace")
-        except FileNotFoundError:
-            return ""
+        return self.agent.read(name)
 
     def write(self, name: str, text: str, mode: int = 0o600) -> None:
         new = self.dir / f"{name}.new"
@@ -292,26 +291,19 @@ class Fixture:
             settings["static_secret_render_interval"] = "1s"
             tick = self.put("tick", "tick")
             text += block('env_template "TICK"', contents=tick) if "env_template" in text else template(tick, "@/tick")
-        retry = "" if retries is None else block("retry", num_retries=retries)
-        text += block("vault", retry, address=f"http://127.0.0.1:{self.relay.server_port}")
-        text += block("auto_auth", self._method + auto_auth)
-        text += block("template_config", **settings) if settings else ""
-        self.write("agent.hcl", text.replace("@/", f"{self.dir}/"))
+        self.agent.vault_lines = [] if retries is None else [block("retry", num_retries=retries)]
+        self.agent.login = Login(self._method + auto_auth)
+        self.agent.configure(text + (block("template_config", **settings) if settings else ""), state_dir=False)
 
     def start(self, *flags: str, stdin: str = "/dev/null") -> None:
-        program = os.path.join(bin_dir(), "leasekeeperd") if self.is_ours else bao_program()
-        env = {**base_env(), "HOME": str(self.dir), "RUNTIME_DIRECTORY": str(self.dir / "run"), "GOMAXPROCS": "1", "GOGC": "400",
-               "CHECKPOINT_DISABLE": "1"}
-        command = ["setpriv", "--pdeathsig", "KILL", "sh", "-c", 'umask 022; exec "$@" <"$0"', self.dir / stdin,
-                   program, "agent", f"-config={self.dir}/agent.hcl", *flags]
-        self.agent = Process("the agent", command, self.dir / "log", env)
-        self.processes.append(self.agent)
+        self.agent.before = ["sh", "-c", 'umask 022; exec "$@" <"$0"', str(self.dir / stdin)]
+        self.agent.launch(*flags)
 
     def stop(self, number: int = signal.SIGTERM) -> int:
-        return self.agent.stop(number, DEADLINE_SECONDS)
+        return self.agent.process.stop(number, DEADLINE_SECONDS)
 
     def exit_status(self) -> int | str:
-        return self.agent.popen.returncode if self.poll(lambda: not self.agent.running()) else "still running"
+        return self.agent.process.popen.returncode if self.poll(lambda: not self.agent.process.running()) else "still running"
 
     def one_shot(self) -> int | str:
         self.start("-exit-after-auth")
@@ -323,7 +315,7 @@ class Fixture:
         """Wait for a condition, unless the agent exits. The pauses grow, because many conditions cost a request to Vault."""
         deadline, pause = time.monotonic() + seconds, 0.1
         while True:
-            is_last = (needs_agent and not self.agent.running()) or time.monotonic() > deadline
+            is_last = (needs_agent and not self.agent.process.running()) or time.monotonic() > deadline
             if condition():
                 return True
             if is_last:
@@ -335,7 +327,7 @@ class Fixture:
     def require(self, what: str, condition: Callable[[], Any], needs_agent: bool = True) -> None:
         """Wait for a precondition. If either agent misses it, the scenario fails."""
         if not self.poll(condition, needs_agent=needs_agent):
-            raise Failed(f"{'timed out' if self.agent.running() else 'the agent exited'} while waiting for {what}")
+            raise Failed(f"{'timed out' if self.agent.process.running() else 'the agent exited'} while waiting for {what}")
 
     def started(self, name: str = "app/out") -> str:
         self.start()

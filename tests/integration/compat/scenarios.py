@@ -5,6 +5,7 @@ The reference is `bao agent`, or `vault agent` with VAULT=vault. docs/HACKING.md
 
 import argparse
 import concurrent.futures
+import contextlib
 import ctypes
 import dataclasses
 import fnmatch
@@ -87,7 +88,8 @@ def play(servers: Servers, name: str, is_ours: bool) -> Outcome:
     outcome, began = Outcome(), time.monotonic()
     f = Fixture(servers, f"{'ours' if is_ours else 'reference'}{list(SCENARIOS).index(name)}", is_ours)
     try:
-        SCENARIOS[name](f)
+        with contextlib.closing(f):
+            SCENARIOS[name](f)
     except Missed:
         pass
     except Skipped as e:
@@ -96,13 +98,9 @@ def play(servers: Servers, name: str, is_ours: bool) -> Outcome:
         outcome.error = str(e)
     except Exception:
         outcome.error = traceback.format_exc()
-    finally:
-        f.close()
-    if is_ours and any(process.popen.returncode in (-signal.SIGSEGV, -signal.SIGABRT, -signal.SIGBUS) for process in f.processes):
-        outcome.error += " the agent crashed"
     requests = "".join(f"{e.time - began:6.1f} {e.status:3} {e.method} {e.path}\n" for e in f.relay.exchanges)
     outcome.log = f"{f.read('agent.hcl')}\n{f.read('log')}\n{requests}"
-    outcome.observed, outcome.starts, outcome.seconds = f.observed, len(f.processes), time.monotonic() - began
+    outcome.observed, outcome.starts, outcome.seconds = f.observed, len(f.agent.earlier_processes) + 1, time.monotonic() - began
     return outcome
 
 

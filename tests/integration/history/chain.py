@@ -11,16 +11,6 @@ import nemesis
 NOTESDS = ("one notesd", "the other notesd")
 
 
-class Behind:
-    """A server as it is seen through a proxy."""
-
-    def __init__(self, server, proxy):
-        self._server, self.address = server, f"https://127.0.0.1:{proxy.port}"
-
-    def __getattr__(self, name):
-        return getattr(self._server, name)
-
-
 class Chain:
     """lease, longest: the seconds that Vault gives first, and at most. words: for notesd; the rest is the agent's configuration."""
 
@@ -34,7 +24,7 @@ class Chain:
         stand.provision(quota=False, **{name: f"{seconds}s" for name, seconds in times.items()}, dbinfo={
             "host": "127.0.0.1", "port": self.to_database.port, "database": stand.names.database})
         self.agent = stand.make_agent(grace="3s", mint_burst=50, log_level="info", **config)
-        self.agent.bao = Behind(stand.bao, self.to_vault)
+        self.agent.address = f"https://127.0.0.1:{self.to_vault.port}"
         self.agent.start()
         stand.start_app(*self.words)
         self.second = App(stand.scratch, self.agent, stand.pair.root_ca, name=f"{stand.tag}-second").start(words=self.words)

@@ -6,8 +6,10 @@ import re
 import stat
 
 import pytest
-from compat_agent import TEMPLATE, CompatAgent
-from plain_agent import daemons, servers
+from agent_support import TEMPLATE
+from daemons import Agent
+import daemons
+import servers
 from vault import FakeVault
 
 pytestmark = pytest.mark.quick
@@ -25,7 +27,7 @@ def vault():
 
 @pytest.fixture
 def agent(scratch, vault):
-    agent = CompatAgent(scratch, vault.address)
+    agent = Agent.as_vault(scratch, vault.address)
     yield agent
     agent.stop()
 
@@ -77,19 +79,19 @@ def test_proxy_block_needs_a_listener(agent):
 
 def test_policy_keeps_the_wildcards_and_adds_wider_rules_to_narrower_ones(agent):
     agent.configure(SOCKET + block(read_rule("kv/data/*") + '\npath "kv/data/+/x" { capabilities = ["patch", "delete"] }'))
-    rules = agent.command("policy", f"-config={agent.config}").stdout
+    rules = agent.command("policy", f"-config={agent.config_file}").stdout
     assert rules.startswith('path "kv/data/*" { capabilities = ["read"] }\n'
                             'path "kv/data/+/x" { capabilities = ["read", "patch", "delete"] }\n')
     assert "sys/leases" not in rules
     agent.configure(SOCKET + block(read_rule("database/creds/*")))
-    assert 'path "sys/leases/revoke"' in agent.command("policy", f"-config={agent.config}").stdout
+    assert 'path "sys/leases/revoke"' in agent.command("policy", f"-config={agent.config_file}").stdout
 
 
 def test_lines_that_the_refusal_of_a_lone_sink_names_make_it_work(agent):
     add_sinks(agent.configure(""), 'config = { path = "@/token" }')
     lines = re.search(r"; add (api_proxy \{.*?\}) and (listener .*?\}), and set the program's VAULT_ADDR", agent.check().stdout)
     port = servers.free_port()
-    agent.config.write_text(agent.config.read_text() + "\n".join(lines.groups()).replace("8100", str(port)))
+    agent.config_file.write_text(agent.config_file.read_text() + "\n".join(lines.groups()).replace("8100", str(port)))
     assert "anybody who can connect to a listener" in agent.check().stdout
     agent.start()
     assert agent.wait_file("token") == [PLACEHOLDER] and stat.S_IMODE((agent.dir / "token").stat().st_mode) == 0o640
@@ -153,7 +155,7 @@ def test_nothing_else_opens_the_proxy_to_everything(agent, vault, words, text):
 def test_one_shot_run_writes_no_placeholder(agent):
     add_sinks(agent.configure(FORCE + SOCKET + "exit_after_auth = true\n"), 'config = { path = "@/token" }')
     assert "its proxy ends with exit_after_auth" in agent.check().stdout
-    agent.config.write_text(agent.config.read_text() + TEMPLATE.replace("@/", f"{agent.dir}/"))
+    agent.config_file.write_text(agent.config_file.read_text() + TEMPLATE.replace("@/", f"{agent.dir}/"))
     assert agent.run() == 0 and agent.read("out") and not os.path.exists(agent.dir / "token")
 
 

@@ -4,8 +4,7 @@ import itertools
 import json
 
 import pytest
-from compat_agent import CompatAgent
-from daemons import UnixConnection, ask
+from daemons import Agent, UnixConnection, ask
 from servers import is_vault
 
 pytestmark = [pytest.mark.vault, pytest.mark.xdist_group("test_proxy_token")]
@@ -49,7 +48,7 @@ class Setup:
         root.write(f"{top}sys/policies/acl/{tag}", {"policy": EVERYTHING})
         root.write(f"{top}auth/{tag}/role/{tag}", {"token_policies": tag, "token_ttl": "1h", "role_id": tag})
         secret_id = root.write(f"{top}auth/{tag}/role/{tag}/secret-id")["data"]["secret_id"]
-        self.agent = CompatAgent(scratch, bao.address, ca_file=bao.ca_file, role_id=tag, secret_id=secret_id)
+        self.agent = Agent.as_vault(scratch, bao.address, ca_file=bao.ca_file, role_id=tag, secret_id=secret_id)
         self.agent.configure('api_proxy { use_auto_auth_token = "force" }\nlistener "unix" { address = "@/agent.sock" }')
         self.agent.edit('method "approle" {', f'method "approle" {{\n mount_path = "auth/{tag}"')
         self.agent.edit("vault {", f'vault {{\n namespace = "{tag}"' if top else "vault {").start()

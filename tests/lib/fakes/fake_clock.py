@@ -10,7 +10,7 @@ class FakeClock:
     """A wall clock that the agent alone sees, and that can be set."""
 
     def __init__(self, scene):
-        self.folder = os.path.join(scene.agent.run, "clock")
+        self.folder = os.path.join(scene.agent.run_dir, "clock")
         os.mkdir(self.folder)
         self.offset, self.slept, self.bell = (os.path.join(self.folder, name) for name in ("offset", "slept", "bell"))
         for path in (self.offset, self.slept):

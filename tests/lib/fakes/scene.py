@@ -7,11 +7,10 @@ import secrets
 import shutil
 import time
 
-from servers import TOP
+from daemons import Agent, approle
+from servers import DEADLINE_SECONDS, TOP, free_port, wait_until, write_private
 
 # servers.py makes provision importable: it stands first.
-from servers import DEADLINE_SECONDS, Process, free_port, wait_until, write_private
-from daemons import Agent, AgentConfig, UnixConnection, ask, base_env, bin_dir
 from vault import Authority, FakeVault
 import oracle
 
@@ -36,55 +35,23 @@ def forever(reply):
     return [{**reply, "forever": True}]
 
 
-class FakeAgent(Agent):
-    """leasekeeperd with a configuration for the fake Vault. blocks and vault_lines may be changed before a reload."""
+class SceneConfig:
+    """The listeners of an agent on a fake Vault. The test supplies agent.blocks and agent.vault_lines."""
 
-    def __init__(self, scratch, vault, name):
-        super().__init__(scratch, None, None, AgentConfig(log_level="debug"), name)
-        self.vault = vault
-        self.blocks, self.vault_lines = [], []
-        self.address = vault.address
-        self.ca_file = os.path.join(self.conf, "vault-ca.pem")
+    log_level, method = "debug", ""
 
-    def write_ca(self, source):
-        with open(source, encoding="ascii") as f:
-            self._own(self.ca_file + ".new", f.read())
-        os.rename(self.ca_file + ".new", self.ca_file)
-
-    def write_credentials(self):
-        self._own(os.path.join(self.conf, "role-id"), "role")
-        self._own(os.path.join(self.conf, "secret-id"), next(iter(self.vault.model.secret_ids)))
-
-    def launch(self, env=None):
-        words = [*self.before, *self.ids.prefix(self.uid), self.scratch.program(os.path.join(bin_dir(), "leasekeeperd"), self.uid),
-                 "-config", self.config_file, "-log-level", self.config.log_level]
-        self.process = Process("leasekeeperd", words, self.log, {**base_env(), **(env or {})})
-
-    def config_text(self):
-        lines = "\n  ".join(self.vault_lines)
-        return f"""
-vault {{
-  address = "{self.address}"
-  ca_cert = "{self.ca_file}"
-  {lines}
-}}
-auto_auth {{
-  method "approle" {{
-    config {{
-      role_id_file_path = "{self.conf}/role-id"
-      secret_id_file_path = "{self.conf}/secret-id"
-      remove_secret_id_file_after_reading = false
-    }}
-  }}
-}}
-listener "unix" {{ address = "{self.socket}" }}
+    def text(self, agent):
+        return f"""listener "unix" {{ address = "{agent.socket}" }}
 listener "tcp" {{
-  address = "127.0.0.1:{self.metrics_port}"
+  address = "127.0.0.1:{agent.metrics_port}"
   role = "metrics_only"
 }}
-state_dir = "{self.state}"
-{"".join(self.blocks)}
 """
+
+
+def agent_on_fake(scratch, vault, name):
+    login = approle(lambda: "role", lambda: next(iter(vault.model.secret_ids)))
+    return Agent(scratch, vault.address, login=login, user=scratch.ids.agent, config=SceneConfig(), name=name)
 
 
 class Scene:
@@ -102,7 +69,7 @@ class Scene:
         secret_id = "sid-" + secrets.token_urlsafe(16)
         self.model.secret_ids = {secret_id}
         self.model.given.add(secret_id)
-        self.agent = FakeAgent(scratch, self.vault, f"scene{Scene.number}")
+        self.agent = agent_on_fake(scratch, self.vault, f"scene{Scene.number}")
         self.agent.write_ca(self.vault.ca_cert)
         self._others = []
 
@@ -110,7 +77,7 @@ class Scene:
     def start(self, *blocks, ready=True, env=None, vault=()):
         self.agent.blocks = list(blocks)
         self.agent.vault_lines = list(vault)
-        self.agent.start(ready, env)
+        self.agent.start(env, ready=ready)
         return self.agent
 
     def stop(self):
@@ -119,11 +86,11 @@ class Scene:
         wait_until("its connections to end", lambda: not any(v.connections() for v in [self.vault, *self._others]))
 
     def relaunch(self, env=None, seconds=DEADLINE_SECONDS):
-        self.agent.launch(env)
+        self.agent.launch(env=env)
         self.agent.wait_ready(seconds)
 
     def ask(self, method, path, body=None, timeout=30):
-        return ask(UnixConnection(self.agent.socket, timeout), method, path, body)
+        return self.agent.ask(method, path, body, timeout=timeout)
 
     def read(self, name):
         """Return: the answer for a secret."""
@@ -202,15 +169,15 @@ class Scene:
     # --- what holds in every scene
     def check(self, recovers=False):
         agent = self.agent
-        texts = {agent.log: oracle.read_text(agent.log)}
-        if agent.process:
+        texts = {agent.log_file: oracle.read_text(agent.log_file)}
+        if agent.process and not agent.is_stopped:
             texts.update(oracle.process_texts(agent.process.pid))
             texts.update(oracle.check_daemon(agent, recovers))
         oracle.check_texts(texts, list(self.model.given))
 
     def close(self):
         """Return: the exit code of the agent, None if it did not run."""
-        code = self.agent.stop()
+        code = None if self.agent.is_stopped else self.agent.stop()
         for vault in [self.vault, *self._others]:
             vault.close()
         return code
@@ -218,8 +185,8 @@ class Scene:
     # --- for the report of a failure
     def logs(self):
         """Without the lines that our own polling made."""
-        short = self.agent.log + ".short"
-        with open(self.agent.log, encoding="utf-8", errors="replace") as f:
+        short = self.agent.log_file + ".short"
+        with open(self.agent.log_file, encoding="utf-8", errors="replace") as f:
             write_private(short, "".join(line for line in f if "connection closed: the peer" not in line))
         return [short]
 
@@ -227,5 +194,5 @@ class Scene:
         folder = os.path.join(LOG_DIR, re.sub(r"[^\w.-]+", "-", test_name)[:100])
         shutil.rmtree(folder, ignore_errors=True)
         os.makedirs(folder)
-        shutil.copy(self.agent.log, folder)
+        shutil.copy(self.agent.log_file, folder)
         return folder
