@@ -6,14 +6,14 @@ docs/MIGRATING.md says why.
 
 import os
 import re
+import signal
 import socket
 import subprocess
-import tempfile
-import threading
 
-from daemons import bin_dir
+import oracle
+from daemons import Agent, Login, bin_dir
 from programs import bao_program, reference_agent
-from servers import TOP, free_port
+from servers import TOP, free_port, wait_until
 
 FOLDER = os.path.join(TOP, "tests", "data", "configs")
 REFUSED = ("error loading configuration", "error validating configuration")
@@ -104,31 +104,24 @@ def confined(name, folder, address):
     return texts
 
 
-def check_theirs(name):
+def check_theirs(scratch, name):
     """The same of the reference agent, which has no -check: it is started on a confined copy, and stopped once it runs."""
     if not is_safe_to_start(name):
         return
     # The socket is bound but does not listen: the port is ours, and every connection to it is refused.
-    with tempfile.TemporaryDirectory(dir="/dev/shm") as folder, socket.socket() as nobody:
+    with socket.socket() as nobody, oracle.closing_agents():
         nobody.bind(("127.0.0.1", 0))
-        config = os.path.join(folder, "config")
-        os.mkdir(config)
-        for file, text in confined(name, folder, f"http://127.0.0.1:{nobody.getsockname()[1]}").items():
-            with open(os.path.join(config, file), "w", encoding="utf-8") as f:
-                f.write(text)
-        command = [bao_program(), "agent", "-config", config if os.path.isdir(os.path.join(FOLDER, name)) else f"{config}/{name}"]
-        with subprocess.Popen(command, cwd=folder, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              env={"PATH": os.environ["PATH"], "HOME": folder, "CHECKPOINT_DISABLE": "1"}) as run:
-            timeout = threading.Timer(60, run.kill)
-            timeout.start()
-            said = ""
-            for line in run.stdout:
-                said += line
-                if "agent started" in line.lower():
-                    run.kill()
-            if timeout.finished.is_set():
-                yield f"it neither started nor exited within 60 s: {said}"
-            timeout.cancel()
+        agent = Agent(scratch, f"http://127.0.0.1:{nobody.getsockname()[1]}", program=bao_program(), mode="agent", login=Login(""))
+        config = agent.dir / "config"
+        config.mkdir()
+        for file, text in confined(name, agent.dir, agent.address).items():
+            (config / file).write_text(text, encoding="utf-8")
+        agent.config_file = config if os.path.isdir(os.path.join(FOLDER, name)) else config / name
+        agent.before = ["env", "-C", agent.conf]
+        agent.launch()
+        wait_until("the agent to start or exit", lambda: not agent.process.running() or "agent started" in agent.log().lower())
+        agent.stop(signal.SIGKILL)
+    said = agent.log()
     verdict = "refuses" if any(text in said for text in REFUSED) else "starts"
     if verdict != their_verdict(name):
         yield f"it {verdict}: {said}"
