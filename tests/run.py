@@ -99,7 +99,7 @@ def history(script: str) -> str:
 
 
 def compat(options: str) -> str:
-    return f"tests/integration/compat/run.sh {options}"
+    return pytest("tests/integration/compat", f"--timeout=900 {options}")
 
 
 AS_ROOT = "{ [ $(id -u) = 0 ] || { echo 'This suite needs root; run it with sudo.'; false; }; }"
