@@ -68,6 +68,16 @@ static bool is_final(const struct agent *a)
                !auth_is_relogging_in(a->auth) && (a->config->secrets_len > 0 || auth_token(a->auth));
 }
 
+/* The listener that would report the agent's health may be the one that is closed. */
+static void announce_ready(const struct config *c)
+{
+        cleanup_free char *status = c->closed_reason ? mem_printf("degraded: %s", c->closed_reason)
+                                                     : mem_strdup("all required secrets are published");
+
+        log_info("ready: %s", status);
+        sdnotify_ready(status);
+}
+
 static void on_look(void *arg)
 {
         struct agent *a = arg;
@@ -93,8 +103,7 @@ static void on_look(void *arg)
         }
         a->ready = true;
         loop_timer_cancel(a->extend_timer);
-        log_info("ready: all required secrets are published");
-        sdnotify_ready("all required secrets are published");
+        announce_ready(a->config);
         loop_timer_in(a->look_timer, AGENT_SETTLE_USEC);
         if (a->options.exit_after_auth)
                 agent_finish_one_shot(a);
@@ -382,6 +391,8 @@ int agent_run(const struct agent_options *options, struct config *config)
                                "Always 1, labelled with the version.", "version", NULL),
                    1, LEASEKEEPER_VERSION);
         run(&a);
+        if (options->exit_after_auth && a.config->has_closed_template && a.exit_code == 0)
+                a.exit_code = 1; /* The caller must not continue without that file. */
         agent_reload_done(&a);
         runner_free(options->runner);
         config_free(a.config);

@@ -91,6 +91,8 @@ static void tell_common_reasons(struct agent *a, struct health *h)
                 health_of_agent(h, "login", "failing", auth_error(a->auth));
         if (a->saving.error)
                 health_of_agent(h, "state", "cannot be written", "cannot be written; the agent continues from memory");
+        if (a->config->closed_reason)
+                health_of_agent(h, "configuration", "a restriction cannot be honoured", a->config->closed_reason);
         if (a->reload.error)
                 health_of_agent(h, "reload refused", "operators can see the cause", a->reload.error);
         if (a->options.runner && runner_trouble(a->options.runner))

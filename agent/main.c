@@ -111,7 +111,7 @@ static int start(const struct command_line *cl, struct runner *runner)
 {
         struct agent_options options = {.config_paths = cl->paths, .config_paths_len = cl->paths_len, .runner = runner};
         struct config_findings findings = {0};
-        struct config *config = config_load(cl->paths, cl->paths_len, CONFIG_FULL, &findings);
+        struct config *config = config_load_for_start(cl->paths, cl->paths_len, CONFIG_FULL, &findings);
         cleanup_free char *pid_file = NULL;
         int code = findings.in_template ? 2 : 1;
         bool ready;

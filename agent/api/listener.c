@@ -99,16 +99,19 @@ static void read_body(struct config_reader *r, const char *label, const struct h
                 return;
         l->where = config_where(body);
         r->in_own_block = l->kind->is_for_units;
+        r->scope = (struct config_scope){.kind = CONFIG_RESTRICTS_LISTENER};
         config_read_members(r, body, l->kind->keys, title, &block);
         r->in_own_block = false;
         if (r->compat && !l->address)
                 l->address = mem_strdup(l->kind->default_address);
         if (apply_role(r, body, &block)) {
                 check_allowed_hosts(r, body, l);
+                listener_check_restrictions(r, body, &block);
+                l->is_closed = r->scope.is_closed;
                 if (l->allows_quit && l->metrics_only)
-                        config_warn(r, config_member(body, "agent_api"),
-                                    "\"agent_api\" in listener is ignored: role \"metrics_only\" serves only metrics "
-                                    "and health");
+                        config_ignore(r, config_member(body, "agent_api"), "agent_api",
+                                      "\"agent_api\" in listener is ignored: role \"metrics_only\" serves only metrics "
+                                      "and health");
                 if (l->address) {
                         l->kind->check(r, body, &block);
                         r->has_listener = r->has_listener || !l->metrics_only;
@@ -118,6 +121,7 @@ static void read_body(struct config_reader *r, const char *label, const struct h
                         config_error(r, body, "%s has no address; add %s", title, l->kind->address_missing);
                 }
         }
+        r->scope = (struct config_scope){0};
         listener_done(l);
         mem_free(block.type);
         mem_free(block.role);
@@ -144,14 +148,31 @@ static void check_all(struct config_reader *r, void *listeners)
         const struct listeners *all = listeners;
 
         for (size_t i = 0; i < all->len; i++) {
-                const struct listener *l = &all->items[i];
+                struct listener *l = &all->items[i];
 
+                if (r->closed_kinds & CONFIG_RESTRICTS_LISTENER && !l->kind->is_for_units)
+                        l->is_closed = true;
                 r->has_socket = r->has_socket || (!l->metrics_only && !l->kind->is_for_units);
-                if (r->depth == CONFIG_FULL && l->kind->check_machine)
+                if (r->depth == CONFIG_FULL && l->kind->check_machine && !l->is_closed)
                         l->kind->check_machine(r, l);
         }
         check_addresses(r, all);
         listener_check_credentials(r, all);
+}
+
+/* Closed blocks take part in the checks, so that their absence causes no further errors. */
+static void drop_closed(void *listeners)
+{
+        struct listeners *all = listeners;
+        size_t len = 0;
+
+        for (size_t i = 0; i < all->len; i++) {
+                if (all->items[i].is_closed)
+                        listener_done(&all->items[i]);
+                else
+                        all->items[len++] = all->items[i];
+        }
+        all->len = len;
 }
 
 static void free_all(void *listeners)
@@ -182,12 +203,14 @@ char *listeners_identity(const struct config *c)
 
 static const struct config_key top_keys[] = {
         {"listener", CONFIG_KEY_REPEATS, read_listener, 0, NULL},
-        {"credential", CONFIG_KEY_REPEATS, listener_read_credential, 0, NULL},
+        {"credential", CONFIG_KEY_REPEATS | CONFIG_KEY_OWN, listener_read_credential, 0, NULL},
 };
 
 const struct config_part listener_part = {
         .keys = {top_keys, array_len(top_keys)},
         .size = sizeof(struct listeners),
+        .block = &listener_keys,
         .check = check_all,
+        .checked = drop_closed,
         .done = free_all,
 };

@@ -18,6 +18,7 @@ struct listener {
         bool wants_header; /* tcp: no call without X-Vault-Request: true */
         bool allows_quit;  /* agent_api.enable_quit */
         char **allowed_hosts; /* tcp with metrics_only; NULL-terminated. NULL: any Host is served */
+        bool is_closed; /* A restriction cannot be honoured, so the block is removed after the checks. */
         char *where;      /* "FILE:LINE", for messages */
 };
 
@@ -28,6 +29,7 @@ struct listener_block { /* while it is read: the keys' offsets count from here *
         char *type, *role;
         bool has_tls_disabled; /* tls_disable = true */
         bool stays_closed;     /* set by check(), in compatibility mode */
+        const struct hcl_node *client_cert; /* tls_require_and_verify_client_cert; NULL: not given */
         const struct hcl_node *wants_tls; /* tls_disable = false; NULL: no */
         const struct hcl_node *tls_files[LISTENER_TLS_FILES]; /* the keys that name one; NULL: not given */
         const struct hcl_node *require_header;                /* require_request_header; NULL: not given */
@@ -61,6 +63,8 @@ void listener_check_machine(struct config_reader *r, const struct listener *l);
 int listener_open_path(const struct listener *l, int *ret_fd, char **ret_path);
 
 extern const struct config_schema listener_keys; /* those of Vault Agent's listeners */
+/* Closes the listener if it has a restriction that it cannot enforce. */
+void listener_check_restrictions(struct config_reader *r, const struct hcl_node *body, const struct listener_block *block);
 /* Warnings, for a kind that makes no use of them. */
 void listener_ignore_tls_files(struct config_reader *r, const struct listener_block *block);
 void listener_ignore_header(struct config_reader *r, const struct listener_block *block);

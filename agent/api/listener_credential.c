@@ -16,7 +16,7 @@
 static const struct config_key keys[] = {
         {"unit", CONFIG_KEY_BUILT, config_read_unit_pattern, AT(unit), NULL},
         {"secret", CONFIG_KEY_BUILT, config_read_string, AT(secret), NULL},
-        {"field", CONFIG_KEY_BUILT, config_read_string, AT(field), NULL},
+        {"field", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_RULE, config_read_string, AT(field), NULL},
 };
 static const struct config_schema schema = {keys, array_len(keys)};
 
@@ -35,7 +35,9 @@ static void read_rule(struct config_reader *r, const char *id, const struct hcl_
         cleanup_free char *title = mem_printf("credential \"%s\"", id ? id : "");
         struct listeners *all = listeners;
 
-        config_read_members(r, body, &schema, title, &rule);
+        /* The rule stays and names no field, because the unit could otherwise match a later and wider rule. */
+        if (!config_read_scope(r, CONFIG_RESTRICTS_RULE, body, &schema, title, &rule) && !rule.field)
+                rule.field = mem_strdup("");
         if (!id || !*id || strlen(id) > ID_MAX || strpbrk(id, "/:") || id[0] == '.')
                 config_error(r, body, "%.100s: its label must be the ID of LoadCredential=ID:PATH", title);
         else if (!rule.unit || !rule.secret)

@@ -32,8 +32,8 @@ static void read_tls_disable(struct config_reader *r, const struct hcl_node *val
                 block->wants_tls = value;
 }
 
-static const struct config_key api_keys[] = {{"enable_quit", CONFIG_KEY_BUILT, config_read_bool, 0, NULL},
-                                             CONFIG_KEY_OTHERS};
+static const struct config_key api_keys[] = {
+        {"enable_quit", CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT, config_read_bool, 0, NULL}, CONFIG_KEY_OTHERS};
 static const struct config_schema api_schema = {api_keys, array_len(api_keys)};
 
 static void read_api_body(struct config_reader *r, const char *label, const struct hcl_node *body, void *allows_quit)
@@ -62,7 +62,7 @@ static void read_header(struct config_reader *r, const struct hcl_node *value, v
         struct listener_block *block = field;
 
         /* The key restricts access, so a bad value that does not stop the start must not turn it off. */
-        if (!r->is_lenient) {
+        if (!r->lenient_key) {
                 config_read_bool(r, value, &block->l.wants_header);
         } else if (!value->text || !config_parse_bool(value->text, &block->l.wants_header)) {
                 config_warn(r, value, "\"%s\" is neither true nor false, and counts as true; correct it", value->key);
@@ -75,7 +75,8 @@ static void say_ignored(struct config_reader *r, const struct listener_block *bl
                         const char *why)
 {
         if (node)
-                config_warn(r, node, "\"%s\" in listener \"%s\" is ignored: %s", node->key, block->l.kind->name, why);
+                config_ignore(r, node, node->key, "\"%s\" in listener \"%s\" is ignored: %s", node->key,
+                              block->l.kind->name, why);
 }
 
 static void read_proxy_api(struct config_reader *r, const struct hcl_node *value, void *allows_quit)
@@ -83,27 +84,32 @@ static void read_proxy_api(struct config_reader *r, const struct hcl_node *value
         if (config_flags()->is_proxy)
                 read_api(r, value, allows_quit);
         else
-                config_warn(
-                        r, value,
+                config_ignore(
+                        r, value, "proxy_api",
                         "\"proxy_api\" in listener is ignored: it applies only to `leasekeeperd proxy`; use agent_api");
 }
 
 #define AT(field)     offsetof(struct listener_block, field)
 #define NO_TLS_WHY    "listeners do not support TLS; the socket is local, and metrics use plain HTTP"
 #define BY_KERNEL_WHY "the kernel identifies the peer; remove it"
-#define TLS_FILE      CONFIG_KEY_BUILT, read_tls_file, AT(tls_files), NULL
-#define NO_TLS        CONFIG_KEY_IGNORED, NULL, 0, NO_TLS_WHY
-#define BOUNDED       CONFIG_KEY_IGNORED, NULL, 0, "the limits are fixed (see docs/PROTOCOL.md); remove it"
-#define BY_KERNEL     CONFIG_KEY_IGNORED, NULL, 0, BY_KERNEL_WHY
-#define NO_API        CONFIG_KEY_IGNORED, NULL, 0, "the agent has its own API (see docs/PROTOCOL.md); remove it"
+#define TLS_FILE                                                                                                       \
+        CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT | CONFIG_RESTRICTS_LISTENER | CONFIG_KEY_MAY_BE_EMPTY, read_tls_file,    \
+                AT(tls_files), NULL
+#define NO_TLS    CONFIG_KEY_IGNORED, NULL, 0, NO_TLS_WHY
+#define BOUNDED   CONFIG_KEY_IGNORED, NULL, 0, "the limits are fixed (see docs/PROTOCOL.md); remove it"
+#define BY_KERNEL CONFIG_KEY_IGNORED, NULL, 0, BY_KERNEL_WHY
+#define NO_API    CONFIG_KEY_IGNORED, NULL, 0, "the agent has its own API (see docs/PROTOCOL.md); remove it"
 static const struct config_key keys[] = {
         {"type", CONFIG_KEY_BUILT, config_read_string, AT(type), NULL},
         {"address", CONFIG_KEY_BUILT, config_read_string, AT(l.address), NULL},
-        {"role", CONFIG_KEY_BUILT, config_read_string, AT(role), NULL},
-        {"allowed_hosts", CONFIG_KEY_BUILT, config_read_list, AT(l.allowed_hosts), NULL},
-        {"socket_mode", CONFIG_KEY_BUILT, config_read_mode, AT(l.socket_mode), NULL},
-        {"socket_user", CONFIG_KEY_BUILT, read_socket_user, AT(l), NULL},
-        {"socket_group", CONFIG_KEY_BUILT, read_socket_group, AT(l), NULL},
+        {"role", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_LISTENER, config_read_string, AT(role), NULL},
+        {"allowed_hosts", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_LISTENER, config_read_list, AT(l.allowed_hosts),
+         "allow_host allowed_host"},
+        {"socket_mode", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_LISTENER, config_read_mode, AT(l.socket_mode), "perm mode"},
+        {"socket_user", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_LISTENER | CONFIG_KEY_MAY_BE_EMPTY, read_socket_user, AT(l),
+         "user owner"},
+        {"socket_group", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_LISTENER | CONFIG_KEY_MAY_BE_EMPTY, read_socket_group,
+         AT(l), "group"},
         {"tls_disable", CONFIG_KEY_BUILT, read_tls_disable, 0, NULL},
         {"tls_cert_file", TLS_FILE},
         {"tls_key_file", TLS_FILE},
@@ -112,7 +118,8 @@ static const struct config_key keys[] = {
         {"tls_max_version", NO_TLS},
         {"tls_cipher_suites", NO_TLS},
         {"tls_prefer_server_cipher_suites", NO_TLS},
-        {"tls_require_and_verify_client_cert", NO_TLS},
+        {"tls_require_and_verify_client_cert", CONFIG_KEY_REPEATS | CONFIG_RESTRICTS_LISTENER, config_keep_node,
+         AT(client_cert), "verify_client require_client client_auth"},
         {"tls_disable_client_certs", NO_TLS},
         {"tls_acme_cache_path", NO_TLS},
         {"tls_acme_ca_directory", NO_TLS},
@@ -140,7 +147,7 @@ static const struct config_key keys[] = {
         {"max_json_token", BOUNDED},
         {"max_token_header_size", BOUNDED},
         {"disable_request_limiter", BOUNDED},
-        {"agent_api", CONFIG_KEY_REPEATS, read_api, AT(l.allows_quit), NULL},
+        {"agent_api", CONFIG_KEY_REPEATS | CONFIG_KEY_LENIENT, read_api, AT(l.allows_quit), NULL},
         {"proxy_api", CONFIG_KEY_REPEATS, read_proxy_api, AT(l.allows_quit), NULL},
         {"profiling", NO_API},
         {"telemetry", NO_API},
@@ -157,7 +164,8 @@ static const struct config_key keys[] = {
         {"redact_version", NO_API},
         {"disable_replication_status_endpoints", NO_API},
         {"disable_unauthed_rekey_endpoints", NO_API},
-        {"require_request_header", CONFIG_KEY_BUILT, read_header, 0, NULL},
+        {"require_request_header", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_LISTENER | CONFIG_KEY_LENIENT, read_header, 0,
+         "require_header"},
         {"proxy_protocol_behavior", BY_KERNEL},
         {"proxy_protocol_authorized_addrs", BY_KERNEL},
         {"x_forwarded_for_authorized_addrs", BY_KERNEL},
@@ -178,4 +186,34 @@ void listener_ignore_tls_files(struct config_reader *r, const struct listener_bl
 void listener_ignore_header(struct config_reader *r, const struct listener_block *block)
 {
         say_ignored(r, block, block->require_header, BY_KERNEL_WHY);
+}
+
+/* Anything but false counts as a demand. As in Vault Agent, tls_disable switches it off. */
+static bool demands_client_cert(const struct listener_block *block)
+{
+        bool is_required = block->client_cert != NULL;
+
+        if (is_required && block->client_cert->text)
+                (void)config_parse_bool(block->client_cert->text, &is_required);
+        return is_required && !block->has_tls_disabled;
+}
+
+void listener_check_restrictions(struct config_reader *r, const struct hcl_node *body,
+                                 const struct listener_block *block)
+{
+        const struct listener *l = &block->l;
+        bool excludes_others =
+                l->socket_mode == MODE_UNSET ? l->socket_user || l->socket_group : !(l->socket_mode & 0002);
+
+        if (demands_client_cert(block))
+                config_close(
+                        r, block->client_cert, CONFIG_RESTRICTS_LISTENER,
+                        "\"%s\" needs TLS, which listeners do not support; restrict callers with allow blocks instead",
+                        block->client_cert->key);
+        else
+                say_ignored(r, block, block->client_cert, NO_TLS_WHY);
+        if (excludes_others && l->kind == &listener_tcp && !l->metrics_only)
+                config_close(r, body, CONFIG_RESTRICTS_LISTENER,
+                             "a port has no mode or owner; use listener \"unix\", or restrict callers with allow "
+                             "blocks instead");
 }

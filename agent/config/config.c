@@ -77,25 +77,28 @@ static void read_state_dir(struct config_reader *r, const struct hcl_node *value
 
 #define IGNORED(why) CONFIG_KEY_IGNORED, NULL, 0, why
 #define AT(field)    offsetof(struct config, process.field)
-#define LOG_ROTATION CONFIG_KEY_BUILT, config_read_log_rotation, offsetof(struct config, process), NULL
-#define CONNECTIONS  "the agent keeps only a few connections and reuses them; remove it"
+#define LOG_ROTATION                                                                                                   \
+        CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT, config_read_log_rotation, offsetof(struct config, process), NULL
+#define CONNECTIONS "the agent keeps only a few connections and reuses them; remove it"
 static const struct config_key top_keys[] = {
         {"vault", CONFIG_KEY_BUILT, config_read_vault, 0, NULL},
         {"auto_auth", CONFIG_KEY_BUILT, config_read_auto_auth, 0, NULL},
-        {"secret", CONFIG_KEY_REPEATS, config_read_secret, 0, NULL},
-        {"certificate", CONFIG_KEY_REPEATS, config_read_certificate, 0, NULL},
-        {"operators", CONFIG_KEY_BUILT, read_operators, 0, NULL},
+        {"secret", CONFIG_KEY_REPEATS | CONFIG_KEY_OWN, config_read_secret, 0, NULL},
+        {"certificate", CONFIG_KEY_REPEATS | CONFIG_KEY_OWN, config_read_certificate, 0, NULL},
+        {"operators", CONFIG_KEY_BUILT | CONFIG_KEY_OWN, read_operators, 0, NULL},
         {"on_stop", CONFIG_KEY_BUILT, read_on_stop, 0, NULL},
         {"on_hup", CONFIG_KEY_BUILT, read_on_hup, 0, NULL},
-        {"state_dir", CONFIG_KEY_BUILT, read_state_dir, 0, NULL},
-        {"proxy", CONFIG_KEY_REPEATS, config_read_proxy, 0, NULL},
+        {"state_dir", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_STATE | CONFIG_KEY_MAY_BE_EMPTY, read_state_dir, 0, NULL},
+        {"proxy", CONFIG_KEY_REPEATS | CONFIG_KEY_OWN | CONFIG_RESTRICTS_PROXY, config_read_proxy, 0, NULL},
         {"cache", CONFIG_KEY_REPEATS, config_read_token_user, 0, NULL},
         {"api_proxy", CONFIG_KEY_REPEATS, config_read_token_user, 0, NULL},
-        {"exit_after_auth", CONFIG_KEY_BUILT, config_read_bool, AT(exit_after_auth), NULL},
-        {"pid_file", CONFIG_KEY_BUILT, config_read_string, AT(pid_file), NULL},
-        {"log_level", CONFIG_KEY_BUILT, config_read_log_level, offsetof(struct config, process), NULL},
-        {"log_format", CONFIG_KEY_BUILT, config_read_log_format, offsetof(struct config, process), NULL},
-        {"log_file", CONFIG_KEY_BUILT, config_read_string, AT(log_file), NULL},
+        {"exit_after_auth", CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT, config_read_bool, AT(exit_after_auth), NULL},
+        {"pid_file", CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT, config_read_string, AT(pid_file), NULL},
+        {"log_level", CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT, config_read_log_level, offsetof(struct config, process),
+         NULL},
+        {"log_format", CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT, config_read_log_format, offsetof(struct config, process),
+         NULL},
+        {"log_file", CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT, config_read_string, AT(log_file), NULL},
         {"log_rotate_bytes", LOG_ROTATION},
         {"log_rotate_duration", LOG_ROTATION},
         {"log_rotate_max_files", LOG_ROTATION},
@@ -220,7 +223,7 @@ static bool is_overruled(const struct config_schema *top, const struct files *fi
 
         for (size_t i = 0; i < top->len; i++)
                 if (strcmp(top->keys[i].name, key) == 0)
-                        is_single = top->keys[i].class_ == CONFIG_KEY_BUILT;
+                        is_single = !(top->keys[i].flags & (CONFIG_KEY_REPEATS | CONFIG_KEY_IGNORED));
         for (size_t i = file + 1; is_single && i < files->len; i++)
                 if (has_key(files->items[i]->root, key))
                         return true;
@@ -270,19 +273,22 @@ static void read_files(struct config_reader *r, const struct files *files)
         struct hcl_node root;
 
         schema.keys = keys;
-        for (size_t i = 0; i < files->len; i++)
+        for (size_t i = 0; i < files->len; i++) {
                 config_fold_keys(r, files->items[i]->root, &schema);
+                config_read_nulls(r, files->items[i]->root, &schema);
+        }
         root = merge(&schema, files);
         r->top = top = config_where(&root);
-        config_find_token_users(r, &root);
+        r->top_schema = &schema;
         config_read_members(r, &root, &schema, NULL, r->config);
+        r->top_schema = NULL;
         if (!has_key(&root, "auto_auth"))
                 config_error_at(r, top, "there is no auto_auth block; add auto_auth { method \"approle\" { ... } }");
         config_apply_environment(r);
         if (!r->config->vault.address)
                 r->config->vault.address = mem_strdup("https://127.0.0.1:8200");
         config_apply_flags(r);
-        if (!r->config->state_dir)
+        if (!r->config->state_dir && !(r->closed_kinds & CONFIG_RESTRICTS_STATE))
                 config_choose_state_dir(r);
         config_complete_auth(r);
         config_check_vault(r);
@@ -304,26 +310,16 @@ static void read_files(struct config_reader *r, const struct files *files)
         mem_free(r->state_dir_where);
 }
 
-static bool has_errors(const struct config_findings *f)
+static const char *first_error(const struct config_findings *f)
 {
         for (size_t i = 0; i < f->len; i++)
                 if (!f->items[i].is_warning)
-                        return true;
-        return false;
+                        return f->items[i].text;
+        return NULL;
 }
 
-/**
- * config_load() - reads and checks the configuration
- * @paths: files, or folders of *.hcl and *.json, read in byte order; a later file's single block takes the place of an
- *         earlier one's, listeners and secrets add up
- * @paths_len: how many
- * @depth: CONFIG_FULL also asks the machine for users, groups, file systems and credential files
- * @ret_findings: filled in either case; config_findings_done() it
- *
- * Return: new; NULL where a finding is no warning.
- */
-struct config *config_load(const char *const *paths, size_t paths_len, enum config_depth depth,
-                           struct config_findings *ret_findings)
+struct config *config_load_for_start(const char *const *paths, size_t paths_len, enum config_depth depth,
+                                     struct config_findings *ret_findings)
 {
         struct config_findings findings = {.syntax_only = depth == CONFIG_SYNTAX};
         struct config_reader r = {.config = config_new(),
@@ -339,9 +335,9 @@ struct config *config_load(const char *const *paths, size_t paths_len, enum conf
                 add_path(&r, &files, paths[i]);
         if (paths_len == 0)
                 config_error_at(&r, "-config:1", "no configuration was specified; add -config PATH");
-        else if (files.len == 0 && !has_errors(&findings))
+        else if (files.len == 0 && !r.cannot_start)
                 refuse_directory(&r, paths[0], "no *.hcl or *.json file in this directory");
-        if (!has_errors(&findings))
+        if (!r.cannot_start)
                 read_files(&r, &files);
         for (size_t i = 0; i < files.len; i++)
                 hcl_file_free(files.items[i]);
@@ -349,8 +345,27 @@ struct config *config_load(const char *const *paths, size_t paths_len, enum conf
         config_ids_done(&r);
         config_access_end(&r);
         mem_free(r.claims);
+        r.config->closed_reason = mem_strdup(first_error(&findings));
         *ret_findings = findings;
-        return has_errors(&findings) ? config_free(r.config) : r.config;
+        return r.cannot_start ? config_free(r.config) : r.config;
+}
+
+/**
+ * config_load() - reads and checks the configuration
+ * @paths: files, or folders of *.hcl and *.json, read in byte order; a later file's single block takes the place of an
+ *         earlier one's, listeners and secrets add up
+ * @paths_len: how many
+ * @depth: CONFIG_FULL also asks the machine for users, groups, file systems and credential files
+ * @ret_findings: filled in either case; config_findings_done() it
+ *
+ * Return: new; NULL where a finding is no warning.
+ */
+struct config *config_load(const char *const *paths, size_t paths_len, enum config_depth depth,
+                           struct config_findings *ret_findings)
+{
+        struct config *c = config_load_for_start(paths, paths_len, depth, ret_findings);
+
+        return c && c->closed_reason ? config_free(c) : c;
 }
 
 void config_findings_log(const struct config_findings *f)
@@ -359,46 +374,13 @@ void config_findings_log(const struct config_findings *f)
                 log_msg(f->items[i].is_warning ? LOG_LEVEL_WARN : LOG_LEVEL_ERROR, "%s", f->items[i].text);
 }
 
-static bool is_listed(const char *list, const char *name)
-{
-        size_t len = strlen(name);
-
-        for (const char *at = list; (at = strstr(at, name)); at++)
-                if ((at == list || at[-1] == ' ') && (at[len] == ',' || at[len] == '\0'))
-                        return true;
-        return false;
-}
-
-/* The schemas note the keys that they ignore. Anything else is named by its warning: "WHERE: SUBJECT is ignored". */
-static void add_ignored(struct buf *list, const char *warning)
-{
-        const char *start = strstr(warning, ": "), *end = start ? strstr(start, " is ignored") : NULL, *quote;
-        cleanup_free char *name = NULL;
-
-        if (!end)
-                return;
-        start += 2;
-        quote = memchr(start, '"', (size_t)(end - start));
-        if (quote) {
-                start = quote + 1;
-                end = start + strcspn(start, "\"");
-        }
-        name = mem_strndup(start, (size_t)(end - start));
-        if (*name && !is_listed(buf_text(list), name))
-                buf_printf(list, "%s%s", list->len > 0 ? ", " : "", name);
-}
-
 char *config_findings_summary(const struct config_findings *f)
 {
-        cleanup_buf struct buf ignored = BUF_INIT, line = BUF_INIT;
+        cleanup_buf struct buf line = BUF_INIT;
         size_t errors = 0, warnings;
 
-        buf_str(&ignored, f->ignored ? f->ignored : "");
-        for (size_t i = 0; i < f->len; i++) {
+        for (size_t i = 0; i < f->len; i++)
                 errors += !f->items[i].is_warning;
-                if (f->items[i].is_warning)
-                        add_ignored(&ignored, f->items[i].text);
-        }
         warnings = f->len - errors;
         if (errors > 0)
                 buf_printf(&line, "Invalid: %zu error%s, ", errors, errors == 1 ? "" : "s");
@@ -413,7 +395,7 @@ char *config_findings_summary(const struct config_findings *f)
         else
                 buf_printf(&line, "Checked: %s, with their users, groups and local files. Not checked: Vault.",
                            f->used);
-        buf_printf(&line, " Ignored: %s.", ignored.len > 0 ? buf_text(&ignored) : "nothing");
+        buf_printf(&line, " Ignored: %s.", f->ignored ? f->ignored : "nothing");
         return buf_take(&line);
 }
 

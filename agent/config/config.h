@@ -53,6 +53,7 @@ struct config_auth {
 };
 /* A credential file: of the method's i-th key, borrowed. NULL: that key names none, or is not given */
 const char *config_auth_file(const struct config_auth *a, size_t i);
+bool config_auth_uses_file(const struct config_auth *a, const char *path); /* Whether it is such a file, under any name. */
 uint64_t config_auth_period_usec(const struct config_auth *a); /* how often to look at these files besides; 0: never */
 size_t config_auth_settings(const struct config_auth *a); /* how many keys the method has */
 bool config_auth_is_same(const struct config_auth *a, const struct config_auth *b); /* of one method: the same files, role, user */
@@ -182,6 +183,8 @@ struct config {
         bool expects_proxy;  /* programs may expect a listener to forward every request, as Vault Agent's does */
         char *state_dir;     /* NULL: the state is kept in memory only */
         char *old_state_dir; /* the default before 0.3.0, if it is to be checked for this configuration's state; or NULL */
+        char *closed_reason; /* The first restriction that cannot be honoured, and what it closed; or NULL. */
+        bool has_closed_template;
         void **parts; /* what the outputs add: config_part() */
 };
 
@@ -193,6 +196,9 @@ enum config_depth { CONFIG_SYNTAX, CONFIG_FULL }; /* FULL also looks at users, g
  */
 struct config *config_load(const char *const *paths, size_t paths_len, enum config_depth depth,
                            struct config_findings *ret_findings);
+/* The same, but a restriction that cannot be honoured only removes what it restricts from the result, and sets closed_reason. */
+struct config *config_load_for_start(const char *const *paths, size_t paths_len, enum config_depth depth,
+                                     struct config_findings *ret_findings);
 struct config *config_free(struct config *c); /* takes NULL */
 void config_findings_log(const struct config_findings *f);
 char *config_findings_summary(const struct config_findings *f); /* new: one line: what was checked, the result, and what is ignored */

@@ -111,11 +111,11 @@ static void read_allow(struct config_reader *r, const struct hcl_node *value, vo
 }
 
 static const struct config_key proxy_keys[] = {
-        {"allow", CONFIG_KEY_REPEATS, read_allow, 0, NULL},
-        {"path", CONFIG_KEY_REPEATS, read_path, 0, NULL},
+        {"allow", CONFIG_KEY_REPEATS | CONFIG_RESTRICTS_PROXY, read_allow, 0, "allow deny"},
+        {"path", CONFIG_KEY_REPEATS | CONFIG_RESTRICTS_PROXY, read_path, 0, NULL},
         {"rate_limit", CONFIG_KEY_BUILT, config_read_rate, offsetof(struct config_proxy, rate_limit), NULL},
 };
-static const struct config_schema proxy_schema = {proxy_keys, array_len(proxy_keys)};
+const struct config_schema config_proxy_schema = {proxy_keys, array_len(proxy_keys)};
 
 void config_add_proxy(struct config *c, const struct config_proxy *proxy)
 {
@@ -139,7 +139,7 @@ static void read_proxy_body(struct config_reader *r, const char *label, const st
                 if (strcmp(c->proxies[i].name, label) == 0)
                         config_error(r, body, "duplicate %s (first defined at %s); rename one", title,
                                      c->proxies[i].where);
-        config_read_members(r, body, &proxy_schema, title, &proxy);
+        config_read_members(r, body, &config_proxy_schema, title, &proxy);
         if (config_member(body, "path") == body)
                 config_error(r, body, "%s has no path; add path \"MOUNT/PATH\" { capabilities = [\"read\"] }", title);
         if (proxy.allow_len == 0)
@@ -153,8 +153,8 @@ static void read_proxy_body(struct config_reader *r, const char *label, const st
 void config_read_proxy(struct config_reader *r, const struct hcl_node *value, void *config)
 {
         if (r->compat && value->type == HCL_STRING) /* Vault Agent accepts any unknown key. */
-                config_warn(r, value,
-                            "\"proxy\" is ignored: to reach Vault through an HTTP proxy, set VAULT_PROXY_ADDR");
+                config_ignore(r, value, "proxy",
+                              "\"proxy\" is ignored: to reach Vault through an HTTP proxy, set VAULT_PROXY_ADDR");
         else
                 config_each_body(r, value, true, NULL, read_proxy_body, config);
 }

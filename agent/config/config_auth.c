@@ -203,7 +203,7 @@ static void set_defaults(struct config_reader *r, const struct config_auth *a)
                 const struct config_setting *s = &a->method->settings[i];
                 struct hcl_node value = {.type = HCL_STRING, .text = mem_strdup(s->text)};
 
-                if (s->read && s->text)
+                if (s->read && s->text && !(s->what & SETTING_RESTRICTS))
                         s->read(r, &value, field_of(a, s));
                 mem_free(value.text);
         }
@@ -220,14 +220,10 @@ static void read_config_body(struct config_reader *r, const char *label, const s
 
                 keys[i] = (struct config_key){s->name, s->read ? CONFIG_KEY_BUILT : CONFIG_KEY_IGNORED, s->read,
                                               s->offset, s->text};
+                if (s->what & SETTING_RESTRICTS)
+                        keys[i].flags |= CONFIG_RESTRICTS_LOGIN | CONFIG_KEY_MAY_BE_EMPTY;
         }
         config_read_members(r, body, &(struct config_schema){keys, m->settings_len}, title, r->config->auth.settings);
-}
-
-static void keep_node(struct config_reader *r, const struct hcl_node *value, void *field)
-{
-        (void)r;
-        *(const struct hcl_node **)field = value;
 }
 
 #define METHOD(field) offsetof(struct method_reading, field)
@@ -235,10 +231,10 @@ static const struct config_key method_keys[] = {
         {"type", CONFIG_KEY_BUILT, config_read_string, METHOD(type), NULL},
         {"mount_path", CONFIG_KEY_BUILT, config_read_string, METHOD(mount_path), NULL},
         {"namespace", CONFIG_KEY_BUILT, config_read_string, METHOD(namespace_), NULL},
-        {"min_backoff", CONFIG_KEY_BUILT, config_read_duration, METHOD(min_backoff_usec), NULL},
-        {"max_backoff", CONFIG_KEY_BUILT, config_read_duration, METHOD(max_backoff_usec), NULL},
-        {"exit_on_err", CONFIG_KEY_BUILT, config_read_bool, METHOD(exit_on_err), NULL},
-        {"config", CONFIG_KEY_BUILT, keep_node, METHOD(config), NULL},
+        {"min_backoff", CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT, config_read_duration, METHOD(min_backoff_usec), NULL},
+        {"max_backoff", CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT, config_read_duration, METHOD(max_backoff_usec), NULL},
+        {"exit_on_err", CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT, config_read_bool, METHOD(exit_on_err), NULL},
+        {"config", CONFIG_KEY_BUILT, config_keep_node, METHOD(config), NULL},
         {"wrap_ttl", CONFIG_KEY_IGNORED, NULL, 0,
          "the token is never written to a sink, so there is nothing to wrap; remove it"},
         {"lease_renewal_threshold", CONFIG_KEY_IGNORED, NULL, 0,
@@ -364,18 +360,10 @@ static void read_method(struct config_reader *r, const struct hcl_node *value, v
                 config_error(r, value, "\"method\" is empty; write method \"approle\" { ... }");
 }
 
-/* config_find_token_users() has read the sinks. */
-static void skip_sink(struct config_reader *r, const struct hcl_node *value, void *unused)
-{
-        (void)r;
-        (void)value;
-        (void)unused;
-}
-
 static const struct config_key auto_auth_keys[] = {
         {"method", CONFIG_KEY_BUILT, read_method, 0, NULL},
-        {"sink", CONFIG_KEY_REPEATS, skip_sink, 0, NULL},
-        {"sinks", CONFIG_KEY_REPEATS, skip_sink, 0, NULL},
+        {"sink", CONFIG_KEY_REPEATS, config_read_sink, 0, NULL},
+        {"sinks", CONFIG_KEY_REPEATS, config_read_sink, 0, NULL},
         {"enable_reauth_on_new_credentials", CONFIG_KEY_IGNORED, NULL, 0,
          "a changed credential file is always detected; remove it"},
         CONFIG_KEY_OTHERS,
@@ -387,7 +375,7 @@ static void read_body(struct config_reader *r, const char *label, const struct h
         size_t methods = 0;
 
         (void)label;
-        config_read_members(r, body, &auto_auth_schema, "auto_auth", arg);
+        config_read_scope(r, CONFIG_RESTRICTS_LOGIN, body, &auto_auth_schema, "auto_auth", arg);
         for (size_t i = 0; i < body->items_len; i++)
                 methods += strcmp(body->items[i]->key, "method") == 0;
         if (methods == 0)
@@ -406,10 +394,51 @@ void config_read_auto_auth(struct config_reader *r, const struct hcl_node *value
                 config_error(r, value, "\"auto_auth\" appears twice; keep one block");
 }
 
+static bool is_same_inode(const char *a, const char *b)
+{
+        struct stat x, y;
+
+        return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino;
+}
+
+/* A credential file is missing before it is delivered and after it is consumed, so its directory and name count too. */
+static bool is_same_file(const char *credential, const char *path)
+{
+        cleanup_free char *file = mem_strdup(credential), *file_dir = NULL, *path_dir = config_folder_of(path);
+
+        config_make_absolute(&file);
+        file_dir = config_folder_of(file);
+        return strcmp(file, path) == 0 || is_same_inode(credential, path) ||
+               (strcmp(basename(file), basename(path)) == 0 && is_same_inode(file_dir, path_dir));
+}
+
+bool config_auth_uses_file(const struct config_auth *a, const char *path)
+{
+        for (size_t i = 0; i < config_auth_settings(a); i++)
+                if (config_auth_file(a, i) && is_same_file(config_auth_file(a, i), path))
+                        return true;
+        return false;
+}
+
+/* The placeholder must not overwrite the token of the token_file method, or any other credential. */
+static void drop_sinks_on_credentials(struct config *c)
+{
+        size_t len = 0;
+
+        for (size_t i = 0; i < c->sinks_len; i++) {
+                if (config_auth_uses_file(&c->auth, c->sinks[i].path))
+                        mem_free(c->sinks[i].path);
+                else
+                        c->sinks[len++] = c->sinks[i];
+        }
+        c->sinks_len = len;
+}
+
 void config_complete_auth(struct config_reader *r)
 {
         const struct config_auth *a = &r->config->auth;
 
+        drop_sinks_on_credentials(r->config);
         if (a->method && a->method->complete)
                 a->method->complete(r, &r->config->vault, a);
 }

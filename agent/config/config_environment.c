@@ -137,5 +137,5 @@ void config_check_environment(struct config_reader *r)
                 config_error_at(r, CONFIG_ENVIRONMENT, "%s %s", full, error);
         for (size_t i = 0; i < array_len(ignored); i++)
                 if (config_variable(ignored[i].name, &full))
-                        config_warn_at(r, CONFIG_ENVIRONMENT, "%s is ignored: %s", full, ignored[i].advice);
+                        config_ignore_at(r, CONFIG_ENVIRONMENT, full, "%s is ignored: %s", full, ignored[i].advice);
 }

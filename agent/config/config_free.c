@@ -61,6 +61,7 @@ struct config *config_free(struct config *c)
         for (size_t i = 0; i < c->sinks_len; i++)
                 mem_free(c->sinks[i].path);
         mem_free(c->sinks);
+        mem_free(c->closed_reason);
         mem_free(c->state_dir);
         mem_free(c->old_state_dir);
         mem_free(c->process.pid_file);

@@ -12,6 +12,7 @@ enum {
         SETTING_PUBLIC = 16,    /* anybody may read it */
         SETTING_PERIOD = 32,    /* how often such files are looked at, besides; a duration */
         SETTING_PASSWORD = 64,  /* Such a file holds a password, so spaces are part of it. */
+        SETTING_RESTRICTS = 128, /* A misspelling is an error. It has no default, and `text` is as in struct config_key. */
 };
 
 /* One key of a method's config block. Strings are read by config_read_string() and by nothing else: so they are freed. */

@@ -6,6 +6,7 @@
 
 struct config_part {
         struct config_schema keys; /* each read() gets the struct config; config_part() has the data */
+        const struct config_schema *block; /* The keys of its main block, to recognize misplaced restrictions; or NULL. */
         size_t size;               /* of the data, which is all zero before the first key is read */
         void (*check)(struct config_reader *r, void *data); /* when all of the configuration is read; NULL */
         void (*checked)(void *data);                        /* after all checks: frees what only they needed; NULL */

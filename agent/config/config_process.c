@@ -32,7 +32,7 @@ void config_read_log_level(struct config_reader *r, const struct hcl_node *value
         p->has_log_level = log_level_parse(text, &level) == 0;
         p->log_level = level;
         if (*text && !p->has_log_level)
-                config_warn(r, value, "\"log_level\" is ignored: use error, warn, info, debug or trace");
+                config_ignore(r, value, "log_level", "\"log_level\" is ignored: use error, warn, info, debug or trace");
 }
 
 void config_read_log_format(struct config_reader *r, const struct hcl_node *value, void *field)
@@ -40,7 +40,7 @@ void config_read_log_format(struct config_reader *r, const struct hcl_node *valu
         cleanup_free char *text = trimmed(value);
 
         if (*text && log_format_parse(text, &((struct config_process *)field)->log_json) < 0)
-                config_warn(r, value, "\"log_format\" is ignored: use \"standard\" or \"json\"");
+                config_ignore(r, value, "log_format", "\"log_format\" is ignored: use \"standard\" or \"json\"");
 }
 
 const char *config_parse_rotation(enum config_flag flag, const char *text, struct log_rotation *ret)
@@ -72,10 +72,11 @@ void config_read_log_rotation(struct config_reader *r, const struct hcl_node *va
         const char *expected;
 
         if (!r->compat) {
-                config_warn(r, value,
-                            "\"%s\" is ignored: it applies only to `leasekeeperd agent`; use the -log-rotate flags or "
-                            "logrotate(8)",
-                            value->key);
+                config_ignore(
+                        r, value, value->key,
+                        "\"%s\" is ignored: it applies only to `leasekeeperd agent`; use the -log-rotate flags or "
+                        "logrotate(8)",
+                        value->key);
                 return;
         }
         expected = config_parse_rotation(flag, value->text ? value->text : "", &p->log_rotation);

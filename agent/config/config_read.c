@@ -13,9 +13,24 @@
 #include "common/parse.h"
 
 #define FINDINGS_MAX 200
+#define TEXT_MAX     1024
 #define KEYS_MAX     128
 
 static const char too_many[] = "too many errors and warnings; correct those above first";
+
+/* list: words with ", " between them, each once */
+static void note_key(char **list, const char *name)
+{
+        size_t len = strlen(name);
+        char *longer;
+
+        for (const char *at = *list; at && *at; at += strcspn(at, " "), at += *at == ' ')
+                if (strncmp(at, name, len) == 0 && (at[len] == ',' || at[len] == '\0'))
+                        return;
+        longer = *list ? mem_printf("%s, %s", *list, name) : mem_strdup(name);
+        mem_free(*list);
+        *list = longer;
+}
 
 /* Errors decide the exit status: warnings alone never crowd them out. */
 static void add_line(struct config_reader *r, bool is_warning, char *line)
@@ -36,9 +51,12 @@ static void add_line(struct config_reader *r, bool is_warning, char *line)
 __attribute__((format(printf, 4, 0))) static void add_finding(struct config_reader *r, bool is_warning,
                                                               const char *where, const char *fmt, va_list args)
 {
-        bool is_demoted = !is_warning && r->is_lenient;
-        char text[1024];
+        bool is_demoted = !is_warning && r->lenient_key;
+        char text[TEXT_MAX];
 
+        r->cannot_start = r->cannot_start || (!is_warning && !is_demoted);
+        if (is_demoted)
+                note_key(&r->findings->ignored, r->lenient_key);
         vsnprintf(text, sizeof(text), fmt, args);
         add_line(r, is_warning || is_demoted,
                  mem_printf("%s: %s%s", where, r->findings->len == FINDINGS_MAX ? too_many : text,
@@ -105,6 +123,7 @@ void config_error_at(struct config_reader *r, const char *where, const char *fmt
 
 void config_error_line(struct config_reader *r, char *line)
 {
+        r->cannot_start = true;
         add_line(r, false, line);
 }
 
@@ -115,6 +134,43 @@ void config_warn_at(struct config_reader *r, const char *where, const char *fmt,
         va_start(args, fmt);
         add_finding(r, true, where, fmt, args);
         va_end(args);
+}
+
+void config_ignore(struct config_reader *r, const struct hcl_node *at, const char *name, const char *fmt, ...)
+{
+        char text[TEXT_MAX];
+        va_list args;
+
+        va_start(args, fmt);
+        vsnprintf(text, sizeof(text), fmt, args);
+        va_end(args);
+        config_warn(r, at, "%s", text);
+        note_key(&r->findings->ignored, name);
+}
+
+void config_ignore_at(struct config_reader *r, const char *where, const char *name, const char *fmt, ...)
+{
+        va_list args;
+
+        va_start(args, fmt);
+        add_finding(r, true, where, fmt, args);
+        va_end(args);
+        note_key(&r->findings->ignored, name);
+}
+
+void config_close(struct config_reader *r, const struct hcl_node *at, unsigned kinds, const char *fmt, ...)
+{
+        size_t index = r->findings->len;
+        char text[TEXT_MAX];
+        va_list args;
+
+        va_start(args, fmt);
+        vsnprintf(text, sizeof(text), fmt, args);
+        va_end(args);
+        add_line(r, false, mem_printf("%s:%u: %s: %s", at->file, at->line, config_closure_text(r, kinds), text));
+        add_hint(r->findings, index, at);
+        r->scope.is_closed = r->scope.is_closed || kinds & r->scope.kind;
+        r->closed_kinds |= kinds & ~r->scope.kind;
 }
 
 bool config_is_word(const struct config_reader *r, const char *text, const char *word)
@@ -141,83 +197,9 @@ void config_fold_keys(const struct config_reader *r, const struct hcl_node *body
         }
 }
 
-/* list: words with ", " between them, each once */
-static void note_key(char **list, const char *name)
-{
-        size_t len = strlen(name);
-        char *longer;
-
-        for (const char *at = *list; at && *at; at += strcspn(at, " "), at += *at == ' ')
-                if (strncmp(at, name, len) == 0 && (at[len] == ',' || at[len] == '\0'))
-                        return;
-        longer = *list ? mem_printf("%s, %s", *list, name) : mem_strdup(name);
-        mem_free(*list);
-        *list = longer;
-}
-
-static bool is_own_block(const char *key)
-{
-        static const char *const blocks[] = {"secret",    "certificate", "operators", "credential",
-                                             "on_change", "on_failure",  "proxy"};
-
-        for (size_t i = 0; i < array_len(blocks); i++)
-                if (strcmp(key, blocks[i]) == 0)
-                        return true;
-        return false;
-}
-
-/* Ignoring a misspelling of one of these would silently change which server is trusted, or which identity is presented. */
-static bool is_tls_setting(const struct config_key *key)
-{
-        return key && key->class_ == CONFIG_KEY_BUILT && strcmp(key->name, "tls_disable") != 0 &&
-               (strncmp(key->name, "tls_", 4) == 0 || strncmp(key->name, "ca_", 3) == 0 ||
-                strncmp(key->name, "client_", 7) == 0);
-}
-
-/*
- * Without one of these keys, more users could read a secret, or a template or program could do more. The aliases are parts of other
- * programs' names for the same setting, which are too far off for parse_nearest().
- */
-static const struct restriction {
-        const char *key, *aliases[5];
-} restrictions[] = {
-        {"perms", {"perm", "mode", "chmod", "umask"}},
-        {"user", {"user", "owner", "uid", "run_as"}},
-        {"group", {"group", "gid"}},
-        {"uid", {NULL}},
-        {"gid", {NULL}},
-        {"sandbox_path", {"sandbox", "chroot"}},
-        {"function_denylist", {"deny", "denied", "blacklist", "blocklist"}},
-        {"function_blacklist", {NULL}},
-        {"socket_mode", {"perm", "mode"}},
-        {"socket_user", {"user", "owner"}},
-        {"socket_group", {"group"}},
-        {"role", {NULL}},
-        {"allowed_hosts", {"allow_host", "allowed_host"}},
-        {"require_request_header", {"require_header"}},
-        {"secret_id_response_wrapping_path", {"wrapping_path"}},
-        {"state_dir", {NULL}},
-        {"ca_cert", {"ca_file", "cafile", "ca_cert", "cacert"}},
-};
-
-static bool is_restriction(const char *key)
-{
-        for (size_t i = 0; i < array_len(restrictions); i++)
-                if (strcmp(key, restrictions[i].key) == 0)
-                        return true;
-        return false;
-}
-
-static bool resembles(const char *word, const struct restriction *restriction)
-{
-        for (const char *const *alias = restriction->aliases; *alias; alias++)
-                if (strcasestr(word, *alias))
-                        return true;
-        return parse_nearest(word, &restriction->key, 1) != NULL;
-}
-
 /* Returns the key that was probably meant, or NULL. */
-static const char *suggest_key(const struct config_reader *r, const struct config_schema *schema, const char *word)
+static const struct config_key *suggest_key(const struct config_reader *r, const struct config_schema *schema,
+                                            const char *word)
 {
         const char *names[KEYS_MAX], *near;
         size_t len = 0;
@@ -226,73 +208,58 @@ static const char *suggest_key(const struct config_reader *r, const struct confi
                 if (strcmp(schema->keys[i].name, "*") != 0)
                         names[len++] = schema->keys[i].name;
         near = parse_nearest(word, names, len);
-        for (size_t i = 0; !near && i < array_len(restrictions); i++)
-                if (resembles(word, &restrictions[i]) && find_key(r, schema, restrictions[i].key))
-                        near = restrictions[i].key;
-        return near;
-}
-
-/*
- * Vault Agent refuses every unknown key in the blocks of templates and programs. There, a restriction also counts if it belongs to
- * another block, like "user" in a template's exec block.
- */
-static bool is_misplaced_restriction(const char *word, const char *title)
-{
-        if (!title ||
-            (strcmp(title, "template") != 0 && strcmp(title, "env_template") != 0 && strcmp(title, "exec") != 0))
-                return false;
-        for (size_t i = 0; i < array_len(restrictions); i++)
-                if (resembles(word, &restrictions[i]))
-                        return true;
-        return false;
+        for (size_t i = 0; !near && i < schema->len; i++)
+                if (config_resembles_restriction(word, &schema->keys[i]))
+                        return &schema->keys[i];
+        return near ? find_key(r, schema, near) : NULL;
 }
 
 static void unknown_key(struct config_reader *r, const struct hcl_node *item, const struct config_schema *schema,
                         const char *title)
 {
-        bool is_refused = r->findings->len > FINDINGS_MAX; /* Nothing more is reported, and suggestions are costly. */
-        const char *near = is_refused ? NULL : suggest_key(r, schema, item->key);
-        bool is_harmless = !(near && (is_restriction(near) || is_tls_setting(find_key(r, schema, near)))) &&
-                           !is_misplaced_restriction(item->key, title);
-        bool is_tolerated = find_key(r, schema, "*") || (r->compat && !r->in_own_block && is_harmless);
+        bool is_tolerated = find_key(r, schema, "*") || (r->compat && !r->in_own_block);
+        cleanup_free char *subject = NULL, *advice = NULL;
+        const struct config_key *near;
+        unsigned kinds;
 
-        if (is_tolerated)
-                note_key(&r->findings->ignored, item->key);
-        (is_tolerated ? config_warn
-                      : config_error)(r, item, "unknown key \"%.100s\"%s%.100s%s; %s%s%s", item->key,
-                                      title ? " in " : "", title ? title : "", is_tolerated ? " is ignored" : "",
-                                      near ? "did you mean \"" : "remove it (leasekeeperd.hcl(5) lists the keys)",
-                                      near ? near : "", near ? "\"?" : "");
+        if (r->cannot_start && r->findings->len > FINDINGS_MAX)
+                return; /* Nothing more is reported, and suggestions are costly. */
+        near = suggest_key(r, schema, item->key);
+        kinds = is_tolerated ? config_restricted_by(r, item, near) : 0;
+        subject = mem_printf("unknown key \"%.100s\"%s%.100s", item->key, title ? " in " : "", title ? title : "");
+        advice = near ? mem_printf("did you mean \"%s\"?", near->name)
+                      : mem_printf("%s it (leasekeeperd.hcl(5) lists the keys)", kinds ? "move or remove" : "remove");
+        if (!is_tolerated || kinds & CONFIG_RESTRICTS_LOGIN)
+                config_error(r, item, "%s; %s", subject, advice);
+        else if (kinds)
+                config_close(r, item, kinds, "%s looks like a restriction; %s", subject, advice);
+        else
+                config_ignore(r, item, item->key, "%s is ignored; %s", subject, advice);
 }
 
-/* A release that had no use for these keys started with any value, and with any number of them. An upgrade must start too. */
-static bool was_ignored(const char *key, const char *title)
+static bool is_empty(const struct hcl_node *value)
 {
-        static const struct {
-                const char *block, *keys[9]; /* block: the start of its title; "" at the top level */
-        } ignored[] = {
-                {"",
-                 {"exit_after_auth", "pid_file", "log_level", "log_format", "log_file", "log_rotate_bytes",
-                  "log_rotate_duration", "log_rotate_max_files"}},
-                {"vault", {"retry"}},
-                {"retry", {"num_retries"}},
-                {"method", {"min_backoff", "max_backoff", "exit_on_err"}},
-                {"listener",
-                 {"agent_api", "require_request_header", "tls_cert_file", "tls_key_file", "tls_client_ca_file"}},
-                {"agent_api", {"enable_quit"}},
-                {"template_config", {"lease_renewal_threshold", "renew_at", "cpu_limit"}},
-        };
+        return value->text ? !*value->text : value->items_len == 0;
+}
 
-        for (size_t i = 0; i < array_len(ignored); i++) {
-                const char *block = ignored[i].block;
+/* A generator leaves a value empty when its variable is unset. An empty list of rules is valid, and admits nobody. */
+static void check_empty(struct config_reader *r, const struct hcl_node *item, const struct config_key *key)
+{
+        if (key->flags & CONFIG_RESTRICTS_PROXY)
+                r->has_empty_rules = true;
+        else if (key->flags & CONFIG_RESTRICTS && !(key->flags & CONFIG_KEY_MAY_BE_EMPTY))
+                config_close(r, item, key->flags & CONFIG_RESTRICTS, "\"%s\" is empty; give it a value, or remove it",
+                             key->name);
+}
 
-                if (title ? !*block || strncmp(title, block, strlen(block)) != 0 : *block)
-                        continue;
-                for (const char *const *name = ignored[i].keys; *name; name++)
-                        if (strcmp(key, *name) == 0)
-                                return true;
+void config_read_nulls(struct config_reader *r, const struct hcl_node *body, const struct config_schema *schema)
+{
+        for (const struct hcl_node *item = body->nulls; item; item = item->nulls) {
+                const struct config_key *key = find_key(r, schema, item->key);
+
+                if (key)
+                        check_empty(r, item, key);
         }
-        return false;
 }
 
 static bool appears_again(const struct hcl_node *body, size_t index)
@@ -307,22 +274,26 @@ static void read_member(struct config_reader *r, const struct hcl_node *item, co
                         const char *title, bool was_seen, void *target)
 {
         const char *in = title ? " in " : "", *block = title ? title : "";
+        unsigned hidden = key->flags & CONFIG_KEY_IGNORED ? config_restricted_within(r, item) : 0;
 
-        switch (key->class_) {
-        case CONFIG_KEY_IGNORED:
+        if (hidden) {
+                config_close(r, item, hidden,
+                             "\"%s\"%s%.100s has no effect, but contains a restriction; move the restriction",
+                             key->name, in, block);
+        } else if (key->flags & CONFIG_KEY_IGNORED) {
                 if (!was_seen)
-                        config_warn(r, item, "\"%s\"%s%.100s is ignored: %s", key->name, in, block, key->why);
-                break;
-        case CONFIG_KEY_LATER:
-                config_error(r, item, "\"%s\"%s%.100s is not supported yet; remove it", key->name, in, block);
-                break;
-        case CONFIG_KEY_BUILT:
-                if (was_seen)
-                        config_error(r, item, "\"%s\"%s%.100s appears twice; keep one of them", key->name, in, block);
-                else
-                        key->read(r, item, (char *)target + key->offset);
-                break;
-        case CONFIG_KEY_REPEATS: key->read(r, item, (char *)target + key->offset); break;
+                        config_ignore(r, item, key->name, "\"%s\"%s%.100s is ignored: %s", key->name, in, block,
+                                      key->text);
+        } else if (was_seen && !(key->flags & CONFIG_KEY_REPEATS)) {
+                config_error(r, item, "\"%s\"%s%.100s appears twice; keep one of them", key->name, in, block);
+        } else {
+                size_t before = r->findings->len;
+
+                if (!title)
+                        note_key(&r->findings->used, key->name);
+                key->read(r, item, (char *)target + key->offset);
+                if (is_empty(item) && !(r->cannot_start && r->findings->len > before)) /* One error is enough. */
+                        check_empty(r, item, key);
         }
 }
 
@@ -337,39 +308,52 @@ static void read_member(struct config_reader *r, const struct hcl_node *item, co
 void config_read_members(struct config_reader *r, const struct hcl_node *body, const struct config_schema *schema,
                          const char *title, void *target)
 {
-        bool seen[KEYS_MAX] = {false}, was_in_own_block = r->in_own_block, was_lenient = r->is_lenient;
+        bool seen[KEYS_MAX] = {false}, was_in_own_block = r->in_own_block;
+        const char *outer_lenient_key = r->lenient_key;
 
         config_fold_keys(r, body, schema);
+        config_read_nulls(r, body, schema);
         for (size_t i = 0; i < body->items_len; i++) {
                 const struct hcl_node *item = body->items[i];
                 const struct config_key *key = find_key(r, schema, item->key);
-                bool is_once_ignored = key && was_ignored(key->name, title);
+                bool is_once_ignored = key && key->flags & CONFIG_KEY_LENIENT;
 
                 if (!key) {
                         unknown_key(r, item, schema, title);
                         continue;
                 }
                 if (r->compat && !r->in_own_block && item->type == HCL_STRING && !*item->text &&
-                    key->read != config_read_string)
+                    key->read != config_read_string) {
+                        check_empty(r, item, key);
                         continue; /* Vault Agent reads "" as the default, whatever the type. */
-                if (is_once_ignored && key->class_ == CONFIG_KEY_BUILT && appears_again(body, i)) {
+                }
+                if (is_once_ignored && !(key->flags & CONFIG_KEY_REPEATS) && appears_again(body, i)) {
                         config_warn(r, item,
                                     "\"%s\" appears again below, and only the last value counts; remove this one",
                                     key->name);
                         continue;
                 }
-                if (key->class_ == CONFIG_KEY_IGNORED)
-                        note_key(&r->findings->ignored, key->name);
-                else if (!title)
-                        note_key(&r->findings->used, key->name);
-                r->in_own_block = was_in_own_block || is_own_block(key->name);
+                r->in_own_block = was_in_own_block || key->flags & CONFIG_KEY_OWN;
                 /* Compatibility mode is newer than these keys, and Vault Agent refuses a bad value too. */
-                r->is_lenient = is_once_ignored && !r->compat;
+                r->lenient_key = is_once_ignored && !r->compat ? key->name : NULL;
                 read_member(r, item, key, title, seen[key - schema->keys], target);
                 r->in_own_block = was_in_own_block;
-                r->is_lenient = was_lenient;
+                r->lenient_key = outer_lenient_key;
                 seen[key - schema->keys] = true;
         }
+}
+
+bool config_read_scope(struct config_reader *r, unsigned kind, const struct hcl_node *body,
+                       const struct config_schema *schema, const char *title, void *target)
+{
+        struct config_scope outer = r->scope;
+        bool is_open;
+
+        r->scope = (struct config_scope){.kind = kind};
+        config_read_members(r, body, schema, title, target);
+        is_open = !r->scope.is_closed;
+        r->scope = outer;
+        return is_open;
 }
 
 static bool has_label(const struct config_reader *r, const struct hcl_node *body, const struct config_schema *bare)
@@ -473,6 +457,12 @@ void config_read_string(struct config_reader *r, const struct hcl_node *value, v
         }
         mem_free(*text);
         *text = *value->text ? mem_strdup(value->text) : NULL;
+}
+
+void config_keep_node(struct config_reader *r, const struct hcl_node *value, void *field)
+{
+        (void)r;
+        *(const struct hcl_node **)field = value;
 }
 
 bool config_parse_bool(const char *text, bool *ret_value)

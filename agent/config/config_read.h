@@ -30,13 +30,24 @@ struct config_claim {
         size_t order; /* the later one is the one to complain about */
 };
 
+/* The block that is being read. */
+struct config_scope {
+        unsigned kind; /* A CONFIG_RESTRICTS_ bit, or 0 at the top level. */
+        bool is_closed;
+};
+
 struct config_reader {
         struct config *config;
         struct config_findings *findings;
         enum config_depth depth;
         bool compat;                  /* compatibility mode: Vault Agent's conventions apply */
         bool in_own_block;            /* a block that Vault Agent does not have is being read, so unknown keys are errors */
-        bool is_lenient;              /* the key being read was ignored by an earlier release, so errors are warnings */
+        const char *lenient_key;      /* The key being read, if an earlier release ignored it: its errors are warnings. */
+        bool cannot_start;            /* There is an error that closing a block does not contain. */
+        bool has_empty_rules;         /* An allow or proxy key has no block. */
+        unsigned closed_kinds;        /* CONFIG_RESTRICTS_ bits: every block of these kinds is closed. */
+        struct config_scope scope;
+        const struct config_schema *top_schema;
         const char *const *paths;     /* of the configuration, as given; borrowed */
         size_t paths_len;
         const char *top;              /* "FILE:1", for what is missing altogether; borrowed */
@@ -52,6 +63,7 @@ struct config_reader {
         bool is_state_in_volume;      /* state_dir was chosen among the volumes of a pod */
         const struct hcl_node *cache, *auto_token; /* the cache block, and a use_auto_auth_token that is on; or NULL */
         const struct hcl_node *static_cache;       /* cache_static_secrets, if it is true */
+        const struct hcl_node *nested_proxies;     /* An api_proxy or cache block that contains proxy blocks, or NULL. */
         const struct hcl_node *sink;               /* the first sink block; NULL: none */
         char *persist_dir;            /* the path of cache.persist; NULL: none */
         char **outputs;               /* of config_note_output() */
@@ -71,26 +83,52 @@ void config_error_at(struct config_reader *r, const char *where, const char *fmt
         __attribute__((format(printf, 3, 4)));
 void config_warn_at(struct config_reader *r, const char *where, const char *fmt, ...)
         __attribute__((format(printf, 3, 4)));
+/* Warns that a setting has no effect, and lists its name in the summary of -check. */
+void config_ignore(struct config_reader *r, const struct hcl_node *at, const char *name, const char *fmt, ...)
+        __attribute__((format(printf, 4, 5)));
+void config_ignore_at(struct config_reader *r, const char *where, const char *name, const char *fmt, ...)
+        __attribute__((format(printf, 4, 5)));
+/*
+ * Reports a restriction that cannot be honoured, and closes what it restricts. kinds are CONFIG_RESTRICTS_ bits. The error fails
+ * -check and a reload, but not the start.
+ */
+void config_close(struct config_reader *r, const struct hcl_node *at, unsigned kinds, const char *fmt, ...)
+        __attribute__((format(printf, 4, 5)));
 void config_error_line(struct config_reader *r, char *line);                        /* steals "FILE:LINE: ..." */
 const struct hcl_node *config_member(const struct hcl_node *body, const char *key); /* borrowed; body where absent */
 char *config_where(const struct hcl_node *at);                                      /* new: "FILE:LINE" */
 
 typedef void (*config_read_fn)(struct config_reader *r, const struct hcl_node *value, void *field);
 
-enum config_key_class {
-        CONFIG_KEY_BUILT,   /* stands once */
-        CONFIG_KEY_REPEATS, /* a block that may stand several times */
-        CONFIG_KEY_IGNORED, /* Vault Agent knows it: a warning with `why` */
-        CONFIG_KEY_LATER,   /* designed, not built: an error */
+enum {
+        CONFIG_KEY_BUILT = 0,             /* It may appear once. */
+        CONFIG_KEY_REPEATS = 1 << 0,      /* It may appear several times. */
+        CONFIG_KEY_IGNORED = 1 << 1,      /* Only Vault Agent uses it, so it causes a warning. */
+        CONFIG_KEY_OWN = 1 << 2,          /* Vault Agent has no such block, so unknown keys in it are always errors. */
+        CONFIG_KEY_LENIENT = 1 << 3,      /* An earlier release ignored it, so bad or repeated values must still start. */
+        CONFIG_KEY_MAY_BE_EMPTY = 1 << 4, /* An empty value is the usual way to write that this restriction is not set. */
+
+        /* What a key restricts. That is closed if the key is misspelt, misplaced or empty. */
+        CONFIG_RESTRICTS_LISTENER = 1 << 5,
+        CONFIG_RESTRICTS_TEMPLATE = 1 << 6, /* This includes env_template and the exec program. */
+        CONFIG_RESTRICTS_RULE = 1 << 7,     /* An allow or credential block. */
+        CONFIG_RESTRICTS_PROXY = 1 << 8,    /* The proxy that use_auto_auth_token opens to everybody. */
+        CONFIG_RESTRICTS_STATE = 1 << 9,
+        CONFIG_RESTRICTS_LOGIN = 1 << 10, /* Every output depends on the login, so the agent does not start. */
+        CONFIG_RESTRICTS = CONFIG_RESTRICTS_LISTENER | CONFIG_RESTRICTS_TEMPLATE | CONFIG_RESTRICTS_RULE |
+                           CONFIG_RESTRICTS_PROXY | CONFIG_RESTRICTS_STATE | CONFIG_RESTRICTS_LOGIN,
 };
 
 struct config_key {
         const char *name;
-        enum config_key_class class_;
-        config_read_fn read; /* NULL with IGNORED and LATER */
+        unsigned flags;
+        config_read_fn read; /* NULL with IGNORED */
         size_t offset;       /* of the field in the target */
-        const char *why;     /* IGNORED: goes behind "is ignored: " */
+        /* For an ignored key, the reason. For a restriction, parts of other programs' names for it, separated by spaces, or NULL. */
+        const char *text;
 };
+
+#define CONFIG_CA_ALIASES "ca_file cafile ca_cert cacert"
 
 /* The last key of a block in which Vault Agent passes over what it does not know: there it is a warning. */
 #define CONFIG_KEY_OTHERS {"*", CONFIG_KEY_IGNORED, NULL, 0, "Vault Agent does not know it either"}
@@ -103,6 +141,12 @@ struct config_schema {
 /* Reads each member of body into target as the schema says; title ("listener \"unix\"") is for messages, NULL at the top. */
 void config_read_members(struct config_reader *r, const struct hcl_node *body, const struct config_schema *schema,
                          const char *title, void *target);
+
+/* The same for a block that restrictions of one kind apply to. Return: false if the caller must close the block. */
+bool config_read_scope(struct config_reader *r, unsigned kind, const struct hcl_node *body,
+                       const struct config_schema *schema, const char *title, void *target);
+/* Treats a restriction that is null in JSON as empty. config_read_members() does so itself. */
+void config_read_nulls(struct config_reader *r, const struct hcl_node *body, const struct config_schema *schema);
 
 /* Compares a key, method name or enumerated value; in compatibility mode without regard to case. */
 bool config_is_word(const struct config_reader *r, const char *text, const char *word);
@@ -141,6 +185,16 @@ int config_read_choice(struct config_reader *r, const struct hcl_node *value, co
 bool config_parse_bool(const char *text, bool *ret_value); /* as Go's strconv.ParseBool, which Vault uses */
 bool config_parse_rate(const char *text, double *ret_value);
 
+void config_keep_node(struct config_reader *r, const struct hcl_node *value, void *field); /* const struct hcl_node * */
+
+/* --- config_restriction.c --- */
+bool config_resembles_restriction(const char *word, const struct config_key *key);
+/* Return: the CONFIG_RESTRICTS_ bits of what an unknown key was meant to restrict. near: the most similar key of its block, or NULL. */
+unsigned config_restricted_by(const struct config_reader *r, const struct hcl_node *item, const struct config_key *near);
+unsigned config_restricted_within(const struct config_reader *r, const struct hcl_node *block); /* The same for its contents. */
+const char *config_closure_text(const struct config_reader *r, unsigned kinds);
+extern const struct config_schema config_proxy_schema;
+
 /* --- config_path.c --- */
 /* Is it absolute, without "//", "." or ".." parts, no trailing slash, no control characters, and not too long? Else a finding. */
 bool config_check_path(struct config_reader *r, const char *where, const char *what, const char *path);
@@ -172,7 +226,7 @@ void config_read_log_rotation(struct config_reader *r, const struct hcl_node *va
 /* Stores the value of a log-rotate flag in ret; other flags are passed over. Return: NULL, or what the value must be. */
 const char *config_parse_rotation(enum config_flag flag, const char *text, struct log_rotation *ret);
 void config_apply_flags(struct config_reader *r);       /* those about the process; config_variable() covers the others */
-void config_find_token_users(struct config_reader *r, const struct hcl_node *root); /* sinks, cache and api_proxy */
+void config_read_sink(struct config_reader *r, const struct hcl_node *value, void *unused);
 void config_read_token_user(struct config_reader *r, const struct hcl_node *value, void *config); /* cache or api_proxy */
 void config_check_token_users(struct config_reader *r); /* decides whether they act, once the listeners are known */
 void config_read_proxy(struct config_reader *r, const struct hcl_node *value, void *config);

@@ -56,9 +56,9 @@ static void read_allow_group(struct config_reader *r, const struct hcl_node *val
 }
 
 static const struct config_key allow_keys[] = {
-        {"user", CONFIG_KEY_BUILT, read_allow_user, 0, NULL},
-        {"group", CONFIG_KEY_BUILT, read_allow_group, 0, NULL},
-        {"unit", CONFIG_KEY_BUILT, config_read_unit, offsetof(struct config_allow, unit), NULL},
+        {"user", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_RULE, read_allow_user, 0, NULL},
+        {"group", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_RULE, read_allow_group, 0, NULL},
+        {"unit", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_RULE, config_read_unit, offsetof(struct config_allow, unit), NULL},
 };
 static const struct config_schema allow_schema = {allow_keys, array_len(allow_keys)};
 
@@ -75,7 +75,10 @@ static void read_allow_body(struct config_reader *r, const char *label, const st
         (void)label;
         if (body->items_len == 0)
                 config_error(r, body, "an empty allow block would let everybody in; name a user, a group or a unit");
-        config_read_members(r, body, &allow_schema, "allow", &a);
+        if (!config_read_scope(r, CONFIG_RESTRICTS_RULE, body, &allow_schema, "allow", &a)) {
+                mem_free(a.unit);
+                a = (struct config_allow){0}; /* A rule without conditions matches nobody. */
+        }
         list->items = mem_resize(list->items, list->len + 1, sizeof(*list->items));
         list->items[list->len++] = a;
 }
@@ -115,7 +118,7 @@ struct reading {
                 {"verify", CONFIG_KEY_BUILT, config_read_duration, AT(verify_usec), NULL},                             \
                 {"mint_burst", CONFIG_KEY_BUILT, config_read_count, AT(mint_burst), NULL},                             \
                 {"required", CONFIG_KEY_BUILT, config_read_bool, AT(required), NULL},                                  \
-                {"allow", CONFIG_KEY_REPEATS, read_allow, 0, NULL},                                                    \
+                {"allow", CONFIG_KEY_REPEATS | CONFIG_RESTRICTS_PROXY, read_allow, 0, NULL},                           \
                 {"file", CONFIG_KEY_REPEATS, config_read_file, 0, NULL},                                               \
                 {"directory", CONFIG_KEY_REPEATS, config_read_directory, 0, NULL},                                     \
                 {"on_change", CONFIG_KEY_REPEATS, config_read_on_change, AT(hooks), NULL},                             \

@@ -7,7 +7,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "common/clock.h"
 #include "common/mem.h"
@@ -15,25 +14,39 @@
 #define SINK_MODE         0640 /* Vault Agent's default */
 #define STATIC_CACHE_USEC (60 * USEC_PER_SEC)
 
-/* Calls fn for each member named key, at any depth: HCL and JSON nest labels and lists differently. */
-/* NOLINTNEXTLINE(misc-no-recursion): HCL_DEPTH_MAX bounds it. */
-static void visit(struct config_reader *r, const struct hcl_node *node, const char *key, config_read_fn fn)
+/* Earlier releases ignored these blocks, so a value of the wrong type is only a warning, and every key may repeat. */
+static void each_body(struct config_reader *r, const struct hcl_node *value, const struct config_schema *labelled,
+                      config_body_fn fn, void *arg)
 {
-        for (size_t i = 0; i < node->items_len; i++) {
-                const struct hcl_node *item = node->items[i];
+        const char *outer = r->lenient_key;
 
-                if (item->key && strcasecmp(item->key, key) == 0)
-                        fn(r, item, NULL);
-                else
-                        visit(r, item, key, fn);
-        }
+        r->lenient_key = value->key;
+        config_each_body(r, value, labelled != NULL, labelled, fn, arg);
+        r->lenient_key = outer;
 }
 
-/* Return: new, or NULL. */
+static void skip(struct config_reader *r, const struct hcl_node *value, void *unused)
+{
+        (void)r;
+        (void)value;
+        (void)unused;
+}
+
+#define UNUSED CONFIG_KEY_REPEATS, skip, 0, NULL
+
+/* Return: new and absolute, or NULL. */
 static char *path_of(const struct hcl_node *value)
 {
-        return value->type == HCL_STRING && *value->text ? mem_strdup(value->text) : NULL;
+        char *path;
+
+        if (!value || value->type != HCL_STRING || !*value->text)
+                return NULL;
+        path = mem_strdup(value->text);
+        config_make_absolute(&path);
+        return path;
 }
+
+/* --- sinks. They get only the placeholder, so their mode and owner protect nothing. --- */
 
 bool config_is_injected(void)
 {
@@ -46,18 +59,11 @@ static bool is_helper_name(const char *name)
         return strcmp(name, ".vault-token") == 0 || strcmp(name, ".openbao-token") == 0;
 }
 
-static void on_sink_path(struct config_reader *r, const struct hcl_node *value, void *unused)
+static void note_sink_path(struct config_reader *r, const char *path)
 {
-        cleanup_free char *path = path_of(value);
         struct config_process *p = &r->config->process;
-        bool is_helper_file;
+        bool is_helper_file = !p->revoke_socket && is_helper_name(strrchr(path, '/') + 1);
 
-        (void)unused;
-        r->has_sink = true;
-        if (!r->compat || !path)
-                return;
-        config_make_absolute(&path);
-        is_helper_file = !p->revoke_socket && is_helper_name(strrchr(path, '/') + 1);
         if (is_helper_file)
                 p->revoke_socket = mem_printf("%.*s" CONFIG_REVOKE_SOCKET, (int)(strrchr(path, '/') - path), path);
         if (is_helper_file && config_is_injected()) /* The injector adds this sink for the agent's own container. */
@@ -65,99 +71,123 @@ static void on_sink_path(struct config_reader *r, const struct hcl_node *value, 
         config_note_output(r, path);
 }
 
-static const struct hcl_node *scalar(const struct hcl_node *body, const char *key)
-{
-        for (size_t i = 0; i < body->items_len; i++)
-                if (body->items[i]->key && strcasecmp(body->items[i]->key, key) == 0 && body->items[i]->text)
-                        return *body->items[i]->text ? body->items[i] : NULL;
-        return NULL;
-}
-
 /* As in Vault Agent, a leading zero makes a number octal. */
-static unsigned long number_or(struct config_reader *r, const struct hcl_node *body, const char *key,
-                               unsigned long otherwise)
+static unsigned long number_or(struct config_reader *r, const struct hcl_node *node, unsigned long otherwise)
 {
-        const struct hcl_node *node = scalar(body, key);
         char *end = NULL;
-        unsigned long number = node ? strtoul(node->text, &end, 0) : 0;
+        unsigned long number = node && node->text ? strtoul(node->text, &end, 0) : 0;
 
-        if (node && *end != '\0')
-                config_warn(r, node, "\"%s\" in sink is ignored: it must be a number", key);
-        return node && *end == '\0' ? number : otherwise;
+        if (end && *end == '\0')
+                return number;
+        if (node)
+                config_ignore(r, node, node->key, "\"%s\" in sink is ignored: it must be a number", node->key);
+        return otherwise;
 }
 
-/* Adds the sinks at or below node. A wrapped or encrypted sink is left out, because its reader would fail on the placeholder. */
-/* NOLINTNEXTLINE(misc-no-recursion): HCL_DEPTH_MAX bounds it. */
-static void find_sinks(struct config_reader *r, const struct hcl_node *node)
-{
-        const struct hcl_node *path = scalar(node, "path"), *wrap_ttl = scalar(node, "wrap_ttl");
-        struct config *c = r->config;
-        struct config_sink sink;
+struct sink_block {
+        const struct hcl_node *path, *mode, *owner, *group, *wrap_ttl, *dh_type;
+};
 
-        if ((wrap_ttl && wrap_ttl->text[strspn(wrap_ttl->text, "0smh")]) || scalar(node, "dh_type")) {
-                config_warn(
-                        r, node,
+static void read_sink_config(struct config_reader *r, const struct hcl_node *value, void *block);
+
+/* One table serves a sink, its config block, and the entries of "sinks". Vault Agent's owner and group are OpenBao's uid and gid. */
+#define SINK_AT(field) CONFIG_KEY_REPEATS, config_keep_node, offsetof(struct sink_block, field), NULL
+static const struct config_key sink_keys[] = {
+        {"sink", CONFIG_KEY_REPEATS, config_read_sink, 0, NULL},
+        {"config", CONFIG_KEY_REPEATS, read_sink_config, 0, NULL},
+        {"path", SINK_AT(path)},
+        {"mode", SINK_AT(mode)},
+        {"owner", SINK_AT(owner)},
+        {"uid", SINK_AT(owner)},
+        {"group", SINK_AT(group)},
+        {"gid", SINK_AT(group)},
+        {"wrap_ttl", SINK_AT(wrap_ttl)},
+        {"dh_type", SINK_AT(dh_type)},
+        {"type", UNUSED},
+        {"dh_path", UNUSED},
+        {"derive_key", UNUSED},
+        {"aad", UNUSED},
+        {"aad_env_var", UNUSED},
+};
+static const struct config_schema sink_schema = {sink_keys, array_len(sink_keys)};
+
+static void read_sink_keys(struct config_reader *r, const char *label, const struct hcl_node *body, void *block)
+{
+        (void)label;
+        config_read_members(r, body, &sink_schema, "sink", block);
+}
+
+static void read_sink_config(struct config_reader *r, const struct hcl_node *value, void *block)
+{
+        each_body(r, value, NULL, read_sink_keys, block);
+}
+
+/* A wrapped or encrypted sink is left out, because its reader would fail on the placeholder. */
+static void read_sink_body(struct config_reader *r, const char *label, const struct hcl_node *body, void *unused)
+{
+        struct config *c = r->config;
+        struct sink_block block = {0};
+        cleanup_free char *path = NULL;
+        const char *ttl;
+
+        (void)unused;
+        read_sink_keys(r, label, body, &block);
+        path = path_of(block.path);
+        if (!path)
+                return;
+        note_sink_path(r, path);
+        ttl = block.wrap_ttl ? block.wrap_ttl->text : NULL;
+        if ((ttl && ttl[strspn(ttl, "0smh")]) || block.dh_type) {
+                config_ignore(
+                        r, body, "sink",
                         "a wrapped or encrypted \"sink\" is ignored: the agent never writes its token, so a program "
                         "that reads this sink will fail");
                 return;
         }
-        for (size_t i = 0; !path && i < node->items_len; i++)
-                find_sinks(r, node->items[i]);
-        if (!path)
-                return;
-        /* Vault Agent's owner and group are OpenBao's uid and gid. */
-        sink = (struct config_sink){.path = mem_strdup(path->text),
-                                    .uid = (uid_t)number_or(r, node, "owner", number_or(r, node, "uid", (uid_t)-1)),
-                                    .gid = (gid_t)number_or(r, node, "group", number_or(r, node, "gid", (gid_t)-1)),
-                                    .mode = (mode_t)number_or(r, node, "mode", SINK_MODE) & 0777};
-        config_make_absolute(&sink.path);
         c->sinks = mem_resize(c->sinks, c->sinks_len + 1, sizeof(*c->sinks));
-        c->sinks[c->sinks_len++] = sink;
+        c->sinks[c->sinks_len++] = (struct config_sink){.path = mem_strdup(path),
+                                                        .uid = (uid_t)number_or(r, block.owner, (uid_t)-1),
+                                                        .gid = (gid_t)number_or(r, block.group, (gid_t)-1),
+                                                        .mode = (mode_t)number_or(r, block.mode, SINK_MODE) & 0777};
 }
 
-static void on_sink(struct config_reader *r, const struct hcl_node *value, void *unused)
+void config_read_sink(struct config_reader *r, const struct hcl_node *value, void *unused)
 {
-        (void)unused;
+        r->has_sink = true;
         if (!r->sink)
                 r->sink = value;
         if (r->compat)
-                find_sinks(r, value);
-        visit(r, value, "path", on_sink_path);
+                each_body(r, value, &sink_schema, read_sink_body, unused);
 }
+
+/* --- cache and api_proxy --- */
 
 static void on_persist_path(struct config_reader *r, const struct hcl_node *value, void *unused)
 {
         (void)unused;
         if (!r->persist_dir)
                 r->persist_dir = path_of(value);
-        if (r->persist_dir)
-                config_make_absolute(&r->persist_dir);
 }
 
-static void on_persist(struct config_reader *r, const struct hcl_node *value, void *unused)
+static const struct config_key persist_keys[] = {
+        {"path", CONFIG_KEY_REPEATS, on_persist_path, 0, NULL},
+        {"type", UNUSED},
+        {"keep_after_import", UNUSED},
+        {"exit_on_err", UNUSED},
+        {"service_account_token_file", UNUSED},
+};
+static const struct config_schema persist_schema = {persist_keys, array_len(persist_keys)};
+
+static void read_persist_body(struct config_reader *r, const char *label, const struct hcl_node *body, void *config)
 {
-        (void)unused;
-        visit(r, value, "path", on_persist_path);
+        (void)label;
+        config_read_members(r, body, &persist_schema, "persist", config);
 }
 
-void config_find_token_users(struct config_reader *r, const struct hcl_node *root)
+static void on_persist(struct config_reader *r, const struct hcl_node *value, void *config)
 {
-        for (size_t i = 0; i < root->items_len; i++) {
-                const struct hcl_node *item = root->items[i];
-
-                if (strcmp(item->key, "auto_auth") == 0) {
-                        visit(r, item, "sink", on_sink);
-                        visit(r, item, "sinks", on_sink);
-                } else if (strcmp(item->key, "cache") == 0) {
-                        r->config->expects_proxy = true;
-                        visit(r, item, "persist", on_persist);
-                } else if (strcmp(item->key, "api_proxy") == 0) {
-                        r->config->expects_proxy = r->has_api_proxy = true;
-                }
-        }
+        each_body(r, value, &persist_schema, read_persist_body, config);
 }
-
-/* --- cache and api_proxy. Earlier releases ignored them, so nothing in them is an error. --- */
 
 static void on_auto_token(struct config_reader *r, const struct hcl_node *value, void *unused)
 {
@@ -165,7 +195,8 @@ static void on_auto_token(struct config_reader *r, const struct hcl_node *value,
 
         (void)unused;
         if (!is_forced && (!value->text || (*value->text && !config_parse_bool(value->text, &is_on))))
-                config_warn(r, value, "\"use_auto_auth_token\" is ignored: it must be true, false or \"force\"");
+                config_ignore(r, value, "use_auto_auth_token",
+                              "\"use_auto_auth_token\" is ignored: it must be true, false or \"force\"");
         if (!is_on)
                 return;
         r->auto_token = value;
@@ -181,54 +212,70 @@ static void on_static_cache(struct config_reader *r, const struct hcl_node *valu
                 r->static_cache = value;
 }
 
+#define IGNORED(why) CONFIG_KEY_IGNORED, NULL, 0, why
+#define CONSISTENCY  IGNORED("the handling of stale reads is not configurable; remove it")
+#define ONE_TOKEN    IGNORED("the cache serves only requests that use the agent's token; remove it")
+/* The keys of cache. api_proxy has all but the first. */
+static const struct config_key cache_keys[] = {
+        {"persist", CONFIG_KEY_REPEATS, on_persist, 0, NULL},
+        {"use_auto_auth_token", CONFIG_KEY_REPEATS, on_auto_token, 0, NULL},
+        {"cache_static_secrets", CONFIG_KEY_REPEATS, on_static_cache, 0, NULL},
+        {"enforce_consistency", CONSISTENCY},
+        {"when_inconsistent", CONSISTENCY},
+        {"prepend_configured_namespace", IGNORED("requests always use the agent's namespace; remove it")},
+        {"disable_caching_dynamic_secrets", IGNORED("use a proxy block with share = false")},
+        {"static_secret_token_capability_refresh_interval", ONE_TOKEN},
+        {"static_secret_token_capability_refresh_behavior", ONE_TOKEN},
+};
+static const struct config_schema cache_schema = {cache_keys, array_len(cache_keys)};
+static const struct config_schema api_proxy_schema = {cache_keys + 1, array_len(cache_keys) - 1};
+
+static void read_token_user_body(struct config_reader *r, const char *label, const struct hcl_node *body, void *title)
+{
+        const struct config_schema *schema = strcmp(title, "cache") == 0 ? &cache_schema : &api_proxy_schema;
+
+        (void)label;
+        if (!config_read_scope(r, CONFIG_RESTRICTS_PROXY, body, schema, title, r->config))
+                r->closed_kinds |= CONFIG_RESTRICTS_PROXY;
+        if (config_member(body, "proxy") != body)
+                r->nested_proxies = body;
+}
+
 void config_read_token_user(struct config_reader *r, const struct hcl_node *value, void *config)
 {
-        (void)config;
+        ((struct config *)config)->expects_proxy = true;
+        if (strcmp(value->key, "cache") == 0)
+                r->cache = value;
+        else
+                r->has_api_proxy = true;
         if (!r->compat) {
-                config_warn(
-                        r, value,
+                config_ignore(
+                        r, value, value->key,
                         "\"%s\" is ignored: it applies only to `leasekeeperd agent` and `leasekeeperd proxy`; use a "
                         "proxy block",
                         value->key);
                 return;
         }
-        if (strcmp(value->key, "cache") == 0)
-                r->cache = value;
-        visit(r, value, "use_auto_auth_token", on_auto_token);
-        visit(r, value, "cache_static_secrets", on_static_cache);
+        each_body(r, value, NULL, read_token_user_body, value->key);
 }
 
 /* --- whether they act --- */
 
-static bool is_login_file(const struct config_auth *auth, const char *path)
-{
-        for (size_t i = 0; i < config_auth_settings(auth); i++)
-                if (config_auth_file(auth, i) && strcmp(config_auth_file(auth, i), path) == 0)
-                        return true;
-        return false;
-}
-
-/* The placeholder is of use only with a proxy that keeps running, and must not overwrite the token of the token_file method. */
+/* The placeholder is of use only with a proxy that keeps running. */
 static void check_sinks(struct config_reader *r)
 {
         struct config *c = r->config;
         bool has_proxy = r->compat && c->proxies_len > 0 && r->has_socket && !c->process.exit_after_auth;
-        size_t len = 0;
 
-        for (size_t i = 0; i < c->sinks_len; i++) {
-                if (has_proxy && !is_login_file(&c->auth, c->sinks[i].path))
-                        c->sinks[len++] = c->sinks[i];
-                else
-                        mem_free(c->sinks[i].path);
-        }
-        c->sinks_len = len;
-        if (len > 0)
+        while (!has_proxy && c->sinks_len > 0)
+                mem_free(c->sinks[--c->sinks_len].path);
+        if (c->sinks_len > 0)
                 config_warn(r, r->sink,
                             "the sink gets a placeholder instead of a token, so a program that reads it must use the "
                             "listener as its VAULT_ADDR");
         else if (r->sink && !has_proxy)
-                config_warn(
-                        r, r->sink,
+                config_ignore(
+                        r, r->sink, r->sink->key,
                         "\"%s\" in auto_auth is ignored: a token is never written anywhere, so a program that reads "
                         "it from the sink will fail",
                         r->sink->key);
@@ -237,7 +284,7 @@ static void check_sinks(struct config_reader *r)
 static void add_open_proxy(struct config_reader *r)
 {
         struct config_proxy proxy = {.name = mem_strdup("api_proxy"),
-                                     .allows_anybody = true,
+                                     .allows_anybody = !(r->closed_kinds & CONFIG_RESTRICTS_PROXY),
                                      .paths_len = 1,
                                      .where = config_where(r->auto_token)};
 
@@ -247,6 +294,8 @@ static void add_open_proxy(struct config_reader *r)
                                                   .cache_usec = r->static_cache ? STATIC_CACHE_USEC : 0,
                                                   .share = r->cache != NULL};
         config_add_proxy(r->config, &proxy);
+        if (!proxy.allows_anybody)
+                return;
         config_warn(
                 r, r->auto_token,
                 "anybody who can connect to a listener may use every secrets engine that the agent's policy allows; "
@@ -258,6 +307,47 @@ static void add_open_proxy(struct config_reader *r)
                         "to Vault's events; a proxy block can set another time");
 }
 
+/*
+ * A proxy block inside api_proxy has been reported as an error, but its meaning is clear, so the callers that it names keep their
+ * access. Earlier releases did not read it, so further errors in it close it instead of preventing the start.
+ */
+static void add_nested_proxies(struct config_reader *r)
+{
+        const struct hcl_node *body = r->nested_proxies;
+        const struct config *c = r->config;
+
+        if (!body || r->cannot_start)
+                return;
+        r->in_own_block = true;
+        for (size_t i = 0; i < body->items_len; i++)
+                if (strcmp(body->items[i]->key, "proxy") == 0)
+                        config_read_proxy(r, body->items[i], r->config);
+        for (size_t i = 0; r->cannot_start && i < c->proxies_len; i++)
+                while (c->proxies[i].allow_len > 0)
+                        mem_free(c->proxies[i].allow[--c->proxies[i].allow_len].unit);
+        r->in_own_block = r->cannot_start = false;
+}
+
+/* An open proxy would let everybody read what an allow block reserves for some. */
+static void apply_auto_token(struct config_reader *r)
+{
+        for (size_t i = 0; i < r->config->secrets_len; i++) {
+                if (r->config->secrets[i].allow_len > 0) {
+                        config_ignore(r, r->auto_token, "use_auto_auth_token",
+                                      "\"use_auto_auth_token\" is ignored: it would bypass the allow block of "
+                                      "\"%.64s\"; remove it, or add a proxy block",
+                                      r->config->secrets[i].name);
+                        return;
+                }
+        }
+        if (r->has_empty_rules)
+                config_close(r, r->auto_token, CONFIG_RESTRICTS_PROXY,
+                             "an \"allow\" or \"proxy\" key is empty; give it a block, or remove it");
+        add_nested_proxies(r);
+        if (r->config->proxies_len == 0)
+                add_open_proxy(r);
+}
+
 void config_check_token_users(struct config_reader *r)
 {
         struct config *c = r->config;
@@ -266,12 +356,13 @@ void config_check_token_users(struct config_reader *r)
                 config_error_at(r, c->proxies[0].where,
                                 "the proxy has no listener; add listener \"unix\", or listener \"tcp\" on 127.0.0.1");
         else if (c->proxies_len == 0 && r->auto_token && r->has_socket)
-                add_open_proxy(r);
+                apply_auto_token(r);
         else if (c->proxies_len == 0 && r->compat && c->expects_proxy)
-                config_warn_at(r, r->top,
-                               "\"%s\" is ignored: no request is forwarded without %s, so a program that relies on the "
-                               "proxy will fail",
-                               r->has_api_proxy ? "api_proxy" : "cache",
-                               r->auto_token ? "a UNIX or loopback listener" : "use_auto_auth_token");
+                config_ignore_at(
+                        r, r->top, r->has_api_proxy ? "api_proxy" : "cache",
+                        "\"%s\" is ignored: no request is forwarded without %s, so a program that relies on the "
+                        "proxy will fail",
+                        r->has_api_proxy ? "api_proxy" : "cache",
+                        r->auto_token ? "a UNIX or loopback listener" : "use_auto_auth_token");
         check_sinks(r);
 }

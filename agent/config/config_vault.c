@@ -38,8 +38,8 @@ static void read_num_retries(struct config_reader *r, const struct hcl_node *val
                 *(unsigned *)field = tries;
 }
 
-static const struct config_key retry_keys[] = {{"num_retries", CONFIG_KEY_BUILT, read_num_retries, 0, NULL},
-                                               CONFIG_KEY_OTHERS};
+static const struct config_key retry_keys[] = {
+        {"num_retries", CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT, read_num_retries, 0, NULL}, CONFIG_KEY_OTHERS};
 static const struct config_schema retry_schema = {retry_keys, array_len(retry_keys)};
 
 static void read_retry_body(struct config_reader *r, const char *label, const struct hcl_node *body, void *tries)
@@ -69,18 +69,19 @@ static void read_address(struct config_reader *r, const struct hcl_node *value, 
         *address = joined.len > 0 ? mem_strdup(buf_text(&joined)) : NULL;
 }
 
-#define AT(field) offsetof(struct config_vault, field)
+#define TLS_SETTING (CONFIG_RESTRICTS_LOGIN | CONFIG_KEY_MAY_BE_EMPTY)
+#define AT(field)   offsetof(struct config_vault, field)
 static const struct config_key vault_keys[] = {
         {"address", CONFIG_KEY_BUILT, read_address, AT(address), NULL},
-        {"ca_cert", CONFIG_KEY_BUILT, config_read_string, AT(ca_cert), NULL},
-        {"ca_path", CONFIG_KEY_BUILT, config_read_string, AT(ca_path), NULL},
-        {"client_cert", CONFIG_KEY_BUILT, config_read_string, AT(client_cert), NULL},
-        {"client_key", CONFIG_KEY_BUILT, config_read_string, AT(client_key), NULL},
-        {"tls_server_name", CONFIG_KEY_BUILT, config_read_string, AT(tls_server_name), NULL},
-        {"tls_skip_verify", CONFIG_KEY_BUILT, config_read_bool, AT(skip_verify), NULL},
+        {"ca_cert", CONFIG_KEY_BUILT | TLS_SETTING, config_read_string, AT(ca_cert), CONFIG_CA_ALIASES},
+        {"ca_path", CONFIG_KEY_BUILT | TLS_SETTING, config_read_string, AT(ca_path), NULL},
+        {"client_cert", CONFIG_KEY_BUILT | TLS_SETTING, config_read_string, AT(client_cert), NULL},
+        {"client_key", CONFIG_KEY_BUILT | TLS_SETTING, config_read_string, AT(client_key), NULL},
+        {"tls_server_name", CONFIG_KEY_BUILT | TLS_SETTING, config_read_string, AT(tls_server_name), NULL},
+        {"tls_skip_verify", CONFIG_KEY_BUILT | TLS_SETTING, config_read_bool, AT(skip_verify), NULL},
         {"namespace", CONFIG_KEY_BUILT, config_read_string, AT(namespace_), NULL},
         {"rate_limit", CONFIG_KEY_BUILT, read_rate_limit, 0, NULL},
-        {"retry", CONFIG_KEY_REPEATS, read_retry, AT(tries), NULL},
+        {"retry", CONFIG_KEY_REPEATS | CONFIG_KEY_LENIENT, read_retry, AT(tries), NULL},
         {"transport_dialer", CONFIG_KEY_IGNORED, NULL, 0, "the way of connecting is not configurable; remove it"},
 };
 static const struct config_schema vault_schema = {vault_keys, array_len(vault_keys)};
@@ -91,7 +92,7 @@ static void read_body(struct config_reader *r, const char *label, const struct h
 
         (void)label;
         r->vault = body;
-        config_read_members(r, body, &vault_schema, "vault", &c->vault);
+        config_read_scope(r, CONFIG_RESTRICTS_LOGIN, body, &vault_schema, "vault", &c->vault);
         /* Before the environment overrides these, because a unit does not inherit the variables of root's shell. */
         config_check_key_access(r, body, "ca_cert", c->vault.ca_cert);
         config_check_key_access(r, body, "ca_path", c->vault.ca_path);
@@ -183,13 +184,13 @@ static void warn_of_ignored(struct config_reader *r)
 
         for (size_t i = 0; i < array_len(proxies); i++)
                 if (getenv(proxies[i]) && !r->config->vault.proxy && !r->compat)
-                        config_warn_at(r, CONFIG_ENVIRONMENT, "%s is ignored; use VAULT_PROXY_ADDR to set a proxy",
-                                       proxies[i]);
+                        config_ignore_at(r, CONFIG_ENVIRONMENT, proxies[i],
+                                         "%s is ignored; use VAULT_PROXY_ADDR to set a proxy", proxies[i]);
         for (size_t i = 0; i < array_len(tokens); i++)
                 if (getenv(tokens[i]))
-                        config_warn_at(r, CONFIG_ENVIRONMENT,
-                                       "%s is ignored because the token comes only from auto_auth; unset it",
-                                       tokens[i]);
+                        config_ignore_at(r, CONFIG_ENVIRONMENT, tokens[i],
+                                         "%s is ignored because the token comes only from auto_auth; unset it",
+                                         tokens[i]);
 }
 
 /**

@@ -238,7 +238,10 @@ static int parse_json_member(struct parser *p, struct hcl_node *parent)
         if (r < 0)
                 return r;
         if (p->lx.token == HCL_TOKEN_WORD && strcmp(buf_text(&p->lx.text), "null") == 0) {
-                parent->items_len--; /* null says "not given" */
+                struct hcl_node *member = parent->items[--parent->items_len];
+
+                member->nulls = parent->nulls;
+                parent->nulls = member;
                 return next(p);
         }
         return parse_value(p, parent->items[parent->items_len - 1]);

@@ -18,6 +18,7 @@ struct hcl_node {
         char *text;              /* string; number as written; "true" or "false" */
         struct hcl_node **items; /* list, object: in the order of the text; keys may repeat */
         size_t items_len;
+        struct hcl_node *nulls;  /* An object's JSON members that are null are not items. This field chains them. */
         const char *hint;        /* describes a pasted character in the key or value, for error messages; NULL: none */
 };
 

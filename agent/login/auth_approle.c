@@ -20,7 +20,8 @@ static const struct config_setting settings[] = {
          NULL},
         {"secret_id_file_path", config_read_string, SETTING(secret_id_file_path), SETTING_CREDENTIAL | SETTING_CONSUMED,
          NULL},
-        {"secret_id_response_wrapping_path", config_read_string, SETTING(secret_id_response_wrapping_path), 0, NULL},
+        {"secret_id_response_wrapping_path", config_read_string, SETTING(secret_id_response_wrapping_path),
+         SETTING_RESTRICTS, "wrapping_path"},
         {"remove_secret_id_file_after_reading", config_read_bool, SETTING(remove_secret_id_file_after_reading), 0,
          "true"},
 };

@@ -10,7 +10,7 @@ static const struct config_setting settings[] = {
         {"role", config_read_string, SETTING(role), SETTING_NEEDED, NULL},
         {"resource", config_read_string, SETTING(resource), SETTING_NEEDED, NULL},
         {"object_id", config_read_string, SETTING(object_id), 0, NULL},
-        {"client_id", config_read_string, SETTING(client_id), 0, NULL},
+        {"client_id", config_read_string, SETTING(client_id), SETTING_RESTRICTS, NULL},
         {"scope", config_read_string, SETTING(scope), 0, NULL},
         {"authenticate_from_environment", config_read_bool, SETTING(authenticate_from_environment), 0, NULL},
 };
@@ -23,11 +23,11 @@ static void check(struct config_reader *r, const struct hcl_node *at, const void
         if (own->object_id && own->client_id)
                 config_error(r, config_member(at, "client_id"), "azure has both object_id and client_id; keep one");
         else if (id_key && own->authenticate_from_environment)
-                config_warn(r, config_member(at, id_key),
-                            "%s is ignored with authenticate_from_environment; set AZURE_CLIENT_ID instead", id_key);
+                config_ignore(r, config_member(at, id_key), id_key,
+                              "%s is ignored with authenticate_from_environment; set AZURE_CLIENT_ID instead", id_key);
         if (own->scope && !own->authenticate_from_environment)
-                config_warn(r, config_member(at, "scope"),
-                            "scope is ignored without authenticate_from_environment; remove it");
+                config_ignore(r, config_member(at, "scope"), "scope",
+                              "scope is ignored without authenticate_from_environment; remove it");
 }
 
 static const char *configured_role(const struct config_auth *config)

@@ -23,10 +23,11 @@ struct cert {
 #define SETTING(field) offsetof(struct cert, field)
 static const struct config_setting settings[] = {
         {"name", config_read_string, SETTING(name), 0, NULL},
-        {"ca_cert", config_read_string, SETTING(ca_cert), 0, NULL},
-        {"client_cert", config_read_string, SETTING(client_cert), SETTING_CREDENTIAL | SETTING_PEM | SETTING_PUBLIC,
+        {"ca_cert", config_read_string, SETTING(ca_cert), SETTING_RESTRICTS, CONFIG_CA_ALIASES},
+        {"client_cert", config_read_string, SETTING(client_cert),
+         SETTING_CREDENTIAL | SETTING_PEM | SETTING_PUBLIC | SETTING_RESTRICTS, NULL},
+        {"client_key", config_read_string, SETTING(client_key), SETTING_CREDENTIAL | SETTING_PEM | SETTING_RESTRICTS,
          NULL},
-        {"client_key", config_read_string, SETTING(client_key), SETTING_CREDENTIAL | SETTING_PEM, NULL},
         {"reload", config_read_bool, SETTING(reload), 0, NULL},
         {"reload_period", config_read_duration, SETTING(reload_period_usec), SETTING_PERIOD, NULL},
 };
@@ -180,9 +181,9 @@ static void complete(struct config_reader *r, struct config_vault *vault, const 
         if (!vault->ca_cert && !vault->ca_path)
                 vault->ca_cert = mem_strdup(own->ca_cert);
         else if (own->ca_cert && (!vault->ca_cert || strcmp(own->ca_cert, vault->ca_cert) != 0))
-                config_warn_at(r, r->auth_where,
-                               "ca_cert of the auth method is ignored because ca_cert of the vault block applies to "
-                               "the same server; remove one");
+                config_ignore_at(r, r->auth_where, "ca_cert",
+                                 "ca_cert of the auth method is ignored because ca_cert of the vault block applies to "
+                                 "the same server; remove one");
         if (strncmp(vault->address, "http://", 7) == 0)
                 config_error_at(r, r->auth_where,
                                 "the cert method needs TLS; use an https:// address in the vault block");

@@ -40,8 +40,8 @@ static void check(struct config_reader *r, const struct hcl_node *at, const void
                              "jwt_exp is in minutes, and Vault accepts at most 60; use no more than the role's "
                              "max_jwt_exp");
         if (!is_iam && own->credentials)
-                config_warn(r, config_member(at, "credentials"),
-                            "credentials is ignored: only the type iam uses it; remove it");
+                config_ignore(r, config_member(at, "credentials"), "credentials",
+                              "credentials is ignored: only the type iam uses it; remove it");
         if (is_iam && (own->credentials || r->depth == CONFIG_FULL) &&
             gcp_key_find(own->credentials, &key, &error) < 0) {
                 /* As with other credential files, compatibility mode waits for a usable one. */

@@ -41,7 +41,8 @@ void proxy_sinks_write(struct proxy_sinks *s)
 
         s->error = NULL;
         for (size_t i = 0; auth_token(s->ctx->auth) && i < c->sinks_len; i++) {
-                int r = write_sink(&c->sinks[i]);
+                /* A link may lead to the login's file only since the configuration was read. */
+                int r = config_auth_uses_file(&c->auth, c->sinks[i].path) ? 0 : write_sink(&c->sinks[i]);
 
                 if (r < 0 && !s->error)
                         s->error = mem_printf("writing the sink %s failed: %s", c->sinks[i].path, fs_strerror(r));

@@ -67,8 +67,9 @@ static const struct config_key keys[] = {
         {"child_process_stdout", CONFIG_KEY_BUILT, config_read_string, AT(stdout_path), NULL},
         {"child_process_stderr", CONFIG_KEY_BUILT, config_read_string, AT(stderr_path), NULL},
         {"kill_after", CONFIG_KEY_BUILT, config_read_duration, AT(kill_usec), NULL},
-        {"user", CONFIG_KEY_BUILT, config_read_user, AT(uid), NULL},
-        {"group", CONFIG_KEY_BUILT, config_read_group, AT(gid), NULL},
+        {"user", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_TEMPLATE, config_read_user, AT(uid), "user owner uid run_as"},
+        {"group", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_TEMPLATE | CONFIG_KEY_MAY_BE_EMPTY, config_read_group, AT(gid),
+         "group gid"},
 };
 static const struct config_schema schema = {keys, array_len(keys)};
 
@@ -87,7 +88,8 @@ static void read_body(struct config_reader *r, const char *label, const struct h
                                    .uid = (uid_t)-1,
                                    .gid = (gid_t)-1,
                                    .where = config_where(body)};
-        config_read_members(r, body, &schema, "exec", c);
+        if (!config_read_scope(r, CONFIG_RESTRICTS_TEMPLATE, body, &schema, "exec", c))
+                r->closed_kinds |= CONFIG_RESTRICTS_TEMPLATE;
 }
 
 void child_config_read(struct config_reader *r, const struct hcl_node *value, void *config)
@@ -143,7 +145,8 @@ static void check_child(struct config_reader *r, struct child_config *c)
         if (r->has_api_proxy)
                 config_error_at(r, c->where, "exec and api_proxy cannot be combined; remove api_proxy");
         if (r->config->process.exit_after_auth)
-                config_warn_at(r, c->where, "exit_after_auth is ignored: the agent exits when the exec program exits");
+                config_ignore_at(r, c->where, "exit_after_auth",
+                                 "exit_after_auth is ignored: the agent exits when the exec program exits");
         if (c->stdout_path)
                 config_note_output(r, c->stdout_path);
         if (c->stderr_path)

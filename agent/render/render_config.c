@@ -172,16 +172,17 @@ static void read_in_place(struct config_reader *r, const struct hcl_node *value,
         c->writes_in_place = c->in_place;
 }
 
+#define OPTIONAL_LIMIT (CONFIG_RESTRICTS_TEMPLATE | CONFIG_KEY_MAY_BE_EMPTY)
 static const struct config_key template_keys[] = {
         {"source", CONFIG_KEY_BUILT, config_read_string, AT(source), NULL},
         {"contents", CONFIG_KEY_BUILT, config_read_string, AT(contents), NULL},
         {"destination", CONFIG_KEY_BUILT, config_read_string, AT(destination), NULL},
         {"create_dest_dirs", CONFIG_KEY_BUILT, config_read_bool, AT(create_folders), NULL},
-        {"perms", CONFIG_KEY_BUILT, read_perms, AT(mode), NULL},
-        {"user", CONFIG_KEY_BUILT, read_user, AT(uid), NULL},
-        {"group", CONFIG_KEY_BUILT, read_group, AT(gid), NULL},
-        {"uid", CONFIG_KEY_BUILT, read_user, AT(uid), NULL},
-        {"gid", CONFIG_KEY_BUILT, read_group, AT(gid), NULL},
+        {"perms", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_TEMPLATE, read_perms, AT(mode), "perm mode chmod umask"},
+        {"user", CONFIG_KEY_BUILT | OPTIONAL_LIMIT, read_user, AT(uid), "user owner uid run_as"},
+        {"group", CONFIG_KEY_BUILT | OPTIONAL_LIMIT, read_group, AT(gid), "group gid"},
+        {"uid", CONFIG_KEY_BUILT | OPTIONAL_LIMIT, read_user, AT(uid), NULL},
+        {"gid", CONFIG_KEY_BUILT | OPTIONAL_LIMIT, read_group, AT(gid), NULL},
         {"restore", CONFIG_KEY_BUILT, config_read_bool, AT(restore), NULL},
         {"in_place", CONFIG_KEY_BUILT, read_in_place, 0, NULL},
         {"backup", CONFIG_KEY_BUILT, config_read_bool, AT(backup), NULL},
@@ -189,9 +190,10 @@ static const struct config_key template_keys[] = {
         {"error_fatal", CONFIG_KEY_BUILT, config_read_bool, AT(error_is_fatal), NULL},
         {"left_delimiter", CONFIG_KEY_BUILT, config_read_string, AT(left), NULL},
         {"right_delimiter", CONFIG_KEY_BUILT, config_read_string, AT(right), NULL},
-        {"sandbox_path", CONFIG_KEY_BUILT, config_read_string, AT(sandbox), NULL},
-        {"function_denylist", CONFIG_KEY_BUILT, read_denylist, AT(denied), NULL},
-        {"function_blacklist", CONFIG_KEY_BUILT, read_denylist, AT(denied), NULL},
+        {"sandbox_path", CONFIG_KEY_BUILT | OPTIONAL_LIMIT, config_read_string, AT(sandbox), "sandbox chroot"},
+        {"function_denylist", CONFIG_KEY_BUILT | OPTIONAL_LIMIT, read_denylist, AT(denied),
+         "deny denied blacklist blocklist"},
+        {"function_blacklist", CONFIG_KEY_BUILT | OPTIONAL_LIMIT, read_denylist, AT(denied), NULL},
         {"wait", CONFIG_KEY_REPEATS, read_wait, 0, NULL},
         {"required", CONFIG_KEY_BUILT, config_read_bool, AT(required), NULL},
         {"renew_at", CONFIG_KEY_BUILT, config_read_renew_at, AT(renew_at), NULL},
@@ -199,8 +201,8 @@ static const struct config_key template_keys[] = {
         {"command", CONFIG_KEY_BUILT, child_config_read_command, AT(command), NULL},
         {"command_timeout", CONFIG_KEY_BUILT, config_read_duration, AT(command_usec), NULL},
         {"exec", CONFIG_KEY_BUILT, read_exec, 0, NULL},
-        {"on_change", CONFIG_KEY_REPEATS, config_read_on_change, AT(hooks), NULL},
-        {"on_failure", CONFIG_KEY_REPEATS, config_read_on_failure, AT(hooks), NULL},
+        {"on_change", CONFIG_KEY_REPEATS | CONFIG_KEY_OWN, config_read_on_change, AT(hooks), NULL},
+        {"on_failure", CONFIG_KEY_REPEATS | CONFIG_KEY_OWN, config_read_on_failure, AT(hooks), NULL},
 };
 static const struct config_schema template_schema = {template_keys, array_len(template_keys)};
 
@@ -212,8 +214,9 @@ static const struct config_key variable_keys[] = {
         {"error_fatal", CONFIG_KEY_BUILT, config_read_bool, AT(error_is_fatal), NULL},
         {"left_delimiter", CONFIG_KEY_BUILT, config_read_string, AT(left), NULL},
         {"right_delimiter", CONFIG_KEY_BUILT, config_read_string, AT(right), NULL},
-        {"function_denylist", CONFIG_KEY_BUILT, read_denylist, AT(denied), NULL},
-        {"function_blacklist", CONFIG_KEY_BUILT, read_denylist, AT(denied), NULL},
+        {"function_denylist", CONFIG_KEY_BUILT | OPTIONAL_LIMIT, read_denylist, AT(denied),
+         "deny denied blacklist blocklist"},
+        {"function_blacklist", CONFIG_KEY_BUILT | OPTIONAL_LIMIT, read_denylist, AT(denied), NULL},
 };
 static const struct config_schema variable_schema = {variable_keys, array_len(variable_keys)};
 
@@ -232,10 +235,11 @@ static void add(struct config_reader *r, const struct hcl_node *body, const char
                                   .destination = mem_strdup(variable),
                                   .where = config_where(body)};
 
-        if (variable)
-                config_read_members(r, body, &variable_schema, "env_template", &c);
-        else
-                config_read_members(r, body, &template_schema, "template", &c);
+        c.is_closed =
+                !config_read_scope(r, CONFIG_RESTRICTS_TEMPLATE, body, variable ? &variable_schema : &template_schema,
+                                   variable ? "env_template" : "template", &c);
+        if (c.is_closed && variable) /* The program needs all of its variables. */
+                r->closed_kinds |= CONFIG_RESTRICTS_TEMPLATE;
         if ((all->len & (all->len - 1)) == 0) /* a power of two, or none: full */
                 all->items = mem_resize(all->items, all->len ? all->len * 2 : 1, sizeof(*all->items));
         all->items[all->len++] = c;
@@ -274,7 +278,8 @@ static void read_threshold(struct config_reader *r, const struct hcl_node *value
 
         (void)unused;
         if (!value->text || !config_parse_rate(value->text, &fraction) || fraction < 0.1 || fraction > 1)
-                config_warn(r, value, "\"lease_renewal_threshold\" is ignored: it must be a fraction from 0.1 to 1");
+                config_ignore(r, value, "lease_renewal_threshold",
+                              "\"lease_renewal_threshold\" is ignored: it must be a fraction from 0.1 to 1");
         else
                 r->config->lease_threshold = (float)(fraction < 0.9 ? fraction : 0.9);
 }
@@ -283,12 +288,12 @@ static void read_threshold(struct config_reader *r, const struct hcl_node *value
 #define AT(field) offsetof(struct renders_config, field)
 static const struct config_key common_keys[] = {
         {"static_secret_render_interval", CONFIG_KEY_BUILT, config_read_duration, AT(refresh_usec), NULL},
-        {"renew_at", CONFIG_KEY_BUILT, config_read_renew_at, AT(renew_at), NULL},
-        {"cpu_limit", CONFIG_KEY_BUILT, config_read_duration, AT(cpu_limit_usec), NULL},
+        {"renew_at", CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT, config_read_renew_at, AT(renew_at), NULL},
+        {"cpu_limit", CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT, config_read_duration, AT(cpu_limit_usec), NULL},
         {"exit_on_retry_failure", CONFIG_KEY_BUILT, config_read_bool, AT(exit_on_failure), NULL},
         {"max_connections_per_host", CONFIG_KEY_IGNORED, NULL, 0,
          "the agent keeps only a few connections and reuses them; remove it"},
-        {"lease_renewal_threshold", CONFIG_KEY_BUILT, read_threshold, 0, NULL},
+        {"lease_renewal_threshold", CONFIG_KEY_BUILT | CONFIG_KEY_LENIENT, read_threshold, 0, NULL},
         CONFIG_KEY_OTHERS,
 };
 static const struct config_schema common_schema = {common_keys, array_len(common_keys)};
@@ -315,14 +320,12 @@ static void check_all(struct config_reader *r, void *renders)
                 all->renew_at = r->config->lease_threshold;
         child_config_check(r, renders);
         render_config_check(r, renders);
-}
-
-static void forget_places(void *renders)
-{
-        struct renders_config *all = renders;
-
-        for (size_t i = 0; i < all->len; i++)
-                all->items[i].where = mem_free(all->items[i].where);
+        for (size_t i = 0; i < all->len; i++) {
+                all->items[i].is_closed |= (r->closed_kinds & CONFIG_RESTRICTS_TEMPLATE) != 0;
+                r->config->has_closed_template |= all->items[i].is_closed;
+        }
+        if (r->config->has_closed_template)
+                r->config->process.has_child = false;
 }
 
 static void free_one(struct render_config *c)
@@ -340,6 +343,33 @@ static void free_one(struct render_config *c)
         config_hooks_done(&c->hooks);
 }
 
+static void free_child(struct child_config *c)
+{
+        child_config_free_list(c->command);
+        mem_free(c->stdout_path);
+        mem_free(c->stderr_path);
+        mem_free(c->where);
+        *c = (struct child_config){0};
+}
+
+/* Closed templates take part in the checks, so that their destinations still count as the application's. */
+static void finish_all(void *renders)
+{
+        struct renders_config *all = renders;
+        size_t len = 0;
+
+        for (size_t i = 0; i < all->len; i++) {
+                all->items[i].where = mem_free(all->items[i].where);
+                if (all->items[i].is_closed)
+                        free_one(&all->items[i]);
+                else
+                        all->items[len++] = all->items[i];
+        }
+        if (len < all->len)
+                free_child(&all->child);
+        all->len = len;
+}
+
 static void free_all(void *renders)
 {
         struct renders_config *all = renders;
@@ -347,10 +377,7 @@ static void free_all(void *renders)
         for (size_t i = 0; i < all->len; i++)
                 free_one(&all->items[i]);
         mem_free(all->items);
-        child_config_free_list(all->child.command);
-        mem_free(all->child.stdout_path);
-        mem_free(all->child.stderr_path);
-        mem_free(all->child.where);
+        free_child(&all->child);
 }
 
 static const struct config_key top_keys[] = {
@@ -363,7 +390,8 @@ static const struct config_key top_keys[] = {
 const struct config_part render_part = {
         .keys = {top_keys, array_len(top_keys)},
         .size = sizeof(struct renders_config),
+        .block = &template_schema,
         .check = check_all,
-        .checked = forget_places,
+        .checked = finish_all,
         .done = free_all,
 };

@@ -28,6 +28,7 @@ struct render_config { /* one template block */
         bool asks_secrets;
         bool writes_files; /* by writeToFile */
         bool is_overruled; /* a later one has its destination: its own text goes nowhere */
+        bool is_closed; /* A restriction cannot be honoured, so the block is removed after the checks. */
         float renew_at;                  /* for its certificates; after the check, template_config's if it has none; 0: default */
         uint32_t cpu_limit_msec;         /* from template_config, after the check; 0: default */
         mode_t mode;                     /* MODE_UNSET: as the old file, else 0644 */
