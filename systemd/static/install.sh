@@ -41,6 +41,8 @@ cd "$(dirname "$0")"
 [ "$(cd "$destdir$prefix/" 2>/dev/null && pwd -P)" != "$(pwd -P)" ] || fail "PREFIX is the unpacked tarball itself; choose another"
 # shellcheck source=systemd/static/services.sh
 . ./services.sh
+# shellcheck source=systemd/static/restart.sh
+. ./restart.sh
 files=$(find bin sbin lib share ! -type d)
 
 # The running system is changed only if systemd will find the units.

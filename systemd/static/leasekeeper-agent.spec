@@ -23,6 +23,7 @@ cp -a %{_topdir}/stage/. %{buildroot}
 # As in the Debian package, a service that fails to restart does not fail the transaction.
 %post
 %include %{_sourcedir}/services.sh
+%include %{_sourcedir}/restart.sh
 [ "$1" -ne 1 ] || services_enable
 services_install /usr || :
 

@@ -22,9 +22,7 @@ services_install() {
         fi
         if has_systemd; then
                 systemctl daemon-reload || return
-                # An agent waits without limit for its required secrets. The restart continues after the timeout.
-                timeout --foreground 30 systemctl try-restart leasekeeperd.service 'leasekeeperd@*.service' ||
-                        echo "leasekeeper: an agent is not ready after its restart; see: systemctl status 'leasekeeperd*'" >&2
+                services_restart systemctl "$(services_running)"
         fi
 }
 
