@@ -6,21 +6,42 @@ services_running() {
                 while read -r unit _; do echo "$unit"; done
 }
 
+# services_run_like UNIT PID COMMAND...: runs the command with the user, groups, capabilities and settings of the running agent,
+# because that user may control the program or its configuration. Variables can hold secrets, so they go through a pipe.
+services_run_like() (
+        proc=/proc/$2
+        caps=$(systemctl show --property=AmbientCapabilities --value "$1" | sed 's/ *cap_/,+/g; s/^,//')
+        shift 2
+        while read -r name first others; do
+                case $name in
+                Uid:) uid=$first ;;
+                Gid:) gid=$first ;;
+                Groups:) groups=$(echo "${first:-$gid}${others:+ $others}" | tr ' ' ,) ;;
+                esac
+        done <"$proc/status" || return
+        names='(VAULT|BAO|GOOGLE|AZURE|SSL_CERT|XDG)_\w+|[A-Za-z]+_(DIRECTORY|PROXY|proxy)|HOME|LISTEN_FDS'
+        {
+                LC_ALL=C sed -Ezn "/^($names)=/ { s/'/'\"'\"'/g; s/.*/export '&';/p }" "$proc/environ" | tr -d '\0'
+                echo 'exec "$@"'
+        } | env -i PATH="$PATH" setsid --wait timeout -s KILL 60 setpriv --no-new-privs --reuid="$uid" --regid="$gid" \
+                --groups="$groups" ${caps:+"--inh-caps=$caps" "--ambient-caps=$caps"} sh -s -- "$@"
+)
+
 # services_check UNIT: runs the unit's command with -check, and fails if that reports errors. Only systemd can run a command with a
 # wrapper, a variable or a quoted argument, so such a unit passes with a notice.
 services_check() (
-        unit=$1
+        unit=$1 output=
+        pid=$(systemctl show --property=MainPID --value "$unit")
+        [ "$pid" != 0 ] || return 0 # There is no old process to keep.
         set -f
         # shellcheck disable=SC2046  # systemctl prints the arguments without quotes.
         set -- $(systemctl show --property=ExecStart --value "$unit" | sed -n '/[$]/!s/.* argv\[\]=\([^;]*\) ;.*/\1/p')
         directory=$(systemctl show --property=WorkingDirectory --value "$unit")
-        status=2
         if [ "$(basename -- "$(readlink -f -- "${1:-/}")")" = leasekeeperd ] && cd "/${directory#*/}"; then
-                output=$(env -i PATH="$PATH" "$@" -check 2>&1) && return
-                status=$?
+                output=$(services_run_like "$unit" "$pid" "$@" -check 2>&1) && return
         fi
-        if [ "$status" -eq 2 ]; then
-                echo "leasekeeper: $unit has a custom command, so its configuration was not checked" >&2
+        if [ "${output#*Invalid: }" = "$output" ]; then
+                echo "leasekeeper: the configuration of $unit was not checked: ${output:-its command cannot be run with -check}" >&2
                 return
         fi
         cat >&2 <<END

@@ -2,21 +2,38 @@
 
 import os
 import subprocess
+import tempfile
+from pathlib import Path
 
 import pytest
 from compat_agent import TEMPLATE, CompatAgent
 from plain_agent import TOP
 
-pytestmark = pytest.mark.quick
+pytestmark = [pytest.mark.quick, pytest.mark.skipif(os.geteuid() != 0, reason="the installers need root")]
 SYSTEMCTL = """#!/bin/sh
 case "$1 $2" in
 list-units*) for unit in *.service; do echo "$unit loaded active running Leasekeeper agent"; done ;;
 "show --property=ExecStart") echo "{ path=/x ; argv[]=$(cat "$4") ; ignore_errors=no ; pid=7 ; code=(null) ; status=0/0 }" ;;
 "show --property=WorkingDirectory") echo ;;
+"show --property=MainPID") cat pid ;;
+"show --property=AmbientCapabilities") echo cap_chown cap_fowner ;;
 try-restart*) shift && echo "$@" >restarted ;;
 *) exit 1 ;;
 esac
 """
+
+
+def write_program(path, text):
+    path.write_text(text)
+    path.chmod(0o755)
+
+
+def upgrade(directory, pid):
+    write_program(directory / "systemctl", SYSTEMCTL)
+    (directory / "pid").write_text(str(pid))
+    script = f'. "{TOP}/systemd/static/restart.sh"; services_restart systemctl "$(services_running)"'
+    return subprocess.run(["sh", "-euc", script], cwd=directory, env={"PATH": f"{directory}:{os.environ['PATH']}"},
+                          check=True, capture_output=True, text=True, timeout=60).stderr
 
 
 def test_agent_whose_check_fails_keeps_running(scratch, tmp_path):
@@ -26,17 +43,28 @@ def test_agent_whose_check_fails_keeps_running(scratch, tmp_path):
                 "variable": f"{good.program} -config $FILE", "wrapper": f"{tmp_path}/wrapper"}
     for name, command in commands.items():
         (tmp_path / f"{name}.service").write_text(command)
-    for name, text in (("systemctl", SYSTEMCTL), ("wrapper", "#!/bin/sh\nexit 1\n")):
-        (tmp_path / name).write_text(text)
-        (tmp_path / name).chmod(0o755)
-
-    def upgrade():
-        script = f'. "{TOP}/systemd/static/restart.sh"; services_restart systemctl "$(services_running)"'
-        return subprocess.run(["sh", "-euc", script], cwd=tmp_path, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"},
-                              check=True, capture_output=True, text=True, timeout=60).stderr
-
-    messages = upgrade()
+    write_program(tmp_path / "wrapper", "#!/bin/sh\nexit 1\n")
+    messages = upgrade(tmp_path, os.getpid())
     assert (tmp_path / "restarted").read_text() == "good.service variable.service wrapper.service\n", messages
     assert 'unknown key "mode"' in messages and "bad.service keeps running" in messages and messages.count("not checked") == 2
     bad.edit(" mode", " socket_mode")
-    assert "keeps running" not in upgrade() and (tmp_path / "restarted").read_text().startswith("bad.service good.service")
+    assert "keeps running" not in upgrade(tmp_path, os.getpid())
+    assert (tmp_path / "restarted").read_text().startswith("bad.service good.service")
+
+
+def test_check_sees_the_variables_of_the_running_agent(scratch, tmp_path):
+    agent = CompatAgent(scratch, "set by the unit").configure(TEMPLATE)
+    (tmp_path / "a.service").write_text(f"{agent.link} agent -config {agent.config}")
+    for env, is_restarted in (({}, False), ({"VAULT_TOKEN": "it's\n$x", "VAULT_ADDR": "http://127.0.0.1:1"}, True)):
+        with subprocess.Popen(["cat"], stdin=subprocess.PIPE, env=env) as running:
+            messages = upgrade(tmp_path, running.pid)
+        assert (tmp_path / "restarted").exists() == is_restarted and "not checked" not in messages, messages
+
+
+def test_check_has_only_the_privileges_of_the_running_agent(tmp_path):
+    with (tempfile.TemporaryDirectory() as home,
+          subprocess.Popen(["cat"], stdin=subprocess.PIPE, user=7, group=8, extra_groups=[9, 10]) as running):
+        os.chown(home, 7, 8)
+        write_program(Path(home, "leasekeeperd"), "#!/bin/sh\necho Invalid: $(id -u; id -G; grep CapEff /proc/$$/status)\nexit 1\n")
+        (tmp_path / "a.service").write_text(f"{home}/leasekeeperd")
+        assert "Invalid: 7 8 9 10 CapEff: 0000000000000009" in upgrade(tmp_path, running.pid)
