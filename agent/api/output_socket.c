@@ -1,14 +1,62 @@
 /* agent/api/output_socket.c: all that is asked through a listener: opened at the start, and closed at the end. */
+#include <errno.h>
+#include <unistd.h>
+
 #include "agent/api/listener.h"
 #include "agent/api/socket.h"
 #include "agent/api/socket_audit.h"
+#include "agent/store/health.h"
 #include "common/http/http_server.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
+#include "common/sys/sdnotify.h"
 
 struct socket_listener {
         const struct listener_kind *kind;
         void *self; /* NULL: nothing is left to close */
 };
+
+/* The service manager keeps listening on the socket of a closed listener, so its clients would wait forever. */
+struct closed_socket {
+        int fd;
+        struct loop_watch *watch;
+};
+
+static void disconnect_client(int fd, unsigned what, void *arg)
+{
+        const struct closed_socket *s = arg;
+        int client = accept4(fd, NULL, NULL, SOCK_CLOEXEC);
+
+        (void)what;
+        if (client >= 0)
+                close(client);
+        else if (errno == EMFILE || errno == ENFILE) /* The socket stays readable, so the loop would spin. */
+                loop_watch_set(s->watch, 0);
+}
+
+static void free_closed_socket(void *self)
+{
+        struct closed_socket *s = self;
+
+        loop_watch_free(s->watch);
+        close(s->fd);
+        mem_free(s);
+}
+
+static void add_closed_socket(const struct sockaddr *addr, socklen_t len, void *arg)
+{
+        static const struct listener_kind kind = {.close = free_closed_socket};
+        struct output_socket *o = arg;
+        struct closed_socket *s;
+        int fd;
+
+        if (sdnotify_listen_socket(addr, len, &fd) < 0)
+                return;
+        s = mem_new(sizeof(*s));
+        *s = (struct closed_socket){fd, loop_watch_new(o->ctx.loop, fd, LOOP_READ, disconnect_client, s)};
+        o->listeners = mem_resize(o->listeners, o->listeners_len + 1, sizeof(*o->listeners));
+        o->listeners[o->listeners_len++] = (struct socket_listener){&kind, s};
+}
 
 static void on_change(struct store_secret *s, enum store_change change, void *arg)
 {
@@ -61,6 +109,10 @@ static int socket_start(const struct output_context *ctx, void **ret_self)
                 socket_stop(o);
                 return err;
         }
+        o->open_len = all->len;
+        o->started_degraded = ctx->config->closed_reason != NULL;
+        if (o->started_degraded)
+                sdnotify_each_unused_socket(add_closed_socket, o);
         *ret_self = o;
         return 0;
 }
@@ -79,7 +131,10 @@ static void socket_reconfigure(void *self, const struct config *config)
 static void socket_troubles(void *self, struct health *h)
 {
         const struct output_socket *o = self;
+        const struct listeners *all = config_part(o->ctx.config, &listener_part);
 
+        if (o->started_degraded && all->len > o->open_len)
+                health_of_agent(h, "listener", "still closed", "a reload cannot open it; restart the agent");
         for (size_t i = 0; i < o->listeners_len; i++)
                 if (o->listeners[i].kind->troubles)
                         o->listeners[i].kind->troubles(o->listeners[i].self, h);

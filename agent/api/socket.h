@@ -40,6 +40,8 @@ struct output_socket {
         struct socket_audit *audit;
         struct socket_listener *listeners;
         size_t listeners_len;
+        size_t open_len;       /* The number of configured listeners that were opened. */
+        bool started_degraded; /* A restriction may have closed others. */
 };
 
 /* One request under way: small, copied where an answer comes later. */

@@ -1,6 +1,8 @@
 """A restriction that the agent cannot honour closes what it restricts, and nothing else."""
 
 import os
+from socket import AF_UNIX
+from socket import socket as new_socket
 
 import pytest
 from compat_agent import TEMPLATE, CompatAgent
@@ -54,8 +56,23 @@ def test_only_the_restricted_listener_stays_closed(agent, words, wrong, right):
     agent.words = words
     start_degraded(agent, PROXY + f'listener "unix" {{ address = "@/second" {wrong} }}', "this listener stays closed")
     assert not (agent.dir / "second").exists() and status_of(agent, KV) == 200
+    assert agent.edit(wrong, right).ask("POST", "reload").status == 200
+    agent.process.wait_for("the advice to restart", lambda: "a reload cannot open it" in agent.ask("GET", "health").text)
     agent.stop()
-    assert status_of(agent.edit(wrong, right).start(), KV, "second") == 200
+    assert status_of(agent.start(), KV, "second") == 200
+
+
+def test_closed_listener_disconnects_the_clients_of_its_socket_unit(agent):
+    agent.configure(TEMPLATE + PROXY + SOCKET + 'listener "unix" { address = "@/second" mode = "0600" }')
+    agent.prefix += ["systemd-socket-activate", "-l", f"{agent.dir}/agent.sock", "-l", f"{agent.dir}/second"]
+    agent.launch().wait_log("second as 4")
+    for _ in range(2):
+        with new_socket(AF_UNIX) as client:
+            client.settimeout(20)
+            client.connect(f"{agent.dir}/second")
+            assert client.recv(1) == b""
+    agent.wait_log("ready: degraded")
+    assert status_of(agent, KV) == 200
 
 
 def test_proxy_block_starts_although_its_only_listener_is_closed(agent):
