@@ -182,7 +182,12 @@ static char *misspell(const char *word, unsigned *seed)
 static void damage(const struct restriction *r, unsigned *seed)
 {
         static const char *const empties[] = {"''", "null", "[]", "{}"};
+        cleanup_free char *with = start(r->blocks, *r->slots, r->key, r->value),
+                          *without = start(r->blocks, '0', "log_level", "'info'");
 
+        /* The comparisons below prove nothing if the correct key has no effect. A method's settings are private. */
+        if (*r->slots != 'M' && with && without && strcmp(with, without) == 0)
+                fail_msg("the correct \"%s\" has no effect", r->key);
         for (int i = 0; i < TYPOS; i++) {
                 cleanup_free char *typo = misspell(r->key, seed), *grants = NULL;
 
