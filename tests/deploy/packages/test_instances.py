@@ -86,6 +86,6 @@ def test_upgrade_does_not_hang_on_an_instance_that_never_becomes_ready(own_box, 
     box.sh(f"sed -i s,/creds/,/creds/denied-, {web.etc}/agent.hcl && systemctl start --no-block {web.unit}")
     wait_until("the instance to wait", lambda: "waiting for" in box.show(web.unit, "StatusText")["StatusText"])
     pid = box.pid(web.unit)
-    assert "an instance is not ready" in box.install([debs.agent], "timeout 300 dpkg -i")
+    assert "an agent is not ready" in box.install([debs.agent], "timeout 300 dpkg -i")
     assert box.pid(web.unit) not in (0, pid)
     assert box.show(web.unit, "ActiveState")["ActiveState"] == "activating"
