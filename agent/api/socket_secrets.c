@@ -228,7 +228,7 @@ void socket_keep(const struct socket_call *call)
 
         if (read_report(call, &r) < 0)
                 return;
-        refusal = store_keep(call->o->ctx.store, r.s, call->peer->uid, r.consumer, r.version, clock_boottime_usec());
+        refusal = store_keep(call->o->ctx.store, r.s, call->peer, r.consumer, r.version, clock_boottime_usec());
         if (refusal)
                 socket_reply_error(call, 409, "%s: consumer %s cannot keep version %" PRIu64 ": %s", call->name,
                                    r.consumer, r.version, refusal);

@@ -99,6 +99,7 @@ void proxy_reconfigure(struct proxy *p, const struct config *config)
         p->rate_due_usec = mem_array(config->proxies_len + 1, sizeof(*p->rate_due_usec));
         empty_cache(p);
         mounts_done(&p->mounts);
+        proxy_jobs_recheck(p);
         proxy_leases_check(p->leases);
         proxy_sinks_write(p->sinks);
 }

@@ -17,7 +17,7 @@
 #include "agent/proxy/proxy_leases.h"
 #include "agent/proxy/proxy_queue.h"
 #include "agent/proxy/proxy_rules.h"
-#include "agent/store/policy.h"
+#include "agent/store/identity.h"
 #include "agent/store/store.h"
 #include "common/buf.h"
 #include "common/log.h"
@@ -47,11 +47,12 @@ struct proxy_job { /* It copies what it needs of the configuration, which a relo
 
         uid_t uid;
         pid_t pid;
-        char *unit, *block, *rule;
+        struct identity *caller; /* NULL until the request is granted */
+        bool is_withdrawn;       /* A reload has removed its rule. */
+        char *block, *rule;
         uint64_t cache_usec;
-        struct config_proxy *rules; /* JOB_MOUNT: the caller's path rules, as one block */
         enum proxy_lease_call lease_call;
-        char *lease_id; /* JOB_LEASE */
+        char *lease_id, *lease_path; /* JOB_LEASE */
 
         char *name;               /* of the lease that this read would share; NULL: it shares none */
         struct proxy_job *leader; /* the identical read that it waits for */
@@ -65,6 +66,48 @@ struct proxy_job { /* It copies what it needs of the configuration, which a relo
         void *arg;
 };
 
+/* --- what the rules grant. Each returns the first block that does, or NULL. --- */
+
+/* Every block is asked, so that the caller's unit is looked up now if any of them needs it. */
+static const struct config_proxy *block_with_rule_in(const struct config *c, struct policy_view *caller,
+                                                     const char *prefix)
+{
+        const struct config_proxy *first = NULL;
+
+        for (size_t i = c->proxies_len; i-- > 0;)
+                if (proxy_has_rule_in(&c->proxies[i], prefix) && policy_view_may_use(caller, &c->proxies[i]))
+                        first = &c->proxies[i];
+        return first;
+}
+
+/* A caller may revoke its lease even if the path is no longer granted. */
+static const struct config_proxy *block_for_lease(const struct proxy_job *job, struct policy_view *caller)
+{
+        const struct config *c = job->proxy->ctx.config;
+        const struct config_proxy *block = proxy_block_for(c, caller, PROXY_READ, job->lease_path);
+
+        if (!block)
+                block = proxy_block_for(c, caller, PROXY_WRITE, job->lease_path);
+        for (size_t i = 0; !block && job->lease_call == PROXY_LEASE_REVOKE && i < c->proxies_len; i++)
+                if (policy_view_may_use(caller, &c->proxies[i]))
+                        block = &c->proxies[i];
+        return block;
+}
+
+static const struct config_proxy *block_for(const struct proxy_job *job, struct policy_view *caller)
+{
+        const struct config *c = job->proxy->ctx.config;
+        const char *path = job->request.path;
+        cleanup_free char *top = NULL;
+
+        if (job->kind == JOB_REQUEST)
+                return proxy_block_for(c, caller, job->request.operation, path);
+        if (job->kind == JOB_LEASE)
+                return job->lease_path ? block_for_lease(job, caller) : NULL;
+        top = mem_printf("%.*s/", (int)strcspn(path, "/"), path); /* Only Vault knows where the mount's name ends. */
+        return block_with_rule_in(c, caller, top);
+}
+
 /* --- the end of a job --- */
 
 static void job_free(struct proxy_job *job)
@@ -74,17 +117,13 @@ static void job_free(struct proxy_job *job)
         TAILQ_REMOVE(&p->jobs, job, link);
         proxy_queue_cancel(&job->message);
         proxy_request_done(&job->request);
-        for (size_t i = 0; job->rules && i < job->rules->paths_len; i++)
-                mem_free(job->rules->paths[i].pattern);
-        if (job->rules)
-                mem_free(job->rules->paths);
-        mem_free(job->rules);
         secret_free(job->body);
         mem_free(job->target);
-        mem_free(job->unit);
+        identity_free(job->caller);
         mem_free(job->block);
         mem_free(job->rule);
         mem_free(job->lease_id);
+        mem_free(job->lease_path);
         mem_free(job->name);
         mem_free(job->subject);
         mem_free(job->lookup);
@@ -104,7 +143,7 @@ static struct proxy_event event_of(const struct proxy_job *job)
                                     .operation = job->request.operation,
                                     .uid = job->uid,
                                     .pid = job->pid,
-                                    .unit = job->unit};
+                                    .unit = job->caller ? identity_view(job->caller)->unit : NULL};
 }
 
 /* Replies and frees the job, which must have no followers. */
@@ -173,7 +212,7 @@ static bool serve_cached(struct proxy_job *job, bool may_be_stale)
 
 static void give_lease(struct proxy_job *job, struct proxy_lease *lease, enum proxy_source source)
 {
-        const struct store_version *v = job->reply ? proxy_lease_give(lease) : NULL;
+        const struct store_version *v = job->reply ? proxy_lease_give(lease, job->caller) : NULL;
         cleanup_buf struct buf head = BUF_INIT;
 
         if (!job->reply) {
@@ -209,7 +248,7 @@ static void describe_mount(struct proxy_job *job, const struct mount *mount)
 {
         size_t skip = job->request.namespace_len, len = strlen(mount->path);
 
-        if (len > skip && proxy_has_rule_in(job->rules, mount->path))
+        if (len > skip && block_with_rule_in(job->proxy->ctx.config, identity_view(job->caller), mount->path))
                 finish_with_text(
                         job, PROXY_FROM_AGENT,
                         proxy_response_of_mount(mount->path + skip, len - skip, mount->type, mount->kv_version));
@@ -566,61 +605,42 @@ static void grant(struct proxy_job *job, const struct proxy_call *call, const st
 {
         job->block = mem_strdup(block->name);
         job->rule = mem_strdup(rule);
-        job->unit = mem_strdup(proxy_audit_unit(job->proxy->audit, call->view));
+        job->caller = identity_new(call->view->peer, proxy_audit_unit(job->proxy->audit, call->view));
 }
 
 /* Return: the first block that allows the caller and has a rule for the request; NULL if there is none. */
 static const struct config_proxy *grant_request(struct proxy_job *job, const struct proxy_call *call)
 {
-        const struct config *c = job->proxy->ctx.config;
+        const struct config_proxy *block = block_for(job, call->view);
         const struct proxy_request *r = &job->request;
+        const struct config_proxy_path *rule;
 
-        for (const struct config_proxy *block = c->proxies; block < c->proxies + c->proxies_len; block++) {
-                const struct config_proxy_path *rule = proxy_rule_for(block, r->operation, r->path);
-
-                if (!rule || !policy_view_may_use(call->view, block))
-                        continue;
-                grant(job, call, block, rule->pattern);
-                if (r->operation == PROXY_READ) {
-                        job->cache_usec = rule->cache_usec;
-                        job->name = rule->share
-                                            ? proxy_leases_name(&(struct proxy_holder){block->name, job->uid, r->path},
-                                                                r->query)
-                                            : NULL;
-                } else if (r->operation == PROXY_WRITE || r->operation == PROXY_PATCH) {
-                        job->body = secret_new_from(call->body, call->body_len);
-                        job->is_merge_patch = call->is_merge_patch;
-                }
-                return block;
+        if (!block)
+                return NULL;
+        rule = proxy_rule_for(block, r->operation, r->path);
+        grant(job, call, block, rule->pattern);
+        if (r->operation == PROXY_READ) {
+                job->cache_usec = rule->cache_usec;
+                if (rule->share)
+                        job->name = proxy_leases_name(&(struct proxy_holder){block->name, job->uid, r->path}, r->query);
+        } else if (r->operation == PROXY_WRITE || r->operation == PROXY_PATCH) {
+                job->body = secret_new_from(call->body, call->body_len);
+                job->is_merge_patch = call->is_merge_patch;
         }
-        return NULL;
+        return block;
 }
 
-/* Return: the first block that allows the caller and has a rule under the path's first segment. Which mount that is, Vault tells. */
+/* The same for a mount lookup, whose path becomes the one that it asks about. */
 static const struct config_proxy *grant_mount(struct proxy_job *job, const struct proxy_call *call)
 {
-        const struct config *c = job->proxy->ctx.config;
         char *own = job->request.path + job->request.namespace_len;
-        const struct config_proxy *first = NULL;
-        cleanup_free char *top = NULL;
+        const struct config_proxy *block;
 
         memmove(own, own + strlen(PROXY_MOUNTS_PATH), strlen(own + strlen(PROXY_MOUNTS_PATH)) + 1);
-        top = mem_printf("%.*s/", (int)strcspn(job->request.path, "/"), job->request.path);
-        job->rules = mem_new(sizeof(*job->rules));
-        for (const struct config_proxy *block = c->proxies; block < c->proxies + c->proxies_len; block++) {
-                struct config_proxy *rules = job->rules;
-
-                if (!proxy_has_rule_in(block, top) || !policy_view_may_use(call->view, block))
-                        continue;
-                first = first ? first : block;
-                rules->paths = mem_resize(rules->paths, rules->paths_len + block->paths_len, sizeof(*rules->paths));
-                for (size_t i = 0; i < block->paths_len; i++)
-                        rules->paths[rules->paths_len++] =
-                                (struct config_proxy_path){.pattern = mem_strdup(block->paths[i].pattern)};
-        }
-        if (first)
-                grant(job, call, first, PROXY_MOUNTS_PATH);
-        return first;
+        block = block_for(job, call->view);
+        if (block)
+                grant(job, call, block, PROXY_MOUNTS_PATH);
+        return block;
 }
 
 /* Return: false if the job may not go to Vault now; it has then ended. */
@@ -709,23 +729,6 @@ static struct secret *lease_body(const struct proxy_call *call, const char *id)
         return secret_new_from(text.data, text.len);
 }
 
-/* Return: a block that allows the caller and, unless the lease is to be revoked, still grants its path; NULL if there is none. */
-static const struct config_proxy *block_of(const struct proxy *p, const struct proxy_call *call,
-                                           const struct proxy_lease *lease, enum proxy_lease_call what)
-{
-        const struct config *c = p->ctx.config;
-
-        for (size_t i = 0; lease && i < c->proxies_len; i++) {
-                const struct config_proxy *block = &c->proxies[i];
-
-                if ((what == PROXY_LEASE_REVOKE || proxy_rule_for(block, PROXY_READ, proxy_lease_path(lease)) ||
-                     proxy_rule_for(block, PROXY_WRITE, proxy_lease_path(lease))) &&
-                    policy_view_may_use(call->view, block))
-                        return block;
-        }
-        return NULL;
-}
-
 void proxy_serve_lease(struct proxy *p, const struct proxy_call *call, enum proxy_lease_call what, const char *id)
 {
         static const char *const paths[] = {[PROXY_LEASE_RENEW] = "sys/leases/renew",
@@ -733,9 +736,12 @@ void proxy_serve_lease(struct proxy *p, const struct proxy_call *call, enum prox
                                             [PROXY_LEASE_REVOKE] = "sys/leases/revoke"};
         struct proxy_job *job = job_new(p, call, JOB_LEASE);
         struct proxy_lease *lease = proxy_leases_find(p->leases, job->uid, id);
-        const struct config_proxy *block = block_of(p, call, lease, what);
+        const struct config_proxy *block;
 
         job->request = (struct proxy_request){.operation = PROXY_WRITE, .path = mem_strdup(paths[what])};
+        job->lease_call = what;
+        job->lease_path = lease ? mem_strdup(proxy_lease_path(lease)) : NULL;
+        block = block_for(job, call->view);
         if (block)
                 grant(job, call, block, paths[what]);
         if (what == PROXY_LEASE_REVOKE &&
@@ -750,7 +756,6 @@ void proxy_serve_lease(struct proxy *p, const struct proxy_call *call, enum prox
 
                 finish_with_text(job, PROXY_FROM_AGENT, proxy_response_of_lease(what, &view));
         } else if (admit(job, block)) {
-                job->lease_call = what;
                 job->lease_id = mem_strdup(id);
                 job->target = mem_printf("/v1/%s", paths[what]);
                 job->body = lease_body(call, id);
@@ -758,7 +763,7 @@ void proxy_serve_lease(struct proxy *p, const struct proxy_call *call, enum prox
         }
 }
 
-/* --- callers that have gone --- */
+/* --- callers that have gone, or have lost their rule --- */
 
 /* A request that has not been sent is dropped, so that the number of jobs stays bounded by that of the connections. */
 void proxy_abandon(struct proxy_job *job)
@@ -771,6 +776,38 @@ void proxy_abandon(struct proxy_job *job)
                 if (other->leader == job && !follow(other))
                         send_request(other);
         job_free(job);
+}
+
+/* A request in flight is not cancelled, because only its response names the lease that must be revoked. */
+static void withdraw(struct proxy_job *job)
+{
+        bool was_sent = job->message.call && job->message.target == job->target;
+        cleanup_free char *error = mem_printf(
+                "%s: permission denied: a reload removed the caller's rule %s", job->request.path,
+                was_sent ? "after the request was sent; Vault may have carried it out" : "before the request was sent");
+
+        job->reply(&(struct proxy_reply){.status = 403, .error = error, .is_denied = true}, job->arg);
+        proxy_abandon(job);
+}
+
+/* Ending one job can send others, so every denied job first leaves the queue and its leader. */
+void proxy_jobs_recheck(struct proxy *p)
+{
+        struct proxy_job *job;
+
+        TAILQ_FOREACH (job, &p->jobs, link) {
+                job->is_withdrawn = job->reply && !block_for(job, identity_view(job->caller));
+                if (job->is_withdrawn && !job->message.call) {
+                        proxy_queue_cancel(&job->message);
+                        job->leader = NULL;
+                }
+        }
+        job = TAILQ_FIRST(&p->jobs);
+        for (struct proxy_job *next; job; job = next) {
+                next = TAILQ_NEXT(job, link);
+                if (job->is_withdrawn)
+                        withdraw(job);
+        }
 }
 
 void proxy_jobs_cancel(struct proxy *p)

@@ -9,6 +9,7 @@
 #include "agent/keeper/keepers.h"
 #include "agent/login/auth.h"
 #include "agent/proxy/proxy.h"
+#include "agent/proxy/proxy_callers.h"
 #include "agent/proxy/proxy_rules.h"
 #include "agent/rules/snapshot.h"
 #include "agent/rules/token.h"
@@ -31,6 +32,7 @@ struct proxy_lease {
         char *name; /* of its keeper; NULL: the lease belongs to its caller */
         uint64_t version;
         json_t *held;
+        struct proxy_callers callers;
         uint64_t readers;
         bool is_counted; /* false: its readers are unknown, so it is held until it expires */
 
@@ -128,6 +130,7 @@ static void lease_free(struct proxy_lease *l)
                 l->token->leases--;
         token_unref(l->token);
         json_decref(l->held);
+        proxy_callers_done(&l->callers);
         mem_free(l->id);
         mem_free(l->block);
         mem_free(l->path);
@@ -150,8 +153,8 @@ static json_t *pack(const struct proxy_lease *l, bool with_readers)
         json_t *j = json_pack("{s:s, s:s, s:s, s:I}", "id", l->id, "block", l->block, "path", l->path, "uid",
                               (json_int_t)l->uid);
         cleanup_json json_t *more =
-                l->name ? json_pack("{s:s, s:I, s:b}", "name", l->name, "version", (json_int_t)l->version, "offered",
-                                    is_offered(l))
+                l->name ? json_pack("{s:s, s:I, s:b, s:o}", "name", l->name, "version", (json_int_t)l->version,
+                                    "offered", is_offered(l), "callers", proxy_callers_save(&l->callers))
                         : json_pack("{s:I, s:I}", "generation", (json_int_t)(l->token ? l->token->generation : 0),
                                     "end_usec", (json_int_t)l->end_usec);
 
@@ -198,6 +201,7 @@ static void load_one(struct proxy_leases *all, const json_t *j)
         if (name) {
                 keepers_claim(all->ctx->keepers, name, holder.path);
                 make_shared(l, name, number, json_flag(j, "offered"));
+                proxy_callers_load(&l->callers, all->ctx->config, &holder, json_object_get(j, "callers"));
                 l->is_counted = json_u64(j, "readers", &l->readers);
         } else {
                 (void)json_u64(j, "generation", &generation);
@@ -233,27 +237,14 @@ static void recover(const char *name, const struct lease *lease, void *arg)
 
         if (block) {
                 const struct proxy_holder holder = {block, (uid_t)strtoul(uid + 1, NULL, 10), path + 1};
+                struct proxy_lease *l = add(arg, &holder, lease->id);
 
-                make_shared(add(arg, &holder, lease->id), name, lease->number, false);
+                make_shared(l, name, lease->number, false);
+                proxy_callers_load(&l->callers, l->all->ctx->config, &holder, NULL);
         }
 }
 
 /* --- all leases --- */
-
-/* Any block will do, so that renaming one ends no lease. Groups and units can be checked only while a process is connected. */
-static bool is_granted(const struct config *c, const struct proxy_lease *l)
-{
-        for (size_t i = 0; i < c->proxies_len; i++) {
-                const struct config_proxy *block = &c->proxies[i];
-                bool may_be_allowed = block->allows_anybody;
-
-                for (size_t k = 0; k < block->allow_len; k++)
-                        may_be_allowed = may_be_allowed || !block->allow[k].has_uid || block->allow[k].uid == l->uid;
-                if (may_be_allowed && proxy_rule_for(block, PROXY_READ, l->path))
-                        return true;
-        }
-        return false;
-}
 
 static void sweep(void *arg)
 {
@@ -265,7 +256,8 @@ static void sweep(void *arg)
                 uint64_t end_usec = end_of(l);
 
                 next = TAILQ_NEXT(l, link);
-                if (end_usec > now_usec && (!l->name || is_granted(all->ctx->config, l))) {
+                if (end_usec > now_usec &&
+                    (!l->name || proxy_callers_may_read(&l->callers, all->ctx->config, l->path))) {
                         next_usec = usec_min(next_usec, end_usec);
                         continue;
                 }
@@ -360,7 +352,6 @@ struct proxy_lease *proxy_leases_share(struct proxy_leases *all, const struct pr
 
         make_shared(l, name, keepers_take_lease(all->ctx->keepers, name, holder->path, grant, v), true);
         l->is_counted = true;
-        proxy_leases_save(all);
         return l;
 }
 
@@ -405,11 +396,13 @@ struct proxy_lease *proxy_leases_find(const struct proxy_leases *all, uid_t uid,
         return l;
 }
 
-const struct store_version *proxy_lease_give(struct proxy_lease *l)
+const struct store_version *proxy_lease_give(struct proxy_lease *l, struct identity *caller)
 {
         const struct store_version *v = content_of(l);
 
         l->readers += v != NULL;
+        if (v && proxy_callers_add(&l->callers, l->all->ctx->config, l->path, caller))
+                proxy_leases_save(l->all);
         return v;
 }
 

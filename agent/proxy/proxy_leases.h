@@ -13,6 +13,7 @@
 
 #define PROXY_LEASES_MAX 256 /* of one user */
 
+struct identity;
 struct lease_grant;
 struct proxy_context;
 struct proxy_lease;
@@ -46,8 +47,9 @@ void proxy_leases_record(struct proxy_leases *all, const struct proxy_holder *ho
 struct proxy_lease *proxy_leases_offer(const struct proxy_leases *all, const char *name, bool *ret_is_fresh);
 struct proxy_lease *proxy_leases_find(const struct proxy_leases *all, uid_t uid, const char *id); /* NULL unless it is valid */
 
-const struct store_version *proxy_lease_give(struct proxy_lease *l); /* counts a reader of an offered or new lease */
-void proxy_lease_settle(struct proxy_lease *l);                      /* releases a shared lease that has no reader */
+/* Counts a reader of an offered or new lease, and saves who it is. */
+const struct store_version *proxy_lease_give(struct proxy_lease *l, struct identity *caller);
+void proxy_lease_settle(struct proxy_lease *l); /* releases a shared lease that has no reader */
 /* A reader has revoked a shared lease, or Vault has revoked another one at its caller's request. */
 void proxy_lease_revoked(struct proxy_lease *l);
 void proxy_lease_renewed(struct proxy_lease *l, uint64_t end_usec); /* by its caller */

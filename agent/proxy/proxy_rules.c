@@ -5,6 +5,7 @@
 
 #include "agent/config/config.h"
 #include "agent/rules/instant.h"
+#include "agent/store/policy.h"
 #include "common/mem.h"
 
 /* may_go_on: the path may be continued in any way. */
@@ -47,6 +48,15 @@ const struct config_proxy_path *proxy_rule_for(const struct config_proxy *block,
                     (matches(rule->pattern, path, false) || (directory && matches(rule->pattern, directory, false))))
                         return rule;
         }
+        return NULL;
+}
+
+const struct config_proxy *proxy_block_for(const struct config *c, struct policy_view *caller,
+                                           enum proxy_operation operation, const char *path)
+{
+        for (size_t i = 0; i < c->proxies_len; i++)
+                if (proxy_rule_for(&c->proxies[i], operation, path) && policy_view_may_use(caller, &c->proxies[i]))
+                        return &c->proxies[i];
         return NULL;
 }
 

@@ -7,13 +7,21 @@
 
 #include "agent/proxy/proxy_request.h"
 
+struct config;
 struct config_proxy;
 struct config_proxy_path;
+struct policy_view;
 
 /* As in a Vault policy: "+" stands for one segment, and a final "*" for any rest. */
 bool proxy_pattern_matches(const char *pattern, const char *path);
 /* Return: borrowed: the block's first rule that grants the operation on the path; NULL if none does. */
 const struct config_proxy_path *proxy_rule_for(const struct config_proxy *block, enum proxy_operation operation, const char *path);
+/*
+ * Decides a new request and, after a reload, whether a request in progress or a shared lease may go on.
+ * Return: borrowed: the first block that allows the caller and grants the operation on the path; NULL if none does.
+ */
+const struct config_proxy *proxy_block_for(const struct config *c, struct policy_view *caller, enum proxy_operation operation,
+                                           const char *path);
 bool proxy_has_rule_in(const struct config_proxy *block, const char *prefix); /* Can a rule match below prefix, which ends in a slash? */
 
 /* Whether a mount that Vault has described is a secrets engine. The accessor may be NULL, which makes it none. */

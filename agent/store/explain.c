@@ -8,19 +8,11 @@
 #include "agent/store/store.h"
 #include "common/clock.h"
 
-/* Would a secret with this block alone be readable? */
-static bool holds(struct policy_view *view, struct config_allow a)
-{
-        const struct config_secret only = {.allow = &a, .allow_len = 1};
-
-        return policy_view_may_read(view, &only);
-}
-
 static const char *what_fails(struct policy_view *view, const struct config_allow *a)
 {
-        if (a->has_uid && !holds(view, (struct config_allow){.has_uid = true, .uid = a->uid}))
+        if (a->has_uid && !policy_view_matches(view, &(struct config_allow){.has_uid = true, .uid = a->uid}))
                 return "user";
-        if (a->has_gid && !holds(view, (struct config_allow){.has_gid = true, .gid = a->gid}))
+        if (a->has_gid && !policy_view_matches(view, &(struct config_allow){.has_gid = true, .gid = a->gid}))
                 return "group";
         return "unit";
 }
@@ -37,8 +29,8 @@ static json_t *explain_rule(const struct config_allow *a, struct policy_view *vi
                 json_object_set_new(j, "unit", json_string(a->unit));
         if (!view)
                 return j;
-        json_object_set_new(j, "holds", json_boolean(holds(view, *a)));
-        if (!holds(view, *a))
+        json_object_set_new(j, "holds", json_boolean(policy_view_matches(view, a)));
+        if (!policy_view_matches(view, a))
                 json_object_set_new(j, "fails", json_string(what_fails(view, a)));
         return j;
 }

@@ -95,6 +95,11 @@ bool policy_view_may_have(struct policy_view *v, const struct config_secret *s, 
         return policy_view_may_read(v, s) && (!before || any_matches(v, before->allow, before->allow_len));
 }
 
+bool policy_view_matches(struct policy_view *v, const struct config_allow *rule)
+{
+        return any_matches(v, rule, 1);
+}
+
 bool policy_view_may_use(struct policy_view *v, const struct config_proxy *proxy)
 {
         return proxy->allows_anybody || any_matches(v, proxy->allow, proxy->allow_len);

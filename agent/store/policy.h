@@ -5,6 +5,7 @@
 #include <stdbool.h>
 
 struct config;
+struct config_allow;
 struct config_proxy;
 struct config_secret;
 struct peer;
@@ -19,6 +20,7 @@ struct policy_view {
         bool looked_up;
         char *unit; /* NULL: none */
 };
+bool policy_view_matches(struct policy_view *v, const struct config_allow *rule);
 bool policy_view_may_read(struct policy_view *v, const struct config_secret *s);
 /* before: of a version that was made for other parameters: then only those that it allows too. NULL: no such thing. */
 bool policy_view_may_have(struct policy_view *v, const struct config_secret *s, const struct rights *before);

@@ -5,8 +5,10 @@
 #include <string.h>
 
 #include "agent/store/consumers.h"
+#include "agent/store/identity.h"
 #include "common/mem.h"
 #include "common/parse.h"
+#include "common/sys/unixsock.h"
 
 /* How readers without a consumer ID got a version. The values are saved. If the way is unknown, it counts as the socket. */
 enum { BY_SOCKET = 1, BY_OUTPUT = 2 };
@@ -19,7 +21,8 @@ struct kept {
 
 struct given {
         uint64_t version;
-        uint64_t keep_usec; /* CLOCK_BOOTTIME: the consumer has asked to keep it until then; 0: it never asked */
+        uint64_t keep_usec;       /* CLOCK_BOOTTIME: the consumer has asked to keep it until then; 0: it never asked */
+        struct identity *kept_by; /* who asked last; NULL: nobody */
         bool acked;
         bool keep_refused;
 };
@@ -77,6 +80,8 @@ static struct given *find_given(const struct reader *reader, uint64_t version)
 static void remove_reader(struct readers *r, struct consumers *c, unsigned at)
 {
         consumers_release(c, r->items[at].who);
+        for (unsigned i = 0; i < r->items[at].given_len; i++)
+                identity_free(r->items[at].given[i].kept_by);
         mem_free(r->items[at].given);
         r->items[at] = r->items[--r->len];
 }
@@ -182,6 +187,7 @@ void readers_forget(struct readers *r, struct consumers *c, uint64_t version)
 
                 if (!g)
                         continue;
+                identity_free(g->kept_by);
                 *g = reader->given[--reader->given_len];
                 if (reader->given_len == 0)
                         remove_reader(r, c, i);
@@ -333,17 +339,38 @@ static struct given *find_used(const struct reader *reader, uint64_t version)
         return reader && reader->acked <= version ? find_given(reader, version) : NULL;
 }
 
-bool readers_hold(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id,
+bool readers_hold(struct readers *r, struct consumers *c, uint64_t version, const struct peer *peer, const char *id,
                   uint64_t until_usec)
 {
-        struct reader *reader = find_reader(r, consumers_find(c, uid, id));
+        struct reader *reader = find_reader(r, consumers_find(c, peer->uid, id));
         struct given *g = find_used(reader, version);
+        cleanup_free char *unit = policy_unit(peer);
 
         if (!g)
                 return false;
         consumers_hear(c, reader->who);
         g->keep_usec = until_usec;
+        identity_free(g->kept_by);
+        g->kept_by = identity_new(peer, unit);
         return true;
+}
+
+bool readers_end_denied_holds(struct readers *r, const struct config_secret *cfg)
+{
+        bool has_ended = false;
+
+        for (unsigned i = 0; i < r->len; i++) {
+                for (unsigned k = 0; k < r->items[i].given_len; k++) {
+                        struct given *g = &r->items[i].given[k];
+
+                        if (!g->kept_by || policy_view_may_read(identity_view(g->kept_by), cfg))
+                                continue;
+                        g->kept_by = identity_free(g->kept_by);
+                        g->keep_usec = 0;
+                        has_ended = true;
+                }
+        }
+        return has_ended;
 }
 
 void readers_refuse_hold(struct readers *r, const struct consumers *c, uint64_t version, uid_t uid, const char *id)

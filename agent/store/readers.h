@@ -9,9 +9,11 @@
 
 #include "common/json/json.h"
 
+struct config_secret;
 struct consumer;
 struct consumers;
 struct kept;
+struct peer;
 struct reader;
 
 struct readers {           /* of one secret; all zero: none */
@@ -35,7 +37,9 @@ bool readers_deny(struct readers *r, const struct consumers *c, uint64_t version
 bool readers_anyone_denies(const struct readers *r, uint64_t version);
 void readers_note_replacement(struct readers *r);
 /* Return: false if the consumer was not given the version, or has acknowledged a later one. */
-bool readers_hold(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id, uint64_t until_usec);
+bool readers_hold(struct readers *r, struct consumers *c, uint64_t version, const struct peer *peer, const char *id,
+                  uint64_t until_usec);
+bool readers_end_denied_holds(struct readers *r, const struct config_secret *cfg); /* Return: true if a hold has ended. */
 /* The consumer, which must have been given the version, still uses it but may not keep it. */
 void readers_refuse_hold(struct readers *r, const struct consumers *c, uint64_t version, uid_t uid, const char *id);
 uint64_t readers_held_until(const struct readers *r, uint64_t version);

@@ -185,6 +185,8 @@ void store_set_config(struct store *st, struct store_secret *s, const struct con
         s->cfg = cfg;
         if (moves)
                 index_insert(&st->by_path, s);
+        if (readers_end_denied_holds(&s->readers, cfg) && st->control.wake)
+                st->control.wake(cfg->name, st->control_arg);
         tell(st, s, STORE_RIGHTS);
 }
 

@@ -18,6 +18,7 @@
 struct config_secret;
 struct consumer;
 struct health;
+struct peer;
 struct rights;
 struct secret;
 struct spec;
@@ -216,7 +217,7 @@ int store_ack(struct store *st, struct store_secret *s, uid_t uid, const char *c
 int store_reject(struct store *st, struct store_secret *s, uid_t uid, const char *consumer, uint64_t version,
                  enum store_rejection how);
 /* The consumer still uses a version, which is held for the next minute. Return: NULL; static: why the request is refused. */
-const char *store_keep(struct store *st, struct store_secret *s, uid_t uid, const char *consumer, uint64_t version,
+const char *store_keep(struct store *st, struct store_secret *s, const struct peer *peer, const char *consumer, uint64_t version,
                        uint64_t now_usec);
 struct store_dependents *store_dependents(struct store_secret *s);
 void store_wake(struct store *st, const char *name);  /* calls store_control.wake */

@@ -3,6 +3,7 @@
 
 #include "agent/store/store_private.h"
 #include "common/clock.h"
+#include "common/sys/unixsock.h"
 
 #define KEEP_USEC (60 * USEC_PER_SEC) /* One request lasts this long, so the hold of a consumer that has died ends. */
 
@@ -99,9 +100,10 @@ int store_reject(struct store *st, struct store_secret *s, uid_t uid, const char
         return 0;
 }
 
-const char *store_keep(struct store *st, struct store_secret *s, uid_t uid, const char *consumer, uint64_t version,
-                       uint64_t now_usec)
+const char *store_keep(struct store *st, struct store_secret *s, const struct peer *peer, const char *consumer,
+                       uint64_t version, uint64_t now_usec)
 {
+        uid_t uid = peer->uid;
         const char *refusal;
 
         if (!readers_was_given(&s->readers, st->consumers, version, uid, consumer))
@@ -111,7 +113,7 @@ const char *store_keep(struct store *st, struct store_secret *s, uid_t uid, cons
                 readers_refuse_hold(&s->readers, st->consumers, version, uid, consumer);
                 return refusal;
         }
-        if (!readers_hold(&s->readers, st->consumers, version, uid, consumer, now_usec + KEEP_USEC))
+        if (!readers_hold(&s->readers, st->consumers, version, peer, consumer, now_usec + KEEP_USEC))
                 return "this consumer has acknowledged a later version";
         store_wake(st, store_name(s));
         return NULL;

@@ -10,6 +10,7 @@
 #include "agent/store/store.h"
 #include "common/clock.h"
 #include "common/mem.h"
+#include "common/sys/unixsock.h"
 #include "tests/sim/world.h"
 
 #define DB  "database/creds/notes"
@@ -60,7 +61,9 @@ static void deny(const char *consumer)
 
 static const char *keep(const char *consumer, uint64_t version)
 {
-        return store_keep(world_store(), db(), UID, consumer, version, clock_boottime_usec());
+        const struct peer peer = {.uid = UID, .gid = 7, .pidfd = -1};
+
+        return store_keep(world_store(), db(), &peer, consumer, version, clock_boottime_usec());
 }
 
 /* Repeats the request as the libraries do. Return: the last refusal; NULL. */
@@ -87,6 +90,25 @@ static void rotate(void)
 static bool first_lease_lives(void)
 {
         return world_lease_lives(&world.lease[0]);
+}
+
+static void rule_3_hold_ends_when_no_rule_admits_its_consumer(void **state)
+{
+        uint64_t old;
+
+        (void)state;
+        start("grace = \"1s\" allow { user = \"1\" }");
+        old = acknowledge("job");
+        assert_null(keep("job", old));
+        rotate();
+        configure("grace = \"1s\" allow { group = \"7\" }");
+        world_signal(SIGHUP);
+        world_run_for(10);
+        assert_true(first_lease_lives());
+        configure("grace = \"1s\" allow { group = \"8\" }");
+        world_signal(SIGHUP);
+        world_run_for(3);
+        assert_false(first_lease_lives());
 }
 
 static void rule_3_kept_version_is_renewed_until_its_consumer_acknowledges(void **state)
@@ -376,6 +398,8 @@ static void rule_15_operators_rotation_behind_a_reject_is_saved(void **state)
 int main(void)
 {
         const struct CMUnitTest tests[] = {
+                cmocka_unit_test_setup_teardown(rule_3_hold_ends_when_no_rule_admits_its_consumer, world_setup,
+                                                world_teardown),
                 cmocka_unit_test_setup_teardown(rule_3_kept_version_is_renewed_until_its_consumer_acknowledges,
                                                 world_setup, world_teardown),
                 cmocka_unit_test_setup_teardown(rule_3_hold_of_a_dead_consumer_ends_after_a_minute_and_the_grace_period,

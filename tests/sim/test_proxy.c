@@ -29,6 +29,7 @@
         "\"update\"]  cache = \"1m\" }\n"
 
 static struct proxy *proxy;
+static char caller_unit[32]; /* of the next request */
 
 struct proxy *__real_proxy_new(const struct proxy_context *ctx);
 struct proxy *__wrap_proxy_new(const struct proxy_context *ctx);
@@ -68,8 +69,9 @@ static void on_reply(const struct proxy_reply *reply, void *arg)
 /* With method NULL, path is a lease ID. */
 static void begin(struct response *r, uid_t uid, const char *method, const char *path, enum proxy_lease_call what)
 {
-        const struct peer peer = {.uid = uid, .pidfd = -1};
-        struct policy_view view = {.peer = &peer};
+        gid_t group = uid + 1000;
+        const struct peer peer = {.uid = uid, .gid = uid, .groups = &group, .groups_len = 1, .pidfd = -1};
+        struct policy_view view = {.peer = &peer, .looked_up = true, .unit = *caller_unit ? caller_unit : NULL};
         const struct proxy_call call = {
                 .view = &view, .body = "{}", .body_len = 2, .reply = on_reply, .arg = r, .ret_job = &r->job};
         struct proxy_request request;
@@ -126,6 +128,7 @@ static void configure(const char *rules, const char *more)
 
 static void start(const char *more)
 {
+        *caller_unit = '\0';
         world.lease_s = 600;
         world.max_s = 3600;
         configure(SHARED OTHERS, more);
@@ -604,6 +607,143 @@ static void lease_that_vault_does_not_know_no_longer_counts(void **state)
         (void)state;
 }
 
+/* --- removed rules --- */
+
+#define ALLOW(key, value) "allow { " #key " = \"" value "\" }\n"
+#define WEB               ALLOW(unit, "web.service")
+#define JOB               ALLOW(unit, "job.service")
+
+/* The second block grants the same path to callers that never come. */
+static void admit_only(const char *block, const char *allow)
+{
+        cleanup_free char *text =
+                mem_printf("on_hup = \"reload\"\nlistener \"unix\" { address = \"%s/sock\" }\n"
+                           "proxy \"%s\" {\n%s" SHARED OTHERS "}\nproxy \"absent\" {\n%s" SHARED "}\n",
+                           world.dir, block, allow, ALLOW(unit, "absent.service") ALLOW(group, "9"));
+
+        world_config(text);
+        if (world.running)
+                world_signal(SIGHUP);
+        else
+                world_start();
+        world_run_for(1);
+}
+
+static void start_admitting(const char *allow)
+{
+        start("on_hup = \"reload\"");
+        admit_only("p", allow);
+}
+
+static void enter_unit(const char *unit)
+{
+        snprintf(caller_unit, sizeof(caller_unit), "%s", unit);
+}
+
+static void shared_lease_lives_while_a_rule_admits_its_caller(void **state)
+{
+        static const char *const rules[] = {WEB, ALLOW(group, "1001"), ALLOW(group, "2001"), ALLOW(user, "1001")};
+
+        start_admitting(ALLOW(user, "1001"));
+        enter_unit("web.service");
+        get(ALICE, DB);
+        for (size_t i = 0; i < array_len(rules); i++) {
+                admit_only("renamed", rules[i]);
+                restart_after(SIGKILL);
+                assert_true(lives(1));
+        }
+        admit_only("p", JOB);
+        assert_false(lives(1));
+        admit_only("p", WEB);
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/2");
+        (void)state;
+}
+
+static void shared_lease_ends_when_any_of_its_callers_loses_access(void **state)
+{
+        start_admitting(WEB JOB);
+        enter_unit("web.service");
+        get(ALICE, DB);
+        get(BOB, DB);
+        enter_unit("job.service");
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/1");
+        world_kill();
+        admit_only("p", WEB);
+        world_run_for(60);
+        assert_true(!lives(1) && lives(2));
+        (void)state;
+}
+
+static void record_of_callers_is_bounded_and_misses_no_rule(void **state)
+{
+        cleanup_free char *record = NULL;
+
+        start_admitting(JOB ALLOW(group, "2001"));
+        for (int i = 0; i < 200; i++) {
+                snprintf(caller_unit, sizeof(caller_unit), "session-%d.scope", i);
+                assert_string_equal(get(ALICE, DB).lease_id, "lease/1");
+        }
+        enter_unit("job.service");
+        get(ALICE, DB);
+        record = world_read("state/proxy.json");
+        assert_true(strstr(record, "job.service") && !strstr(record, "session-20."));
+        restart_after(SIGTERM);
+        assert_true(lives(1));
+        (void)state;
+}
+
+static void removed_rule_ends_queued_and_running_requests(void **state)
+{
+        struct response running[8], queued[3], other;
+
+        start_admitting(ALLOW(user, "1001") ALLOW(group, "2002"));
+        get(BOB, OWN);
+        get(BOB, KV);
+        world_at(OWN)->back_s = world_at(DB)->back_s = 5;
+        for (size_t i = 0; i < array_len(running); i++)
+                begin_get(&running[i], ALICE, i == 0 ? DB : OWN);
+        begin(&queued[0], ALICE, "PUT", "kv/written", PROXY_LEASE_LOOKUP);
+        begin_get(&queued[1], ALICE, DB);
+        begin_get(&queued[2], ALICE, PROXY_MOUNTS_PATH "kv/sys");
+        begin_get(&other, BOB, DB);
+        admit_only("renamed", ALLOW(group, "2002"));
+        for (size_t i = 0; i < array_len(running); i++)
+                assert_int_equal(running[i].status, 403);
+        for (size_t i = 0; i < array_len(queued); i++)
+                assert_int_equal(queued[i].status, 403);
+        assert_int_equal(await(&other).status, 200);
+        world_run_for(10);
+        assert_int_equal(world_asked("kv/written"), 0);
+        assert_int_equal(world.leases, 10);
+        assert_int_equal(world_live(), 2);
+        (void)state;
+}
+
+static void read_outlives_the_denied_read_that_it_waits_for(void **state)
+{
+        struct response running[8], denied[2], allowed, renewal;
+
+        start_admitting(WEB JOB);
+        enter_unit("job.service");
+        get(ALICE, OWN);
+        world_at(OWN)->back_s = 5;
+        for (size_t i = 0; i < array_len(running); i++)
+                begin_get(&running[i], ALICE, OWN);
+        for (size_t i = 0; i < array_len(denied); i++)
+                begin_get(&denied[i], ALICE, DB);
+        begin(&renewal, ALICE, NULL, "lease/1", PROXY_LEASE_RENEW);
+        enter_unit("web.service");
+        begin_get(&allowed, ALICE, DB);
+        admit_only("p", WEB);
+        assert_true(denied[0].status == 403 && denied[1].status == 403 && renewal.status == 403);
+        assert_int_equal(await(&allowed).status, 200);
+        world_run_for(10);
+        assert_int_equal(lease_call(ALICE, PROXY_LEASE_RENEW, allowed.lease_id).status, 200);
+        assert_int_equal(world_asked(DB), 1);
+        assert_int_equal(world_asked("sys/leases/renew"), 0);
+        (void)state;
+}
+
 #define T(test) cmocka_unit_test_setup_teardown(test, world_setup, world_teardown)
 
 int main(void)
@@ -633,6 +773,11 @@ int main(void)
                 T(shutdown_sends_nothing_more_and_still_waits_for_a_keeper),
                 T(on_stop_auto_keeps_the_lease_of_a_client),
                 T(lease_that_vault_does_not_know_no_longer_counts),
+                T(shared_lease_lives_while_a_rule_admits_its_caller),
+                T(shared_lease_ends_when_any_of_its_callers_loses_access),
+                T(record_of_callers_is_bounded_and_misses_no_rule),
+                T(removed_rule_ends_queued_and_running_requests),
+                T(read_outlives_the_denied_read_that_it_waits_for),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,23 @@
+/* agent/proxy/proxy_callers.h: the callers that were given one shared lease. They have the same user, but groups and units may differ. */
+#ifndef AGENT_PROXY_CALLERS_H
+#define AGENT_PROXY_CALLERS_H
+
+#include "agent/store/identity.h"
+
+struct proxy_holder;
+
+struct proxy_callers { /* all zero: none */
+        struct identity **items;
+        size_t len;
+};
+
+void proxy_callers_done(struct proxy_callers *all);
+/* Copies a caller that may read the path. Return: false if it was known already. */
+bool proxy_callers_add(struct proxy_callers *all, const struct config *c, const char *path, struct identity *caller);
+bool proxy_callers_may_read(const struct proxy_callers *all, const struct config *c, const char *path); /* every one of them */
+
+json_t *proxy_callers_save(const struct proxy_callers *all); /* new */
+/* If saved is NULL, as in the record of release 0.5.0, the callers are inferred from the holder's block. */
+void proxy_callers_load(struct proxy_callers *all, const struct config *c, const struct proxy_holder *holder, const json_t *saved);
+
+#endif
