@@ -286,7 +286,12 @@ static struct fetch_result read_content(const struct fetch *f, const struct fetc
                 r.content.kind = KIND_STATIC;
                 r.content.data = secret_new_from(SPEC_ABSENT, strlen(SPEC_ABSENT));
         } else if (!reply->data || reveals_token(s, reply)) {
-                r.error = mem_strdup(reply->data ? "it " ENTRANCE_REFUSAL : "it has no data");
+                cleanup_free char *field = entrance_locate(s->auth, reply->data_text);
+
+                r.error = reply->data ? mem_printf("it contains a Vault token of the agent or its accessor%s, and the "
+                                                   "agent never hands out tokens",
+                                                   field)
+                                      : mem_strdup("it has no data");
                 return r;
         } else if (source_of(f->spec)->read(&answer, &r.content, &r.error) < 0) {
                 return r;

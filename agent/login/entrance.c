@@ -4,19 +4,25 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/config/config.h"
 #include "agent/config/credential.h"
 #include "agent/login/auth.h"
 #include "agent/login/auth_method.h"
 #include "agent/login/auth_scan.h"
+#include "common/buf.h"
+#include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
+
+#define FIELD_DEPTH_MAX 8
+#define FIELD_PATH_MAX  100
 
 static bool contains_variable(const char *name, const void *bytes, size_t len)
 {
         const char *value = getenv(name);
         cleanup_secret struct secret *token = value ? secret_new_from(value, strlen(value)) : NULL;
 
-        return auth_scan(token, NULL, bytes, len);
+        return value && strcmp(value, CONFIG_PLACEHOLDER) != 0 && auth_scan(token, NULL, bytes, len);
 }
 
 static bool contains_token_file(const struct config_auth *config, const void *bytes, size_t len)
@@ -52,4 +58,46 @@ bool entrance_refuses_json(const struct auth *auth, const struct secret *text)
         plain = secret_new(2 * secret_len(text));
         return tree && json_write_secret_unsorted(tree, plain) == 0 &&
                entrance_refuses(auth, NULL, secret_bytes(plain), secret_len(plain));
+}
+
+static bool refuses_value(const struct auth *auth, struct json_text value)
+{
+        cleanup_secret struct secret *list = secret_new(value.len + 2);
+
+        (void)secret_append(list, "[", 1);
+        (void)secret_append(list, value.p, value.len);
+        (void)secret_append(list, "]", 1);
+        return entrance_refuses_json(auth, list);
+}
+
+/* Replaces the object with its first refused field, and appends that field's name, still escaped. Return: false if there is none. */
+static bool enter_field(const struct auth *auth, struct json_text *object, struct buf *path)
+{
+        struct json_text name, value;
+
+        for (const char *pos = NULL;
+             object->kind == JSON_TEXT_OBJECT && json_text_next(*object, &pos, &name, &value);) {
+                if (!refuses_value(auth, value))
+                        continue;
+                if (path->len + name.len > FIELD_PATH_MAX || refuses_value(auth, name))
+                        return false;
+                buf_printf(path, "%s%.*s", path->len > 0 ? "." : "", (int)name.len - 2, name.p + 1);
+                *object = value;
+                return true;
+        }
+        return false;
+}
+
+char *entrance_locate(const struct auth *auth, const struct secret *text)
+{
+        cleanup_buf struct buf path = BUF_INIT;
+        struct json_text value;
+        char unused[1];
+        bool has_more = text && json_text_read(secret_bytes(text), secret_len(text), &value, unused, 0) == 0;
+
+        for (unsigned depth = 0; has_more && depth < FIELD_DEPTH_MAX; depth++)
+                has_more = enter_field(auth, &value, &path);
+        if (path.len == 0 || entrance_refuses(auth, NULL, path.data, path.len))
+                return mem_strdup("");
+        return mem_printf(" (in the field \"%s\")", path.data);
 }

@@ -12,13 +12,13 @@ struct auth;
 struct config_auth;
 struct secret;
 
-#define ENTRANCE_REFUSAL "contains a Vault token of the agent or its accessor, and the agent never hands out tokens"
-
 /*
  * Return: true if the bytes contain a current or replaced token, or its accessor. For bytes from this host, pass config: the
  * token in token_file_path, which may not be in use yet, and those in VAULT_TOKEN and BAO_TOKEN then count too.
  */
 bool entrance_refuses(const struct auth *auth, const struct config_auth *config, const void *bytes, size_t len);
 bool entrance_refuses_json(const struct auth *auth, const struct secret *text); /* also inside escapes; takes NULL */
+/* Return: new: for the text of a refusal, ` (in the field "data.key")`; "" if no field can be named. It never quotes a token. */
+char *entrance_locate(const struct auth *auth, const struct secret *text);
 
 #endif

@@ -313,6 +313,16 @@ static bool reveals_token(const struct proxy *p, const struct http_client_reply 
                 entrance_refuses(p->ctx.auth, NULL, http->content_type, strlen(http->content_type)));
 }
 
+static void refuse_token(struct proxy_job *job, const struct http_client_reply *http)
+{
+        cleanup_free char *field = entrance_locate(job->proxy->ctx.auth, http->body);
+        cleanup_free char *text = mem_printf(
+                "permission denied: the response contains a Vault token%s, and the agent never hands out tokens",
+                field);
+
+        fail_all(job, 403, text, NULL, false);
+}
+
 /*
  * Only a token lookup can tell a forbidden path from a dead token. The new login that a saved token's first 403 causes would end
  * the leases that were handed out with that token, so it is left out while there are any.
@@ -353,9 +363,7 @@ static bool accept_response(struct proxy_job *job, const struct proxy_result *re
         if (ret->verdict == PROXY_UNUSABLE)
                 fail_all(job, 502, ret->fault, NULL, http->error != -EMSGSIZE);
         else
-                fail_all(job, 403,
-                         "permission denied: the response contains a Vault token, and the agent never hands out tokens",
-                         NULL, false);
+                refuse_token(job, http);
         proxy_response_done(ret);
         return false;
 }
