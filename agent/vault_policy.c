@@ -6,7 +6,7 @@
 
 #include "agent/config/config.h"
 #include "agent/config/config_method.h"
-#include "agent/proxy/proxy_rules.h"
+#include "agent/config/config_pattern.h"
 #include "agent/render/render_config.h"
 #include "agent/template/template.h"
 #include "agent/vault/vault_api.h"
@@ -244,28 +244,20 @@ static void allow_proxy(struct needs *n, const struct config_proxy *proxy)
                 return;
         }
         for (size_t i = 0; i < proxy->paths_len; i++) {
-                const char *pattern = proxy->paths[i].pattern;
-                const struct verb *verb = verb_of(pattern);
+                cleanup_free char *pattern = pattern_for_vault(proxy->paths[i].pattern);
+                const struct verb *verb = verb_of(proxy->paths[i].pattern);
                 cleanup_free char *whole = mem_printf("%s%s", n->top, pattern);
 
                 allow(n, pattern, proxy->paths[i].capabilities);
-                json_object_set(n->patterns, whole, json_object_get(n->paths, whole));
+                pattern_grant(n->patterns, whole, proxy->paths[i].capabilities);
+                if (strcmp(pattern, proxy->paths[i].pattern) != 0)
+                        buf_printf(&n->unknown,
+                                   "# \"%s\" is wider than its proxy rule, which a Vault policy cannot express\n",
+                                   whole);
                 if (verb ? verb->leases || may_be_pki(pattern, verb)
                          : kv_mount_len(pattern) == 0 && !strstr(pattern, "/data/") && !strstr(pattern, "/metadata/"))
                         expect_leases(n);
         }
-}
-
-/* A proxy's rules add up, but Vault applies only the most specific rule. So each path also gets what a wider rule grants. */
-static json_int_t add_wider_rules(const struct needs *n, const char *path, json_int_t can)
-{
-        const char *pattern;
-        json_t *granted;
-
-        json_object_foreach (n->patterns, pattern, granted)
-                if (proxy_pattern_matches(pattern, path) && (!strchr(path, '*') || strchr(pattern, '*')))
-                        can |= json_integer_value(granted);
-        return can;
 }
 
 /* --- the agent's own requests --- */
@@ -319,6 +311,20 @@ static bool is_pattern(const char *path)
         return len > 0 && path[len - 1] == '*';
 }
 
+/* In HCL, "${" begins an expression that runs past the closing quote. */
+static void write_path(struct buf *b, const char *path)
+{
+        cleanup_buf struct buf quoted = BUF_INIT;
+
+        buf_json_str(&quoted, path, strlen(path));
+        for (const char *at = buf_text(&quoted); *at; at++) {
+                if (*at == '$' && at[1] == '{')
+                        buf_str(b, "\\u0024");
+                else
+                        buf_char(b, *at);
+        }
+}
+
 static void write_rule(struct buf *b, const char *path, json_int_t can, bool may_be_pattern)
 {
         const char *separator = "";
@@ -326,7 +332,7 @@ static void write_rule(struct buf *b, const char *path, json_int_t can, bool may
         if (!may_be_pattern && is_pattern(path))
                 buf_str(b, "# This would also grant access to other paths; remove the # if that is acceptable:\n# ");
         buf_str(b, "path ");
-        buf_json_str(b, path, strlen(path));
+        write_path(b, path);
         buf_str(b, " { capabilities = [");
         for (size_t i = 0; i < CAPABILITIES; i++) {
                 if (!(can >> i & 1))
@@ -335,6 +341,24 @@ static void write_rule(struct buf *b, const char *path, json_int_t can, bool may
                 separator = ", ";
         }
         buf_str(b, "] }\n");
+}
+
+static void write_rules(struct buf *b, const struct needs *n)
+{
+        cleanup_json json_t *policy = json_object(), *widened = NULL;
+        const char *path;
+        json_t *can;
+
+        json_object_foreach (n->paths, path, can)
+                if (!is_pattern(path) || json_object_get(n->patterns, path)) /* The others are printed as comments. */
+                        json_object_set(policy, path, can);
+        widened = pattern_cover(policy, n->patterns);
+        json_object_update(n->paths, policy);
+        json_object_foreach (n->paths, path, can) {
+                if (json_object_get(widened, path))
+                        buf_str(b, "# This rule hides a part of another, so it needs that rule's capabilities too:\n");
+                write_rule(b, path, json_integer_value(can), json_object_get(policy, path) != NULL);
+        }
 }
 
 /* Appends the parts of a path, each with one slash after it. */
@@ -373,8 +397,6 @@ char *vault_policy_text(const struct config *c)
         struct needs needs = {.paths = paths, .patterns = patterns, .leases = leases};
         cleanup_free char *base = namespace_below_login(c, &needs.unknown);
         struct buf text = BUF_INIT;
-        const char *path;
-        json_t *can;
 
         for (size_t i = 0; i < c->secrets_len; i++)
                 allow_secret(&needs, base, &c->secrets[i]);
@@ -386,9 +408,7 @@ char *vault_policy_text(const struct config *c)
         allow_own_calls(&needs, c);
         needs.top = mem_free(needs.top);
         allow_lease_calls(&needs);
-        json_object_foreach (paths, path, can)
-                write_rule(&text, path, add_wider_rules(&needs, path, json_integer_value(can)),
-                           json_object_get(patterns, path) != NULL);
+        write_rules(&text, &needs);
         buf_str(&text, buf_text(&needs.unknown));
         buf_done(&needs.unknown);
         return buf_take(&text);

@@ -4,31 +4,10 @@
 #include <string.h>
 
 #include "agent/config/config.h"
+#include "agent/config/config_pattern.h"
 #include "agent/rules/instant.h"
 #include "agent/store/policy.h"
 #include "common/mem.h"
-
-/* may_go_on: the path may be continued in any way. */
-static bool matches(const char *pattern, const char *path, bool may_go_on)
-{
-        for (bool is_start = true; *pattern; is_start = *pattern++ == '/') {
-                if ((*pattern == '*' && !pattern[1]) || (may_go_on && !*path))
-                        return true;
-                if (is_start && *pattern == '+' && (pattern[1] == '/' || !pattern[1])) {
-                        if (!*path || *path == '/')
-                                return false;
-                        path += strcspn(path, "/");
-                } else if (*pattern != *path++) {
-                        return false;
-                }
-        }
-        return !*path;
-}
-
-bool proxy_pattern_matches(const char *pattern, const char *path)
-{
-        return matches(pattern, path, false);
-}
 
 const struct config_proxy_path *proxy_rule_for(const struct config_proxy *block, enum proxy_operation operation,
                                                const char *path)
@@ -45,7 +24,7 @@ const struct config_proxy_path *proxy_rule_for(const struct config_proxy *block,
                 const struct config_proxy_path *rule = &block->paths[i];
 
                 if ((rule->capabilities & needed[operation]) &&
-                    (matches(rule->pattern, path, false) || (directory && matches(rule->pattern, directory, false))))
+                    (pattern_matches(rule->pattern, path) || (directory && pattern_matches(rule->pattern, directory))))
                         return rule;
         }
         return NULL;
@@ -65,14 +44,15 @@ bool proxy_has_rule_in(const struct config_proxy *block, const char *prefix)
         cleanup_free char *top = mem_strndup(prefix, strlen(prefix) - 1);
 
         for (size_t i = 0; i < block->paths_len; i++)
-                if (matches(block->paths[i].pattern, prefix, true) || matches(block->paths[i].pattern, top, false))
+                if (pattern_matches_below(block->paths[i].pattern, prefix) ||
+                    pattern_matches(block->paths[i].pattern, top))
                         return true;
         return false;
 }
 
 bool proxy_mount_is_engine(const char *type, const char *accessor)
 {
-        static const char *const closed[] = {"", "system", "token", "identity", "cubbyhole"};
+        static const char *const closed[] = {"", "system", "token", "identity", "cubbyhole", "agent_registry"};
 
         if (strncmp(type, "ns_", 3) == 0)
                 type += 3;
@@ -96,7 +76,8 @@ bool proxy_path_is_closed(const char *path)
 bool proxy_path_needs_lookup(const char *path)
 {
         for (const char *at = path; *at; at += strcspn(at, "/"), at += *at == '/')
-                if (proxy_path_is_closed(at))
+                if (proxy_path_is_closed(at) || pattern_matches("agent-registry/*", at) ||
+                    strcmp(at, "agent-registry") == 0)
                         return true;
         return false;
 }

@@ -12,8 +12,6 @@ struct config_proxy;
 struct config_proxy_path;
 struct policy_view;
 
-/* As in a Vault policy: "+" stands for one segment, and a final "*" for any rest. */
-bool proxy_pattern_matches(const char *pattern, const char *path);
 /* Return: borrowed: the block's first rule that grants the operation on the path; NULL if none does. */
 const struct config_proxy_path *proxy_rule_for(const struct config_proxy *block, enum proxy_operation operation, const char *path);
 /*
@@ -27,11 +25,11 @@ bool proxy_has_rule_in(const struct config_proxy *block, const char *prefix); /*
 /* Whether a mount that Vault has described is a secrets engine. The accessor may be NULL, which makes it none. */
 bool proxy_mount_is_engine(const char *type, const char *accessor);
 /*
- * Every mount that is not a secrets engine has sys, auth, identity or cubbyhole as a segment. For a path with one of these, Vault is
- * asked each time, because a mount that was looked up earlier may have given way to a namespace of the same name.
+ * Every mount that is not a secrets engine has sys, auth, identity, cubbyhole or agent-registry as a segment. For such a path,
+ * Vault is asked each time, because a mount that was looked up earlier may have given way to a namespace of the same name.
  */
 bool proxy_path_needs_lookup(const char *path);
-bool proxy_path_is_closed(const char *path); /* Its first segment is one of those, so there is no need to ask. */
+bool proxy_path_is_closed(const char *path); /* Its first segment is one of the first four, which every server reserves. */
 
 struct proxy_lease_facts {
         uint64_t first_usec; /* the TTL that it was issued with */

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "agent/config/config.h"
+#include "agent/config/config_pattern.h"
 #include "agent/proxy/proxy_cache.h"
 #include "agent/proxy/proxy_response.h"
 #include "agent/proxy/proxy_rules.h"
@@ -70,13 +71,13 @@ static void patterns_match_as_in_a_vault_policy(void **state)
                 {"kv/a", "kv/a", true},        {"kv/a", "kv/ab", false},   {"kv/a", "kv/a/b", false},
                 {"kv/ab", "kv/a", false},      {"kv/a*", "kv/a", true},    {"kv/a*", "kv/ab/c", true},
                 {"kv/a/*", "kv/a", false},     {"kv/a/*", "kv/ab", false}, {"kv/+/c", "kv/b/c", true},
-                {"kv/+/c", "kv/a/b/c", false}, {"kv/+", "kv/", false},     {"kv/+", "kv/a/b", false},
+                {"kv/+/c", "kv/a/b/c", false}, {"kv/+", "kv/", true},      {"kv/+", "kv/a/b", false},
                 {"kv/+/*", "kv/a/b/c", true},  {"kv/a+", "kv/ab", false},  {"kv/+b", "kv/ab", false},
                 {"kv/a+", "kv/a+", true},
         };
 
         for (size_t i = 0; i < array_len(cases); i++)
-                if (proxy_pattern_matches(cases[i].pattern, cases[i].path) != cases[i].matches)
+                if (pattern_matches(cases[i].pattern, cases[i].path) != cases[i].matches)
                         fail_msg("%s, %s", cases[i].pattern, cases[i].path);
         (void)state;
 }
@@ -119,6 +120,10 @@ static void only_secrets_engines_can_be_reached(void **state)
         assert_false(proxy_mount_is_engine("aws", "auth_aws_0123"));
         assert_false(proxy_mount_is_engine("aws", NULL));
         assert_true(proxy_mount_is_engine("aws", "aws_0123"));
+        assert_false(proxy_mount_is_engine("agent_registry", "agent-registry_0123"));
+        assert_false(proxy_mount_is_engine("ns_agent_registry", "agent-registry_0123"));
+        assert_true(proxy_path_needs_lookup("team/agent-registry/register"));
+        assert_false(proxy_path_is_closed("agent-registry/a")); /* Before Vault 2.0, an engine can have that name. */
         assert_true(proxy_path_needs_lookup("team/auth/token/create"));
         assert_false(proxy_path_needs_lookup("kv/author/system"));
         (void)state;

@@ -5,6 +5,7 @@
 #include <fnmatch.h>
 #include <string.h>
 
+#include "agent/config/config_pattern.h"
 #include "agent/proxy/proxy_response.h"
 #include "agent/proxy/proxy_rules.h"
 #include "common/encoding.h"
@@ -32,7 +33,8 @@ static void check_target(const struct proxy_request *request, const char *target
         must(query[strspn(query, UNRESERVED "%&=")] == '\0');
         must(!strstr(query, "&list=") && !strstr(query, "&scan=") && !strstr(query, "&help="));
         must(proxy_path_needs_lookup(request->path) == (strstr(framed, "/sys/") || strstr(framed, "/auth/") ||
-                                                        strstr(framed, "/identity/") || strstr(framed, "/cubbyhole/")));
+                                                        strstr(framed, "/identity/") || strstr(framed, "/cubbyhole/") ||
+                                                        strstr(framed, "/agent-registry/")));
 }
 
 static void check_same_again(const struct proxy_request *request, const char *target)
@@ -71,7 +73,7 @@ static void check_namespace(const struct proxy_request *request, const char *hea
 static void check_rule(const char *rule, const char *path)
 {
         size_t len = strlen(rule), plain = strspn(rule, "abc/");
-        bool matches = proxy_pattern_matches(rule, path);
+        bool matches = pattern_matches(rule, path);
         cleanup_free char *glob = mem_strdup(rule);
 
         if (plain == len || (plain == len - 1 && rule[plain] == '*')) {
