@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "agent/config/config_environment.h"
+#include "agent/config/config_overlap.h"
 #include "common/clock.h"
 #include "common/mem.h"
 
@@ -207,6 +208,7 @@ void config_check(struct config_reader *r)
         config_parts_check(r);
         config_drop_shared_state_dir(r);
         config_check_token_users(r);
+        config_warn_of_overlaps(r, r->config);
         check_listener_use(r);
         check_names(r);
         check_budgets(r);

@@ -1,0 +1,143 @@
+"""Proxy rules beside the same lines as a Vault policy, and the policy that the agent prints for them, on a real server."""
+
+import itertools
+import json
+import random
+import re
+import uuid
+
+import pytest
+from compat_agent import CompatAgent
+from daemons import UnixConnection, ask, policy_of
+from servers import is_vault
+
+pytestmark = pytest.mark.vault
+SOCKET = 'listener "unix" { address = "@/agent.sock" }\n'
+METHODS = {"read": "GET", "list": "LIST"}
+KNOWN_SETS = [
+    [("+", ["list"])],
+    [("*", ["read", "list"]), ("a", ["list"])],
+    [("+/a", ["read"]), ("ab/*", ["list"])],
+    [("+/a", ["read"]), ("a*", ["list"])],
+    [("*", ["read"]), ("a/*", ["read", "list"])],
+]
+
+
+@pytest.fixture
+def vault(pair):
+    return pair.bao.vault()
+
+
+@pytest.fixture
+def mount(vault):
+    """The name of a KV mount, of an AppRole mount, and of its role and policy."""
+    name = f"kv-{uuid.uuid4().hex[:8]}"
+    vault.write(f"sys/mounts/{name}", {"type": "kv"})
+    vault.write(f"sys/auth/{name}", {"type": "approle"})
+    vault.write(f"auth/{name}/role/{name}", {"token_policies": name, "role_id": name})
+    return name
+
+
+@pytest.fixture
+def agent(scratch, vault, mount):
+    secret_id = vault.write(f"auth/{mount}/role/{mount}/secret-id")["data"]["secret_id"]
+    agent = CompatAgent(scratch, vault.address, ca_file=vault.ca_file, role_id=mount, secret_id=secret_id)
+    yield agent
+    agent.stop()
+
+
+def rule(pattern, *capabilities):
+    return f'path "{pattern}" {{ capabilities = {json.dumps(capabilities)} }}\n'
+
+
+def block(rules, name="p", user="@UID"):
+    return f'proxy "{name}" {{\n allow {{ user = "{user}" }}\n{rules}}}\n'
+
+
+def start_with_printed_policy(agent, vault, mount, text):
+    agent.configure(SOCKET + text).edit('method "approle" {', f'method "approle" {{\n mount_path = "auth/{mount}"')
+    policy = policy_of(agent.config)
+    vault.write(f"sys/policies/acl/{mount}", {"policy": policy})
+    agent.start()
+    return policy
+
+
+def proxied(agent, method, path):
+    return ask(UnixConnection(str(agent.dir / "agent.sock"), 60), method, f"/v1/{path}")
+
+
+def warnings(agent):
+    result = agent.check()
+    assert result.returncode == 0, result.stdout
+    return [line for line in result.stdout.splitlines() if "Vault policy" in line]
+
+
+def client_with(pair, policy):
+    client, name = pair.bao.vault(), uuid.uuid4().hex
+    client.write(f"sys/policies/acl/{name}", {"policy": policy})
+    client.token = client.write("auth/token/create", {"policies": [name]})["auth"]["client_token"]
+    return client
+
+
+def generate(seed, depth):
+    rng = random.Random(seed)
+    endings = ("a", "ab", "+", "*", "*", "a*", "a/")
+    return [("/".join([*rng.choices(("a", "ab", "+", "+"), k=rng.randrange(depth)), rng.choice(endings)]),
+             rng.sample(("read", "list", "delete"), rng.randint(1, 2))) for _ in range(rng.randint(2, 5))]
+
+
+def grants(rules, capability, path):
+    spellings = (path, path + "/") if capability == "list" else (path,)
+    return any(re.fullmatch("/" + pattern.replace("*", ".*").replace("+", "[^/]*"), spelling)
+               for pattern, capabilities in rules if capability in capabilities for spelling in spellings)
+
+
+@pytest.mark.parametrize(("count", "depth"), [(4, 2), pytest.param(20, 3, marks=pytest.mark.slow)])
+def test_generated_rules_work_under_the_printed_policy_and_differences_are_reported(agent, pair, vault, mount, count, depth):
+    paths = ["/".join(("", *parts)) for n in range(depth + 1) for parts in itertools.product(("a", "ab", "z"), repeat=n)]
+    sets = {f"{mount}/{i}": rules for i, rules in enumerate([*KNOWN_SETS, *(generate(seed, depth) for seed in range(count))])}
+    text = "".join(rule(f"{top}/{pattern}", *capabilities) for top, rules in sets.items() for pattern, capabilities in rules)
+    policy = start_with_printed_policy(agent, vault, mount, block(text))
+    same, printed, warned = client_with(pair, text), client_with(pair, policy), "".join(warnings(agent))
+    for (top, rules), (capability, method), path in itertools.product(sets.items(), METHODS.items(), paths):
+        case = (rules, method, path)
+        expected = 404 if grants(rules, capability, path) else 403  # The mount is empty.
+        assert proxied(agent, method, top + path).status == expected, case
+        if same.raw(method, top + path)[0] != expected:
+            assert expected == 404 and f'"{top}/' in warned, case
+        if expected == 403 and f'too:\npath "{top}/' not in policy:
+            assert printed.raw(method, top + path)[0] == 403, case
+
+
+def test_check_warns_only_where_rules_grant_more_than_a_policy(agent):
+    wide, narrow = rule("kv/app/*", "create", "read", "update"), rule("kv/app/key", "read")
+    cases = [
+        (block(wide + narrow), 'path "kv/app/key" does not restrict path "kv/app/*"'),
+        (block(wide) + block(narrow, "q"), "add create, update to the first"),
+        (block(rule("kv/inbox/*", "create")), "create also permits overwriting"),
+        (block(wide) + block(rule("kv/+/key", "update"), "q", "4242"), "update also permits creating"),
+        (block(wide) + block(narrow, "q", "4242"), None),
+        (block(rule("kv/*", "read") + wide + rule("transit/encrypt/app", "update")), None),
+        (block(rule("kv/+/key", "read") + rule("kv/app/*", "delete") + rule("kv/app/key", "read", "delete")), None),
+    ]
+    for text, warning in cases:
+        found = warnings(agent.configure(SOCKET + text))
+        assert (len(found) == 1 and warning in found[0]) if warning else not found, (text, found)
+
+
+def test_patterns_that_vault_reads_differently_get_a_valid_policy(agent, vault, mount):
+    paths = {"a/+*": "a/+x", "b/{{team/*": "b/%7B%7Bteam/x", "c/{{identity.entity.id}}": "c/%7B%7Bidentity.entity.id%7D%7D",
+             "d/x}}": "d/x%7D%7D", "e/\\u0024{x": "e/$%7Bx", "f/{x}": "f/%7Bx%7D"}
+    start_with_printed_policy(agent, vault, mount, block("".join(rule(f"{mount}/{pattern}", "read") for pattern in paths)))
+    assert len(warnings(agent)) == 4
+    for path in paths.values():
+        assert proxied(agent, "GET", f"{mount}/{path}").status == 404, path
+    assert proxied(agent, "GET", f"{mount}/a/x").status == 403
+
+
+def test_agent_registry_is_closed_unless_it_is_an_ordinary_mount(agent, vault, mount):
+    if not is_vault():
+        vault.write("sys/mounts/agent-registry", {"type": "kv"})
+    start_with_printed_policy(agent, vault, mount, block(rule("agent-registry/*", "list")))
+    answer = proxied(agent, "LIST", "agent-registry/registration/id")
+    assert (answer.status, "only secrets engines" in answer.text) == ((403, True) if is_vault() else (404, False))
