@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from agent_support import TOP
-from daemons import Agent
+from daemons import Agent, UnixConnection, ask
 import servers
 from vault import FakeVault
 
@@ -54,6 +54,8 @@ def freeze(program: str, sample: Path, scratch: Any) -> None:
             servers.wait_until("readiness", lambda: agent.ask("GET", "health").status == 200)
             if "broken" in blocks:
                 leave_actions_pending(agent)
+            for proxied in re.findall(r'path "(.*?)"', blocks):
+                assert ask(UnixConnection(str(agent.dir / "agent.sock")), "GET", f"/v1/{proxied}").status == 200
             secrets = {n: agent.ask("GET", f"secrets/{n}?consumer=app").json() for n in ("db", "dbinfo", "tls")}
         finally:
             agent.stop()
@@ -100,7 +102,7 @@ def thaw(version: str, agent: Agent, vault: Any) -> Any:
         for key, ours in (("boot_id", now["boot_id"]), ("address", vault.address), ("directory", str(agent.dir))):
             text = text.replace(world[key], ours)
         text = text.replace(f'"uid":{world["uid"]}', f'"uid":{os.geteuid()}')
-        if name.startswith(("secret-", "tokens")):
+        if name.startswith(("secret-", "tokens", "proxy")):
             deltas = (now[clock] - world[clock] for clock in ("boot_usec", "wall_usec"))
             text = json.dumps(shift(json.loads(text), "", *deltas), separators=(",", ":"))
         if name == "outputs.jsonl":  # A command's ID begins with its length, which includes the directory.

@@ -1,0 +1,56 @@
+"""Release 0.5.0 saved only the user of a proxy's lease. Its leases survive an upgrade, and still end with their rule."""
+
+import pytest
+from daemons import UnixConnection, ask
+from frozen_state import thaw
+from plain_agent import PlainAgent
+from servers import wait_until
+from vault import FakeVault
+
+pytestmark = pytest.mark.root  # The sample's caller is root.
+UNRELATED = 'proxy "web" {\n allow { unit = "web.service" }\n path "database/creds/*" { capabilities = ["read"] }\n}\n'
+
+
+@pytest.fixture
+def vault():
+    with FakeVault(tls=False) as fake:
+        yield fake
+
+
+@pytest.fixture
+def agent(scratch, vault):
+    agent = PlainAgent(scratch, vault.address)
+    yield agent
+    assert agent.stop() == 0
+
+
+@pytest.fixture
+def leases(agent, vault):
+    """The sample's lease IDs, by role."""
+    return {lease.split("/")[2]: lease for lease in thaw("0.5.0-proxy", agent, vault)["leases"]}
+
+
+def call(agent, method, path, body=None):
+    return ask(UnixConnection(str(agent.dir / "agent.sock"), 60), method, f"/v1/{path}", body)
+
+
+def test_saved_leases_are_served_and_renewed(agent, vault, leases):
+    for _ in ("upgrade", "restart on the converted state"):
+        agent.start()
+        for role in ("user", "group"):
+            assert call(agent, "GET", f"database/creds/{role}").json()["lease_id"] == leases[role]
+        assert call(agent, "PUT", "sys/leases/renew", {"lease_id": leases["own"]}).status == 200
+        assert agent.stop() == 0
+    assert (vault.model.counts["login"], vault.model.counts["mint"]) == (0, 0)
+    assert set(vault.model.leases) == set(leases.values())
+
+
+def test_saved_lease_ends_with_its_rule_although_another_block_grants_the_path(agent, vault, leases):
+    before, _, after = agent.config.read_text().rpartition('user = "0"')
+    agent.config.write_text(f'{before}user = "4242"{after}{UNRELATED}')
+    agent.start()
+    wait_until("the user's lease to be revoked", lambda: leases["user"] not in vault.model.leases)
+    assert call(agent, "PUT", "sys/leases/renew", {"lease_id": leases["group"]}).status == 200
+    agent.config.write_text(agent.config.read_text().replace('group = "0"', 'group = "4242"'))
+    assert agent.ask("POST", "reload").status == 200
+    wait_until("the group's lease to be revoked", lambda: leases["group"] not in vault.model.leases)
