@@ -311,6 +311,14 @@ static bool is_pattern(const char *path)
         return len > 0 && path[len - 1] == '*';
 }
 
+/* Can a Vault policy name this path and no other? */
+static bool is_literal(const char *path)
+{
+        cleanup_free char *printed = pattern_for_vault(path);
+
+        return !is_pattern(printed);
+}
+
 /* In HCL, "${" begins an expression that runs past the closing quote. */
 static void write_path(struct buf *b, const char *path)
 {
@@ -325,14 +333,15 @@ static void write_path(struct buf *b, const char *path)
         }
 }
 
-static void write_rule(struct buf *b, const char *path, json_int_t can, bool may_be_pattern)
+static void write_rule(struct buf *b, const char *path, json_int_t can, bool is_active)
 {
+        cleanup_free char *printed = pattern_for_vault(path);
         const char *separator = "";
 
-        if (!may_be_pattern && is_pattern(path))
+        if (!is_active)
                 buf_str(b, "# This would also grant access to other paths; remove the # if that is acceptable:\n# ");
         buf_str(b, "path ");
-        write_path(b, path);
+        write_path(b, printed);
         buf_str(b, " { capabilities = [");
         for (size_t i = 0; i < CAPABILITIES; i++) {
                 if (!(can >> i & 1))
@@ -350,7 +359,7 @@ static void write_rules(struct buf *b, const struct needs *n)
         json_t *can;
 
         json_object_foreach (n->paths, path, can)
-                if (!is_pattern(path) || json_object_get(n->patterns, path)) /* The others are printed as comments. */
+                if (is_literal(path) || json_object_get(n->patterns, path)) /* The others are printed as comments. */
                         json_object_set(policy, path, can);
         widened = pattern_cover(policy, n->patterns);
         json_object_update(n->paths, policy);

@@ -135,6 +135,17 @@ def test_patterns_that_vault_reads_differently_get_a_valid_policy(agent, vault, 
     assert proxied(agent, "GET", f"{mount}/a/x").status == 403
 
 
+def test_secret_path_that_a_policy_cannot_name_is_printed_as_a_valid_comment(agent, pair, mount):
+    paths = {"a{{x": "a%7B%7Bx", "b/{{identity.entity.id}}": "b/%7B%7Bidentity.entity.id%7D%7D", "c+*x": "c+*x", "d+*": "d+*"}
+    agent.configure(SOCKET + "".join(f'secret "s{i}" {{ path = "{mount}/{path}"  allow {{ user = "@UID" }} }}\n'
+                                     for i, path in enumerate([*paths, "e{x}"])))
+    policy = policy_of(agent.config)
+    printed, widened = client_with(pair, policy), client_with(pair, policy.replace("# path ", "path "))
+    assert printed.raw("GET", f"{mount}/e%7Bx%7D")[0] == 404
+    for path in paths.values():
+        assert [client.raw("GET", f"{mount}/{path}")[0] for client in (printed, widened)] == [403, 404], path
+
+
 def test_agent_registry_is_closed_unless_it_is_an_ordinary_mount(agent, vault, mount):
     if not is_vault():
         vault.write("sys/mounts/agent-registry", {"type": "kv"})
