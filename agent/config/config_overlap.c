@@ -119,9 +119,19 @@ static void check_caller(json_t *warnings, const struct config_proxy *block, jso
         }
 }
 
+/* Checking a set of rules takes quadratic time, and a group that many blocks name has the same large set in each. */
+static bool add_if_new(json_t *checked, json_t *rules)
+{
+        for (size_t i = 0; i < json_array_size(checked); i++)
+                if (json_equal(json_array_get(checked, i), rules))
+                        return false;
+        json_array_append(checked, rules);
+        return true;
+}
+
 void config_warn_of_overlaps(struct config_reader *r, const struct config *c)
 {
-        cleanup_json json_t *warnings = json_object(), *all = rules_of(c, NULL);
+        cleanup_json json_t *warnings = json_object(), *all = rules_of(c, NULL), *checked = json_array();
         const char *text;
         json_t *where;
 
@@ -129,7 +139,8 @@ void config_warn_of_overlaps(struct config_reader *r, const struct config *c)
                 for (size_t k = 0; k < c->proxies[i].allow_len; k++) {
                         cleanup_json json_t *own = rules_of(c, &c->proxies[i].allow[k]);
 
-                        check_caller(warnings, &c->proxies[i], all, own);
+                        if (add_if_new(checked, own))
+                                check_caller(warnings, &c->proxies[i], all, own);
                 }
         }
         json_object_foreach (warnings, text, where)
