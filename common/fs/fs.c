@@ -220,12 +220,17 @@ static int replace(struct fs_place place, const void *bytes, size_t len, const s
         return r;
 }
 
-int fs_write_whole(const char *path, const void *bytes, size_t len, const struct fs_owner *owner)
+int fs_write_whole_via(const char *path, unsigned how, const void *bytes, size_t len, const struct fs_owner *owner)
 {
         struct fs_place place = FS_PLACE_NONE;
-        int r = fs_place_open(path, &place);
+        int r = how & FS_FOLLOW ? fs_place_follow(path, &place) : fs_place_open(path, &place);
 
         return r < 0 ? r : replace(place, bytes, len, owner);
+}
+
+int fs_write_whole(const char *path, const void *bytes, size_t len, const struct fs_owner *owner)
+{
+        return fs_write_whole_via(path, 0, bytes, len, owner);
 }
 
 int fs_write_reserved(const char *path, const void *bytes, size_t len)
@@ -243,23 +248,23 @@ static bool is_owned(const struct stat *st, const struct fs_owner *owner)
 }
 
 /* A file of our own may be read-only. set_owner() takes the permission away again. */
-static int open_to_overwrite(const char *path, const struct fs_owner *owner, struct stat *ret_st)
+static int open_to_overwrite(const char *path, unsigned how, const struct fs_owner *owner, struct stat *ret_st)
 {
-        int fd = fs_open(path, O_WRONLY, 0, ret_st);
+        int fd = fs_open(path, O_WRONLY, how, ret_st);
 
-        if (fd != -EACCES || owner->mode == FS_MODE_LEAVE || (fd = fs_open(path, O_RDONLY, 0, ret_st)) < 0)
+        if (fd != -EACCES || owner->mode == FS_MODE_LEAVE || (fd = fs_open(path, O_RDONLY, how, ret_st)) < 0)
                 return fd;
         if (ret_st->st_uid == geteuid())
                 (void)fchmod(fd, (ret_st->st_mode & 0777) | S_IWUSR);
         close(fd);
-        return fs_open(path, O_WRONLY, 0, ret_st);
+        return fs_open(path, O_WRONLY, how, ret_st);
 }
 
 /* Whoever owns the file can read it through an old descriptor, so a planted one is not used. Space is reserved first. */
-int fs_overwrite(const char *path, const void *bytes, size_t len, const struct fs_owner *owner)
+int fs_overwrite_via(const char *path, unsigned how, const void *bytes, size_t len, const struct fs_owner *owner)
 {
         struct stat st;
-        int r = 0, fd = open_to_overwrite(path, owner, &st);
+        int r = 0, fd = open_to_overwrite(path, how, owner, &st);
 
         if (fd < 0)
                 return FS_NOT_OVERWRITTEN;
@@ -275,6 +280,11 @@ int fs_overwrite(const char *path, const void *bytes, size_t len, const struct f
                 r = -errno;
         close(fd);
         return r;
+}
+
+int fs_overwrite(const char *path, const void *bytes, size_t len, const struct fs_owner *owner)
+{
+        return fs_overwrite_via(path, 0, bytes, len, owner);
 }
 
 bool fs_forbids_rename(int error)
@@ -391,11 +401,12 @@ static int compare(int fd, const char *bytes, size_t len, bool *ret_same)
         return r;
 }
 
-int fs_same_content(const char *path, const void *bytes, size_t len, const struct fs_owner *owner, bool *ret_same)
+int fs_same_content_via(const char *path, unsigned how, const void *bytes, size_t len, const struct fs_owner *owner,
+                        bool *ret_same)
 {
         struct stat st;
         bool same = false;
-        int r = 0, fd = fs_open(path, O_RDONLY, 0, &st);
+        int r = 0, fd = fs_open(path, O_RDONLY, how, &st);
 
         if (fd < 0 && fd != -ENOENT && fd != -ELOOP && fd != -EISDIR && fd != -EINVAL && fd != -EMLINK)
                 return fd;
@@ -407,6 +418,11 @@ int fs_same_content(const char *path, const void *bytes, size_t len, const struc
         if (r == 0)
                 *ret_same = same;
         return r;
+}
+
+int fs_same_content(const char *path, const void *bytes, size_t len, const struct fs_owner *owner, bool *ret_same)
+{
+        return fs_same_content_via(path, 0, bytes, len, owner, ret_same);
 }
 
 int fs_read_whole(const char *path, size_t max, char **ret_bytes, size_t *ret_len)

@@ -22,15 +22,17 @@ struct fs_owner {
 /*
  * --- fs_path.c: the one way to reach a path that another user can influence ---
  *
- * It follows only the symbolic links of root and of this user (-ELOOP), and never enters the reserved directory (-FS_RESERVED).
+ * It follows a symbolic link of root or of this user, and one that its owner cannot replace. It follows any other link only if the
+ * link's owner could write the target anyway (otherwise -ELOOP). It never enters the reserved directory (-FS_RESERVED).
  * Everything in this header that writes or removes an output uses it too.
  */
 #define FS_RESERVED EKEYREJECTED
 
 enum {
-        FS_FOLLOW = 1,        /* A trusted link at the end of the path is followed too. */
-        FS_FOLLOW_OWNERS = 2, /* For reading: so is another user's link that leads to a file of that same user. */
+        FS_FOLLOW = 1,        /* A link at the end of the path is followed too. */
+        FS_FOLLOW_OWNERS = 2, /* For fs_open(): the content is passed on, so a link's owner must be able to read the file instead. */
         FS_STREAM = 4,        /* A FIFO or character device of root or of this user is accepted. */
+        FS_TRUST_OWNER = 8,   /* The caller relies on who owns the file, so even a public file must not be a planted hard link. */
 };
 
 void fs_reserve(const char *directory); /* the state directory, by its identity; call it again when that is re-created */
@@ -39,7 +41,8 @@ void fs_reserve(const char *directory); /* the state directory, by its identity;
  * -EINVAL for a FIFO, socket or device; -EMLINK for a hard link that another user may have made; -errno.
  */
 int fs_open(const char *path, int flags, unsigned how, struct stat *ret_st);
-int fs_stat(const char *path, unsigned how, struct stat *ret_st); /* A link at the end that is not followed is described itself. */
+int fs_stat(const char *path, unsigned how, struct stat *ret_st); /* Without FS_FOLLOW, a link at the end is described itself. */
+int fs_stat_with_directory(const char *path, unsigned how, struct stat *ret_st, struct stat *ret_directory);
 DIR *fs_open_directory(const char *path);                         /* new; NULL with errno */
 const char *fs_strerror(int error);                               /* strerror(-error), but explains the refusals above */
 
@@ -49,6 +52,7 @@ bool fs_is_device(const char *path); /* trusted links are followed; /dev/stdout 
 bool fs_is_null(const char *path);   /* /dev/null, by any name */
 /* Makes the folder and its parents; one that is there stays as it is. -ENOTDIR where something else has the name. */
 int fs_mkdir_parents(const char *path, mode_t mode);
+void fs_keep_umask(void); /* The present umask applies to all later calls of fs_mkdir_parents(). By default, none applies. */
 /* Puts a file there, or another in its place (of a symlink too), so that no reader sees a half of it: temporary name beside it, fchown,
  * fchmod, fsync, rename. On failure what was there stands, and no temporary is left. -ELOOP: its folder lies behind a symlink of another
  * user. */
@@ -71,6 +75,10 @@ char *fs_follow_links(const char *path);
 int fs_sweep(const char *folder);
 /* Would fs_write_whole() change nothing? */
 int fs_same_content(const char *path, const void *bytes, size_t len, const struct fs_owner *owner, bool *ret_same);
+/* The functions above with how = 0 or FS_FOLLOW. The link is judged and followed in one walk, so it cannot be swapped in between. */
+int fs_write_whole_via(const char *path, unsigned how, const void *bytes, size_t len, const struct fs_owner *owner);
+int fs_overwrite_via(const char *path, unsigned how, const void *bytes, size_t len, const struct fs_owner *owner);
+int fs_same_content_via(const char *path, unsigned how, const void *bytes, size_t len, const struct fs_owner *owner, bool *ret_same);
 /* New, NULL-terminated: the NAMEs (parse_is_name()) of "PREFIX NAME SUFFIX" in a folder; none where it cannot be read. */
 char **fs_list_names(const char *folder, const char *prefix, const char *suffix);
 /* Of a regular file, links are followed: new, NUL added. -EMSGSIZE past max; -EISDIR; -EINVAL for a FIFO, a socket, a device.

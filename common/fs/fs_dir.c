@@ -143,7 +143,8 @@ int fs_swap_directory(const char *path, const struct fs_file *files, size_t file
 
         if (r < 0)
                 return r;
-        r = look_at(&place, before);
+        /* Old versions would pile up in a directory that cannot be listed. */
+        r = fcntl(place.folder_fd, F_GETFL) & O_PATH ? -EACCES : look_at(&place, before);
         if (r >= 0)
                 r = fs_temporary_name(place.name, folder);
         if (r == 0)

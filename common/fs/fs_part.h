@@ -14,7 +14,10 @@ struct fs_place {
 
 #define FS_PLACE_NONE ((struct fs_place){.folder_fd = -1})
 
-int fs_folder_open(const char *path); /* the descriptor; -ELOOP: a link on the way is neither root's nor ours */
+int fs_folder_open(const char *path); /* Return: the descriptor, with O_PATH if the directory cannot be listed; -errno. */
+int fs_place_follow(const char *path, struct fs_place *ret_place); /* as fs_place_open(), but follows a link at the end */
+/* Does user own the open file, or does its mode give user this access? access consists of S_IROTH, S_IWOTH and S_IXOTH. */
+bool fs_permits(int fd, const struct stat *st, uid_t user, mode_t access);
 bool fs_is_reserved(const struct stat *folder);
 bool fs_is_trusted(uid_t owner);
 int fs_place_open(const char *path, struct fs_place *ret_place); /* the folder of a path that may not exist; -EINVAL for "/" or ".."; -FS_RESERVED */

@@ -16,17 +16,34 @@
 
 #define LINKS_MAX 40 /* as in the kernel */
 
-static const uid_t NOBODY = (uid_t)-1;
+/* A link that another user can point anywhere. The walk follows it, and tracks what that user could do there without the agent. */
+struct detour {
+        size_t tail_len; /* The length of the path after the link. The link's owner did not choose that part. */
+        uid_t user;
+        bool can_reach;      /* The user can search every directory since the link. */
+        bool can_write_here; /* The user can replace any entry of the current directory. */
+        bool has_arrived; /* That was so at or after the link's target, so the rest is like any path in that user's directory. */
+};
 
 struct walk {
         int at;     /* the directory that has been reached */
         char *rest; /* of the path, from there */
         unsigned how, links;
-        mode_t make;   /* of the directories that are missing; 0: none is made */
-        uid_t foreign; /* the other user whose link was followed, with FS_FOLLOW_OWNERS */
+        mode_t make; /* of the directories that are missing; 0: none is made */
+        struct detour detours[LINKS_MAX];
+        size_t detours_len;
 };
 
 static struct stat reserved; /* st_ino 0: none */
+static mode_t directory_umask;
+
+void fs_keep_umask(void)
+{
+        mode_t mask = umask(077);
+
+        (void)umask(mask);
+        directory_umask = mask & 077;
+}
 
 void fs_reserve(const char *directory)
 {
@@ -48,12 +65,94 @@ const char *fs_strerror(int error)
 {
         switch (-error) {
         case ELOOP:
-                return "its path contains a symbolic link owned by another user, or a loop; change the link's owner to "
-                       "root";
+                return "its path contains a symbolic link owned by another user who has no such access to the link's "
+                       "target, or a loop; name the target instead, or change the link's owner to root";
         case EMLINK: return "it is a hard link in a directory that another user can write; use a copy";
         case FS_RESERVED: return "it is inside the agent's state_dir";
         default: return strerror(-error);
         }
+}
+
+/* --- links of other users --- */
+
+/*
+ * A link is fixed if only root or this user can write its directory. In a user namespace that does not map root, root appears as the
+ * owner of "/". So does every other unmapped user, and therefore such a link may lead to a directory but may not choose the file.
+ */
+static bool is_fixed(const struct stat *directory, bool is_last)
+{
+        struct stat top;
+
+        if (directory->st_mode & (S_IWGRP | S_IWOTH))
+                return false;
+        return fs_is_trusted(directory->st_uid) ||
+               (!is_last && stat("/", &top) == 0 && top.st_uid == directory->st_uid);
+}
+
+static int note_link(struct walk *w, uid_t owner)
+{
+        bool is_last = !*w->rest;
+        struct stat directory;
+
+        if (++w->links > LINKS_MAX)
+                return -ELOOP;
+        if (fs_is_trusted(owner))
+                return 0;
+        if (fstat(w->at, &directory) < 0)
+                return -errno;
+        if (is_fixed(&directory, is_last))
+                return 0;
+        /* In a directory like /tmp, anybody could collect an output with a link to a file of their own. */
+        if (is_last && !(w->how & FS_FOLLOW_OWNERS) && (directory.st_mode & S_IWOTH) && directory.st_uid != owner)
+                return -ELOOP;
+        w->detours[w->detours_len++] = (struct detour){.tail_len = strlen(w->rest), .user = owner, .can_reach = true};
+        return 0;
+}
+
+/* Updates the detours for the current directory. The modes in /proc do not show who has access. */
+static int note_directory(struct walk *w)
+{
+        struct statfs fs;
+        struct stat st;
+
+        if (w->detours_len == 0)
+                return 0;
+        if (fstat(w->at, &st) < 0 || fstatfs(w->at, &fs) < 0)
+                return -errno;
+        for (struct detour *d = w->detours; d < w->detours + w->detours_len; d++) {
+                bool is_proc = fs.f_type == PROC_SUPER_MAGIC, is_owner = !is_proc && st.st_uid == d->user;
+
+                d->can_reach = d->can_reach && !is_proc && fs_permits(w->at, &st, d->user, S_IXOTH);
+                d->can_write_here = is_owner || (d->can_reach && !(st.st_mode & S_ISVTX) &&
+                                                 fs_permits(w->at, &st, d->user, S_IWOTH));
+                d->has_arrived = d->has_arrived || (d->can_write_here && strlen(w->rest) <= d->tail_len);
+        }
+        return 0;
+}
+
+/* Could every link's owner change this file in the current directory? st is NULL if there is no file. */
+static bool owners_can_write(const struct walk *w, const struct stat *st)
+{
+        for (const struct detour *d = w->detours; d < w->detours + w->detours_len; d++)
+                if (!d->has_arrived && !d->can_write_here && !(st && S_ISREG(st->st_mode) && st->st_uid == d->user))
+                        return false;
+        return true;
+}
+
+static bool owners_can_read(const struct walk *w, int fd, const struct stat *st)
+{
+        for (const struct detour *d = w->detours; d < w->detours + w->detours_len; d++)
+                if (st->st_uid != d->user && !(d->can_reach && fs_permits(fd, st, d->user, S_IROTH)))
+                        return false;
+        return true;
+}
+
+static bool is_on_detour(const struct walk *w)
+{
+        for (size_t i = 0; i < w->detours_len; i++)
+                if (!w->detours[i].has_arrived)
+                        return true;
+        return false;
 }
 
 /* --- the walk --- */
@@ -64,17 +163,7 @@ static int go_to(struct walk *w, int fd)
                 return -errno;
         close(w->at);
         w->at = fd;
-        return 0;
-}
-
-static bool may_follow(struct walk *w, uid_t owner)
-{
-        if (fs_is_trusted(owner))
-                return true;
-        if (!(w->how & FS_FOLLOW_OWNERS) || (w->foreign != NOBODY && w->foreign != owner))
-                return false;
-        w->foreign = owner;
-        return true;
+        return note_directory(w);
 }
 
 /* The path goes on where the link leads. The text of a link such as /proc/1/root is no path here, so the kernel follows it. */
@@ -92,8 +181,8 @@ static int take_link(struct walk *w, const char *name)
                 r = -errno;
         else if (!S_ISLNK(st.st_mode))
                 r = -ENOTDIR;
-        else if (!may_follow(w, st.st_uid) || ++w->links > LINKS_MAX)
-                r = -ELOOP;
+        else
+                r = note_link(w, st.st_uid);
         if (r == 0 && readlinkat(fd, "", target, sizeof(target) - 1) < 0)
                 r = -errno;
         close(fd);
@@ -103,24 +192,24 @@ static int take_link(struct walk *w, const char *name)
                 return go_to(w, openat(w->at, name, O_PATH | O_DIRECTORY | O_CLOEXEC));
         rest = w->rest;
         w->rest = mem_printf("%s%s", target, rest);
-        return *target == '/' ? go_to(w, open("/", O_PATH | O_CLOEXEC)) : 0;
+        return *target == '/' ? go_to(w, open("/", O_PATH | O_CLOEXEC)) : note_directory(w);
 }
 
-/* Another process may be faster, and its directory then keeps its mode. The umask has no say in ours. */
+/*
+ * Another process may be faster, and its directory then keeps its mode. A later chmod(2) would clear an inherited setgid bit unless the
+ * agent is in that group, so the umask is changed instead. Other threads create only the log file, with mode 0600.
+ */
 static int make_folder(const struct walk *w, const char *name)
 {
         struct stat parent;
-        int r, fd;
+        mode_t mask;
+        int r;
 
         if (fstat(w->at, &parent) == 0 && fs_is_reserved(&parent))
                 return -FS_RESERVED;
-        if (mkdirat(w->at, name, 0700) < 0)
-                return errno == EEXIST ? 0 : -errno;
-        fd = openat(w->at, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-        if (fd < 0)
-                return -errno;
-        r = fchmod(fd, w->make) < 0 ? -errno : 0;
-        close(fd);
+        mask = umask(directory_umask);
+        r = mkdirat(w->at, name, w->make) < 0 && errno != EEXIST ? -errno : 0;
+        (void)umask(mask);
         return r;
 }
 
@@ -130,6 +219,8 @@ static int enter(struct walk *w, const char *name)
         const int flags = O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
         int r = go_to(w, openat(w->at, name, flags));
 
+        if (r == -ENOENT && is_on_detour(w)) /* The missing target of another user's link is not created. */
+                return (w->how & FS_FOLLOW_OWNERS) || owners_can_write(w, NULL) ? r : -ELOOP;
         if (r == -ENOENT && w->make) {
                 r = make_folder(w, name);
                 if (r == 0)
@@ -178,7 +269,7 @@ static int begin(struct walk *w, const char *path, unsigned how)
         const char *slash = strrchr(path, '/');
         cleanup_free char *folder = slash ? mem_strndup(path, (size_t)(slash - path) + 1) : NULL;
 
-        *w = (struct walk){.at = folder ? open_without_links(folder, O_PATH) : -1, .how = how, .foreign = NOBODY};
+        *w = (struct walk){.at = folder ? open_without_links(folder, O_PATH) : -1, .how = how};
         w->rest = mem_strdup(w->at >= 0 ? slash : path);
         if (!*path)
                 return -ENOENT;
@@ -213,10 +304,10 @@ static int resolve(struct walk *w, struct found *ret)
                 if (fs_is_reserved(&ret->folder))
                         return -FS_RESERVED;
                 ret->st.st_mode = 0;
-                if (fstatat(w->at, ret->name, &ret->st, AT_SYMLINK_NOFOLLOW) < 0)
-                        return errno == ENOENT ? 0 : -errno;
-                if (!S_ISLNK(ret->st.st_mode) || !(w->how & FS_FOLLOW) || !may_follow(w, ret->st.st_uid))
-                        return 0;
+                if (fstatat(w->at, ret->name, &ret->st, AT_SYMLINK_NOFOLLOW) < 0 && errno != ENOENT)
+                        return -errno;
+                if (!S_ISLNK(ret->st.st_mode) || !(w->how & FS_FOLLOW))
+                        return (w->how & FS_FOLLOW_OWNERS) || owners_can_write(w, &ret->st) ? 0 : -ELOOP;
                 r = take_link(w, ret->name);
                 if (r < 0)
                         return r;
@@ -225,7 +316,7 @@ static int resolve(struct walk *w, struct found *ret)
 
 /* --- files --- */
 
-int fs_stat(const char *path, unsigned how, struct stat *ret_st)
+int fs_stat_with_directory(const char *path, unsigned how, struct stat *ret_st, struct stat *ret_directory)
 {
         struct found found;
         struct walk w;
@@ -235,17 +326,26 @@ int fs_stat(const char *path, unsigned how, struct stat *ret_st)
                 r = resolve(&w, &found);
         if (r == 0 && found.st.st_mode == 0)
                 r = -ENOENT;
-        if (r == 0)
+        if (r == 0) {
                 *ret_st = found.st;
+                *ret_directory = found.folder;
+        }
         return end(&w, r);
 }
 
+int fs_stat(const char *path, unsigned how, struct stat *ret_st)
+{
+        struct stat directory;
+
+        return fs_stat_with_directory(path, how, ret_st, &directory);
+}
+
 /* Without fs.protected_hardlinks, a user can link any file into a directory that they can write. */
-static bool may_be_planted(const struct stat *folder, const struct stat *st, int flags)
+static bool may_be_planted(const struct stat *folder, const struct stat *st, int flags, unsigned how)
 {
         bool is_public = (flags & O_ACCMODE) == O_RDONLY && (st->st_mode & S_IROTH), is_shared, is_folder_owners;
 
-        if (st->st_nlink <= 1 || is_public)
+        if (st->st_nlink <= 1 || (is_public && !(how & FS_TRUST_OWNER)))
                 return false;
         is_shared = !fs_is_trusted(folder->st_uid) || (folder->st_mode & (S_IWGRP | S_IWOTH));
         is_folder_owners = st->st_uid == folder->st_uid && !fs_is_trusted(st->st_uid);
@@ -256,13 +356,13 @@ static int check_file(const struct walk *w, const struct stat *folder, const str
 {
         bool is_stream = (S_ISFIFO(st->st_mode) || S_ISCHR(st->st_mode)) && fs_is_trusted(st->st_uid);
 
-        if (S_ISLNK(st->st_mode) || (w->foreign != NOBODY && st->st_uid != w->foreign))
+        if (S_ISLNK(st->st_mode))
                 return -ELOOP;
         if (S_ISDIR(st->st_mode))
                 return -EISDIR;
         if (!S_ISREG(st->st_mode) && !(is_stream && (w->how & FS_STREAM)))
                 return -EINVAL;
-        return may_be_planted(folder, st, flags) ? -EMLINK : 0;
+        return may_be_planted(folder, st, flags, w->how) ? -EMLINK : 0;
 }
 
 /* Opening a device can have effects, so the file is checked before. It may be exchanged meanwhile, so it is checked again. */
@@ -280,6 +380,8 @@ static int open_found(const struct walk *w, const struct found *found, int flags
         if (fd < 0)
                 return -errno;
         r = fstat(fd, ret_st) < 0 ? -errno : check_file(w, &found->folder, ret_st, flags);
+        if (r == 0 && !(w->how & FS_FOLLOW_OWNERS ? owners_can_read(w, fd, ret_st) : owners_can_write(w, ret_st)))
+                r = -ELOOP;
         if (r < 0)
                 close(fd);
         return r < 0 ? r : fd;
@@ -339,10 +441,22 @@ static int walk_to_folder(struct walk *w, const char *path, mode_t make)
         int r = begin(w, inside, 0);
 
         w->make = make;
-        return r < 0 ? r : walk_to_last(w, dot);
+        if (r == 0)
+                r = walk_to_last(w, dot);
+        return r == 0 && !owners_can_write(w, NULL) ? -ELOOP : r;
 }
 
-int fs_folder_open(const char *path)
+/* Creating a file takes no permission to list the directory. Only fsync(2) and readdir(3) need that. */
+static int open_reached(const struct walk *w, bool must_list)
+{
+        int fd = openat(w->at, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+        if (fd < 0 && errno == EACCES && !must_list)
+                fd = openat(w->at, ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
+        return fd < 0 ? -errno : fd;
+}
+
+static int open_folder(const char *path, bool must_list)
 {
         int r = open_without_links(path, O_RDONLY);
         struct walk w;
@@ -350,16 +464,32 @@ int fs_folder_open(const char *path)
         if (r >= 0)
                 return r;
         r = walk_to_folder(&w, path, 0);
-        if (r == 0) {
-                r = openat(w.at, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-                r = r < 0 ? -errno : r;
-        }
-        return end(&w, r);
+        return end(&w, r < 0 ? r : open_reached(&w, must_list));
+}
+
+int fs_folder_open(const char *path)
+{
+        return open_folder(path, false);
+}
+
+int fs_place_follow(const char *path, struct fs_place *ret_place)
+{
+        struct found found;
+        struct walk w;
+        int r = begin(&w, path, FS_FOLLOW);
+
+        if (r == 0)
+                r = resolve(&w, &found);
+        if (r != 0)
+                return end(&w, r);
+        ret_place->folder_fd = open_reached(&w, false);
+        memcpy(ret_place->name, found.name, strlen(found.name) + 1);
+        return end(&w, ret_place->folder_fd < 0 ? ret_place->folder_fd : 0);
 }
 
 DIR *fs_open_directory(const char *path)
 {
-        int fd = fs_folder_open(path), error = -fd;
+        int fd = open_folder(path, true), error = -fd;
         DIR *dir = fd < 0 ? NULL : fdopendir(fd);
 
         if (!dir && fd >= 0) {

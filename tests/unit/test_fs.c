@@ -167,6 +167,8 @@ static void link_of_somebody_else_leads_nowhere(void **state)
         if (geteuid() != 0)
                 return;
         assert_int_equal(lchown(link, 65534, 65534), 0);
+        assert_int_equal(fs_write_whole(file, "mine", 4, &private_owner), 0); /* Its owner cannot replace it yet. */
+        assert_int_equal(chown(folder, 65534, 65534), 0);
         assert_int_equal(fs_write_whole(file, "other", 5, &private_owner), -ELOOP);
         assert_int_equal(fs_sweep(link), -ELOOP);
         assert_content(file, "mine", 0400);

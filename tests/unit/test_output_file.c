@@ -646,6 +646,7 @@ static void nothing_is_removed_through_a_link_of_somebody_else(void **state)
         assert_int_equal(symlink(".", link), 0);
         if (geteuid() == 0) {
                 assert_int_equal(lchown(link, 65534, 65534), 0);
+                assert_int_equal(chmod(w->folder, 01777), 0);
                 assert_int_equal(place_remove(file, false), -ELOOP);
                 assert_int_equal(place_remove(file, true), -ELOOP);
                 assert_content(w, "db.json", "theirs");

@@ -409,7 +409,7 @@ def test_a_planted_file_gives_no_owner_and_no_wider_mode_without_perms(run):
 def test_nothing_is_written_through_a_link_of_somebody_else(run):
     agent = run(ONCE + template("a", write_to("theirs")) + template("b", write_to("folder/ours")),
                 before='printf old >real; ln -s real theirs; ln -s "$PWD/real" ours; ln -s . folder;'
-                       'chown -h 5 theirs folder').ended(1)
+                       'chown -h 5 theirs folder; chmod 1777 .').ended(1)
     assert (agent.read("theirs"), agent.read("real")) == ("x", "old")
 
 
