@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "agent/config/config_flags.h"
 #include "agent/config/config_read.h"
 #include "agent/template/template.h"
 #include "common/log.h"
@@ -15,13 +16,27 @@
 #include "common/secret.h"
 
 #define DEFAULT_MODE 0644
+#define PRIVATE_MODE 0600
 #define FOLDER_MODE  0755
 
+/* What is at the path before the write. */
+struct old_file {
+        enum {
+                OLD_NONE,
+                OLD_TRUSTED, /* It passes on its owner and mode. */
+                OLD_PLANTED, /* Any user may have created it in order to be given the new file, so it can only narrow the mode. */
+                OLD_UNFOLLOWED, /* A link that is not followed, or something other than a regular file. Only st_mode is set. */
+        } kind;
+        struct stat st; /* of the file behind a link */
+        bool is_link;
+        unsigned how; /* FS_FOLLOW if the write goes through the link instead of replacing it */
+};
+
 /* Whoever may write to the folder can put a link there at any moment: what is read, and whose it is, is told by one descriptor. */
-static int read_old(const struct render_file *f, struct secret **ret_old, struct fs_owner *ret_owner)
+static int read_old(const struct render_file *f, unsigned how, struct secret **ret_old, struct fs_owner *ret_owner)
 {
         struct stat st;
-        int r, fd = fs_open(f->path, O_RDONLY, 0, &st);
+        int r, fd = fs_open(f->path, O_RDONLY, how, &st);
 
         if (fd < 0)
                 return fd;
@@ -40,41 +55,60 @@ static bool is_same(const struct render_file *f, const struct stat *st, const vo
                                           .mode = f->is_write_to_file ? f->owner.mode : st->st_mode & 0777};
         bool same = false;
 
-        return fs_same_content(f->path, bytes, len, &as_it_is, &same) == 0 && same;
+        return fs_same_content_via(f->path, FS_FOLLOW, bytes, len, &as_it_is, &same) == 0 && same;
 }
 
-/* As in /tmp: anybody may have made the old file, to be given the new one. */
-static bool may_be_planted(const char *path)
+static bool may_be_planted(const struct render_file *f, const struct stat *st, const struct stat *directory)
 {
-        cleanup_free char *copy = mem_strdup(path);
-        struct stat st;
+        uid_t uid = st->st_uid;
 
-        return stat(dirname(copy), &st) < 0 || (st.st_mode & S_IWOTH);
+        if (!(directory->st_mode & S_IWOTH))
+                return false;
+        return st->st_nlink > 1 || (uid != 0 && uid != geteuid() && uid != f->owner.uid && uid != directory->st_uid);
 }
 
-static bool is_trusted(const struct render_file *f, uid_t uid)
+static int examine(const struct render_file *f, struct old_file *ret)
 {
-        return uid == 0 || uid == geteuid() || uid == f->owner.uid;
+        struct stat directory;
+        int r = fs_stat_with_directory(f->path, 0, &ret->st, &directory);
+        bool is_planted;
+
+        if (r < 0)
+                return r == -ENOENT ? 0 : r;
+        is_planted = may_be_planted(f, &ret->st, &directory);
+        ret->is_link = S_ISLNK(ret->st.st_mode);
+        if (ret->is_link)
+                r = fs_stat_with_directory(f->path, FS_FOLLOW, &ret->st, &directory);
+        if (r == 0 && S_ISREG(ret->st.st_mode)) {
+                ret->kind = is_planted || may_be_planted(f, &ret->st, &directory) ? OLD_PLANTED : OLD_TRUSTED;
+        } else if (r != -ENOENT) {
+                bool is_public = stat(f->path, &ret->st) == 0 ? (ret->st.st_mode & S_IROTH) != 0 : errno == ENOENT;
+
+                ret->kind = OLD_UNFOLLOWED;
+                ret->st.st_mode = is_public ? DEFAULT_MODE : PRIVATE_MODE;
+        }
+        if (ret->is_link && f->is_write_to_file && ret->kind != OLD_UNFOLLOWED)
+                ret->how = FS_FOLLOW;
+        return 0;
 }
 
-/* st, behind: as for replace(). A file that may be planted can narrow the mode, and no more. */
-static struct fs_owner owner_of(const struct render_file *f, const struct stat *st, const char *behind)
+static struct fs_owner fill_in(struct fs_owner owner, struct fs_owner defaults)
 {
-        struct fs_owner owner = f->owner;
-        bool keeps = st && ((owner.mode == MODE_UNSET && is_trusted(f, st->st_uid)) ||
-                            !(may_be_planted(f->path) || (behind && may_be_planted(behind))));
+        return (struct fs_owner){.uid = owner.uid == (uid_t)-1 ? defaults.uid : owner.uid,
+                                 .gid = owner.gid == (gid_t)-1 ? defaults.gid : owner.gid,
+                                 .mode = owner.mode == MODE_UNSET ? defaults.mode : owner.mode};
+}
 
-        if (f->last && (!st || f->is_restore))
-                return (struct fs_owner){.uid = owner.uid == (uid_t)-1 ? f->last->uid : owner.uid,
-                                         .gid = owner.gid == (gid_t)-1 ? f->last->gid : owner.gid,
-                                         .mode = owner.mode == MODE_UNSET ? f->last->mode : owner.mode};
-        if (owner.mode == MODE_UNSET)
-                owner.mode = st ? st->st_mode & (keeps ? 0777 : DEFAULT_MODE) : DEFAULT_MODE;
-        if (keeps && owner.uid == (uid_t)-1)
-                owner.uid = st->st_uid;
-        if (keeps && owner.gid == (gid_t)-1)
-                owner.gid = st->st_gid;
-        return owner;
+static struct fs_owner owner_of(const struct render_file *f, const struct old_file *old)
+{
+        const struct stat *st = &old->st;
+        mode_t mode = old->kind == OLD_NONE ? DEFAULT_MODE : st->st_mode & DEFAULT_MODE;
+
+        if (f->last && (old->kind == OLD_NONE || old->kind == OLD_UNFOLLOWED || f->is_restore))
+                return fill_in(f->owner, *f->last);
+        if (old->kind == OLD_TRUSTED)
+                return fill_in(f->owner, (struct fs_owner){st->st_uid, st->st_gid, st->st_mode & 0777});
+        return fill_in(f->owner, (struct fs_owner){(uid_t)-1, (gid_t)-1, mode});
 }
 
 static bool is_owner_refused(int r)
@@ -83,29 +117,30 @@ static bool is_owner_refused(int r)
 }
 
 /* An owner that is configured must be set; that of the old file is kept as far as the agent may. */
-static int replace_as(const char *path, const void *bytes, size_t len, struct fs_owner owner,
+static int replace_as(const char *path, unsigned how, const void *bytes, size_t len, struct fs_owner owner,
                       const struct fs_owner *configured)
 {
-        int r = fs_write_whole(path, bytes, len, &owner);
+        int r = fs_write_whole_via(path, how, bytes, len, &owner);
 
         if (is_owner_refused(r) && owner.uid != configured->uid) {
                 owner.uid = configured->uid;
-                r = fs_write_whole(path, bytes, len, &owner);
+                r = fs_write_whole_via(path, how, bytes, len, &owner);
         }
         if (is_owner_refused(r) && owner.gid != configured->gid) {
                 owner.gid = configured->gid;
-                r = fs_write_whole(path, bytes, len, &owner);
+                r = fs_write_whole_via(path, how, bytes, len, &owner);
         }
         return r;
 }
 
-static int write_as(const struct render_file *f, const void *bytes, size_t len, const struct fs_owner *owner)
+static int write_as(const struct render_file *f, unsigned how, const void *bytes, size_t len,
+                    const struct fs_owner *owner)
 {
-        int r = f->in_place ? fs_overwrite(f->path, bytes, len, owner) : FS_NOT_OVERWRITTEN;
+        int r = f->in_place ? fs_overwrite_via(f->path, how, bytes, len, owner) : FS_NOT_OVERWRITTEN;
 
         if (r == FS_NOT_OVERWRITTEN)
-                r = replace_as(f->path, bytes, len, *owner, &f->owner);
-        return !f->in_place && fs_forbids_rename(r) && fs_overwrite(f->path, bytes, len, owner) == 0 ? 0 : r;
+                r = replace_as(f->path, how, bytes, len, *owner, &f->owner);
+        return !f->in_place && fs_forbids_rename(r) && fs_overwrite_via(f->path, how, bytes, len, owner) == 0 ? 0 : r;
 }
 
 /* As in Vault Agent, the file is written even if it cannot be backed up. */
@@ -114,10 +149,10 @@ static void write_backup(const struct render_file *f)
         cleanup_free char *path = mem_printf("%s.bak", f->path);
         cleanup_secret struct secret *old = NULL;
         struct fs_owner owner;
-        int r = read_old(f, &old, &owner);
+        int r = read_old(f, 0, &old, &owner);
 
         if (r == 0)
-                r = replace_as(path, secret_bytes(old), secret_len(old), owner, &f->owner);
+                r = replace_as(path, 0, secret_bytes(old), secret_len(old), owner, &f->owner);
         if (r < 0)
                 log_warn("writing the backup %s failed: %s", path,
                          r == -EMSGSIZE ? "the file is too large" : fs_strerror(r));
@@ -137,67 +172,89 @@ static int make_folders(const struct render_file *f, char **ret_error)
         return -ENOENT;
 }
 
-static int append(const struct render_file *f, const void *bytes, size_t len, const struct fs_owner *owner)
+static int append(const struct render_file *f, unsigned how, const void *bytes, size_t len,
+                  const struct fs_owner *owner)
 {
         cleanup_secret struct secret *old = NULL, *whole = NULL;
         struct fs_owner before;
-        int r = read_old(f, &old, &before);
+        int r = read_old(f, how, &old, &before);
 
         if (r < 0)
                 return r;
         whole = secret_new(secret_len(old) + len);
         (void)secret_append(whole, secret_bytes(old), secret_len(old));
         (void)secret_append(whole, bytes, len);
-        return write_as(f, secret_bytes(whole), secret_len(whole), owner);
+        return write_as(f, how, secret_bytes(whole), secret_len(whole), owner);
 }
 
-/* st: of the old file, or of the one behind the link that is replaced; NULL: none. behind: the path of the second, else NULL */
-static int replace(const struct render_file *f, const struct stat *st, const char *behind, const void *bytes,
-                   size_t len, char **ret_error)
+/* The path of writeToFile may be computed from a secret, so it is not logged. */
+static void warn_of_changes(const struct render_file *f, const struct old_file *old)
 {
-        struct fs_owner owner = owner_of(f, st, behind);
-        bool exists = st && !behind;
+        const char *name = f->is_write_to_file ? "a file of writeToFile" : f->path;
+        struct stat now;
+
+        if (old->kind == OLD_UNFOLLOWED && old->is_link)
+                log_warn("%s was a symbolic link that the agent does not follow; it was replaced, and its target's "
+                         "owner was not kept; set the user, group and mode that its reader needs",
+                         name);
+        else if (old->kind == OLD_PLANTED && f->owner.uid == (uid_t)-1)
+                log_warn("%s was replaced without keeping its owner, user %u, because every user can write its "
+                         "directory; set the user and group that its reader needs",
+                         name, (unsigned)old->st.st_uid);
+        else if (f->in_place && old->kind != OLD_NONE && old->kind != OLD_UNFOLLOWED &&
+                 fs_stat(f->path, old->how, &now) == 0 && now.st_ino != old->st.st_ino)
+                log_warn("%s was replaced instead of being written in place; it must be a regular file that the agent "
+                         "can write, owned by root, the agent or the configured user",
+                         name);
+}
+
+static int replace(const struct render_file *f, const struct old_file *old, const void *bytes, size_t len,
+                   char **ret_error)
+{
+        const struct fs_owner owner = owner_of(f, old);
+        bool exists = old->kind == OLD_TRUSTED || old->kind == OLD_PLANTED;
         int r = 0;
 
-        if (exists && !f->append && is_same(f, st, bytes, len))
+        if (exists && !f->append && is_same(f, &old->st, bytes, len))
                 return RENDER_FILE_SAME;
         if (!exists)
                 r = make_folders(f, ret_error);
-        if (r == 0 && exists && f->backup)
+        if (exists && !old->is_link && f->backup)
                 write_backup(f);
         if (r == 0)
-                r = exists && f->append ? append(f, bytes, len, &owner) : write_as(f, bytes, len, &owner);
+                r = exists && f->append ? append(f, old->how, bytes, len, &owner)
+                                        : write_as(f, old->how, bytes, len, &owner);
+        if (r == 0)
+                warn_of_changes(f, old);
         return r;
 }
 
-static int write_at_link(const struct render_file *f, const void *bytes, size_t len, char **ret_error)
+/* If Vault Agent's writeToFile is given only another user or only another group, it sets the other ID to its own. */
+static struct fs_owner complete_as_vault_agent(struct fs_owner owner)
 {
-        cleanup_free char *path = fs_follow_links(f->path);
-        struct render_file behind = *f;
-        struct stat st;
-        bool exists = fs_stat(path, 0, &st) == 0 && S_ISREG(st.st_mode);
+        const struct fs_owner both = fill_in(owner, (struct fs_owner){geteuid(), getegid(), owner.mode});
 
-        behind.path = path;
-        if (f->is_write_to_file)
-                return replace(&behind, exists ? &st : NULL, NULL, bytes, len, ret_error);
-        if (exists && is_same(&behind, &st, bytes, len))
-                return RENDER_FILE_SAME;
-        return replace(f, exists ? &st : NULL, path, bytes, len, ret_error);
+        return both.uid != geteuid() || both.gid != getegid() ? both : owner;
 }
 
 int render_file_write(const struct render_file *f, const void *bytes, size_t len, char **ret_error)
 {
-        struct stat st;
+        /* writeToFile also creates the directories that a link of root or the agent names. */
+        cleanup_free char *behind = f->is_write_to_file ? fs_follow_links(f->path) : NULL;
+        struct old_file old = {.kind = OLD_NONE};
+        struct render_file file = *f;
+        int r;
 
-        if (fs_stat(f->path, 0, &st) < 0)
-                return replace(f, NULL, NULL, bytes, len, ret_error);
-        if (S_ISREG(st.st_mode))
-                return replace(f, &st, NULL, bytes, len, ret_error);
-        if (fs_is_null(f->path))
-                return len > 0 ? 0 : RENDER_FILE_SAME;
+        if (behind)
+                file.path = behind;
+        if (f->is_write_to_file && config_flags()->compat)
+                file.owner = complete_as_vault_agent(f->owner);
         if (fs_is_device(f->path)) {
+                if (fs_is_null(f->path))
+                        return len > 0 ? 0 : RENDER_FILE_SAME;
                 *ret_error = mem_printf("%s is a device; specify a regular file or /dev/null", f->path);
                 return -EINVAL;
         }
-        return write_at_link(f, bytes, len, ret_error);
+        r = examine(&file, &old);
+        return r < 0 ? r : replace(&file, &old, bytes, len, ret_error);
 }

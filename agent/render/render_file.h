@@ -15,7 +15,7 @@ struct render_file {
         const struct fs_owner *last; /* of the file when it was last intact: it stands in for a deleted one. May be NULL */
         bool is_restore;             /* It also stands in for the file that is there, which somebody else has written. */
         bool create_folders, backup, append, in_place;
-        bool is_write_to_file; /* A link of root or the agent is followed, not replaced, and another mode counts as a change. */
+        bool is_write_to_file; /* A link is followed if the link rule allows it, and another mode counts as a change. */
 };
 
 /* Return: 0; RENDER_FILE_SAME; -errno, ret_error (new) says more. */
