@@ -131,7 +131,7 @@ static void recover(struct target *t, bool is_damaged)
                 has_replaced = has_replaced || json_object_size(own) > 1;
                 snapshot_merge(&leases, own);
         }
-        if ((!is_damaged && !has_replaced) || (t->has_file && place_stamp(target_name(t), &unused) == 0))
+        if ((!is_damaged && !has_replaced) || (t->has_file && place_stamp(target_name(t), 0, &unused) == 0))
                 return;
         if (t->has_file && t->delivery.state != DELIVERY_WRITTEN)
                 snapshot_merge(&t->delivery.written, leases);

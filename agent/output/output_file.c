@@ -172,6 +172,7 @@ static void claim(struct target_group *g, const struct config_secret *secret, co
                        json_flag(record, "directory") == cfg->is_directory;
         t->is_required = t->has_file = true;
         t->check_usec = check_usec;
+        t->attributes = PLACE_ALL;
         dependencies_begin(t);
         if (record && !b->owns_file) {
                 on_leftover(cfg->path, record);

@@ -46,7 +46,10 @@ static int write_file(const struct place *p, const struct fs_file *file)
 static int write_directory(const struct place *p, const struct fs_file *files, size_t len)
 {
         const struct fs_owner file_owner = {p->owner.uid, p->owner.gid, p->owner.mode & 0666};
-        bool same = true;
+        struct stat st;
+        bool same = fs_stat(p->path, FS_FOLLOW, &st) == 0 && (st.st_mode & 0777) == (p->owner.mode & 0777) &&
+                    (p->owner.uid == (uid_t)-1 || st.st_uid == p->owner.uid) &&
+                    (p->owner.gid == (gid_t)-1 || st.st_gid == p->owner.gid);
 
         for (size_t i = 0; i < len && same; i++) {
                 cleanup_free char *file = mem_printf("%s/%s", p->path, files[i].name);
@@ -100,8 +103,16 @@ int place_remove(const char *path, bool is_directory)
         return is_directory ? fs_remove_directory(path) : fs_remove_file(path);
 }
 
+static uint64_t stamp_attributes(const struct stat *st, unsigned attributes)
+{
+        uint64_t stamp = STAMP_PRIME + (attributes & PLACE_USER ? st->st_uid : 0);
+
+        stamp = stamp * STAMP_PRIME + (attributes & PLACE_GROUP ? st->st_gid : 0);
+        return stamp * STAMP_PRIME + (attributes & PLACE_MODE ? st->st_mode : 0);
+}
+
 /* Timestamps are coarser than a quick overwrite, so the start of the content counts too, if the agent may read it. */
-static uint64_t stamp_of(const char *path, struct stat *ret_st)
+static uint64_t stamp_of(const char *path, unsigned attributes, struct stat *ret_st)
 {
         int fd = fs_open(path, O_RDONLY, FS_FOLLOW, ret_st);
         unsigned char head[4096];
@@ -112,11 +123,12 @@ static uint64_t stamp_of(const char *path, struct stat *ret_st)
                 ret_st->st_mode = 0;
                 return 0;
         }
+        stamp = stamp_attributes(ret_st, attributes);
         if (!S_ISREG(ret_st->st_mode))
-                return 1;
-        stamp = ((ret_st->st_ino * STAMP_PRIME + ret_st->st_size) * STAMP_PRIME + ret_st->st_mtim.tv_sec) *
-                        STAMP_PRIME +
-                ret_st->st_mtim.tv_nsec;
+                return stamp;
+        stamp ^= ((ret_st->st_ino * STAMP_PRIME + ret_st->st_size) * STAMP_PRIME + ret_st->st_mtim.tv_sec) *
+                         STAMP_PRIME +
+                 ret_st->st_mtim.tv_nsec;
         if (fd < 0)
                 return stamp;
         len = read(fd, head, sizeof(head));
@@ -127,17 +139,18 @@ static uint64_t stamp_of(const char *path, struct stat *ret_st)
         return stamp;
 }
 
-uint64_t place_stamp(const char *path, struct fs_owner *ret_owner)
+uint64_t place_stamp(const char *path, unsigned attributes, struct fs_owner *ret_owner)
 {
         struct stat st = {0};
-        uint64_t stamp = stamp_of(path, &st);
+        uint64_t stamp = stamp_of(path, attributes, &st);
         DIR *dir = S_ISDIR(st.st_mode) ? fs_open_directory(path) : NULL;
 
         *ret_owner = (struct fs_owner){st.st_uid, st.st_gid, S_ISREG(st.st_mode) ? st.st_mode & 0777 : FS_MODE_LEAVE};
         for (const struct dirent *entry; dir && (entry = readdir(dir));) {
                 cleanup_free char *file = mem_printf("%s/%s", path, entry->d_name);
 
-                stamp += stamp_of(file, &st);
+                if (strcmp(entry->d_name, "..") != 0)
+                        stamp += stamp_of(file, attributes, &st);
         }
         if (dir)
                 closedir(dir);

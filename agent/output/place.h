@@ -11,6 +11,8 @@
 
 #define PLACE_SAME 1 /* all of it was there already: nothing was touched */
 
+enum { PLACE_USER = 1, PLACE_GROUP = 2, PLACE_MODE = 4, PLACE_ALL = 7 }; /* attributes for place_stamp() */
+
 struct place {
         const char *path;      /* borrowed */
         struct fs_owner owner; /* of a directory: its files get the mode without the x bits */
@@ -25,10 +27,10 @@ struct place {
 int place_write(const struct place *p, const struct fs_file *files, size_t len, char **ret_error);
 int place_remove(const char *path, bool is_directory); /* 0 also where there is nothing */
 /*
- * Return: a number that changes when the file, or a file in the directory, is replaced or modified; 0 if there is none.
- * ret_owner is that of a regular file; otherwise its mode is FS_MODE_LEAVE.
+ * Return: a number that changes when the file, or a file in the directory, is replaced or modified, or when one of the given
+ * attributes changes; 0 if there is none. ret_owner is that of a regular file; otherwise its mode is FS_MODE_LEAVE.
  */
-uint64_t place_stamp(const char *path, struct fs_owner *ret_owner);
+uint64_t place_stamp(const char *path, unsigned attributes, struct fs_owner *ret_owner);
 /* Removes what a killed agent left half-written beside path, once a folder. swept: an object, with a member for each that is done. */
 void place_sweep(json_t *swept, const char *path);
 

@@ -1,6 +1,6 @@
 /*
  * agent/output/restore.c: notices that a target's file was deleted or overwritten, and decides whether to write it again.
- * Restoring runs the target's actions, so it must not fight a program that edits or consumes its own file.
+ * Restoring runs the target's actions, so it backs off if a program keeps editing or consuming the file.
  */
 #include "agent/output/target.h"
 
@@ -8,7 +8,8 @@
 #include "common/log.h"
 #include "common/loop/loop.h"
 
-#define FIGHT_USEC (30 * USEC_PER_SEC) /* how long a restarted program may take to change its file */
+#define FIGHT_USEC    (30 * USEC_PER_SEC) /* how long a restarted program may take to change its file */
+#define WAIT_MAX_USEC (3600 * USEC_PER_SEC)
 
 /* Only the periodic check and the retry of an action look at the file. */
 static bool is_watched(const struct target *t)
@@ -20,7 +21,7 @@ static uint64_t stamp_of(const struct target *t, struct fs_owner *ret_owner)
 {
         uint64_t others = t->group->kind->stamp ? t->group->kind->stamp(t) : 0;
 
-        return place_stamp(target_name(t), ret_owner) + others;
+        return place_stamp(target_name(t), t->attributes, ret_owner) + others;
 }
 
 static void remember_owner(struct target *t, const struct fs_owner *owner)
@@ -48,34 +49,44 @@ bool restore_is_intact(const struct target *t)
         return is_watched(t) && stamp_of(t, &unused) == t->stamp;
 }
 
-/* New content gives a file that was left alone another chance, which it loses at the first damage without being restored. */
+/* New content does not reset the back-off. Only a file that stays intact does. */
 void restore_on_written(struct target *t, bool is_changed)
 {
         bool runs_actions = is_changed && t->delivery.actions_len > 0;
 
         accept_file(t);
-        if (t->restore == RESTORE_DUE)
+        if (t->restore == RESTORE_DUE || t->restore == RESTORE_WAITING)
                 t->restore = runs_actions ? RESTORE_DONE : RESTORE_NONE;
-        else if (t->restore == RESTORE_GIVEN_UP && is_changed)
-                t->restore = RESTORE_DONE;
+}
+
+static void back_off(struct target *t)
+{
+        uint64_t first_usec = usec_min(usec_max(t->check_usec, FIGHT_USEC), WAIT_MAX_USEC);
+        uint64_t wait_usec = usec_min(first_usec << t->restore_waits, WAIT_MAX_USEC);
+
+        log_warn("%s was changed or removed again right after its command or hooks ran, so it is not restored for %us; "
+                 "set restore = false if a program edits or consumes it",
+                 target_name(t), (unsigned)(wait_usec / USEC_PER_SEC));
+        t->restore = RESTORE_WAITING;
+        t->restore_usec = clock_boottime_usec() + wait_usec;
+        if (wait_usec < WAIT_MAX_USEC)
+                t->restore_waits++;
 }
 
 void restore_check(struct target *t)
 {
         struct fs_owner owner;
 
-        if (t->check_usec == 0 || t->restore == RESTORE_GIVEN_UP)
+        if (t->check_usec == 0)
                 return;
         delivery_foreach(a, &t->delivery) if (a->is_running) return;
         if (stamp_of(t, &owner) == t->stamp) {
                 remember_owner(t, &owner);
                 t->restore = RESTORE_NONE;
+                t->restore_waits = 0;
         } else if (t->restore == RESTORE_DONE && delivery_status(&t->delivery) == ACTIONS_DONE) {
-                log_warn("%s was changed or removed again right after its command or hooks ran, so it is left alone "
-                         "until its content changes; set restore = false if a program edits or consumes it",
-                         target_name(t));
-                t->restore = RESTORE_GIVEN_UP;
-        } else {
+                back_off(t);
+        } else if (t->restore != RESTORE_WAITING || clock_boottime_usec() >= t->restore_usec) {
                 t->restore = RESTORE_DUE;
                 delivery_on_change(&t->delivery, clock_boottime_usec(), 0, 0);
         }

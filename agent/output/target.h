@@ -53,7 +53,7 @@ enum restore_state {
         RESTORE_NONE,
         RESTORE_DUE,      /* the file is damaged, and is about to be written again */
         RESTORE_DONE,     /* it has been, and has not been checked since */
-        RESTORE_GIVEN_UP, /* it was damaged again by then, so a program probably edits or consumes it */
+        RESTORE_WAITING,  /* it was damaged again by then, so the next restoration waits until restore_usec */
 };
 
 struct target {
@@ -70,12 +70,15 @@ struct target {
         uint64_t version;    /* LEASEKEEPER_VERSION */
         uint64_t check_usec; /* how often the file is compared with `stamp`; 0: never */
         uint64_t stamp;
+        uint64_t restore_usec;
         struct fs_owner owner; /* of the file, when it was last seen intact; valid with has_owner */
         unsigned order; /* in the configuration */
         unsigned round; /* targets.round when it last changed */
         unsigned ran_round;     /* targets.round when one of its actions last started */
         unsigned delayed_round; /* targets.round when is_delayed was set */
         enum restore_state restore : 8;
+        uint8_t restore_waits; /* how often the wait has doubled since the file last stayed intact */
+        uint8_t attributes;    /* those of the file that are restored, as for place_stamp() */
         bool has_file, has_owner;
         bool is_required;
         bool is_private; /* an env_template: its content reaches no file, so it holds nothing */

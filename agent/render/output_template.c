@@ -70,6 +70,8 @@ static void claim(struct renders *all, const struct render_config *cfg)
         t->is_private = cfg->is_variable;
         t->has_file = !cfg->is_variable;
         t->check_usec = t->has_file && cfg->restore ? all->config->refresh_usec : 0;
+        /* As in Vault Agent, a configured owner is restored, and a changed mode lasts until the next write. */
+        t->attributes = (cfg->uid != (uid_t)-1 ? PLACE_USER : 0) | (cfg->gid != (gid_t)-1 ? PLACE_GROUP : 0);
         if (record)
                 dependencies_restore(t);
         target_set_actions(t, cfg->command, &cfg->hooks);
@@ -173,6 +175,26 @@ static void warn(void *self, json_t *warnings)
         render_warnings(((const struct renders *)self)->config, add_warning, warnings);
 }
 
+static bool lacks_a_file(const struct render *r)
+{
+        struct stat st;
+
+        for (char **path = r->written; path && *path; path++)
+                if (fs_stat(*path, FS_FOLLOW, &st) < 0)
+                        return true;
+        return !r->cfg->is_overruled && fs_stat(r->cfg->destination, FS_FOLLOW, &st) < 0;
+}
+
+static void report_missing(const struct target *t, struct health *h)
+{
+        cleanup_free char *detail =
+                mem_printf("%s: an output file is missing, and was removed too often to be restored yet; "
+                           "run leasekeeper reload, or set restore = false if a program consumes it",
+                           target_name(t));
+
+        health_of_agent(h, "template", "an output file is missing", detail);
+}
+
 /* What waits for a secret is not named: the secret is. */
 static void troubles(void *self, struct health *h)
 {
@@ -184,6 +206,8 @@ static void troubles(void *self, struct health *h)
 
                 if (t->error && ++n <= NAMED_MAX)
                         health_of_agent(h, "template", "a template cannot be rendered", t->error);
+                if (t->restore == RESTORE_WAITING && lacks_a_file(render_at(all, i)) && ++n <= NAMED_MAX)
+                        report_missing(t, h);
                 if (actions_error(t, true) && ++n <= NAMED_MAX)
                         health_of_agent(h, "template", "a command is failing", actions_error(t, true));
                 if (actions_error(t, false) && ++n <= NAMED_MAX)

@@ -215,7 +215,7 @@ uint64_t render_stamp(const struct target *t)
         uint64_t stamp = 0;
 
         for (char **path = ((const struct render *)t)->written; path && *path; path++)
-                stamp += place_stamp(*path, &unused);
+                stamp += place_stamp(*path, PLACE_ALL, &unused);
         return stamp;
 }
 

@@ -1,6 +1,7 @@
 /* tests/sim/test_restore.c: damaged files are restored, but the agent does not fight a program that edits or consumes its file. */
 #include <sys/stat.h>
 
+#include "agent/store/store.h"
 #include "tests/sim/world.h"
 #include "tests/sim/world_outputs.h"
 #include "tests/sim/world_runner.h"
@@ -119,25 +120,57 @@ static void run_beside_an_editor(unsigned seconds)
         }
 }
 
-static void file_that_is_edited_again_after_its_restoration_is_left_alone(void **state)
+static void restoring_backs_off_to_once_an_hour_beside_an_editor(void **state)
 {
-        configure(TEMPLATE("out", USER, COMMAND("a")));
-        run_beside_an_editor(5 * REFRESH_S);
-        assert_int_equal(programs['a'].runs, 2);
-        assert_file("out", "edited");
-        rotate(DB);
-        assert_file("out", "u2");
-        run_beside_an_editor(3 * REFRESH_S);
-        assert_int_equal(programs['a'].runs, 3);
+        unsigned runs;
+
+        configure("template_config { static_secret_render_interval = \"10s\" }\n" TEMPLATE("out", KV, COMMAND("a")));
+        run_beside_an_editor(4200); /* It waits 30, 60, ... 1920 seconds. */
+        runs = programs['a'].runs;
+        assert_int_equal(runs, 2 + 7);
+        run_beside_an_editor(3 * 3600);
+        assert_int_equal(programs['a'].runs, runs + 3);
         (void)state;
 }
 
-static void edit_that_comes_after_several_intervals_is_a_fight_too(void **state)
+static const char *health(void)
+{
+        const char *status;
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+
+        assert_int_equal(control->health(NULL, &status, arg), 200);
+        return status;
+}
+
+static void file_that_is_deleted_twice_is_reported_and_then_restored(void **state)
+{
+        configure("template_config { static_secret_render_interval = \"1s\" }\n" TEMPLATE("out", KV, COMMAND("a")));
+        for (int round = 0; round < 2; round++) { /* The second round shows that the back-off was reset. */
+                delete_file("out");
+                world_run_for(5);
+                assert_file("out", "0");
+                delete_file("out");
+                world_run_for(40);
+                assert_file("out", "(missing)");
+                assert_string_equal(health(), "degraded");
+                world_run_for(25);
+                assert_file("out", "0");
+                assert_string_equal(health(), "ok");
+                world_run_for(40);
+        }
+        (void)state;
+}
+
+static void edited_file_is_healthy_and_gets_new_content_at_once(void **state)
 {
         configure("template_config { static_secret_render_interval = \"1s\" }\n" TEMPLATE("out", USER, COMMAND("a")));
-        run_beside_an_editor(200);
+        run_beside_an_editor(50);
         assert_int_equal(programs['a'].runs, 2);
         assert_file("out", "edited");
+        assert_string_equal(health(), "ok");
+        rotate(DB);
+        assert_file("out", "u2");
         (void)state;
 }
 
@@ -227,6 +260,24 @@ static void write_to_file_applies_its_mode_to_unchanged_content(void **state)
         (void)state;
 }
 
+static void mode_is_restored_except_for_a_destination(void **state)
+{
+        const char *const names[] = {"out", "side", "block"};
+
+        configure(SECRET(FILE_BLOCK("block")) TEMPLATE("out", WRITES("0600"), COMMAND("a")));
+        for (size_t i = 0; i < array_len(names); i++) {
+                cleanup_free char *path = mem_printf("%s/%s", world.dir, names[i]);
+
+                assert_int_equal(chmod(path, 0664), 0);
+        }
+        world_run_for(2 * REFRESH_S);
+        assert_int_equal(stat_of("out").st_mode & 0777, 0664);
+        assert_int_equal(stat_of("side").st_mode & 0777, 0600);
+        assert_int_equal(stat_of("block").st_mode & 0777, 0400);
+        assert_int_equal(programs['a'].runs, 1);
+        (void)state;
+}
+
 static void in_place_keeps_the_inode(void **state)
 {
         const char *const names[] = {"out", "side", "block"};
@@ -283,8 +334,9 @@ int main(void)
                 world_test(template_of_a_static_secret_is_restored),
                 world_test(file_is_restored_while_vault_is_unreachable),
                 world_test(command_that_consumes_its_file_runs_once_per_version),
-                world_test(file_that_is_edited_again_after_its_restoration_is_left_alone),
-                world_test(edit_that_comes_after_several_intervals_is_a_fight_too),
+                world_test(restoring_backs_off_to_once_an_hour_beside_an_editor),
+                world_test(file_that_is_deleted_twice_is_reported_and_then_restored),
+                world_test(edited_file_is_healthy_and_gets_new_content_at_once),
                 world_test(file_that_was_left_alone_is_restored_again_once_it_stays_intact),
                 world_test(restore_false_leaves_files_alone),
                 world_test(restored_file_has_its_last_mode),
@@ -292,6 +344,7 @@ int main(void)
                 world_test(retry_that_needs_its_file_keeps_its_back_off),
                 world_test(file_of_write_to_file_is_restored_without_the_command),
                 world_test(write_to_file_applies_its_mode_to_unchanged_content),
+                world_test(mode_is_restored_except_for_a_destination),
                 world_test(in_place_keeps_the_inode),
                 world_test(template_that_lacks_a_key_reads_its_secret_again_soon),
                 world_test(failing_template_backs_off_although_its_secret_changes_at_every_read),

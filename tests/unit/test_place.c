@@ -58,6 +58,8 @@ static void a_directory_is_the_same_when_all_its_files_are(void **state)
 
         assert_int_equal(place_write(&place, files, 2, &error), 0);
         assert_int_equal(place_write(&place, files, 2, &error), PLACE_SAME);
+        assert_int_equal(chmod(place.path, 0777), 0);
+        assert_int_equal(place_write(&place, files, 2, &error), 0);
         files[1].bytes = "new";
         assert_int_equal(place_write(&place, files, 2, &error), 0);
         assert_int_equal(place_remove(path, true), 0);
@@ -71,13 +73,13 @@ static void stamp_changes_with_a_file_in_a_directory(void **state)
         const struct fs_file files[] = {{"cert", "one", 3}, {"key", "two", 3}};
         uint64_t stamp;
 
-        assert_int_equal(place_stamp(path, &(struct fs_owner){0}), 0);
+        assert_int_equal(place_stamp(path, PLACE_USER, &(struct fs_owner){0}), 0);
         assert_int_equal(place_write(&place, files, 2, &error), 0);
-        stamp = place_stamp(path, &(struct fs_owner){0});
+        stamp = place_stamp(path, PLACE_USER, &(struct fs_owner){0});
         assert_int_equal(chmod(key, 0400), 0);
-        assert_int_equal(place_stamp(path, &(struct fs_owner){0}), stamp);
+        assert_int_equal(place_stamp(path, PLACE_USER, &(struct fs_owner){0}), stamp);
         assert_int_equal(unlink(key), 0);
-        assert_int_not_equal(place_stamp(path, &(struct fs_owner){0}), stamp);
+        assert_int_not_equal(place_stamp(path, PLACE_USER, &(struct fs_owner){0}), stamp);
         assert_int_equal(place_remove(path, true), 0);
 }
 
