@@ -117,7 +117,9 @@ static int start(const struct command_line *cl, struct runner *runner)
         bool ready;
 
         fs_reserve(config ? config->state_dir : NULL);
-        ready = config && config_set_up_log(&config->process) == 0 && has_random_numbers();
+        if (config)
+                (void)config_set_up_log(&config->process);
+        ready = config && has_random_numbers();
         config_findings_log(&findings);
         config_findings_done(&findings);
         if (!ready || write_pid_file(config->process.pid_file) < 0) {
@@ -161,6 +163,8 @@ int main(int argc, char **argv)
         code = command_line_parse(argc, argv, &cl);
         if (!cl.flags.compat) /* Vault Agent lets other users read the output of the exec program. */
                 runner_keep_output_private();
+        else
+                fs_keep_umask();
         if (code == 0) {
                 /* Before the rest of hardening too, which a program that it runs could not take back. */
                 struct runner *runner = cl.command == COMMAND_RUN ? runner_new() : NULL;

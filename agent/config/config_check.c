@@ -6,6 +6,7 @@
 
 #include "agent/config/config_environment.h"
 #include "agent/config/config_overlap.h"
+#include "agent/config/config_walk.h"
 #include "common/clock.h"
 #include "common/mem.h"
 
@@ -215,5 +216,6 @@ void config_check(struct config_reader *r)
         check_rate(r);
         claim_paths(r);
         config_check_claims(r);
+        config_walk_paths(r);
         check_somebody_gets_something(r);
 }

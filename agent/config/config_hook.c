@@ -4,8 +4,10 @@
 
 #include "agent/config/config_read.h"
 #include "agent/runner/runner_unit.h"
+#include "agent/config/config_walk.h"
 #include "common/buf.h"
 #include "common/clock.h"
+#include "common/fs/fs.h"
 #include "common/mem.h"
 #include "common/parse.h"
 
@@ -73,6 +75,7 @@ static void check_pid_file(struct config_reader *r, const struct hcl_node *body,
         cleanup_free char *where = config_where(config_member(body, "pid_file"));
 
         (void)config_check_path(r, where, "pid_file", h->pid_file);
+        config_walk_input(r, where, "pid_file", h->pid_file, FS_FOLLOW | FS_TRUST_OWNER);
 }
 
 /* Return: does it say one thing, and all of it? */

@@ -159,6 +159,7 @@ int config_set_up_log(const struct config_process *process)
         log_setup("leasekeeperd", (enum log_level)process->log_level, process->log_json);
         r = log_file_open(process->log_file, &process->log_rotation);
         if (r < 0)
-                log_error("opening log_file %s failed: %s", process->log_file, fs_strerror(r));
+                log_warn("opening log_file %s failed: %s; nothing is logged there until a reload can open it",
+                         process->log_file, fs_strerror(r));
         return r;
 }

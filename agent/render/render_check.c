@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "agent/config/config_walk.h"
 #include "agent/template/template.h"
 #include "agent/vault/spec.h"
 #include "common/clock.h"
@@ -71,7 +72,10 @@ static void check_calls(struct config_reader *r, struct render_config *c, struct
                 if (strcmp(calls[i].function, "writeToFile") == 0) {
                         c->writes_files = true;
                         config_note_output(r, path);
+                        config_walk_output(r, c->where, "template: the file of writeToFile", path);
                 }
+                if (strcmp(calls[i].function, "file") == 0)
+                        config_walk_input(r, c->where, "template: the file", path, FS_FOLLOW | FS_FOLLOW_OWNERS);
                 if (!asks_secrets(&calls[i]))
                         continue;
                 c->asks_secrets = true;
@@ -266,6 +270,7 @@ static void check_one(struct config_reader *r, struct render_config *c)
         if (!c->is_variable) {
                 config_make_absolute(&c->destination);
                 config_check_path(r, c->where, "destination", c->destination);
+                config_walk_output(r, c->where, "template: destination", c->destination);
         }
         if (!c->source == !c->contents)
                 return;
