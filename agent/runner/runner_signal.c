@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/fs/fs.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/sys/pidfd.h"
@@ -20,17 +21,17 @@ struct named { /* by the file */
 
 static int read_pid(const char *path, struct named *ret)
 {
-        int fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
         char text[64];
         struct stat st;
         uint64_t number;
-        ssize_t len = fd >= 0 && fstat(fd, &st) == 0 ? read(fd, text, sizeof(text) - 1) : -1;
-        int err = errno;
+        int fd = fs_open(path, O_RDONLY, FS_FOLLOW | FS_TRUST_OWNER, &st);
+        ssize_t len = fd >= 0 ? read(fd, text, sizeof(text) - 1) : -1;
+        int err = fd >= 0 ? errno : -fd;
 
         if (fd >= 0)
                 close(fd);
         if (len < 0) {
-                dprintf(STDERR_FILENO, "%s: %s\n", path, strerror(err));
+                dprintf(STDERR_FILENO, "%s: %s\n", path, fs_strerror(-err));
                 return -err;
         }
         text[len] = '\0';
