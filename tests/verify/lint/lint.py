@@ -70,14 +70,53 @@ TOKEN_HEADERS = ["agent/client/*.h", "agent/login/*.h", "agent/rules/token.h", "
 TOKEN_FREE_HEADERS = ["agent/state/records.h"]
 TOKEN_FOLDERS = ["agent/client", "agent/login", "agent/state", "agent/keeper", "agent/proxy", "agent/rules", "agent", "tests"]
 
-# Calls that open, create or remove a path without common/fs/fs_path.c, and the files of the agent that may make them. Their
-# paths are in /proc or /dev, in state_dir, or are inputs that the configuration names and only the operator can influence.
+# Calls that open, create or remove a path without the checks of PATH_GUARD. Each word in PATH_USERS exempts one call, which it names
+# by the function and the start of its first argument.
 PATH_CALLS = re.compile(r"(?<![\w.>])(open|openat|creat|fopen|opendir|scandir|mkdir|mkdirat|rename|renameat|unlink|unlinkat|truncate"
-                        r"|chmod|chown|secret_read_file|fs_read_whole|fs_append|fs_write_reserved)\(")
-PATH_USERS = ["common/fs/*", "common/client/*", "common/clock.c", "common/secret.[ch]", "common/http/http_client_*.c",
-              "common/metrics/metrics_process.c", "common/sys/harden.c", "common/sys/unixsock.c", "agent/ctl/*", "agent/state/*",
-              "agent/agent_state.c", "agent/agent_revoke.c", "agent/api/listener_*.c", "agent/config/*", "agent/login/*",
-              "agent/runner/*", "agent/format/format_pkcs12.c", "agent/render/render_check.c", "agent/template/address.c"]
+                        r"|chmod|chown|secret_read_file|fs_read_whole|fs_append|fs_write_reserved)\((?!const )\s*\"?([\w/.>-]*)")
+PATH_GUARD = ["common/fs/fs.c", "common/fs/fs_dir.c", "common/fs/fs_path.c"]
+PATH_USERS = {
+    # Paths in /proc and /dev.
+    "agent/config/swap.c": "fopen(/proc/swaps) fopen(/proc/self/mountinfo)",
+    "agent/ctl/ctl_exec_child.c": "open(/dev/tty)",
+    "agent/ctl/ctl_who.c": "fopen(path)",
+    "agent/template/address.c": "fopen(/proc/net/route)",
+    "common/clock.c": "open(/proc/sys/kernel/random/boot_id)",
+    "common/metrics/metrics_process.c": "opendir(/proc/self/fd) fopen(/proc/self/statm) fopen(/proc/self/stat)",
+    "common/sys/harden.c": "open(/dev/null)",
+    # Files in state_dir, which only the agent can write.
+    "agent/agent_state.c": "secret_read_file(path) rename(c->old_state_dir)",
+    "agent/state/records.c": "fs_write_reserved(r->path) unlink(r->path) open(r->path) fs_append(r->path) fs_append(r->marker) "
+                             "unlink(r->marker) unlink(r->marker) unlink(json_string_value)",
+    "agent/state/records_legacy.c": "fs_read_whole(path) rename(path) secret_read_file(path)",
+    "agent/state/state.c": "chmod(st->dir) fs_write_reserved(path) unlink(path) fs_write_reserved(path) rename(path) "
+                           "secret_read_file(path) unlink(path) opendir(st->dir) unlinkat(dirfd)",
+    "agent/state/state_inspect.c": "secret_read_file(path) open(path) opendir(dir)",
+    # The agent's sockets.
+    "agent/agent_revoke.c": "unlink(s->path)",
+    "agent/api/listener_credential.c": "unlink(self->path)",
+    "agent/api/listener_unix.c": "unlink(l->address) unlink(path)",
+    "common/sys/unixsock.c": "chmod(path) unlink(path) unlink(path)",
+    # Inputs that the configuration names, which only the operator may be able to change.
+    "agent/config/config.c": "fs_read_whole(path) scandir(path)",
+    "agent/config/config_auth.c": "open(path)",
+    "agent/config/config_output.c": "secret_read_file(path)",
+    "agent/config/credential.c": "secret_read_file(path)",
+    "agent/format/format_pkcs12.c": "secret_read_file(path)",
+    "agent/login/auth_cert.c": "secret_read_file(path)",
+    "agent/login/auth_credentials.c": "unlink(follow)",
+    "agent/login/aws_profile.c": "fopen(/etc/passwd) secret_read_file(path)",
+    "agent/login/gcp_key.c": "secret_read_file(path)",
+    "agent/render/render_check.c": "fs_read_whole(c->source)",
+    "common/http/http_client_model.c": "secret_read_file(path)",
+    "common/http/http_client_trust.c": "secret_read_file(path) scandir(dir)",
+    "common/secret.c": "open(path)",
+    # The output of the exec program is opened as that program's user.
+    "agent/runner/runner_program.c": "open(/dev/null) open(path)",
+    # Relative to a directory that fs_path.c has opened.
+    "common/fs/fs_access.c": "openat(fd)",
+    "common/fs/log_file.c": "unlinkat(dirfd) renameat(place.folder_fd)",
+}
 
 # Functions that nobody calls and that stay: {name: why}. Files of one folder that call each other and may: {(file, ...): why}, and
 # docs/ARCHITECTURE.md defends them.
@@ -223,11 +262,18 @@ def check_token(tree):
 def check_paths(tree):
     """A path that another user can influence is opened only through fs_open() and the other functions of common/fs/fs.h."""
     for name in tree.c:
-        if not name.startswith(("agent/", "common/")) or matches(name, PATH_USERS):
+        if not name.startswith(("agent/", "common/")) or name in PATH_GUARD:
             continue
-        for number, line in enumerate(re.sub(r"/\*.*?\*/", lambda m: "\n" * m[0].count("\n"), read(name), flags=re.S).splitlines(), 1):
-            if found := PATH_CALLS.search(line):
-                yield f"{name}:{number}: calls {found[1]}(): use fs_open() or another function of common/fs/fs.h"
+        exempt = PATH_USERS.get(name, "").split()
+        text = re.sub(r"/\*.*?\*/", lambda m: "\n" * m[0].count("\n"), read(name), flags=re.S)
+        for found in PATH_CALLS.finditer(text):
+            call, number = f"{found[1]}({found[2]})", text.count("\n", 0, found.start()) + 1
+            if call in exempt:
+                exempt.remove(call)
+            else:
+                yield f"{name}:{number}: calls {call}: use fs_open() or another function of common/fs/fs.h"
+        for call in exempt:
+            yield f"{name}:1: no longer calls {call}: remove it from PATH_USERS"
 
 
 def own_calls(tree):

@@ -65,7 +65,12 @@ CODE += [({name: text}, lint.check_paths, is_refused) for name, text, is_refused
     ("agent/render/x.c", "int fd = open(path, O_RDONLY);\n", True),
     ("agent/output/x.c", "(void)unlink(path);\n", True),
     ("agent/render/x.c", "int fd = fs_open(path, O_RDONLY, 0, &st); /* not open(2) */\nkind->open(path);\n", False),
-    ("common/fs/x.c", "int fd = open(path, O_RDONLY);\n", False),
+    ("common/fs/fs_path.c", "int fd = open(path, O_RDONLY);\n", False),
+    ("agent/runner/x.c", "int fd = open(path, O_RDONLY);\n", True),
+    ("common/secret.c", "int fd = open(path, O_RDONLY);\n", False),
+    ("common/secret.c", "int fd = open(other, O_RDONLY);\n", True),
+    ("common/secret.c", "int a = open(path, O_RDONLY), b = open(path, O_WRONLY);\n", True),
+    ("common/secret.c", "int fd;\n", True),
 ]]
 
 METRIC = 'metrics_add(m, METRIC_GAUGE,\n "app_up", "Help.");\nlog_warn("%s: the disk is " "full", path);\n'
