@@ -12,6 +12,7 @@
 #include "agent/render/render_config.h"
 #include "agent/state/state.h"
 #include "agent/template/template.h"
+#include "common/fs/fs.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/parse.h"
@@ -163,7 +164,7 @@ static int open_dir(const char *dir, const char *identity, struct state **ret_st
                           "set another state_dir",
                           dir, (unsigned)st.st_uid);
         else
-                log_error("%s: %s", dir, strerror(-r));
+                log_error("%s: %s", dir, fs_strerror(r));
         return r;
 }
 

@@ -21,10 +21,10 @@ static bool is_refusal(int error)
         return error == -ELOOP || error == -EMLINK || error == -ENOTDIR;
 }
 
-void config_walk_output(struct config_reader *r, const char *where, const char *what, const char *path)
+static void walk_output(struct config_reader *r, const char *where, const char *what, const char *path, unsigned how)
 {
         struct stat st;
-        int error = is_walked(r, path) ? fs_stat(path, 0, &st) : 0;
+        int error = is_walked(r, path) ? fs_stat(path, how, &st) : 0;
 
         if (!is_refusal(error))
                 return;
@@ -32,6 +32,11 @@ void config_walk_output(struct config_reader *r, const char *where, const char *
                 config_warn_at(r, where, UNUSABLE, what, path, fs_strerror(error));
         else
                 config_error_at(r, where, UNUSABLE, what, path, fs_strerror(error));
+}
+
+void config_walk_output(struct config_reader *r, const char *where, const char *what, const char *path)
+{
+        walk_output(r, where, what, path, 0);
 }
 
 void config_walk_input(struct config_reader *r, const char *where, const char *what, const char *path, unsigned how)
@@ -68,7 +73,7 @@ void config_walk_paths(struct config_reader *r)
         const struct config *c = r->config;
         cleanup_free char *state_dir = c->state_dir ? mem_printf("%s/", c->state_dir) : NULL;
 
-        config_walk_output(r, r->state_dir_where ? r->state_dir_where : r->top, "state_dir", state_dir);
+        walk_output(r, r->state_dir_where ? r->state_dir_where : r->top, "state_dir", state_dir, FS_FIXED_LINKS);
         config_walk_output(r, r->top, "pid_file", c->process.pid_file);
         if (is_walked(r, c->process.log_file))
                 walk_log_file(r, c->process.log_file);

@@ -42,7 +42,7 @@ static void unlock_dir(struct state *st)
 static int lock_dir(struct state *st, const char *lock)
 {
         struct stat sb;
-        int r = fs_mkdir_parents(st->dir, 0700);
+        int r = fs_stat(lock, FS_FIXED_LINKS, &sb) == -ELOOP ? -ELOOP : fs_mkdir_parents(st->dir, 0700);
 
         if (r < 0)
                 return r;

@@ -33,6 +33,7 @@ enum {
         FS_FOLLOW_OWNERS = 2, /* For fs_open(): the content is passed on, so a link's owner must be able to read the file instead. */
         FS_STREAM = 4,        /* A FIFO or character device of root or of this user is accepted. */
         FS_TRUST_OWNER = 8,   /* The caller relies on who owns the file, so even a public file must not be a planted hard link. */
+        FS_FIXED_LINKS = 16,  /* The caller goes on to use the path by name, so no link that another user can replace is followed. */
 };
 
 void fs_reserve(const char *directory); /* the state directory, by its identity; call it again when that is re-created */

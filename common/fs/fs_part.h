@@ -16,8 +16,11 @@ struct fs_place {
 
 int fs_folder_open(const char *path); /* Return: the descriptor, with O_PATH if the directory cannot be listed; -errno. */
 int fs_place_follow(const char *path, struct fs_place *ret_place); /* as fs_place_open(), but follows a link at the end */
-/* Does user own the open file, or does its mode give user this access? access consists of S_IROTH, S_IWOTH and S_IXOTH. */
+/* Does user own the open file, or does its mode or ACL give user this access? access consists of S_IROTH, S_IWOTH and S_IXOTH. */
 bool fs_permits(int fd, const struct stat *st, uid_t user, mode_t access);
+/* Return: the directory's group if user can create entries there only as a member; otherwise -1. */
+gid_t fs_implied_group(int fd, const struct stat *directory, uid_t user);
+bool fs_may_be_unmapped(uid_t owner); /* In a user namespace, all unmapped users appear under one ID. */
 bool fs_is_reserved(const struct stat *folder);
 bool fs_is_trusted(uid_t owner);
 int fs_place_open(const char *path, struct fs_place *ret_place); /* the folder of a path that may not exist; -EINVAL for "/" or ".."; -FS_RESERVED */

@@ -19,7 +19,9 @@
 /* A link that another user can point anywhere. The walk follows it, and tracks what that user could do there without the agent. */
 struct detour {
         size_t tail_len; /* The length of the path after the link. The link's owner did not choose that part. */
-        uid_t user;
+        uid_t owner;
+        gid_t group;         /* The group through which the owner must have created the link, or -1. */
+        uid_t user;          /* The owner, or -1 if that ID does not identify one user. */
         bool can_reach;      /* The user can search every directory since the link. */
         bool can_write_here; /* The user can replace any entry of the current directory. */
         bool has_arrived; /* That was so at or after the link's target, so the rest is like any path in that user's directory. */
@@ -65,8 +67,8 @@ const char *fs_strerror(int error)
 {
         switch (-error) {
         case ELOOP:
-                return "its path contains a symbolic link owned by another user who has no such access to the link's "
-                       "target, or a loop; name the target instead, or change the link's owner to root";
+                return "its path contains a symbolic link owned by another user who could gain access by "
+                       "it, or a loop; name the target instead, or change the link's owner to root";
         case EMLINK: return "it is a hard link in a directory that another user can write; use a copy";
         case FS_RESERVED: return "it is inside the agent's state_dir";
         default: return strerror(-error);
@@ -102,10 +104,16 @@ static int note_link(struct walk *w, uid_t owner)
                 return -errno;
         if (is_fixed(&directory, is_last))
                 return 0;
+        if (w->how & FS_FIXED_LINKS)
+                return -ELOOP;
         /* In a directory like /tmp, anybody could collect an output with a link to a file of their own. */
         if (is_last && !(w->how & FS_FOLLOW_OWNERS) && (directory.st_mode & S_IWOTH) && directory.st_uid != owner)
                 return -ELOOP;
-        w->detours[w->detours_len++] = (struct detour){.tail_len = strlen(w->rest), .user = owner, .can_reach = true};
+        w->detours[w->detours_len++] = (struct detour){.tail_len = strlen(w->rest),
+                                                       .owner = owner,
+                                                       .group = fs_implied_group(w->at, &directory, owner),
+                                                       .user = fs_may_be_unmapped(owner) ? (uid_t)-1 : owner,
+                                                       .can_reach = true};
         return 0;
 }
 
@@ -120,11 +128,12 @@ static int note_directory(struct walk *w)
         if (fstat(w->at, &st) < 0 || fstatfs(w->at, &fs) < 0)
                 return -errno;
         for (struct detour *d = w->detours; d < w->detours + w->detours_len; d++) {
-                bool is_proc = fs.f_type == PROC_SUPER_MAGIC, is_owner = !is_proc && st.st_uid == d->user;
+                bool can_search = fs_permits(w->at, &st, d->user, S_IXOTH) ||
+                                  (st.st_gid == d->group && fs_implied_group(w->at, &st, d->owner) == d->group);
 
-                d->can_reach = d->can_reach && !is_proc && fs_permits(w->at, &st, d->user, S_IXOTH);
-                d->can_write_here = is_owner || (d->can_reach && !(st.st_mode & S_ISVTX) &&
-                                                 fs_permits(w->at, &st, d->user, S_IWOTH));
+                d->can_reach = d->can_reach && fs.f_type != PROC_SUPER_MAGIC && can_search;
+                d->can_write_here = d->can_reach && (st.st_uid == d->user || !(st.st_mode & S_ISVTX)) &&
+                                    fs_permits(w->at, &st, d->user, S_IWOTH | S_IXOTH);
                 d->has_arrived = d->has_arrived || (d->can_write_here && strlen(w->rest) <= d->tail_len);
         }
         return 0;
@@ -134,7 +143,8 @@ static int note_directory(struct walk *w)
 static bool owners_can_write(const struct walk *w, const struct stat *st)
 {
         for (const struct detour *d = w->detours; d < w->detours + w->detours_len; d++)
-                if (!d->has_arrived && !d->can_write_here && !(st && S_ISREG(st->st_mode) && st->st_uid == d->user))
+                if (!d->has_arrived && !d->can_write_here &&
+                    !(d->can_reach && st && S_ISREG(st->st_mode) && st->st_uid == d->user))
                         return false;
         return true;
 }
@@ -142,7 +152,7 @@ static bool owners_can_write(const struct walk *w, const struct stat *st)
 static bool owners_can_read(const struct walk *w, int fd, const struct stat *st)
 {
         for (const struct detour *d = w->detours; d < w->detours + w->detours_len; d++)
-                if (st->st_uid != d->user && !(d->can_reach && fs_permits(fd, st, d->user, S_IROTH)))
+                if (st->st_uid != d->owner && !(d->can_reach && fs_permits(fd, st, d->user, S_IROTH)))
                         return false;
         return true;
 }
@@ -153,6 +163,14 @@ static bool is_on_detour(const struct walk *w)
                 if (!w->detours[i].has_arrived)
                         return true;
         return false;
+}
+
+/* Is the missing directory part of a link's target? It may yet be created for the link's owner, so it cannot be judged. */
+static bool is_target_missing(const struct walk *w)
+{
+        const struct detour *d = &w->detours[w->detours_len - 1];
+
+        return d->can_reach && d->tail_len > 0 && strlen(w->rest) >= d->tail_len;
 }
 
 /* --- the walk --- */
@@ -217,10 +235,14 @@ static int make_folder(const struct walk *w, const char *name)
 static int enter(struct walk *w, const char *name)
 {
         const int flags = O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
-        int r = go_to(w, openat(w->at, name, flags));
+        int r;
 
+        if (strcmp(name, "..") == 0) /* A user's access to a directory says nothing about its parent. */
+                for (size_t i = 0; i < w->detours_len; i++)
+                        w->detours[i].has_arrived = false;
+        r = go_to(w, openat(w->at, name, flags));
         if (r == -ENOENT && is_on_detour(w)) /* The missing target of another user's link is not created. */
-                return (w->how & FS_FOLLOW_OWNERS) || owners_can_write(w, NULL) ? r : -ELOOP;
+                return (w->how & FS_FOLLOW_OWNERS) || is_target_missing(w) || owners_can_write(w, NULL) ? r : -ELOOP;
         if (r == -ENOENT && w->make) {
                 r = make_folder(w, name);
                 if (r == 0)

@@ -26,6 +26,8 @@ LAYOUTS = {
     "private-file-in-own-release": ("chown $U release; chmod 600 release/version", False, True),
     "private-directory": ("chmod 700 release", False, False),
     "closed-parent": ("chmod 777 release; chmod 700 .", False, False),
+    "own-release-in-closed-parent": ("chown $U release; chmod 700 .", False, False),
+    "group-volume": ("chown $U release; chown 0:64445 . site; chmod 2770 . site", True, True),
     "own-group": ("chgrp -R $G release; chmod -R g+w,o= release", True, True),
     "other-group": ("chgrp -R 64445 release; chmod -R g+w,o= release", False, False),
     "excluded-group": ("chgrp $G release; chmod 707 release", False, False),
@@ -51,6 +53,12 @@ def shell(directory, script):
 
 def deploy(directory, script=":"):
     shell(directory, "mkdir site release; printf 7 >release/version; ln -s ../release site/current; chown -hR $U site;" + script)
+
+
+def set_acl(path, user, bits, others):
+    """Set u::rwx, u:USER:BITS, g::OTHERS, m::rwx, o::OTHERS."""
+    entries = [(1, 7, -1), (2, bits, user), (4, others, -1), (16, 7, -1), (32, others, -1)]
+    os.setxattr(path, "system.posix_acl_access", struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries))
 
 
 def unprivileged(agent, scratch):
@@ -93,11 +101,44 @@ def test_link_is_followed_only_as_far_as_its_owner_has_access(agent):
 
 def test_modes_that_overstate_access_do_not_count(agent):
     deploy(agent.dir, "chgrp $G release/version; ln -s /proc/self/maps site/maps; chown -h $U site/maps")
-    entries = [(1, 6, -1), (2, 4, 64444), (4, 0, -1), (16, 4, -1), (32, 0, -1)]  # u::rw, u:64444:r, g::-, m::r, o::-
-    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
-    os.setxattr(agent.dir / "release/version", "system.posix_acl_access", acl)
+    set_acl(agent.dir / "release/version", 64444, 4, others=0)
     agent.configure(template("acl", "{{ file `@/site/current/version` }}") + template("proc", "{{ file `@/site/maps` }}")).run(ONCE)
     assert f"version failed: {REFUSED}" in agent.log() and f"maps failed: {REFUSED}" in agent.log()
+
+
+def test_acl_entry_of_the_links_owner_denies_and_grants(agent):
+    deploy(agent.dir)
+    set_acl(agent.dir / "release/version", DEPLOY.pw_uid, 0, others=4)
+    set_acl(agent.dir / "release", DEPLOY.pw_uid, 7, others=5)
+    agent.configure(template("read", "{{ file `@/site/current/version` }}") + template("site/current/out")).run(ONCE)
+    assert f"version failed: {REFUSED}" in agent.log()
+    assert agent.read("release/out") == "new"
+
+
+def test_link_does_not_lead_above_its_owners_directory_or_to_an_unreachable_file(agent):
+    deploy(agent.dir, "mkdir -m 700 closed; printf old >closed/own; ln -s ../closed/own site; chown -h $U release closed/own site/own")
+    paths = ("current/../above", "current/../site/beside", "own")
+    calls = [f"{{{{ writeToFile `@/site/{path}` `` `` `0600` `new` }}}}" for path in paths]
+    agent.configure("".join(template(f"out{i}", call) for i, call in enumerate(calls))).run(ONCE)
+    assert ((agent.dir / "above").exists(), agent.read("site/beside"), agent.read("closed/own")) == (False, "new", "old")
+
+
+def test_check_passes_before_the_target_of_a_link_exists(agent):
+    deploy(agent.dir, "rm -r release")
+    assert agent.configure(template("site/current/new/out")).run("-check") == 0, agent.log()
+    agent.run(ONCE)
+    assert not (agent.dir / "release").exists()
+
+
+def test_state_dir_is_not_behind_a_link_that_another_user_can_replace(agent):
+    deploy(agent.dir, "chgrp $G release; chmod 775 release")
+    agent.configure('state_dir = "@/site/current"\n' + template("out"), state_dir=False)
+    for flag in (ONCE, "-check"):
+        status = agent.run(flag)
+        assert (agent.dir / "release").stat().st_mode & 0o777 == 0o775
+        assert status == 1 and REFUSED in agent.log()
+    shell(agent.dir, "chown 0 site")
+    assert agent.run(ONCE) == 0, agent.log()
 
 
 def test_refused_output_is_written_once_the_release_belongs_to_the_deploying_user(agent):
@@ -109,12 +150,12 @@ def test_refused_output_is_written_once_the_release_belongs_to_the_deploying_use
 
 def test_every_kind_of_path_is_checked_and_works_below_a_release_link(agent):
     deploy(agent.dir)
-    keys = ("state_dir", "pid_file", "log_file")
+    keys = ("pid_file", "log_file")
     agent.configure("".join(f'{key} = "@/site/current/{key}"\n' for key in keys)
                     + 'secret "db" {\n path = "database/creds/db"\n file "@/site/current/block" { }\n}\n'
-                    + template("out", "{{ writeToFile `@/site/current/side` `` `` `0600` `new` }}"), state_dir=False)
+                    + template("out", "{{ writeToFile `@/site/current/side` `` `` `0600` `new` }}"))
     assert agent.run("-check") == 1
-    for name in ("state_dir/", "pid_file", "log_file", "block", "side"):
+    for name in ("pid_file", "log_file", "block", "side"):
         assert f"current/{name} cannot be used: {REFUSED}" in agent.log()
     shell(agent.dir, "chown $U release")
     assert agent.run("-check") == 0 and "cannot be used" not in agent.log(), agent.log()
@@ -154,6 +195,15 @@ def test_link_of_an_unmapped_root_leads_to_a_directory(agent, scratch):
     agent.prefix += ["unshare", "--user", "--map-current-user"]
     assert agent.run(ONCE) == 0, agent.log()
     assert sorted(os.listdir(agent.dir / "run")) == ["allowed", "key"]
+
+
+def test_unmapped_users_are_not_taken_for_one_user(agent, scratch):
+    unprivileged(agent.configure(template("out", "{{ writeToFile `@/site/link` `` `` `0600` `new` }}")), scratch)
+    deploy(agent.dir, f"ln -s ../release/version site/link; chown -h $U site/link; chgrp {scratch.ids.agent} site release;"
+                      "chmod 775 site release")
+    agent.prefix += ["unshare", "--user", "--map-current-user"]
+    assert agent.run(ONCE) == 0, agent.log()
+    assert (agent.read("site/link"), agent.read("release/version")) == ("new", "7")
 
 
 def test_unprivileged_agent_writes_to_unlistable_and_setgid_directories(agent, scratch):

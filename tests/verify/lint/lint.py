@@ -113,8 +113,8 @@ PATH_USERS = {
     "common/secret.c": "open(path)",
     # The output of the exec program is opened as that program's user.
     "agent/runner/runner_program.c": "open(/dev/null) open(path)",
-    # Relative to a directory that fs_path.c has opened.
-    "common/fs/fs_access.c": "openat(fd)",
+    # Relative to a directory that fs_path.c has opened, or in /proc.
+    "common/fs/fs_access.c": "openat(fd) open(/proc/self/uid_map)",
     "common/fs/log_file.c": "unlinkat(dirfd) renameat(place.folder_fd)",
 }
 
