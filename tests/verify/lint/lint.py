@@ -74,7 +74,7 @@ TOKEN_FOLDERS = ["agent/client", "agent/login", "agent/state", "agent/keeper", "
 # by the function and the start of its first argument.
 PATH_CALLS = re.compile(r"(?<![\w.>])(open|openat|creat|fopen|opendir|scandir|mkdir|mkdirat|rename|renameat|unlink|unlinkat|truncate"
                         r"|chmod|chown|secret_read_file|fs_read_whole|fs_append|fs_write_reserved)\((?!const )\s*\"?([\w/.>-]*)")
-PATH_GUARD = ["common/fs/fs.c", "common/fs/fs_dir.c", "common/fs/fs_path.c"]
+PATH_GUARD = ["common/fs/fs.c", "common/fs/fs_dir.c", "common/fs/fs_inside.c", "common/fs/fs_path.c"]
 PATH_USERS = {
     # Paths in /proc and /dev.
     "agent/config/swap.c": "fopen(/proc/swaps) fopen(/proc/self/mountinfo)",
@@ -84,6 +84,7 @@ PATH_USERS = {
     "common/clock.c": "open(/proc/sys/kernel/random/boot_id)",
     "common/metrics/metrics_process.c": "opendir(/proc/self/fd) fopen(/proc/self/statm) fopen(/proc/self/stat)",
     "common/sys/harden.c": "open(/dev/null)",
+    "common/sys/pidfd.c": "open(path)",
     # Files in state_dir, which only the agent can write.
     "agent/agent_state.c": "secret_read_file(path) rename(c->old_state_dir)",
     "agent/state/records.c": "fs_write_reserved(r->path) unlink(r->path) open(r->path) fs_append(r->path) fs_append(r->marker) "
