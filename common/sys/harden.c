@@ -3,6 +3,7 @@
 
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/sys/host.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -35,9 +36,15 @@ static void stop_dumping(void)
 {
 #ifndef HARDEN_STAYS_DUMPABLE
         /* Not in a leak-checking build: its checker must ptrace the process. */
-        if (prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) < 0)
-                log_warn("start: other processes of this user may read our memory: PR_SET_DUMPABLE: %s",
-                         strerror(errno));
+        struct rlimit core = {0, 0};
+
+        if (prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) == 0)
+                return;
+        log_warn("start: other processes of this user may read our memory: PR_SET_DUMPABLE: %s", strerror(errno));
+        /* Only the soft limit is lowered, so that a program that we start can raise it again. */
+        (void)getrlimit(RLIMIT_CORE, &core);
+        core.rlim_cur = 0;
+        (void)setrlimit(RLIMIT_CORE, &core);
 #endif
 }
 
@@ -84,6 +91,7 @@ void harden_process(void)
         umask(077);
         if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0)
                 log_warn("start: programs that are run may gain privileges: PR_SET_NO_NEW_PRIVS: %s", strerror(errno));
+        host_prepare_threads();
 }
 
 static void *or_end(void *ptr)

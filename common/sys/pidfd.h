@@ -1,21 +1,18 @@
-/* common/sys/pidfd.h: the pidfd system calls of Linux 5.3. glibc has no wrappers for them before 2.36. */
+/* common/sys/pidfd.h: descriptors that refer to one process, even if its ID is reused. */
 #ifndef COMMON_SYS_PIDFD_H
 #define COMMON_SYS_PIDFD_H
 
-#include <stddef.h>
-#include <sys/syscall.h>
+#include <stdbool.h>
+#include <sys/socket.h>
 #include <sys/types.h>
-#include <unistd.h>
 
-/* Both return -1 and set errno on failure. */
-static inline int pidfd_new(pid_t pid)
-{
-        return (int)syscall(SYS_pidfd_open, pid, 0);
-}
+#ifndef SO_PEERPIDFD
+#define SO_PEERPIDFD 77
+#endif
 
-static inline int pidfd_signal(int pidfd, int signo)
-{
-        return (int)syscall(SYS_pidfd_send_signal, pidfd, signo, NULL, 0);
-}
+/* Returns a pidfd or, on a host without HOST_PIDFD, a descriptor in /proc. On failure, returns -1 and sets errno. */
+int pidfd_new(pid_t pid);
+bool pidfd_is_alive(int pidfd);         /* A zombie is not alive. */
+int pidfd_signal(int pidfd, int signo); /* Needs HOST_PIDFD. On failure, returns -1 and sets errno. */
 
 #endif

@@ -31,7 +31,7 @@ void thread_unblock_signals(const sigset_t *before)
 }
 
 /* All signals are blocked in it: a handler that ran there would run beside the loop, and an ended system call would be its fault. */
-struct thread *thread_new(const char *name, void *(*fn)(void *arg), void *arg)
+int thread_start(const char *name, void *(*fn)(void *arg), void *arg, struct thread **ret_thread)
 {
         struct thread *t = mem_new(sizeof(*t));
         sigset_t before;
@@ -41,10 +41,23 @@ struct thread *thread_new(const char *name, void *(*fn)(void *arg), void *arg)
         r = pthread_create(&t->id, NULL, fn, arg);
         thread_unblock_signals(&before);
         if (r) {
-                log_error("thread %s cannot be started: %s", name, strerror(r));
-                exit(1);
+                mem_free(t);
+                return -r;
         }
         pthread_setname_np(t->id, name);
+        *ret_thread = t;
+        return 0;
+}
+
+struct thread *thread_new(const char *name, void *(*fn)(void *arg), void *arg)
+{
+        struct thread *t = NULL;
+        int r = thread_start(name, fn, arg, &t);
+
+        if (r < 0) {
+                log_error("thread %s cannot be started: %s", name, strerror(-r));
+                exit(1);
+        }
         return t;
 }
 

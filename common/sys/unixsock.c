@@ -13,13 +13,11 @@
 #include <unistd.h>
 
 #include "common/mem.h"
+#include "common/sys/host.h"
 #include "common/sys/pidfd.h"
 
 #ifndef SO_PEERGROUPS
 #define SO_PEERGROUPS 59
-#endif
-#ifndef SO_PEERPIDFD
-#define SO_PEERPIDFD 77
 #endif
 
 static int make_address(const char *path, struct sockaddr_un *ret_addr)
@@ -174,6 +172,10 @@ int unixsock_peer(int fd, struct peer *ret_peer)
 
         if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &cred, &len) < 0)
                 return -errno;
+        if (cred.pid == getpid() && !host_has(HOST_UNIX_PEERS)) {
+                *ret_peer = PEER_UNIDENTIFIED;
+                return 0;
+        }
         p.uid = cred.uid;
         p.gid = cred.gid;
         p.pid = cred.pid;
@@ -208,25 +210,9 @@ bool peer_in_group(const struct peer *p, gid_t gid)
         return false;
 }
 
-/* Linux 6.5. Asked once; a process that cannot make a socket pair answers no. */
 bool unixsock_has_peerpidfd(void)
 {
-        static int known = -1;
-        int fds[2], pidfd;
-        socklen_t len = sizeof(pidfd);
-
-        if (known >= 0)
-                return known;
-        if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) < 0)
-                return false;
-        known = 0;
-        if (getsockopt(fds[0], SOL_SOCKET, SO_PEERPIDFD, &pidfd, &len) == 0) {
-                known = 1;
-                close(pidfd);
-        }
-        close(fds[0]);
-        close(fds[1]);
-        return known;
+        return host_has(HOST_PEER_PIDFD);
 }
 
 void peer_done(struct peer *p)

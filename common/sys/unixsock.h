@@ -20,6 +20,9 @@ struct peer {
         bool uid_alone; /* of a TCP connection within this machine: neither group nor process are known */
 };
 
+/* A caller on a host that cannot identify callers. No rule can name this user ID, and uid_alone rules out an operator. */
+#define PEER_UNIDENTIFIED ((struct peer){.uid = (uid_t)-1, .gid = (gid_t)-1, .pidfd = -1, .uid_alone = true})
+
 /*
  * Binds and listens; mode and gid ((gid_t)-1: leave) are in force before anyone can connect. A socket that nobody listens on is replaced;
  * two starts at the same instant are not told apart: whoever needs that holds a lock (fs_lock()) first.
