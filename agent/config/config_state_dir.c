@@ -95,12 +95,12 @@ static char *state_dir_in_pod(struct config_reader *r)
         return home && is_private_volume(home) ? mem_printf("%s/.leasekeeper", home) : NULL;
 }
 
-/* Vault Agent needs no state, so in compatibility mode the lack of a tmpfs must not prevent the start. */
+/* The state is only a cache, so the lack of a tmpfs must not prevent the start. */
 static bool can_hold_state(const char *dir)
 {
         cleanup_free char *above = config_folder_of(dir);
 
-        return is_ours(above);
+        return is_ours(above) || is_ours(dir);
 }
 
 /*
@@ -110,11 +110,14 @@ static bool can_hold_state(const char *dir)
 void config_choose_state_dir(struct config_reader *r)
 {
         const char *runtime = getenv("RUNTIME_DIRECTORY");
-        cleanup_free char *paths = absolute_paths(r);
+        cleanup_free char *paths = absolute_paths(r), *own = NULL;
+        bool is_unit = strcmp(paths, UNIT_CONFIG) == 0;
         char *shared = config_default_state_dir(r);
         struct config *c = r->config;
         char hex[DIGEST_HEX_LEN + 1];
 
+        digest_hex(paths, hex);
+        own = mem_printf("%s-%.16s", shared, hex);
         if (r->depth == CONFIG_FULL && config_is_in_pod() && !(runtime && runtime[0] == '/')) {
                 c->state_dir = r->compat ? state_dir_in_pod(r) : NULL;
                 c->old_state_dir = c->state_dir ? mem_free(shared) : shared; /* It cannot be renamed into a volume. */
@@ -125,17 +128,17 @@ void config_choose_state_dir(struct config_reader *r)
                                 "state_dir is not set in a Kubernetes pod, so nothing is saved and each restart logs "
                                 "in again, which fails if the credential file was removed after reading; set it to a "
                                 "memory-backed emptyDir that only this container mounts");
-        } else if (r->depth == CONFIG_FULL && r->compat && !can_hold_state(shared)) {
+        } else if (r->depth == CONFIG_FULL && !can_hold_state(is_unit ? shared : own)) {
                 mem_free(shared);
                 config_warn_at(r, r->top,
                                "there is no writable tmpfs for the state, so nothing is saved and each restart logs in "
-                               "again; set state_dir to a directory on a tmpfs");
-        } else if (r->depth == CONFIG_SYNTAX || strcmp(paths, UNIT_CONFIG) == 0) {
+                               "again, which fails if the credential file was removed after reading; set state_dir to "
+                               "a directory on a tmpfs");
+        } else if (r->depth == CONFIG_SYNTAX || is_unit) {
                 c->state_dir = shared;
         } else {
-                digest_hex(paths, hex);
                 c->old_state_dir = shared;
-                c->state_dir = mem_printf("%s-%.16s", shared, hex);
+                c->state_dir = mem_strdup(own);
         }
 }
 

@@ -137,7 +137,7 @@ struct key_job *keymaker_ask(struct keymaker *m, enum key_type type, key_fn fn, 
 {
         struct key_job *job;
 
-        if (!takes_long(type))
+        if (!takes_long(type) || (!m->thread && thread_start("keymaker", work, m, &m->thread) < 0))
                 return NULL;
         job = mem_new(sizeof(*job));
         *job = (struct key_job){.maker = m, .type = type, .fn = fn, .arg = arg};
@@ -145,8 +145,6 @@ struct key_job *keymaker_ask(struct keymaker *m, enum key_type type, key_fn fn, 
         TAILQ_INSERT_TAIL(&m->jobs, job, link);
         pthread_cond_signal(&m->wake);
         pthread_mutex_unlock(&m->lock);
-        if (!m->thread)
-                m->thread = thread_new("keymaker", work, m);
         return job;
 }
 

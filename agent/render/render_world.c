@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -14,6 +13,7 @@
 #include "agent/render/render_file.h"
 #include "agent/vault/spec.h"
 #include "common/clock.h"
+#include "common/fs/fs_inside.h"
 #include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -122,17 +122,6 @@ static const char *shown(const struct render_pass *p, const char *argument)
         return is_literal || !p->has_secret ? argument : "(a computed value)";
 }
 
-/* Judges where the open file is, whatever its path leads to by now. */
-static bool is_in_sandbox(int fd, const char *sandbox)
-{
-        cleanup_free char *link = mem_printf("/proc/self/fd/%d", fd), *box = realpath(sandbox, NULL);
-        char place[PATH_MAX] = "";
-        size_t len = box ? strlen(box) : 0;
-
-        return box && readlink(link, place, sizeof(place) - 1) > 0 && strncmp(place, box, len) == 0 &&
-               (place[len] == '/' || place[len] == '\0' || len == 1);
-}
-
 static void add_path(char ***list, size_t *len, const char *path)
 {
         *list = mem_resize(*list, *len + 2, sizeof(char *));
@@ -150,7 +139,7 @@ static int file(void *context, const char *path, struct secret **ret_content, ch
         p->before_read(p->render, path);
         add_path(&p->files, &p->files_len, path);
         r = fd = fs_open(path, O_RDONLY, FS_FOLLOW | FS_FOLLOW_OWNERS, &st);
-        if (fd >= 0 && p->cfg->sandbox && !is_in_sandbox(fd, p->cfg->sandbox))
+        if (fd >= 0 && p->cfg->sandbox && !fs_is_inside(fd, path, p->cfg->sandbox))
                 *ret_error = mem_printf("%s is outside sandbox_path %s", shown(p, path), p->cfg->sandbox);
         else if (fd >= 0)
                 r = secret_read_fd(fd, TEMPLATE_OUTPUT_MAX, &content);

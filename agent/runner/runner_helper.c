@@ -274,7 +274,7 @@ static int close_others(int fd)
         if (fd != kept && dup2(fd, kept) < 0)
                 _exit(1);
         (void)fcntl(kept, F_SETFD, FD_CLOEXEC);
-        closefrom(kept + 1);
+        runner_close_from(kept + 1);
         return kept;
 }
 

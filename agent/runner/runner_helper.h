@@ -18,4 +18,6 @@ int program_start(const struct runner_command *command, pid_t *ret_pid, int *ret
 int program_signal(const char *pid_file, int signo);       /* runner_signal.c */
 int program_unit(const char *unit, const char *action);    /* runner_unit.c */
 
+void runner_close_from(int first_fd); /* Closes this descriptor and all higher ones. */
+
 #endif

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "agent/runner/runner.h"
+#include "common/sys/host.h"
 
 static int fail(const char *what, int code)
 {
@@ -45,6 +46,16 @@ static int set_owner(const struct runner_command *c)
         return setresgid(c->gid, c->gid, c->gid) < 0 || setresuid(c->uid, c->uid, c->uid) < 0 ? -errno : 0;
 }
 
+/* closefrom() aborts if it has neither close_range(), which came with Linux 5.9, nor /proc. */
+void runner_close_from(int first_fd)
+{
+        if (host_has(HOST_PROC))
+                closefrom(first_fd);
+        else if (close_range((unsigned)first_fd, ~0U, 0) < 0)
+                for (int fd = getdtablesize() - 1; fd >= first_fd; fd--)
+                        close(fd);
+}
+
 /* Descriptors 0-2 as it gets them, and no others. */
 static int set_descriptors(int output_fd)
 {
@@ -54,7 +65,7 @@ static int set_descriptors(int output_fd)
                 return -errno;
         if (output_fd >= 0 && (dup2(output_fd, STDOUT_FILENO) < 0 || dup2(output_fd, STDERR_FILENO) < 0))
                 return -errno;
-        closefrom(STDERR_FILENO + 1); /* Unlike close_range(), this also works before Linux 5.9. */
+        runner_close_from(STDERR_FILENO + 1);
         return 0;
 }
 
@@ -100,7 +111,8 @@ static int become(const struct runner_command *c, pid_t helper, int output_fd)
         if (!c->shares_folder && chdir("/") < 0)
                 return fail("/", 126);
         /* After the change of user, which forgets it: a killed helper takes its programs with it. */
-        if (prctl(PR_SET_PDEATHSIG, SIGKILL) < 0 || getppid() != helper)
+        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+        if (getppid() != helper)
                 return 126;
         reset_signals();
         /* After the change of user, so that a link in that user's directory cannot make root write elsewhere. */

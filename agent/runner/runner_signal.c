@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -12,6 +13,7 @@
 #include "common/fs/fs.h"
 #include "common/mem.h"
 #include "common/parse.h"
+#include "common/sys/host.h"
 #include "common/sys/pidfd.h"
 
 struct named { /* by the file */
@@ -49,19 +51,34 @@ static bool may_name(const struct named *n)
         cleanup_free char *process = mem_printf("/proc/%d", (int)n->pid);
         struct stat st;
 
+        if (geteuid() == 0 && host_lacks(HOST_PROC))
+                return true; /* The kernel decides in signal_by_id(). */
         return n->owner == 0 || n->owner == geteuid() || (stat(process, &st) == 0 && st.st_uid == n->owner);
+}
+
+/*
+ * Without a pidfd, the process ID could be reused just before the signal, and without /proc the process's user is unknown.
+ * Root therefore sends the signal as the file's owner, so that it cannot reach another user's process.
+ * The saved user ID stays 0, which keeps that owner from tracing this process.
+ */
+static int signal_by_id(const struct named *n, int signo)
+{
+        if (geteuid() == 0 && n->owner != 0 && setresuid(n->owner, n->owner, 0) < 0)
+                return -1;
+        return kill(n->pid, signo);
 }
 
 /* The process is pinned first and the file is read again then: if it names the same one still, no other can get the signal. */
 int program_signal(const char *pid_file, int signo)
 {
+        bool can_pin = !host_lacks(HOST_PIDFD) && !host_lacks(HOST_PROC);
         struct named n, again;
         int fd;
 
         if (read_pid(pid_file, &n) < 0)
                 return 1;
-        fd = pidfd_new(n.pid);
-        if (fd < 0) {
+        fd = can_pin ? pidfd_new(n.pid) : -1;
+        if (can_pin && fd < 0) {
                 dprintf(STDERR_FILENO, "process %d of %s: %s\n", (int)n.pid, pid_file, strerror(errno));
                 return 1;
         }
@@ -75,7 +92,7 @@ int program_signal(const char *pid_file, int signo)
                 dprintf(STDERR_FILENO, "%s: the file's owner is not the user of process %d\n", pid_file, (int)n.pid);
                 return 1;
         }
-        if (pidfd_signal(fd, signo) < 0) {
+        if ((can_pin ? pidfd_signal(fd, signo) : signal_by_id(&again, signo)) < 0) {
                 dprintf(STDERR_FILENO, "signal %d to process %d of %s: %s\n", signo, (int)n.pid, pid_file,
                         strerror(errno));
                 return 1;

@@ -51,7 +51,7 @@ struct watched {
 struct source {
         struct source *next;
         struct loop *loop;
-        int fd;
+        int fd; /* -1: there is no instance, so every path is polled */
         struct loop_watch *watch;
         struct file_watch *first;
         void *inodes; /* a tsearch(3) tree of struct inode_watch */
@@ -198,7 +198,10 @@ static void follow(struct file_watch *w, struct watched *f)
         const struct watched old = *f;
 
         *f = (struct watched){.path = old.path};
-        watch_components(w->source, f);
+        if (w->source->fd >= 0)
+                watch_components(w->source, f);
+        else
+                f->error = EBADF;
         f->stamp = stamp_of(f->path);
         free_steps(w->source, old.steps, old.steps_len);
         if (f->error != 0 && loop_timer_due(w->poll_timer) == USEC_NEVER)
@@ -220,22 +223,6 @@ static void report_within(struct file_watch *w, uint64_t usec)
 {
         if (loop_timer_due(w->timer) > clock_boottime_usec() + usec)
                 loop_timer_in(w->timer, usec);
-}
-
-static void on_poll(void *arg)
-{
-        struct file_watch *w = arg;
-
-        for (size_t i = 0; i < w->files_len; i++) {
-                struct watched *f = &w->files[i];
-                uint64_t stamp = f->stamp;
-
-                if (f->error == 0)
-                        continue;
-                follow(w, f);
-                if (f->error == 0 || f->stamp != stamp)
-                        report_within(w, SETTLE_USEC);
-        }
 }
 
 static bool is_affected(const struct watched *f, const struct inotify_event *e)
@@ -275,22 +262,45 @@ static void on_events(int fd, unsigned what, void *arg)
         }
 }
 
-/* NULL: the kernel gives none */
+/* Return: false, with errno, if the kernel grants no instance. */
+static bool open_source(struct source *s)
+{
+        s->fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+        if (s->fd >= 0)
+                s->watch = loop_watch_new(s->loop, s->fd, LOOP_READ, on_events, s);
+        return s->fd >= 0;
+}
+
+static void on_poll(void *arg)
+{
+        struct file_watch *w = arg;
+
+        if (w->source->fd < 0)
+                (void)open_source(w->source);
+        for (size_t i = 0; i < w->files_len; i++) {
+                struct watched *f = &w->files[i];
+                uint64_t stamp = f->stamp;
+
+                if (f->error == 0)
+                        continue;
+                follow(w, f);
+                if (f->error == 0 || f->stamp != stamp)
+                        report_within(w, SETTLE_USEC);
+        }
+}
+
 static struct source *source_of(struct loop *loop)
 {
         struct source *s = sources;
-        int fd;
 
         while (s && s->loop != loop)
                 s = s->next;
         if (s)
                 return s;
-        fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
-        if (fd < 0)
-                return NULL;
         s = mem_new(sizeof(*s));
-        *s = (struct source){.next = sources, .loop = loop, .fd = fd};
-        s->watch = loop_watch_new(loop, fd, LOOP_READ, on_events, s);
+        *s = (struct source){.next = sources, .loop = loop};
+        if (!open_source(s))
+                log_warn("files cannot be watched with inotify: %s; checking them every second", strerror(errno));
         sources = s;
         return s;
 }
@@ -308,7 +318,8 @@ static void leave_source(struct file_watch *w)
                 at = &(*at)->next;
         *at = s->next;
         loop_watch_free(s->watch);
-        close(s->fd);
+        if (s->fd >= 0)
+                close(s->fd);
         mem_free(s);
 }
 
@@ -322,6 +333,16 @@ static void join_source(struct file_watch *w, struct source *s)
         s->first = w;
 }
 
+/* A new watch may replace one that has not polled since the file changed. With inotify, the shared queue keeps that event. */
+static bool has_unreported_change(const struct source *s, const struct watched *f)
+{
+        for (const struct file_watch *w = s->first; w && f->error != 0; w = w->next)
+                for (size_t i = 0; i < w->files_len; i++)
+                        if (w->files[i].stamp != f->stamp && strcmp(w->files[i].path, f->path) == 0)
+                                return true;
+        return false;
+}
+
 void file_watch_add(struct file_watch *w, const char *path)
 {
         for (size_t i = 0; i < w->files_len; i++)
@@ -330,18 +351,15 @@ void file_watch_add(struct file_watch *w, const char *path)
         w->files = mem_resize(w->files, w->files_len + 1, sizeof(*w->files));
         w->files[w->files_len] = (struct watched){.path = mem_strdup(path)};
         follow(w, &w->files[w->files_len++]);
+        if (has_unreported_change(w->source, &w->files[w->files_len - 1]))
+                report_within(w, POLL_USEC);
 }
 
 struct file_watch *file_watch_new(struct loop *loop, const char *const *paths, loop_fn fn, void *arg)
 {
         struct source *source = source_of(loop);
-        struct file_watch *w;
+        struct file_watch *w = mem_new(sizeof(*w));
 
-        if (!source) {
-                log_warn("files cannot be watched for changes: %s; use SIGHUP after a change", strerror(errno));
-                return NULL;
-        }
-        w = mem_new(sizeof(*w));
         *w = (struct file_watch){.fn = fn, .arg = arg};
         join_source(w, source);
         w->timer = loop_timer_new(loop, on_settled, w);
@@ -349,7 +367,7 @@ struct file_watch *file_watch_new(struct loop *loop, const char *const *paths, l
         for (; *paths; paths++)
                 file_watch_add(w, *paths);
         for (size_t i = 0; i < w->files_len; i++)
-                if (w->files[i].error != 0)
+                if (w->files[i].error != 0 && source->fd >= 0)
                         log_warn("%s: cannot be watched for changes yet: %s; checking it every second",
                                  w->files[i].path, strerror(w->files[i].error));
         return w;

@@ -8,7 +8,8 @@ struct file_watch;
 
 /*
  * New. paths: NULL-terminated, copied; they need not exist. fn is called a tenth of a second after a change to a file or to a
- * link or directory on its path. It takes a second if the writer keeps the file open, or if a directory was missing.
+ * link or directory on its path. It takes a second if the writer keeps the file open, if a directory was missing, or if
+ * inotify is unavailable.
  */
 struct file_watch *file_watch_new(struct loop *loop, const char *const *paths, loop_fn fn, void *arg);
 /* One more path, copied, unless it has it. Call it before the file is read, so that no change is missed. */

@@ -1,10 +1,13 @@
 /* tests/unit/test_file_watch.c: a credential file is noticed however it gets there. */
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/inotify.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -271,6 +274,39 @@ static void former_target_of_a_link_is_ignored(void **state)
         shell(s, "rm b");
 }
 
+static bool lacks_inotify;
+
+int inotify_init1(int flags)
+{
+        errno = EMFILE;
+        return lacks_inotify ? -1 : (int)syscall(SYS_inotify_init1, flags);
+}
+
+static void files_are_polled_until_inotify_is_available(void **state)
+{
+        struct scene *s = *state;
+        const char *paths[] = {s->path, NULL};
+        struct file_watch *old;
+
+        file_watch_free(s->watch);
+        lacks_inotify = true;
+        old = file_watch_new(s->loop, paths, on_change, s);
+        put(s->path);
+        assert_int_equal(told_within(s, 2 * USEC_PER_SEC), 1);
+
+        /* A change just before the watch is replaced is reported once. */
+        unlink(s->path);
+        s->watch = file_watch_new(s->loop, paths, on_change, s);
+        file_watch_free(old);
+        assert_int_equal(told_within(s, 2 * USEC_PER_SEC), 1);
+        assert_int_equal(told_within(s, 3 * USEC_PER_SEC), 0);
+
+        lacks_inotify = false;
+        assert_int_equal(told_within(s, 2 * USEC_PER_SEC), 1);
+        put(s->path);
+        assert_int_equal(told_within(s, USEC_PER_SEC / 3), 1); /* This is sooner than a poll. */
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -285,6 +321,7 @@ int main(void)
                 cmocka_unit_test_setup_teardown(changes_along_the_path_are_noticed, setup, teardown),
                 cmocka_unit_test_setup_teardown(writer_that_keeps_the_file_open_is_noticed, setup, teardown),
                 cmocka_unit_test_setup_teardown(former_target_of_a_link_is_ignored, setup, teardown),
+                cmocka_unit_test_setup_teardown(files_are_polled_until_inotify_is_available, setup, teardown),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
