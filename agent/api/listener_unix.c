@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "agent/api/socket.h"
+#include "agent/config/config_host.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/sys/sdnotify.h"
@@ -85,6 +86,8 @@ void listener_check_machine(struct config_reader *r, const struct listener *l)
 {
         struct stat st;
 
+        if (!l->metrics_only)
+                config_check_unix_callers(r, l->where, l->kind->is_for_units);
         if (getenv("LISTEN_FDS") || l->address[0] != '/') /* a service manager makes its sockets as it likes */
                 return;
         if (lstat(l->address, &st) < 0) {

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "agent/config/config_environment.h"
+#include "agent/config/config_host.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/http/host_name.h"
@@ -431,6 +432,10 @@ void config_check_vault(struct config_reader *r)
                                "Vault's CA instead");
         if (!v->client_cert != !v->client_key)
                 config_error_at(r, pair_where, "client_cert and client_key must be set together; add the missing one");
-        if (r->depth == CONFIG_FULL)
+        if (r->depth == CONFIG_FULL) {
+                cleanup_free char *address_where = origin(r, "address", "ADDR");
+
                 check_files(r);
+                config_check_resolver(r, address_where);
+        }
 }

@@ -2,7 +2,6 @@
 #include "agent/store/policy.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <string.h>
 #include <systemd/sd-login.h>
 #include <unistd.h>
@@ -10,15 +9,8 @@
 #include "agent/config/config.h"
 #include "agent/store/rights.h"
 #include "common/mem.h"
+#include "common/sys/pidfd.h"
 #include "common/sys/unixsock.h"
-
-/* A pid may have a new owner by now, a pidfd cannot: readable means that the process is gone. */
-static bool is_alive(int pidfd)
-{
-        struct pollfd p = {.fd = pidfd, .events = POLLIN};
-
-        return poll(&p, 1, 0) == 0;
-}
 
 /*
  * The peer's system unit. Across containers the kernel tells no pid, and then there is no unit. Whether the process lives is
@@ -35,7 +27,7 @@ char *policy_unit(const struct peer *p)
                 return NULL;
         if (sd_pid_get_user_unit(p->pid, &of_user) >= 0)
                 return NULL;
-        if (!is_alive(p->pidfd))
+        if (!pidfd_is_alive(p->pidfd))
                 return NULL;
         unit = found;
         found = NULL;

@@ -18,6 +18,7 @@
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
+#include "common/sys/host.h"
 #include "common/sys/sockdiag.h"
 #include "common/sys/unixsock.h"
 
@@ -320,11 +321,22 @@ void http_server_add_listener(struct http_server *s, int fd, bool is_unix)
         add_listener(s, fd, NULL)->look_up = is_unix ? unixsock_peer : NULL;
 }
 
+/* If the host does identify callers, a failed lookup means that this caller is gone, and its connection is refused. */
+static int look_up_local(int fd, struct peer *ret_peer)
+{
+        int r = sockdiag_peer(fd, ret_peer);
+
+        if (r == 0 || !host_lacks(HOST_TCP_PEERS))
+                return r;
+        *ret_peer = PEER_UNIDENTIFIED;
+        return 0;
+}
+
 void http_server_add_local_listener(struct http_server *s, int fd, const void *data)
 {
         struct http_listener *l = add_listener(s, fd, NULL);
 
-        l->look_up = sockdiag_peer;
+        l->look_up = look_up_local;
         l->data = data;
 }
 
