@@ -6,11 +6,11 @@
 #include <string.h>
 
 #include "agent/api/socket.h"
+#include "agent/config/config_host.h"
 #include "common/http/http_server.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/parse.h"
-#include "common/sys/sockdiag.h"
 
 /* --- its configuration --- */
 
@@ -79,7 +79,7 @@ static void check_role(struct config_reader *r, const struct hcl_node *node, con
 }
 
 /* Return: why a listener that Vault Agent would open cannot be opened; NULL if it can. */
-static const char *reason_to_stay_closed(const struct config_reader *r, const struct listener_block *block)
+static const char *reason_to_stay_closed(const struct listener_block *block)
 {
         const struct listener *l = &block->l;
 
@@ -89,8 +89,6 @@ static const char *reason_to_stay_closed(const struct config_reader *r, const st
                 return "its address is not of the form IP:PORT";
         if (!l->metrics_only && block->tls_files[0] && !block->has_tls_disabled)
                 return "listeners do not support TLS; set tls_disable = true";
-        if (!l->metrics_only && r->depth == CONFIG_FULL && sockdiag_check() < 0)
-                return "the kernel cannot identify the user behind a TCP connection; load the tcp_diag module";
         return NULL;
 }
 
@@ -113,7 +111,7 @@ static void check(struct config_reader *r, const struct hcl_node *node, struct l
         number_localhost(l);
         if (r->compat)
                 number_wildcard(l);
-        reason = r->compat ? reason_to_stay_closed(r, block) : NULL;
+        reason = r->compat ? reason_to_stay_closed(block) : NULL;
         if (reason) {
                 config_warn(r, node,
                             "listener \"tcp\" on %.100s stays closed, so a program that relies on it will fail: %s",
@@ -138,16 +136,10 @@ static void check(struct config_reader *r, const struct hcl_node *node, struct l
         l->socket_mode = 0;
 }
 
-#define UNTOLD                                                                                                         \
-        "the kernel cannot identify the user behind a TCP connection: %s; restart leasekeeperd.socket, load the "      \
-        "tcp_diag module, or use listener \"unix\""
-
 static void check_machine(struct config_reader *r, const struct listener *l)
 {
-        int err = l->metrics_only ? 0 : sockdiag_check();
-
-        if (err < 0)
-                config_error_at(r, l->where, UNTOLD, strerror(-err));
+        if (!l->metrics_only)
+                config_check_tcp_callers(r, l->where);
 }
 
 /* --- listening --- */
@@ -173,13 +165,9 @@ static struct socket_port *serve(struct output_socket *o, const struct listener 
 static int open_port(struct output_socket *o, const struct listener *l, void **ret_port)
 {
         cleanup_free char *error = NULL;
-        int fd, err = l->metrics_only ? 0 : sockdiag_check();
+        int fd, err;
 
         *ret_port = NULL;
-        if (err < 0) {
-                log_error("%s: " UNTOLD, l->where, strerror(-err));
-                return err;
-        }
         err = http_listen_tcp(l->address, SOCKET_BACKLOG, &fd, &error);
         if (err < 0) {
                 log_error("%s: %s", l->where, error);
