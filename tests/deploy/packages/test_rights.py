@@ -96,7 +96,7 @@ def test_a_unit_of_a_users_manager_is_no_unit_of_the_system(rights):
 # A port, in the unit's sandbox
 
 def test_a_loopback_port_in_the_units_sandbox(rights):
-    """The agent may make no netlink socket itself: leasekeeperd.socket hands it over."""
+    """The sandbox must permit the netlink socket with which the agent identifies callers."""
     d = rights
     get = (f"perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(\"127.0.0.1:{d.port}\") or die; "
            f"print $s \"{REQUEST.format('dbinfo')}\"; print <$s>'")

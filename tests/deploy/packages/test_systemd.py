@@ -18,8 +18,8 @@ from box import exposure, listing
 # What the units promise
 
 def test_the_sandbox_is_tight(deployed):
-    """systemd-analyze's measure: at most 1.5 for what holds the token, 2.0 for the app."""
-    assert exposure(deployed, "leasekeeperd.service") <= 1.5
+    """systemd-analyze's measure: at most 1.6 for what holds the token, 2.0 for the app."""
+    assert exposure(deployed, "leasekeeperd.service") <= 1.6
     assert exposure(deployed, "notesd.service") <= 2.0
     units = ("leasekeeperd.service leasekeeperd.socket leasekeeperd-credential.socket notesd.service notesd.socket "
              "run-leasekeeper.mount")
