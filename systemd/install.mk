@@ -3,7 +3,9 @@ SYSCONF_DIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),/etc,$(PREFIX)/etc)
 UNIT_DIR    ?= $(PREFIX)/lib/systemd/system
 LIB_DIR     ?= $(PREFIX)/lib
 AGENT_UNITS := leasekeeperd.service leasekeeperd.socket leasekeeperd-credential.socket run-leasekeeper.mount \
-        leasekeeperd@.service leasekeeperd@.socket run-leasekeeper.d.mount
+        leasekeeperd@.service leasekeeperd@.socket run-leasekeeper.d.mount leasekeeperd-netlink.socket leasekeeperd-netlink@.socket
+# Unlike a Wants= line, these links also apply to a service that was copied to /etc.
+AGENT_WANTS := leasekeeperd.service.wants/leasekeeperd-netlink.socket leasekeeperd@.service.wants/leasekeeperd-netlink@.socket
 APP_UNITS   := notesd.service notesd.socket
 MAN_PAGES   := $(wildcard docs/*.[1358])
 COMPLETIONS := $(PREFIX)/share/bash-completion/completions
@@ -41,6 +43,7 @@ install-agent: $(BUILD)/leasekeeperd $(BUILD)/leasekeeper
 	for p in $(DOC_PAGES); do to=$(DESTDIR)$(DOC_DIR)/$${p##*/}; \
 	        sed -E '$(DOC_LINKS); $(DOC_PATHS)' $$p >$$to && chmod 0644 $$to || exit 1; done
 	$(call install_units,$(AGENT_UNITS))
+	cd $(DESTDIR)$(UNIT_DIR) && for w in $(AGENT_WANTS); do install -d $${w%/*} && ln -sfn ../$${w#*/} $$w || exit 1; done
 	install -D -m 0644 systemd/leasekeeper.sysusers.conf $(DESTDIR)$(PREFIX)/lib/sysusers.d/leasekeeper.conf
 	install -D -m 0644 systemd/leasekeeper.tmpfiles.conf $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/leasekeeper.conf
 	install -D -m 0644 systemd/leasekeeperd.hcl.example $(DESTDIR)$(DOC_DIR)/examples/agent.hcl
@@ -55,6 +58,8 @@ uninstall:
 	        $(addprefix $(DESTDIR)$(LIB_DIR)/,$(notdir $(LIB)) libleasekeeper.so pkgconfig/leasekeeper.pc) $(addprefix $(DESTDIR)$(UNIT_DIR)/,$(AGENT_UNITS) $(APP_UNITS))
 	rm -f $(foreach p,$(MAN_PAGES),$(DESTDIR)$(PREFIX)/share/man/man$(subst .,,$(suffix $(p)))/$(notdir $(p)))
 	rm -f $(addprefix $(DESTDIR)$(COMPLETIONS)/,leasekeeper leasekeeperd)
+	rm -f $(addprefix $(DESTDIR)$(UNIT_DIR)/,$(AGENT_WANTS))
+	rmdir $(addprefix $(DESTDIR)$(UNIT_DIR)/,$(dir $(AGENT_WANTS))) 2>/dev/null || :
 	rm -rf $(DESTDIR)$(DOC_DIR)
 deb:
 	$(Q)systemd/make-deb.sh $(VERSION)

@@ -1,4 +1,4 @@
-# Derives leasekeeperd@.service and leasekeeperd@.socket from the plain units, so that both have one sandbox. Run with sed -E.
+# Derives leasekeeperd@.service and its sockets from the plain units, so that both have one sandbox. Run with sed -E.
 #
 # Each instance has its own user, because commands run as the agent's user and can read its token. DynamicUser= would not do:
 # it moves a preserved runtime directory to /run/private, where applications cannot reach the socket or the files.
@@ -8,10 +8,12 @@
 /^#/d
 s,^Description=.*,& (%i),
 s,leasekeeperd\.socket,leasekeeperd@%i.socket,
+s,^(Service=leasekeeperd),\1@%i,
+s,^ConditionPathExists(=.*/leasekeeperd)\.service$,ConditionPathExistsGlob\1@*.service,
 s,/(etc|run)/leasekeeper/,/\1/leasekeeper.d/%i/,
 s,^(RuntimeDirectory)=.*,\1=leasekeeper.d/%i,
 s,^(User|Group|SocketUser|SocketGroup)=.*,\1=leasekeeper-%i,
 s,:leasekeeper\.secret-id$,:leasekeeper.%i.secret-id,
-/^\[Socket\]$/a\
+/^ListenStream=/i\
 # If the directory belonged to root, the service's RuntimeDirectory= would change its owner recursively and so undo SocketGroup=.\
 ExecStartPre=install -d -o leasekeeper-%i -g leasekeeper-%i /run/leasekeeper.d/%i

@@ -66,7 +66,7 @@ esac
 
 target_of() {
         case $1 in
-        lib/systemd/system/*) echo "$destdir$unit_dir/${1##*/}" ;;
+        lib/systemd/system/*) echo "$destdir$unit_dir/${1#lib/systemd/system/}" ;;
         *) echo "$destdir$prefix/$1" ;;
         esac
 }
@@ -128,6 +128,7 @@ else
         for file in $files; do
                 rm -f "$(target_of "$file")"
         done
+        rmdir "$destdir$unit_dir"/leasekeeperd*.wants 2>/dev/null || :
         rm -rf "$destdir$prefix/share/doc/leasekeeper"
         if $is_system; then services_forget; fi
         if $has_package; then services_install /usr; fi

@@ -148,3 +148,6 @@ def test_install_agent_neither_builds_nor_installs_the_app(tmp_path):
     subprocess.run(["make", "install-agent", f"PREFIX={tmp_path}"], cwd=TOP, check=True, stdout=subprocess.DEVNULL)
     assert {path.name for path in tmp_path.glob("*bin/*")} == {"leasekeeperd", "leasekeeper"}
     assert {path.name for path in tmp_path.glob("lib/systemd/system/*.service")} == {"leasekeeperd.service", "leasekeeperd@.service"}
+    for at, instance in (("", ""), ("@", "@%i")):
+        wanted = tmp_path / f"lib/systemd/system/leasekeeperd{at}.service.wants/leasekeeperd-netlink{at}.socket"
+        assert f"[Socket]\nListenNetlink=inet-diag\nService=leasekeeperd{instance}.service\n" in wanted.read_text()
