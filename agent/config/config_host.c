@@ -11,17 +11,19 @@
 #include "common/mem.h"
 #include "common/sys/host.h"
 
-/* The agent still starts, because its other outputs work. */
+/* The error fails -check and a reload. The agent still starts, as degraded, because its other outputs work. */
 __attribute__((format(printf, 3, 4))) static void report_unusable(struct config_reader *r, const char *where,
                                                                   const char *fmt, ...)
 {
+        bool cannot_start = r->cannot_start;
         char text[512];
         va_list args;
 
         va_start(args, fmt);
         (void)vsnprintf(text, sizeof(text), fmt, args);
         va_end(args);
-        config_warn_at(r, where, "%s", text);
+        config_error_at(r, where, "%s", text);
+        r->cannot_start = cannot_start;
 }
 
 static bool is_any_rule(const struct config_allow *allow)

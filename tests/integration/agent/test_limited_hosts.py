@@ -54,8 +54,9 @@ def tcp_listener(port):
 
 def check_reports(agent, text, env=None):
     """Return whether -check reports an unusable setting with this text. Otherwise the check must pass."""
-    assert agent.run("-check", env=env) == 0, agent.log()
-    return text in agent.log()
+    code = agent.run("-check", env=env)
+    assert code == (1 if text in agent.log() else 0), agent.log()
+    return code == 1
 
 
 def status_on(port, path, method="GET"):
@@ -110,6 +111,7 @@ def test_unidentified_caller_matches_no_rule(agent, rule):
     for env, status in ((gvisor, 403), ({}, 200)):
         agent.start(env).wait_file("info")
         assert [agent.ask("GET", path).status for path in ("secrets/info", "status")] == [status, status]
+        assert ("degraded" in agent.ask("GET", "health").text) == (status == 403)
         agent.stop()
 
 
