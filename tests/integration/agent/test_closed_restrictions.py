@@ -5,8 +5,9 @@ from socket import AF_UNIX
 from socket import socket as new_socket
 
 import pytest
-from compat_agent import TEMPLATE, CompatAgent
-from plain_agent import daemons
+from agent_support import TEMPLATE
+from daemons import Agent
+import daemons
 from vault import FakeVault
 
 pytestmark = pytest.mark.quick
@@ -25,7 +26,7 @@ def vault():
 
 @pytest.fixture
 def agent(scratch, vault):
-    agent = CompatAgent(scratch, vault.address)
+    agent = Agent.as_vault(scratch, vault.address)
     yield agent
     agent.stop()
 

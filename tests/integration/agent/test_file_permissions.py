@@ -6,7 +6,7 @@ import stat
 from collections import namedtuple
 
 import pytest
-from compat_agent import CompatAgent
+from daemons import Agent
 from programs import bao_program
 
 pytestmark = [pytest.mark.root, pytest.mark.vault]
@@ -81,8 +81,8 @@ def test_outputs_have_the_permissions_that_the_reference_agent_gives(scratch, pa
     root.write(f"sys/{mount}", {"type": "approle"})
     root.write(f"{mount}/role/r", {"role_id": "role"})
     secret_id = root.write(f"{mount}/role/r/secret-id")["data"]["secret_id"]
-    ours, reference = (CompatAgent(scratch, pair.bao.address, ca_file=pair.bao.ca_file, secret_id=secret_id) for _ in range(2))
-    reference.link = bao_program()
+    ours, reference = (Agent.as_vault(scratch, pair.bao.address, ca_file=pair.bao.ca_file, secret_id=secret_id) for _ in range(2))
+    reference.program = reference.link = bao_program()
 
     # For planted files, the reference's result depends on the kernel's fs.protected_* settings.
     expected = render(reference, mount, umask, [row for row in ROWS if not is_planted(row)])

@@ -6,8 +6,9 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from compat_agent import TEMPLATE, CompatAgent
-from plain_agent import TOP
+from agent_support import TEMPLATE
+from daemons import Agent
+from agent_support import TOP
 
 pytestmark = [pytest.mark.quick, pytest.mark.skipif(os.geteuid() != 0, reason="the installers need root")]
 SYSTEMCTL = """#!/bin/sh
@@ -37,9 +38,9 @@ def upgrade(directory, pid):
 
 
 def test_agent_whose_check_fails_keeps_running(scratch, tmp_path):
-    good = CompatAgent(scratch, "http://127.0.0.1:1").configure(TEMPLATE + "ui = true")
-    bad = CompatAgent(scratch, "http://127.0.0.1:1").configure(TEMPLATE + 'listener "unix" { address = "@/s" mode = "0600" }')
-    commands = {"bad": f"{bad.link} agent -config {bad.config}", "good": f"{good.link} agent -config {good.config}",
+    good = Agent.as_vault(scratch, "http://127.0.0.1:1").configure(TEMPLATE + "ui = true")
+    bad = Agent.as_vault(scratch, "http://127.0.0.1:1").configure(TEMPLATE + 'listener "unix" { address = "@/s" mode = "0600" }')
+    commands = {"bad": f"{bad.link} agent -config {bad.config_file}", "good": f"{good.link} agent -config {good.config_file}",
                 "variable": f"{good.program} -config $FILE", "wrapper": f"{tmp_path}/wrapper"}
     for name, command in commands.items():
         (tmp_path / f"{name}.service").write_text(command)
@@ -53,8 +54,8 @@ def test_agent_whose_check_fails_keeps_running(scratch, tmp_path):
 
 
 def test_check_sees_the_variables_of_the_running_agent(scratch, tmp_path):
-    agent = CompatAgent(scratch, "set by the unit").configure(TEMPLATE)
-    (tmp_path / "a.service").write_text(f"{agent.link} agent -config {agent.config}")
+    agent = Agent.as_vault(scratch, "set by the unit").configure(TEMPLATE)
+    (tmp_path / "a.service").write_text(f"{agent.link} agent -config {agent.config_file}")
     for env, is_restarted in (({}, False), ({"VAULT_TOKEN": "it's\n$x", "VAULT_ADDR": "http://127.0.0.1:1"}, True)):
         with subprocess.Popen(["cat"], stdin=subprocess.PIPE, env=env) as running:
             messages = upgrade(tmp_path, running.pid)

@@ -11,9 +11,9 @@ from pathlib import Path
 import daemons
 import pytest
 import servers
-from compat_agent import CompatAgent
+from daemons import Agent
 from limited_host import without
-from plain_agent import TOP
+from agent_support import TOP
 from preload import preload
 from vault import FakeVault
 
@@ -31,7 +31,7 @@ NO_PROC = pytest.param("proc", marks=HIDES_PROC)
 @pytest.fixture
 def agent(scratch):
     with FakeVault(tls=False) as vault:
-        agent = CompatAgent(scratch, vault.address)
+        agent = Agent.as_vault(scratch, vault.address)
         (agent.dir / "box").mkdir()
         yield agent
         agent.stop()

@@ -7,7 +7,7 @@ import struct
 import subprocess
 
 import pytest
-from plain_agent import PlainAgent
+from daemons import Agent
 from vault import FakeVault
 
 pytestmark = pytest.mark.root
@@ -75,7 +75,7 @@ def vault():
 
 @pytest.fixture
 def agent(scratch, vault):
-    made = PlainAgent(scratch, vault.address)
+    made = Agent(scratch, vault.address)
     made.dir.chmod(0o755)
     yield made
     made.stop()

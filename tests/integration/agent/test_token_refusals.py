@@ -2,7 +2,7 @@
 
 import pytest
 from daemons import UnixConnection, ask
-from plain_agent import PlainAgent
+from daemons import Agent
 from vault import FakeVault
 
 pytestmark = pytest.mark.quick
@@ -17,7 +17,7 @@ def vault():
 
 @pytest.fixture
 def agent(scratch, vault):
-    agent = PlainAgent(scratch, vault.address)
+    agent = Agent(scratch, vault.address)
     yield agent
     agent.stop()
 

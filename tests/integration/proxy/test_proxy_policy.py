@@ -7,7 +7,7 @@ import re
 import uuid
 
 import pytest
-from compat_agent import CompatAgent
+from daemons import Agent
 from daemons import UnixConnection, ask, policy_of
 from servers import is_vault
 
@@ -41,7 +41,7 @@ def mount(vault):
 @pytest.fixture
 def agent(scratch, vault, mount):
     secret_id = vault.write(f"auth/{mount}/role/{mount}/secret-id")["data"]["secret_id"]
-    agent = CompatAgent(scratch, vault.address, ca_file=vault.ca_file, role_id=mount, secret_id=secret_id)
+    agent = Agent.as_vault(scratch, vault.address, ca_file=vault.ca_file, role_id=mount, secret_id=secret_id)
     yield agent
     agent.stop()
 
@@ -56,7 +56,7 @@ def block(rules, name="p", user="@UID"):
 
 def start_with_printed_policy(agent, vault, mount, text):
     agent.configure(SOCKET + text).edit('method "approle" {', f'method "approle" {{\n mount_path = "auth/{mount}"')
-    policy = policy_of(agent.config)
+    policy = policy_of(agent.config_file)
     vault.write(f"sys/policies/acl/{mount}", {"policy": policy})
     agent.start()
     return policy
@@ -139,7 +139,7 @@ def test_secret_path_that_a_policy_cannot_name_is_printed_as_a_valid_comment(age
     paths = {"a{{x": "a%7B%7Bx", "b/{{identity.entity.id}}": "b/%7B%7Bidentity.entity.id%7D%7D", "c+*x": "c+*x", "d+*": "d+*"}
     agent.configure(SOCKET + "".join(f'secret "s{i}" {{ path = "{mount}/{path}"  allow {{ user = "@UID" }} }}\n'
                                      for i, path in enumerate([*paths, "e{x}"])))
-    policy = policy_of(agent.config)
+    policy = policy_of(agent.config_file)
     printed, widened = client_with(pair, policy), client_with(pair, policy.replace("# path ", "path "))
     assert printed.raw("GET", f"{mount}/e%7Bx%7D")[0] == 404
     for path in paths.values():

@@ -3,7 +3,7 @@
 import pytest
 from daemons import UnixConnection, ask
 from frozen_state import thaw
-from plain_agent import PlainAgent
+from daemons import Agent
 from servers import wait_until
 from vault import FakeVault
 
@@ -19,7 +19,7 @@ def vault():
 
 @pytest.fixture
 def agent(scratch, vault):
-    agent = PlainAgent(scratch, vault.address)
+    agent = Agent(scratch, vault.address)
     yield agent
     assert agent.stop() == 0
 
@@ -46,11 +46,11 @@ def test_saved_leases_are_served_and_renewed(agent, vault, leases):
 
 
 def test_saved_lease_ends_with_its_rule_although_another_block_grants_the_path(agent, vault, leases):
-    before, _, after = agent.config.read_text().rpartition('user = "0"')
-    agent.config.write_text(f'{before}user = "4242"{after}{UNRELATED}')
+    before, _, after = agent.config_file.read_text().rpartition('user = "0"')
+    agent.config_file.write_text(f'{before}user = "4242"{after}{UNRELATED}')
     agent.start()
     wait_until("the user's lease to be revoked", lambda: leases["user"] not in vault.model.leases)
     assert call(agent, "PUT", "sys/leases/renew", {"lease_id": leases["group"]}).status == 200
-    agent.config.write_text(agent.config.read_text().replace('group = "0"', 'group = "4242"'))
+    agent.config_file.write_text(agent.config_file.read_text().replace('group = "0"', 'group = "4242"'))
     assert agent.ask("POST", "reload").status == 200
     wait_until("the group's lease to be revoked", lambda: leases["group"] not in vault.model.leases)
