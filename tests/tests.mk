@@ -40,6 +40,7 @@ $(BUILD)/tests/unit/test_fs_faults: LDFLAGS += $(patsubst %,-Wl$(,)--wrap=%,clos
 # A target is linked with libFuzzer where SAN says so; else with a main() that replays its corpus, and then it is a unit test.
 FUZZ_BIN := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/verify/fuzz/fuzz_*.c))
 fuzz-targets: $(FUZZ_BIN)
+$(patsubst %,$(BUILD)/tests/verify/fuzz/fuzz_%_response,aws cloud): LDFLAGS += $(patsubst %,-Wl$(,)--wrap=http_client_%,new free send)
 $(FUZZ_BIN): $(BUILD)/%: $(BUILD)/%.o $(if $(findstring fuzzer,$(SAN)),,$(BUILD)/tests/verify/fuzz/replay.o) \
                 $(BUILD)/libsupport.a $(BUILD)/libagent.a $(BUILD)/libapp.a $(BUILD)/libcommon.a
 	$(call say,LD,$@)

@@ -67,7 +67,11 @@ static void respond(void *arg)
         on_reply(&reply, client->arg);
 }
 
-struct http_client *http_client_new(struct loop *loop, const struct http_client_config *config, char **ret_error)
+typeof(http_client_new) __wrap_http_client_new;
+typeof(http_client_free) __wrap_http_client_free;
+typeof(http_client_send) __wrap_http_client_send;
+
+struct http_client *__wrap_http_client_new(struct loop *loop, const struct http_client_config *config, char **ret_error)
 {
         (void)loop;
         (void)ret_error;
@@ -75,15 +79,15 @@ struct http_client *http_client_new(struct loop *loop, const struct http_client_
         return mem_new(sizeof(struct http_client));
 }
 
-struct http_client *http_client_free(struct http_client *c)
+struct http_client *__wrap_http_client_free(struct http_client *c)
 {
         must(!c || !c->on_reply);
         return mem_free(c);
 }
 
 /* The instance metadata service supplies a header value and the last path segment of later requests. */
-struct http_call *http_client_send(struct http_client *c, const struct http_client_request *request,
-                                   http_reply_fn on_reply, void *arg)
+struct http_call *__wrap_http_client_send(struct http_client *c, const struct http_client_request *request,
+                                          http_reply_fn on_reply, void *arg)
 {
         must(!c->on_reply);
         must(exchange.requests == 0 || exchange.status == 200);

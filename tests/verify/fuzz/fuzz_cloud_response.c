@@ -59,7 +59,11 @@ static void respond(void *arg)
         on_reply(&reply, client->arg);
 }
 
-struct http_client *http_client_new(struct loop *loop, const struct http_client_config *config, char **ret_error)
+typeof(http_client_new) __wrap_http_client_new;
+typeof(http_client_free) __wrap_http_client_free;
+typeof(http_client_send) __wrap_http_client_send;
+
+struct http_client *__wrap_http_client_new(struct loop *loop, const struct http_client_config *config, char **ret_error)
 {
         (void)loop;
         (void)ret_error;
@@ -67,15 +71,15 @@ struct http_client *http_client_new(struct loop *loop, const struct http_client_
         return mem_new(sizeof(struct http_client));
 }
 
-struct http_client *http_client_free(struct http_client *c)
+struct http_client *__wrap_http_client_free(struct http_client *c)
 {
         must(!c || !c->on_reply);
         return mem_free(c);
 }
 
 /* Google's metadata server supplies a path segment and a header value of the request for a signature. */
-struct http_call *http_client_send(struct http_client *c, const struct http_client_request *request,
-                                   http_reply_fn on_reply, void *arg)
+struct http_call *__wrap_http_client_send(struct http_client *c, const struct http_client_request *request,
+                                          http_reply_fn on_reply, void *arg)
 {
         static const char accounts[] = "/v1/projects/-/serviceAccounts/";
         const char *sent = request->body ? CLIENT_SECRET : NULL;
