@@ -43,10 +43,7 @@ jobs:
       image: debian:bookworm
       options: --init --privileged --shm-size=4g --cgroupns=host -v /sys/fs/cgroup:/sys/fs/cgroup
     steps:
-      # Some tests read the agent's files with keytool or with systemd's parser. Skipping them would fail the run.
-      - run: |
-          apt-get update -qq
-          apt-get install -y -qq --no-install-recommends ca-certificates curl default-jre-headless git make systemd
+      - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates curl git make
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with: {persist-credentials: false, fetch-depth: 0} # the upgrade test builds the previous release
       # The tests install HashiCorp Vault, MySQL and other servers with it.

@@ -62,6 +62,9 @@ if [ "$level" != demo ]; then
         tests/lib/unpack-postgresql.sh
 fi
 if [ "$level" = all ]; then
+        # Tests read the agent's files with these programs, and activate its sockets.
+        command -v keytool >/dev/null || systemd/apt-install.sh default-jre-headless
+        command -v systemd-socket-activate >/dev/null || systemd/apt-install.sh systemd
         install_pinned build/http-tools tests/requirements-http.txt
         install_pinned build/lint tests/requirements-lint.txt
 fi
