@@ -2,10 +2,11 @@
 # apt-install.sh PACKAGE...: installs the Debian packages that are missing. Without root, it prints the command instead.
 set -eu
 
+installed=$(dpkg-query -W -f=' ${Package}=${db:Status-Status} ' "$@" 2>/dev/null || true)
 missing=
 for package in "$@"; do
-        case $(dpkg-query -W -f='${db:Status-Status}' "$package" 2>/dev/null || true) in
-        installed) ;;
+        case $installed in
+        *" $package=installed "*) ;;
         *) missing="$missing $package" ;;
         esac
 done
