@@ -26,7 +26,7 @@ packages=$SERVER_PACKAGES
 # shellcheck disable=SC2086  # a list of words
 systemd/build-deps.sh $packages
 
-# install_pinned FOLDER REQUIREMENTS: a venv with what the file pins. The mark is written last: what was interrupted is
+# install_pinned FOLDER REQUIREMENTS [PIP_OPTION]: a venv with what the file pins. The mark is written last: what was interrupted is
 # made again.
 install_pinned() {
         pin=$(sha256sum "$2" | cut -c 1-64)
@@ -36,7 +36,7 @@ install_pinned() {
         mkdir -p build
         /usr/bin/python3 -m venv "$1"
         "$1/bin/pip" install --quiet --disable-pip-version-check --no-input --no-deps --only-binary :all: \
-                --require-hashes -r "$2"
+                --require-hashes -r "$2" ${3:+"$3"}
         echo "$pin" >"$1/.pin"
 }
 
@@ -65,8 +65,9 @@ if [ "$level" = all ]; then
         # Tests read the agent's files with these programs, and activate its sockets.
         command -v keytool >/dev/null || systemd/apt-install.sh default-jre-headless
         command -v systemd-socket-activate >/dev/null || systemd/apt-install.sh systemd
-        install_pinned build/http-tools tests/requirements-http.txt
-        install_pinned build/lint tests/requirements-lint.txt
+        # These run only a few times, so compiling all of their modules would cost more than it saves.
+        install_pinned build/http-tools tests/requirements-http.txt --no-compile
+        install_pinned build/lint tests/requirements-lint.txt --no-compile
 fi
 
 install_openbao() {
