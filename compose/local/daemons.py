@@ -375,7 +375,8 @@ class Agent:
 
     def ask(self, method, path, body=None, headers=None, timeout=40):
         """Send a request to the socket, as the caller. A relative path is below /agent/v1/."""
-        return ask(UnixConnection(self.socket, timeout), method, os.path.join("/agent/v1", path), body, headers)
+        target = path if path == "*" or "://" in path else os.path.join("/agent/v1", path)
+        return ask(UnixConnection(self.socket, timeout), method, target, body, headers)
 
     def health(self):
         try:
