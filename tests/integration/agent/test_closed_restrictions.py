@@ -10,7 +10,6 @@ from daemons import Agent
 import daemons
 from vault import FakeVault
 
-pytestmark = pytest.mark.quick
 KV = "kv/notes/dbinfo"
 SOCKET = 'listener "unix" { address = "@/agent.sock" }\n'
 FORCE = 'api_proxy { use_auto_auth_token = "force" }\n'
@@ -53,6 +52,7 @@ def correct(agent, text):
     (["agent"], "tls_require_and_verify_client_cert = true", "tls_require_and_verify_client_cert = false"),
     ([], "tls_require_and_verify_client_cert = true", "tls_require_and_verify_client_cert = true tls_disable = true"),
 ])
+@pytest.mark.quick
 def test_only_the_restricted_listener_stays_closed(agent, words, wrong, right):
     agent.words = words
     start_degraded(agent, PROXY + f'listener "unix" {{ address = "@/second" {wrong} }}', "this listener stays closed")
@@ -98,6 +98,7 @@ def test_proxy_block_inside_api_proxy_grants_only_what_it_says(agent):
     assert (status_of(agent, KV), status_of(agent, "kv/other")) == (200, 403)
 
 
+@pytest.mark.quick
 def test_template_is_not_rendered_until_it_is_corrected(agent):
     start_degraded(agent, PRIVATE, "this block is disabled")
     assert not agent.read("private")
@@ -116,6 +117,7 @@ def test_program_does_not_run_as_the_wrong_user(agent):
     assert agent.edit('run_as = "app"', "").run() == 0 and (agent.dir / "ran").exists()
 
 
+@pytest.mark.quick
 def test_allow_block_switches_off_the_open_proxy(agent):
     rule = f'allow {{ user = "{os.geteuid() + 1}" }}'
     result = agent.configure(FORCE + SOCKET + f'secret "s" {{ path = "{KV}" {rule} }}').check()
