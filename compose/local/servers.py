@@ -28,6 +28,7 @@ import provision  # noqa: E402  (its folder is known only now)
 from admin_api import AdminApi  # noqa: E402
 
 ROOMY = 1 << 30  # bytes that must be free on tmpfs before the servers' data goes there
+POLL_SECONDS = 0.02
 DEADLINE_SECONDS = 60  # only ends a hang; a busy machine can stall a process for several seconds
 
 
@@ -178,7 +179,7 @@ def write_private(path, text, mode=0o600):
         f.write(text)
 
 
-def wait_until(what, condition, seconds=DEADLINE_SECONDS, step=0.02):
+def wait_until(what, condition, seconds=DEADLINE_SECONDS, step=POLL_SECONDS):
     """Calls condition() until it is true; its last value is returned. Raises Failed at the deadline."""
     deadline = time.monotonic() + seconds
     while True:
@@ -188,7 +189,9 @@ def wait_until(what, condition, seconds=DEADLINE_SECONDS, step=0.02):
             return value
         if is_last:
             raise Failed(f"waited {seconds:g} s for {what}")
-        time.sleep(step)
+        # A long wait polls less often, because most conditions cost a request. A test that watches closely keeps its step.
+        waited = seconds - (deadline - time.monotonic())
+        time.sleep(step if step < POLL_SECONDS else max(step, min(waited / 20, 0.2)))
 
 
 class Process:
