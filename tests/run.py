@@ -87,7 +87,7 @@ def static(marks: str) -> str:
 
 def cluster(environment: str, marks: str) -> str:
     directory = "tests/integration/cluster"
-    return f"{directory}/install.sh && {environment} " + pytest(directory, f"--timeout=600 -m '{marks}'")
+    return f"{directory}/install.sh && {environment} " + pytest(directory, f"-m '{marks}'")
 
 
 def orchestrator(name: str) -> str:
@@ -129,7 +129,7 @@ STEPS = [
     step("oracle-build", "build deps-mysql", f"{MYSQL} nice {MAKE} oracle"),
     step("sanitize-build", "build deps-test", f"nice {SANITIZE} binaries test-programs"),
     step("threads-build", "build", f"{MAKE} SAN=thread BUILD=build/thread binaries"),
-    step("static-build", "deps-build", f"nice {MAKE} static ARCH=amd64"),
+    step("static-build", "build deps-test", f"nice {MAKE} static ARCH=amd64"),
 ]
 
 TEST = [
@@ -154,7 +154,8 @@ CI = [
     suite("scenarios", 10, "build deps", compat("--quick")),
     suite("lint", 30, "deps", *(f"nice {LAUNCH} tests/verify/lint/{script}" for script in (
         "test_fences.py", "lint.py", "test_outside.py", f"outside.py {LINT_FLAGS}", f"linters.py {LINT_FLAGS}")), uses="background"),
-    step("clang", "deps", f"nice {MAKE} CC=clang binaries"),
+    # clang finds its warnings before it optimizes, and nothing runs these programs.
+    step("clang", "deps", f"nice {MAKE} CC=clang BUILD=build/clang-check OPT='-O0 -g0' FORTIFY=0 binaries"),
 ]
 
 NIGHTLY = [

@@ -12,6 +12,7 @@ import nomad_job
 from box import TOP, locked, run, wait_until
 from compose_stack import StackApp
 from servers import Failed, free_port
+from toolchain import TEST_BUILD, go
 from manifests import COMPOSE, KUBERNETES, NOMAD, documents, of_kind
 
 SCHEMAS = os.path.join(TOP, "tests", "deploy", "schemas")
@@ -25,8 +26,7 @@ def tool(name):
     """Return the path of a checker. It is built with the Go suites' toolchain and flags, to share their compiled standard library."""
     path = shutil.which(name) or os.path.join(TOP, "build", "tools", name)
     if not os.path.exists(path):
-        run(os.path.join(TOP, "tests", "lib", "go.sh"), "install", "-ldflags=-s -w", TOOLS[name],
-            env={**os.environ, "GOBIN": os.path.dirname(path)})
+        go(TOP, "install", TOOLS[name], env={**TEST_BUILD, "GOBIN": os.path.dirname(path)})
     return path
 
 

@@ -10,6 +10,7 @@ import pytest
 from daemons import base_env
 from servers import TOP, bao_program, free_port
 from proxy_support import PLAINTEXT, lives, start, wait_revoked
+from toolchain import go
 
 pytestmark = [pytest.mark.vault, pytest.mark.root]
 PLACEHOLDER = "leasekeeper-placeholder"
@@ -144,8 +145,7 @@ def test_hvac_example_works_with_the_rules_of_its_recipe(stand):
 @pytest.mark.skipif(not shutil.which("micromamba"), reason="needs micromamba, which installs Go")
 def test_go_api_and_its_lifetime_watcher(stand):
     program = Path(TOP, "build/go-proxy-client")
-    subprocess.run([Path(TOP, "tests/lib/go.sh"), "build", "-o", program, "./proxy"], cwd=Path(TOP, "tests/clients/vault-api"),
-                   check=True)
+    go(Path(TOP, "tests/clients/vault-api"), "build", "-o", str(program), "./proxy")
     client = Client(stand)
     for settings in ({}, {"VAULT_TOKEN": PLACEHOLDER, "VAULT_ADDR": f"unix://{stand.agent.socket}"}):
         client.env.update(settings)
