@@ -5,6 +5,7 @@ SAN     ?=
 WERROR  ?= -Werror
 PYTHON  ?= /usr/bin/python3
 VERSION := 0.5.0
+MAKEFLAGS += --no-builtin-rules
 
 VARIANT := $(if $(SAN),san,$(if $(findstring clang,$(CC)),clang,release))
 BUILD   ?= build/$(VARIANT)
@@ -16,7 +17,7 @@ BRANCH := $(or $(if $(findstring x86_64,$(shell $(CC) -dumpmachine)),-fcf-protec
 # Level 3 needs gcc 12 or clang. With an older compiler glibc warns about it.
 FORTIFY := $(shell $(CC) -O2 -Werror -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -include features.h -E -x c /dev/null >/dev/null 2>&1 && echo 3 || echo 2)
 HARD  := -fstack-protector-strong -fstack-clash-protection $(BRANCH) -fPIE $(if $(SAN),,-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=$(FORTIFY))
-OPT   ?= $(if $(SAN),-O1 -fno-omit-frame-pointer,-O2)
+OPT   ?= $(if $(SAN),-Og -fno-omit-frame-pointer,-O2)
 SANF  := $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all)
 PKGS_COMMON := libevent libevent_pthreads libsystemd jansson openssl
 PKGS_AGENT  := $(PKGS_COMMON) libcurl

@@ -144,12 +144,12 @@ CI = [
     # These are the tests that neither the first tier nor sanitize runs. make faults repeats the faults on the normal build.
     suite("integration-ci", 25, "build deps", integration("not quick and not slow and (not fault or no_sanitizer or real_time)")),
     suite("sanitize", 30, "sanitize-build deps", f"{SANITIZE} unit", f"{SANITIZED} {integration('smoke or (fault and not slow)')}"),
-    suite("test-vault", 20, "build deps deps-vault", f"{VAULT} {integration('vault')}"),
+    suite("test-vault", 20, "build deps deps-vault", f"{VAULT} {integration('vault', workers=3 * CORES)}"),
     suite("test-java", 15, "build deps-vault", java("not slow"), uses="servers clients"),
     suite("test-go", 20, "build deps", pytest("tests/clients/go", "--timeout=900"), uses="servers clients"),
     suite("test-pools-ci", 30, "build deps", pools("--ci", 3 * CORES), uses="servers clients"),
-    suite("test-mysql", 20, "oracle-build deps", f"{MYSQL} {integration('mysql', workers=3 * CORES)}",
-          f"{MYSQL} BIN_DIR=\"$PWD/build/oracle\" {integration('mysql', WITHOUT_C_CLIENT, 3 * CORES)}"),
+    suite("test-mysql", 20, "oracle-build deps", f"{MYSQL} {integration('mysql', workers=2 * CORES)}",
+          f"{MYSQL} BIN_DIR=\"$PWD/build/oracle\" {integration('mysql', WITHOUT_C_CLIENT, 2 * CORES)}"),
     suite("test-static-ci", 20, "static-build deps", static("not nightly")),
     suite("scenarios", 10, "build deps", compat("--quick")),
     suite("lint", 30, "deps", *(f"nice {LAUNCH} tests/verify/lint/{script}" for script in (

@@ -47,6 +47,11 @@ $(FUZZ_BIN): $(BUILD)/%: $(BUILD)/%.o $(if $(findstring fuzzer,$(SAN)),,$(BUILD)
 	$(Q)$(CC) $(LDFLAGS) $(if $(findstring fuzzer,$(SAN)),-fsanitize=fuzzer) -o $@ $(filter %.o,$^) \
 	        -Wl,--start-group $(filter %.a,$^) -Wl,--end-group $(call libs_of,$(PKGS_ALL) cmocka)
 
+# gold links the test programs about three times as fast as ld. Another compiler than the system's may not support it.
+ifeq ($(CC),cc)
+$(UNIT_BIN) $(FUZZ_BIN): LDFLAGS += $(if $(wildcard /usr/bin/ld.gold),-fuse-ld=gold)
+endif
+
 lint-flags:
 	@printf "%s\n" -std=gnu17 $(CPPFLAGS) -Icommon/client $(call cflags_of,$(PKGS_ALL) cmocka)
 test-programs: $(UNIT_BIN) $(FUZZ_BIN)
