@@ -32,7 +32,7 @@ services:
     tmpfs: ["/tmp:mode=1777,size=16m"]
     mem_limit: 512m
     memswap_limit: 512m
-    healthcheck: {test: [CMD, answers], interval: 2s, timeout: 5s, retries: 5, start_period: 60s}
+    healthcheck: {test: [CMD, answers], interval: 5s, timeout: 5s, retries: 5, start_period: 60s}
 
   # MariaDB; with DB=mysql MySQL 8.4 or later, and the app with Oracle's client library.
   db:
@@ -53,7 +53,7 @@ services:
     memswap_limit: 1g
     healthcheck:
       test: [CMD, mariadb, --no-defaults, --socket=/run/db/db.sock, --user=mysql, -e, SELECT 1]
-      interval: 2s
+      interval: 5s
       timeout: 5s
       retries: 5
       start_period: 120s
@@ -98,7 +98,7 @@ services:
     # No swap: what is in memory stays there.
     mem_limit: 64m
     memswap_limit: 64m
-    healthcheck: {test: [CMD, leasekeeper, health], interval: 2s, timeout: 5s, retries: 3, start_period: 60s}
+    healthcheck: {test: [CMD, leasekeeper, health], interval: 5s, timeout: 5s, retries: 3, start_period: 60s}
     depends_on:
       provisioner: {condition: service_completed_successfully}
 
@@ -121,7 +121,7 @@ services:
     volumes: ["run:/run/leasekeeper:ro"]
     mem_limit: 128m
     memswap_limit: 128m
-    healthcheck: {test: [CMD, ready], interval: 2s, timeout: 5s, retries: 3, start_period: 60s}
+    healthcheck: {test: [CMD, ready], interval: 5s, timeout: 5s, retries: 3, start_period: 60s}
     depends_on:
       agent: {condition: service_healthy}
       db: {condition: service_healthy}
