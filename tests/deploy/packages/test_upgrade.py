@@ -117,11 +117,12 @@ def test_upgrade_needs_no_login_no_lease_and_repeats_no_command(stand, version, 
     text = outputs.add_to(agent.config_text()).replace(f'state_dir = "{agent.state}"', "")
     text = text.replace('allowed_hosts = ["localhost"]', "")  # Releases before 0.3.0 do not know this key.
     monkeypatch.setattr(agent, "config_text", lambda: text)
-    env = {"RUNTIME_DIRECTORY": agent.run}
+    env = {"RUNTIME_DIRECTORY": agent.run_dir}
     stand.app = app = App(stand.scratch, agent, stand.pair.root_ca, name=f"{stand.tag}-notesd")
     app.allowed_hosts = []  # Release 0.1.0 does not know this option.
     with monkeypatch.context() as patch:
         patch.setenv("BIN_DIR", daemons)
+        patch.setattr(agent, "program", os.path.join(daemons, "leasekeeperd"))
         agent.start(env=env)
         app.start()
     assert agent.status()["version"] == version
@@ -132,7 +133,7 @@ def test_upgrade_needs_no_login_no_lease_and_repeats_no_command(stand, version, 
     with Load(app, each=1) as load:
         carry_load(load, 25)
         assert agent.stop() == 0
-        agent.launch(env)
+        agent.launch(env=env)
         agent.wait_ready()
         assert agent.status()["version"] != version
         assert ("moved the state" in agent.process.log_text()) == (version != "0.4.0")
