@@ -42,7 +42,7 @@ def suite(name: str, minutes: float, needs: str, *parts: str, uses: str = "serve
     """The time limit only ends a hang. Each part runs even if an earlier one failed."""
     # With a trap, the shell waits until an interrupted part has stopped its servers.
     command = f"trap 'exit 130' INT TERM HUP; status=0; {''.join(f'{part} || status=1; ' for part in parts)}exit $status"
-    return Suite(name, command, minutes, tuple(needs.split()), tuple(uses.split()), has_no_count)
+    return Suite(name, command, minutes, tuple(needs.split()), tuple(uses.split()), has_no_count, len(parts))
 
 
 def step(name: str, needs: str, command: str, uses: str = "background") -> Suite:
@@ -126,7 +126,7 @@ STEPS = [
     step("deps-vault", "deps-test", f"{VAULT} tests/lib/deps.sh demo", "installer"),
     step("deps-mysql", "deps-test", f"{MYSQL} tests/lib/deps.sh demo", "installer"),
     step("build", "deps-build", f"{MAKE} SAN= all sanitized-example"),
-    step("oracle-build", "build deps-mysql", f"{MYSQL} nice {MAKE} oracle"),
+    step("oracle-build", "build deps-mysql", f"{MYSQL} {MAKE} oracle"),
     step("sanitize-build", "build deps-test", f"nice {SANITIZE} binaries test-programs"),
     step("threads-build", "build", f"{MAKE} SAN=thread BUILD=build/thread binaries"),
     step("static-build", "build deps-test", f"nice {MAKE} static ARCH=amd64"),
@@ -134,12 +134,12 @@ STEPS = [
 
 TEST = [
     # Collecting first compiles the tests once, instead of in every worker.
-    suite("quick", 20, "build deps-test", integration("quick", "--collect-only", workers=0), integration("quick")),
+    suite("quick", 20, "build deps-test", integration("quick", "--collect-only", workers=0) + " && " + integration("quick")),
     suite("unit", 20, "build deps-test", f"{MAKE} unit"),
 ]
 
 CI = [
-    suite("first-tier", 25, "build deps-test", "UNIT_FULL=1 make --no-print-directory test"),
+    suite("first-tier", 25, "build deps", "UNIT_FULL=1 make --no-print-directory test"),
     suite("test-deploy-ci", 40, "build deps", deploy("not nightly")),
     # These are the tests that neither the first tier nor sanitize runs. make faults repeats the faults on the normal build.
     suite("integration-ci", 25, "build deps", integration("not quick and not slow and (not fault or no_sanitizer or real_time)")),
@@ -159,7 +159,7 @@ CI = [
 ]
 
 NIGHTLY = [
-    alone("repeat", 180, "build deps-test", f"{LAUNCH} tests/lib/repeat.py"),
+    alone("repeat", 150, "build deps", f"{LAUNCH} tests/lib/repeat.py"),
     alone("proof", 30, "deps-build", "tests/verify/proof/run.sh"),
     alone("model", 15, "deps-test", "tests/verify/model/run.sh"),
     alone("mutants", 60, "build deps", f"{LAUNCH} tests/verify/mutants/mutants.py $MUTANTS"),
@@ -186,7 +186,7 @@ NIGHTLY = [
     alone("test-oldest", 30, "build deps", "tests/deploy/oldest/run.sh", f"BIN_DIR=\"$PWD/build/oldest/out\" {integration('smoke')}"),
     alone("test-deploy-more", 60, "build deps", deploy("nightly and not sid")),
     alone("test-deploy-sid", 60, "build deps", deploy("sid")),
-    alone("static-quick", 30, "build static-build deps-test",
+    alone("static-quick", 30, "build static-build deps",
           f"{MAKE} static-bin && BIN_DIR=\"$PWD/build/static/bin\" {integration('quick or real_time')}"),
     alone("test-static-more", 60, "static-build deps", static("nightly")),
     alone("test-debian13", 100, "deps", "tests/deploy/with-engine.sh " + pytest("tests/deploy/debian13", "--timeout=5700")),

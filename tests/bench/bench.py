@@ -22,7 +22,7 @@ import resource
 import sys
 import time
 
-from servers import TOP, Failed  # noqa: E402  (its folder is known only now)
+from servers import TOP, Failed
 from programs import is_mysql, is_vault
 import agent_bench
 import app_bench

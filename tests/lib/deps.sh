@@ -65,6 +65,7 @@ if [ "$level" = all ]; then
         # Tests read the agent's files with these programs, and activate its sockets.
         command -v keytool >/dev/null || systemd/apt-install.sh default-jre-headless
         command -v systemd-socket-activate >/dev/null || systemd/apt-install.sh systemd
+        command -v docker >/dev/null || unpack docker.io
         # These run only a few times, so compiling all of their modules would cost more than it saves.
         install_pinned build/http-tools tests/requirements-http.txt --no-compile
         install_pinned build/lint tests/requirements-lint.txt --no-compile

@@ -29,6 +29,7 @@ class Suite:
     needs: tuple[str, ...] = ()  # These suites must pass first.
     uses: tuple[str, ...] = ()  # It occupies one of each of these slots.
     has_no_count: bool = False  # A build, for example, counts as one test.
+    parts: int = 1
 
 
 def with_prerequisites(names: Iterable[str], suites: Mapping[str, Suite]) -> list[Suite]:
@@ -99,6 +100,8 @@ class Run:
             self.fail(f"timed out after {self.suite.minutes:g} min" if self._timed_out else "FAILED")
         elif not self.passed:
             self.fail("ran no test")
+        elif len(counts) < self.suite.parts and not self.suite.has_no_count:
+            self.fail("a part ran no test")
         elif self.errors:
             self.fail("unexpected skip")
         else:

@@ -14,7 +14,7 @@ import threading
 
 import pytest
 from daemons import policy_of, policy_text
-from servers import is_vault, wait_until
+from servers import TOP, is_vault, wait_until
 
 CALM = {"default_ttl": "1h", "max_ttl": "24h"}
 PRINTABLE = "".join(map(chr, range(0x20, 0x7f))) + " $HOME `id` \\n \\\\ '' \"\" ä€🔑"
@@ -150,7 +150,8 @@ class EngineCall(http.server.BaseHTTPRequestHandler):
 
 
 @pytest.mark.quick
-def test_docker_reads_its_own_format(wall):
+def test_docker_reads_its_own_format(wall, monkeypatch):
+    monkeypatch.setenv("PATH", f"{os.environ['PATH']}:{TOP}/build/docker.io/usr/bin")
     need("docker")
     wall.put("odd", {"plain": PRINTABLE, "blanks": "  a b  ", "none": ""})
     wall.add("odd", f"{wall.mount}/data/odd", ("odd.env", 'format = "docker-env"'))

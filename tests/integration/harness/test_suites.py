@@ -89,6 +89,11 @@ def test_failed_prerequisite_stops_only_the_suites_that_need_it(tmp_path, capfd)
     assert "the cause" in lines and not (tmp_path / "ran").exists()
 
 
+def test_part_that_prints_no_count_fails_its_suite(tmp_path, capfd):
+    status, lines = run_suites(tmp_path, capfd, [run.suite("one", 1, "", "true", "echo 2 passed, 0 failed", uses="")])
+    assert (status, lines[-1]) == (1, "2 passed, 1 failed, 0 skipped")
+
+
 def test_output_of_a_suite_stays_in_its_log_except_for_failures(tmp_path, capfd):
     suite = run.suite("one", 1, "", "(echo CC a.c; echo FAILED test_a; false)", "echo 2 passed, 0 failed", uses="")
     status, lines = run_suites(tmp_path, capfd, [suite])

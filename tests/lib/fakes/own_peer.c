@@ -1,4 +1,4 @@
-/* tests/fakes/own_peer.c: for LD_PRELOAD. SO_PEERCRED describes the asking process, as in older releases of gVisor. */
+/* tests/lib/fakes/own_peer.c: for LD_PRELOAD. SO_PEERCRED describes the asking process, as in older releases of gVisor. */
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <unistd.h>

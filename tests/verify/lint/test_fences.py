@@ -126,6 +126,7 @@ def main():
             failed += 1
             print(f'  FAIL  fences: {what} is {"let pass" if refused else "refused"} by {check.__name__}')
     print(f"  {'FAIL' if failed else 'ok  '}  fences: {count} cases")
+    print(f"{int(not failed)} passed, {int(bool(failed))} failed")
     return 1 if failed else 0
 
 
