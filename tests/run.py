@@ -28,8 +28,8 @@ PYTEST_ARGS = shlex.split(os.environ.get("PYTEST_ARGS", ""))
 # Tests that are picked by name or path run in one process, where a debugger works.
 IS_PICKED = any(word.startswith(("tests/", "-k", "-s", "--pdb")) for word in PYTEST_ARGS)
 
-# Suites with servers mostly wait, so two of them run at once, and one job under nice uses the time that they leave.
-# A suite with servers must not run under nice, because its requests would time out. The client suites share their builds.
+# Suites with servers often wait, so two of them run at once, beside one job that only computes. That job does not run under nice,
+# because polling and load generators would take its time. The client suites share their builds.
 SLOTS = {"servers": 2, "background": 1, "installer": 1, "clients": 1}
 ALONE = "servers servers background installer"
 
@@ -127,9 +127,9 @@ STEPS = [
     step("deps-mysql", "deps-test", f"{MYSQL} tests/lib/deps.sh demo", "installer"),
     step("build", "deps-build", f"{MAKE} SAN= all sanitized-example"),
     step("oracle-build", "build deps-mysql", f"{MYSQL} {MAKE} oracle"),
-    step("sanitize-build", "build deps-test", f"nice {SANITIZE} binaries test-programs"),
+    step("sanitize-build", "build deps-test", f"{SANITIZE} binaries test-programs"),
     step("threads-build", "build", f"{MAKE} SAN=thread BUILD=build/thread binaries"),
-    step("static-build", "build deps-test", f"nice {MAKE} static ARCH=amd64"),
+    step("static-build", "build deps-test", f"{MAKE} static ARCH=amd64"),
 ]
 
 TEST = [
@@ -152,10 +152,10 @@ CI = [
           f"{MYSQL} BIN_DIR=\"$PWD/build/oracle\" {integration('mysql', WITHOUT_C_CLIENT, 2 * CORES)}"),
     suite("test-static-ci", 20, "static-build deps", static("not nightly")),
     suite("scenarios", 10, "build deps", compat("--quick")),
-    suite("lint", 30, "deps", *(f"nice {LAUNCH} tests/verify/lint/{script}" for script in (
+    suite("lint", 30, "deps", *(f"{LAUNCH} tests/verify/lint/{script}" for script in (
         "test_fences.py", "lint.py", "test_outside.py", f"outside.py {LINT_FLAGS}", f"linters.py {LINT_FLAGS}")), uses="background"),
     # clang finds its warnings before it optimizes, and nothing runs these programs.
-    step("clang", "deps", f"nice {MAKE} CC=clang BUILD=build/clang-check OPT='-O0 -g0' FORTIFY=0 binaries"),
+    step("clang", "deps", f"{MAKE} CC=clang BUILD=build/clang-check OPT='-O0 -g0' FORTIFY=0 binaries"),
 ]
 
 NIGHTLY = [

@@ -40,9 +40,9 @@ install_pinned() {
         echo "$pin" >"$1/.pin"
 }
 
-# unpack PACKAGE: into build/PACKAGE, for one that would start a service if it were installed.
+# unpack PACKAGE [NAME]: into build/NAME or build/PACKAGE, for one that would start a service if it were installed.
 unpack() {
-        [ ! -d "build/$1" ] || return 0
+        [ ! -d "build/${2:-$1}" ] || return 0
         echo "deps: unpacking $1"
         folder=$(mktemp -d)
         (cd "$folder" && { apt-get download "$1" || { apt-get update && apt-get download "$1"; }; } >/dev/null 2>&1) ||
@@ -50,7 +50,7 @@ unpack() {
         mkdir -p build
         dpkg-deb -x "$folder"/*.deb "$folder/tree"
         chmod 0755 "$folder/tree"
-        mv "$folder/tree" "build/$1"
+        mv "$folder/tree" "build/${2:-$1}"
         rm -r "$folder"
 }
 
@@ -65,7 +65,7 @@ if [ "$level" = all ]; then
         # Tests read the agent's files with these programs, and activate its sockets.
         command -v keytool >/dev/null || systemd/apt-install.sh default-jre-headless
         command -v systemd-socket-activate >/dev/null || systemd/apt-install.sh systemd
-        command -v docker >/dev/null || unpack docker.io
+        command -v docker >/dev/null || unpack docker.io docker
         # These run only a few times, so compiling all of their modules would cost more than it saves.
         install_pinned build/http-tools tests/requirements-http.txt --no-compile
         install_pinned build/lint tests/requirements-lint.txt --no-compile

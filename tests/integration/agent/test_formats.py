@@ -151,7 +151,7 @@ class EngineCall(http.server.BaseHTTPRequestHandler):
 
 @pytest.mark.quick
 def test_docker_reads_its_own_format(wall, monkeypatch):
-    monkeypatch.setenv("PATH", f"{os.environ['PATH']}:{TOP}/build/docker.io/usr/bin")
+    monkeypatch.setenv("PATH", f"{os.environ['PATH']}:{TOP}/build/docker/usr/bin")
     need("docker")
     wall.put("odd", {"plain": PRINTABLE, "blanks": "  a b  ", "none": ""})
     wall.add("odd", f"{wall.mount}/data/odd", ("odd.env", 'format = "docker-env"'))
