@@ -10,9 +10,11 @@ from box import TOP
 from release import base_image
 from servers import Failed
 
-# Every engine responds, except for one named "down".
-FAKES = {"docker": 'echo "$DOCKER_HOST$DOCKER_CONTEXT" >>contacted; case $DOCKER_HOST in *down) exit 1 ;; esac',
-         "dockerd": "read -r _ <never", "systemd/apt-install.sh": ""}
+# The script's own engine responds once it has started. Before that, the forked shell still has the script's traps and would lose a
+# SIGTERM. Every other engine responds, except for one named "down".
+FAKES = {"docker": 'echo "$DOCKER_HOST$DOCKER_CONTEXT" >>contacted; '
+                   'case $DOCKER_HOST in *down) exit 1 ;; */docker.sock) grep -qsF "$DOCKER_HOST" started ;; esac',
+         "dockerd": 'echo "$*" >>started; read -r _ <never', "systemd/apt-install.sh": ""}
 USE = "tests/deploy/with-engine.sh docker run"
 START_OTHER = "dockerd & until pgrep -x dockerd; do sleep 0.01; done"
 
@@ -31,7 +33,7 @@ def shell(tmp_path):
 
     def run_script(script):
         done = subprocess.run(["unshare", "--net", "--pid", "--kill-child", "--mount-proc", "sh", "-c", script], cwd=tmp_path,
-                              env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, capture_output=True, text=True, check=False)
+                              env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, capture_output=True, text=True, check=False, timeout=120)
         return done, set((tmp_path / "contacted").read_text().splitlines())
     return run_script
 
