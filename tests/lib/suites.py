@@ -54,8 +54,9 @@ class Run:
         self._began, self._timed_out = time.monotonic(), False
         with self.log.open("w") as log:
             print(f"$ {self.suite.command}", file=log, flush=True)
+            # Linux divides the CPU among sessions and cgroups first, so a suite with many processes cannot starve another's containers.
             self.process = subprocess.Popen(self.suite.command, shell=True, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                            process_group=0)
+                                            start_new_session=True)
 
     def send(self, number: int) -> None:
         with contextlib.suppress(ProcessLookupError):
