@@ -2,6 +2,16 @@
 
 from pathlib import Path
 
+unfinished: set[str] = set()
+
+
+def pytest_runtest_logstart(nodeid):
+    unfinished.add(nodeid)
+
+
+def pytest_runtest_logfinish(nodeid):
+    unfinished.discard(nodeid)
+
 
 def pytest_unconfigure(config):
     terminal = config.pluginmanager.get_plugin("terminalreporter")
@@ -11,4 +21,6 @@ def pytest_unconfigure(config):
     for report in skipped:
         path, _, test = report.nodeid.partition("::")
         terminal.write_line(f"  skip  {Path(path).stem}: {test}: {report.longrepr[2].removeprefix('Skipped: ')}")
+    for nodeid in sorted(unfinished):
+        terminal.write_line(f"FAILED {nodeid} - it had not finished when pytest ended")
     terminal.write_line(f"{len(passed)} passed, {len(failed) + len(errors)} failed, {len(skipped)} skipped")

@@ -119,6 +119,18 @@ def test_pytest_ends_a_hanging_test_and_reports_its_skips(tmp_path, capfd, pytes
     assert "FAILED test_a: test_skips: no Go - this skip is not in tests/skips.txt" in lines
 
 
+@pytest.mark.parametrize("workers", [0, 1])
+def test_interrupted_suite_names_the_test_that_was_running(tmp_path, capfd, workers):
+    (tmp_path / "conftest.py").write_text("pytest_plugins = ['totals']\n"
+                                          "def pytest_runtest_logreport(report):\n"
+                                          f"    if 'hangs' in report.nodeid and hasattr(report, 'node') == {bool(workers)}:\n"
+                                          "        raise KeyboardInterrupt")
+    (tmp_path / "test_a.py").write_text("def test_a(): pass\ndef test_hangs(): pass")
+    command = f"{sys.executable} -B -m pytest -c {TOP}/tests/pytest.ini -n {workers} --rootdir {tmp_path} {tmp_path}"
+    _, lines = run_suites(tmp_path, capfd, [Suite("one", command, 2)])
+    assert [line.split()[1] for line in lines if line.startswith("FAILED")] == ["test_a.py::test_hangs"]
+
+
 def test_repeat_names_a_test_that_failed_once(tmp_path, capfd):
     script = f"cd {tmp_path}; echo >>runs; [ $(wc -l <runs) != 2 ] || ! echo 'FAILED a.py::test_a - why' >logs/a.log"
     assert repeat.repeat(["sh", "-c", script], 2, tmp_path / "logs", tmp_path / "kept") == 1
