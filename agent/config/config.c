@@ -256,7 +256,7 @@ static struct config *config_new(void)
         c->vault.timeout_usec = 60 * USEC_PER_SEC;
         c->vault.rate_limit = 100;
         c->vault.rate_burst = 200;
-        c->vault.tries = 12;
+        c->vault.tries = 1 + 12;
         c->compat = config_flags()->compat;
         c->rotate_on_hup = !c->compat;
         if (c->compat)

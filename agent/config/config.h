@@ -39,7 +39,7 @@ struct config_vault {
         uint64_t timeout_usec; /* default 60 s */
         double rate_limit;     /* requests a second; 0: none. Default 100 */
         double rate_burst;     /* default twice that */
-        unsigned tries;        /* of what templates read, before a process that may give up does; default 12 */
+        unsigned tries;        /* 1 + num_retries: the failed reads after which a template has failed. */
 };
 
 struct config_method; /* config_method.h */

@@ -26,17 +26,17 @@ static void read_rate_limit(struct config_reader *r, const struct hcl_node *valu
         v->rate_burst = 2 * v->rate_limit;
 }
 
-/* As Vault Agent has it: 0 is the default, and -1 no other try. */
+/* As in Vault Agent, the first attempt is not a retry, 0 means the default, and -1 means no retry. */
 static void read_num_retries(struct config_reader *r, const struct hcl_node *value, void *field)
 {
-        unsigned tries = 0;
+        unsigned retries = 0, *tries = field;
 
         if (value->text && (r->compat ? *value->text == '-' : strcmp(value->text, "-1") == 0))
-                tries = 1;
+                *tries = 1;
         else
-                config_read_count(r, value, &tries);
-        if (tries > 0)
-                *(unsigned *)field = tries;
+                config_read_count(r, value, &retries);
+        if (retries > 0)
+                *tries = 1 + retries;
 }
 
 static const struct config_key retry_keys[] = {
