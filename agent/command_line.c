@@ -139,6 +139,13 @@ static int set_flag(struct command_line *cl, const struct option *option, const 
         return 0;
 }
 
+/* -log-file is not one of these, because its empty value turns log_file off. */
+static bool is_log_option(const struct option *option)
+{
+        return option->val == OPTION_LOG_LEVEL || option->val == OPTION_LOG_FORMAT ||
+               strncmp(option->name, "log-rotate-", strlen("log-rotate-")) == 0;
+}
+
 static int set_option(struct parser *p, const struct option *option, const char *value)
 {
         struct config_flags *flags = &p->cl->flags;
@@ -150,7 +157,7 @@ static int set_option(struct parser *p, const struct option *option, const char 
                 value = "true";
         if (option->has_arg == optional_argument && !config_parse_bool(value, &is_true))
                 return usage_error("-%s takes =true or =false, not =%s", option->name, value);
-        if (flags->compat && !*value && (option->val == OPTION_LOG_LEVEL || option->val == OPTION_LOG_FORMAT))
+        if (flags->compat && !*value && is_log_option(option))
                 return 0; /* Vault Agent accepts -log-level=$UNSET_VARIABLE. */
         switch (option->val) {
         case OPTION_CONFIG: p->cl->paths[p->cl->paths_len++] = value; return 0;

@@ -1,6 +1,7 @@
 /* agent/config/config_process.c: how the process itself behaves, as Vault Agent's keys have it: its pid file, its log, its end. */
 #include "agent/config/config_read.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -79,6 +80,8 @@ void config_read_log_rotation(struct config_reader *r, const struct hcl_node *va
                         value->key);
                 return;
         }
+        if (value->text && !*value->text)
+                return;
         expected = config_parse_rotation(flag, value->text ? value->text : "", &p->log_rotation);
         if (expected)
                 config_error(r, value, "\"%s\" must be %s; correct it", value->key, expected);
@@ -114,13 +117,23 @@ static void check_file(struct config_reader *r, char **path, const char *what)
                 config_claim(r, CLAIM_FILE, *path, what, r->top);
 }
 
-static void name_log_in_folder(char **path, const char *name)
+/* Release 0.5.0 wrote agent.log. An existing one stays in use, because a log collector may be reading it. */
+static const char *compatible_log_name(const char *directory)
+{
+        cleanup_free char *earlier = mem_printf("%sagent.log", directory);
+
+        if (access(earlier, F_OK) == 0)
+                return "agent.log";
+        return strcmp(program_invocation_short_name, "bao") == 0 ? "bao.log" : "vault.log";
+}
+
+static void name_log_in_folder(char **path, bool compat)
 {
         char *folder = *path, *slash = folder ? strrchr(folder, '/') : NULL;
 
         if (!slash || slash[1])
                 return;
-        *path = mem_printf("%s%s", folder, name);
+        *path = mem_printf("%s%s", folder, compat ? compatible_log_name(folder) : "leasekeeperd.log");
         mem_free(folder);
 }
 
@@ -147,7 +160,7 @@ void config_check_process(struct config_reader *r)
                 p->pid_file = mem_free(p->pid_file);
         if (p->log_file && (r->compat ? is_device_or_output_link : fs_is_null)(p->log_file))
                 p->log_file = mem_free(p->log_file); /* the log is on stderr anyway */
-        name_log_in_folder(&p->log_file, r->compat ? "agent.log" : "leasekeeperd.log");
+        name_log_in_folder(&p->log_file, r->compat);
         check_file(r, &p->pid_file, "pid_file");
         check_file(r, &p->log_file, "log_file");
 }

@@ -173,9 +173,17 @@ def test_sighup_reloads_without_rotating(agent, vault):
 
 
 def test_empty_log_flags_count_as_not_given(agent):
-    assert agent.run("-log-level=", "-log-format", "", "-exit-after-auth") == 0, agent.log()
+    assert agent.run("-log-level=", "-log-format", "", "-log-rotate-duration=", "-exit-after-auth") == 0, agent.log()
     agent.words = []
     assert agent.check("-log-level=").returncode == 2
+
+
+def test_log_in_a_directory_is_named_after_the_program_unless_agent_log_exists(agent):
+    assert agent.run(f"-log-file={agent.dir}/", "-exit-after-auth") == 0 and " starts" in agent.read("vault.log")
+    agent.before = ["bash", "-c", 'exec -a bao "$@"', "-"]
+    assert agent.run(f"-log-file={agent.dir}/", "-exit-after-auth") == 0 and " starts" in agent.read("bao.log")
+    (agent.dir / "agent.log").touch()
+    assert agent.run(f"-log-file={agent.dir}/", "-exit-after-auth") == 0 and " starts" in agent.read("agent.log")
 
 
 @pytest.mark.parametrize("path", ["/dev/stdout", "/proc/self/fd/1", "/dev/fd/2", "link.log"])
