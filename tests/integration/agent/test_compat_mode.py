@@ -180,7 +180,8 @@ def test_empty_log_flags_count_as_not_given(agent):
 
 def test_log_in_a_directory_is_named_after_the_program_unless_agent_log_exists(agent):
     assert agent.run(f"-log-file={agent.dir}/", "-exit-after-auth") == 0 and " starts" in agent.read("vault.log")
-    agent.before = ["bash", "-c", 'exec -a bao "$@"', "-"]
+    agent.link = agent.dir / "bao"
+    agent.link.symlink_to(agent.program)
     assert agent.run(f"-log-file={agent.dir}/", "-exit-after-auth") == 0 and " starts" in agent.read("bao.log")
     (agent.dir / "agent.log").touch()
     assert agent.run(f"-log-file={agent.dir}/", "-exit-after-auth") == 0 and " starts" in agent.read("agent.log")
