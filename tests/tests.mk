@@ -22,7 +22,7 @@ $(UNIT_BIN): $(BUILD)/%: $(BUILD)/%.o $(BUILD)/libsupport.a $(BASE)/libagent.a $
 including = $(patsubst %.c,$(BUILD)/%,$(shell grep -ls '"$(1)"' tests/sim/test_*.c tests/verify/fuzz/fuzz_*.c </dev/null))
 WORLD_BIN := $(call including,tests/sim/world.h)
 $(WORLD_BIN): $(BUILD)/tests/sim/world.o $(BUILD)/tests/sim/world_vault.o
-$(WORLD_BIN): LDFLAGS += -Wl,--wrap=store_new -Wl,--wrap=keypair_csr
+$(WORLD_BIN): LDFLAGS += -Wl,--wrap=store_new -Wl,--wrap=keypair_csr -Wl,--wrap=backoff_random
 $(BUILD)/tests/sim/test_proxy: LDFLAGS += -Wl,--wrap=proxy_new
 $(BUILD)/tests/sim/test_logins: LDFLAGS += -Wl,--wrap=auth_file_read
 RUNNER_BIN := $(call including,tests/sim/world_runner.h)

@@ -40,6 +40,8 @@
 #define START_S     1000.0
 
 struct world world;
+static double fixed_jitter = -1;
+static bool is_tracing;
 
 /* --- the clocks --- */
 
@@ -91,6 +93,33 @@ ssize_t getrandom(void *bytes, size_t len, unsigned flags)
                 p[i] = (unsigned char)(world.random >> 56);
         }
         return (ssize_t)len;
+}
+
+/* --- the trace, for comparing two versions of the agent --- */
+
+/* A constant makes the trace independent of how many random numbers the agent draws. */
+double __real_backoff_random(void);
+double __wrap_backoff_random(void);
+double __wrap_backoff_random(void)
+{
+        return fixed_jitter < 0 ? __real_backoff_random() : fixed_jitter;
+}
+
+void world_trace_request(const char *method, const char *path, unsigned token)
+{
+        if (is_tracing)
+                printf("%.6f %s %s token %u\n", world.now_s, method, path, token);
+}
+
+static void trace_exit(void)
+{
+        cleanup_free char *command = mem_printf("cd '%s' && grep -rsa '' state | sort -s -t: -k1,1", world.dir);
+
+        if (!is_tracing)
+                return;
+        printf("%.6f exit\n", world.now_s);
+        fflush(stdout);
+        assert_int_equal(system(command), 0);
 }
 
 /* --- the loop --- */
@@ -415,6 +444,7 @@ static void agent_main(void)
         config_findings_done(&findings);
         world.exit_code = config ? agent_run(&options, config) : 2;
         world.running = false;
+        trace_exit();
         leave_stack(NULL, test_stack, test_stack_size);
 }
 
@@ -487,6 +517,7 @@ void world_kill(void)
                 if (!fd_was_open[fd])
                         close(fd);
         world.running = false;
+        trace_exit();
 }
 
 /* The agent's own: what its readers get is seen here without a socket. */
@@ -608,7 +639,10 @@ void world_config(const char *more)
 int world_setup(void **state)
 {
         const char *chance = getenv("SIM_CHANCE"); /* other draws: a test must hold for any */
+        const char *jitter = getenv("SIM_JITTER");
 
+        fixed_jitter = jitter ? strtod(jitter, NULL) : -1;
+        is_tracing = getenv("SIM_REQUESTS") != NULL;
         memset(&world, 0, sizeof(world));
         world = (struct world){.now_s = START_S,
                                .random = chance ? strtoull(chance, NULL, 10) : 0,

@@ -84,6 +84,7 @@ struct world {
 
 extern struct world world;
 
+void world_trace_request(const char *method, const char *path, unsigned token); /* Prints it if SIM_REQUESTS is set. */
 int world_setup(void **state); /* an empty world: a Vault in good health, credentials in place */
 int world_teardown(void **state);
 void world_config(const char *more); /* writes the configuration: vault, auto_auth, state_dir, and this */

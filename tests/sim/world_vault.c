@@ -554,6 +554,7 @@ struct http_call *http_client_send(struct http_client *client, const struct http
                 if (strncmp(*h, INDEX, strlen(INDEX)) == 0)
                         c->index = (unsigned)atoi(*h + strlen(INDEX));
         }
+        world_trace_request(c->method, c->path, c->token);
         client->calls = c;
         c->sent_usec = clock_boottime_usec();
         c->deadline_usec = c->sent_usec + (request->timeout_usec ? request->timeout_usec : TIMEOUT_USEC);
