@@ -206,8 +206,7 @@ static bool is_unused(const struct keeper *k)
 
 void keeper_cancel(struct keeper *k)
 {
-        if (k->call && k->answered == on_fetched && k->asked_with)
-                k->asked_with->leases--;
+        token_release(&k->claim);
         vault_link_cancel(k->call);
         k->call = NULL;
         fetch_end(&k->fetch, &k->all->mounts);
@@ -555,7 +554,7 @@ static void assume_identity(struct keeper *k)
 static void give_up_saved(struct keeper *k, const char *why)
 {
         log_info("%s: the saved version is not used because %s; fetching a new one", k->name, why);
-        if (k->all->ctx.is_one_shot && has_lease(k) && k->life.current.token == auth_token(k->all->ctx.auth)) {
+        if (k->all->ctx.is_one_shot && has_lease(k) && k->life.current.claim.token == auth_token(k->all->ctx.auth)) {
                 lease_end(&k->life.current);
                 k->life.has_current = false;
         }
@@ -582,7 +581,7 @@ static const char *why_unconfirmable(const struct keeper *k)
                 return "its path or parameters have changed";
         if (is_foreign(k))
                 return "it was fetched by another identity";
-        if (has_lease(k) && token && token != k->life.current.token)
+        if (has_lease(k) && token && token != k->life.current.claim.token)
                 return "its lease belongs to an earlier token";
         if (has_lease(k) && k->life.kind != KIND_CERTIFICATE)
                 return why_lease_is_unfit(k);
@@ -664,8 +663,8 @@ static void send_request(struct keeper *k, enum link_class class, struct vault_r
         k->asked_with = token_ref(t);
         k->answered = answered;
         k->call = vault_link_send(k->all->ctx.link, class, request, t, timeout_of(k), on_answer, k);
-        if (answered == on_fetched && t) /* The lease that is on its way would die with its token. */
-                t->leases++;
+        if (answered == on_fetched)
+                k->claim = token_claim(t);
 }
 
 /* We send key_type and key_bits to issue/ in case the role accepts any type. Every other role warns about them. */
@@ -792,7 +791,6 @@ static void revoked(struct keeper *k, const struct vault_reply *reply)
                 revoke_failed(k, number, reply);
         }
         keeper_save(k);
-        auth_tend(k->all->ctx.auth);
 }
 
 /* A certificate stays in use unless Vault says that it is revoked. */
@@ -949,7 +947,7 @@ static void begin_life(struct keeper *k, const struct source_content *c)
                 return;
         }
         life_on_content(&k->life, now, &c->grant);
-        maker = k->life.current.token;
+        maker = k->life.current.claim.token;
         if (maker && maker != auth_token(k->all->ctx.auth)) /* another came meanwhile, and did not see this lease */
                 life_wish(&k->life, LIFE_WHY_TOKEN, now.boot_usec);
 }
@@ -1199,10 +1197,10 @@ static void on_answer(const struct vault_reply *response, void *arg)
         struct keeper *k = arg;
         struct vault_reply reply = *response;
         bool is_fetch = k->answered == on_fetched;
+        struct token_claim claim = k->claim; /* It lasts until the new lease has a claim of its own. */
 
         k->call = NULL;
-        if (is_fetch && k->asked_with) /* From now on, the lease that it created counts by itself. */
-                k->asked_with->leases--;
+        k->claim = token_claim(NULL);
         if (is_fetch && k->fetch.spec->optional && reply.outcome == VAULT_NOT_FOUND)
                 reply.outcome = VAULT_OK;
         apply_response(k, &reply);
@@ -1210,8 +1208,7 @@ static void on_answer(const struct vault_reply *response, void *arg)
                 keeper_save(k); /* A refunded mint must not be lost in a restart. */
         if (k->fetch.spec)
                 end_fetch(k);
-        if (is_fetch && k->asked_with != auth_token(k->all->ctx.auth))
-                auth_tend(k->all->ctx.auth);
+        token_release(&claim);
         k->asked_with =
                 token_unref(k->asked_with); /* A replaced token must not stay in memory until the next request. */
         keeper_step(k);
@@ -1242,7 +1239,6 @@ static void lose(struct keeper *k, enum life_why why)
         life_lost(&k->life, why);
         store_forget_version(k->secret, number);
         keeper_save(k);
-        auth_tend(k->all->ctx.auth);
 }
 
 static void drop(struct keeper *k, uint64_t number)
@@ -1258,7 +1254,6 @@ static void drop(struct keeper *k, uint64_t number)
                          k->name, (unsigned long long)number, lease->gone ? "been revoked" : "expired");
         life_dropped(&k->life, number);
         keeper_save(k);
-        auth_tend(k->all->ctx.auth);
 }
 
 static void tell_wait(struct keeper *k, const struct life_action *action, struct instant now)
@@ -1300,7 +1295,6 @@ static void finish_if_done(struct keeper *k)
         if (k->state == KEEPER_LEAVING)
                 state_remove_secret(k->all->ctx.state, k->name);
         set_state(k, KEEPER_FINISHED);
-        auth_tend(k->all->ctx.auth);
 }
 
 /* Return: is there more to do now? */
@@ -1340,18 +1334,20 @@ static bool do_next(struct keeper *k)
 
 void keeper_step(struct keeper *k)
 {
+        bool has_more = true;
+
         if (k->all->phase == KEEPERS_STOPPED || k->state == KEEPER_FINISHED)
                 return;
         publish(k);
         check_confirmable(k);
         life_match(&k->life, keeper_is_outdated(k));
-        for (unsigned i = 0; i < STEPS_MAX; i++) {
+        for (unsigned i = 0; i < STEPS_MAX && has_more; i++) {
                 finish_if_done(k);
-                if (k->state == KEEPER_FINISHED ||
-                    !do_next(k)) /* what the last step caused may have finished it, too */
-                        return;
+                has_more = k->state != KEEPER_FINISHED && do_next(k);
         }
-        loop_timer_in(k->timer, USEC_PER_SEC);
+        if (has_more)
+                loop_timer_in(k->timer, USEC_PER_SEC);
+        auth_tend(k->all->ctx.auth);
 }
 
 void keeper_leave(struct keeper *k)
@@ -1444,7 +1440,7 @@ static void load_current(struct keeper *k, const json_t *top)
                 store_version_done(&v);
                 return;
         }
-        if (*l.id != '\0' && !l.token)
+        if (*l.id != '\0' && !l.claim.token)
                 life_wish(&k->life, LIFE_WHY_TOKEN, now.boot_usec);
         /* A secret ID may have been used or destroyed, which Vault cannot be asked. A restart of Vault Agent gets a new one. */
         if (k->all->config->compat && k->life.kind == KIND_STATIC && l.end_usec != USEC_NEVER)

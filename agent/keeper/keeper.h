@@ -48,6 +48,7 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
         struct link_call *call; /* the one request in flight; NULL */
         void (*answered)(struct keeper *k, const struct vault_reply *reply);
         struct token *asked_with; /* referenced */
+        struct token_claim claim; /* Held while a fetch is in flight. */
 
         enum keeper_state state;
         enum secret_origin origin;

@@ -31,9 +31,9 @@ static uint64_t time_of(const json_t *obj, const char *key)
 
 static json_t *pack_lease(const struct lease *l)
 {
-        json_t *j =
-                json_pack("{s:I, s:s, s:I, s:I}", "number", (json_int_t)l->number, "id", l->id, "generation",
-                          (json_int_t)(l->token ? l->token->generation : 0), "first_usec", (json_int_t)l->first_usec);
+        json_t *j = json_pack("{s:I, s:s, s:I, s:I}", "number", (json_int_t)l->number, "id", l->id, "generation",
+                              (json_int_t)(l->claim.token ? l->claim.token->generation : 0), "first_usec",
+                              (json_int_t)l->first_usec);
 
         set_flag(j, "movable", l->movable);
         set_flag(j, "failing", l->failing);
@@ -78,9 +78,7 @@ int keeper_record_lease(const json_t *j, const struct auth *auth, struct lease *
         l.revoke_backoff = (struct backoff){.base_usec = USEC_PER_SEC, .cap_usec = 60 * USEC_PER_SEC};
         l.id = lease_id_new(id);
         if (*id != '\0' && json_u64(j, "generation", &generation))
-                l.token = token_ref(auth_find(auth, generation));
-        if (l.token)
-                l.token->leases++;
+                l.claim = token_claim(auth_find(auth, generation));
         *ret_lease = l;
         return 0;
 }

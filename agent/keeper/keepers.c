@@ -215,7 +215,7 @@ void keepers_on_token(struct keepers *all, struct token *t)
                 k->life.no_look_ups = false;
                 if (t->is_new_identity) /* It has other permissions. The next step replaces unleased values. */
                         keeper_retry_now(k);
-                if (!k->life.has_current || *c->id == '\0' || c->token == t)
+                if (!k->life.has_current || *c->id == '\0' || c->claim.token == t)
                         continue;
                 end = lease_end_usec(c, now);
                 spread = usec_min(most, end > now.boot_usec ? (end - now.boot_usec) / 2 : 0);
@@ -228,7 +228,7 @@ void keepers_on_token(struct keepers *all, struct token *t)
 void keepers_on_token_moved(struct keepers *all, struct token *t)
 {
         for (struct keeper *k = all->first; k; k = k->next)
-                if (k->life.has_current && k->life.current.token == t)
+                if (k->life.has_current && k->life.current.claim.token == t)
                         keeper_step(k);
 }
 

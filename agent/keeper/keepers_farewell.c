@@ -110,17 +110,17 @@ static void revoke(const struct keeper *k, const struct lease *l, struct farewel
         struct vault_request request;
         struct revocation *r;
 
-        if (*l->id == '\0' || !l->token || !token_alive(l->token, keeper_now()))
+        if (*l->id == '\0' || !l->claim.token || !token_alive(l->claim.token, keeper_now()))
                 return;
         r = &f->items[f->len++];
         *r = (struct revocation){.farewell = f, .keeper = k};
-        if (auth_can_revoke(ctx->auth, l->token) && is_of_one_namespace(l, l->token)) {
-                r->token = l->token;
+        if (auth_can_revoke(ctx->auth, l->claim.token) && is_of_one_namespace(l, l->claim.token)) {
+                r->token = l->claim.token;
                 return;
         }
         f->left++;
         vault_request_lease(&request, VAULT_LEASE_REVOKE, l->id);
-        vault_link_send(ctx->link, LINK_TOKEN, &request, l->token, 0, on_revoked, r);
+        vault_link_send(ctx->link, LINK_TOKEN, &request, l->claim.token, 0, on_revoked, r);
 }
 
 void keepers_revoke_rest(struct keepers *all, void (*done)(void *arg), void *arg)

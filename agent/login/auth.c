@@ -30,6 +30,13 @@
 #define TURNED_AWAY_USEC       (4 * USEC_PER_SEC)
 #define MISSING_USEC           (2 * USEC_PER_SEC)
 
+enum auth_phase {
+        AUTH_NEW,    /* Saving would overwrite what has not been read. */
+        AUTH_LOADED, /* The saved leases have yet to claim their tokens. */
+        AUTH_RUNNING,
+        AUTH_ENDING, /* The tokens are being revoked. */
+};
+
 struct relogin_waiter {
         struct relogin_waiter *next;
         auth_relogin_fn fn;
@@ -57,8 +64,7 @@ struct auth {
         bool is_relogin_due;      /* Until the next login has ended, whatever its outcome. */
         bool is_login_optional;   /* The login under way is only a relogin: the current token needs no replacement. */
         struct relogin_waiter *waiters;
-        bool is_loaded; /* auth_load() has run, so saving cannot overwrite what was not read. */
-        bool is_ending; /* on_stop = "revoke" */
+        enum auth_phase phase;
         char *error;
         struct metric *logins, *expiry;
 };
@@ -529,7 +535,7 @@ static uint64_t wait_for_login(struct auth *a, struct instant now)
 /* Not after the farewell; and what the last login made to no use goes first. */
 static bool may_log_in(const struct auth *a)
 {
-        return !a->login && vault_link_is_open(a->link) && !a->is_ending && !auth_old_holds_login(a->old);
+        return !a->login && vault_link_is_open(a->link) && a->phase != AUTH_ENDING && !auth_old_holds_login(a->old);
 }
 
 /* Return: is a login due though the token is good? Its certificate ends, and Vault renews it over no other. */
@@ -561,7 +567,7 @@ static void step(struct auth *a)
         uint64_t at = USEC_NEVER;
         bool is_needed;
 
-        if (a->is_ending)
+        if (a->phase == AUTH_ENDING)
                 return;
         auth_old_tend(a->old);
         if (r->token && !r->token->dead && now.boot_usec >= r->token->end_usec)
@@ -642,6 +648,7 @@ static void watch_files(struct auth *a)
 
 void auth_start(struct auth *a)
 {
+        a->phase = AUTH_RUNNING;
         watch_files(a);
         (void)auth_identity_update(&a->record); /* A file may have changed before it was watched. */
         if (auth_token(a)) {
@@ -660,7 +667,7 @@ void auth_load(struct auth *a)
         struct auth_record *r = &a->record;
 
         auth_record_load(r);
-        a->is_loaded = true;
+        a->phase = AUTH_LOADED;
         auth_identity_load(r);
         a->has_saved_token = r->token != NULL;
         if (!r->method->has_lockout) { /* Only a lockout is a reason to go on waiting after a restart. */
@@ -694,7 +701,7 @@ void auth_vault_back(struct auth *a)
 
 int auth_save(struct auth *a)
 {
-        return a->is_loaded && !a->is_ending ? auth_record_save(&a->record) : 0;
+        return a->phase != AUTH_NEW && a->phase != AUTH_ENDING ? auth_record_save(&a->record) : 0;
 }
 
 bool auth_contains_credential(const struct auth *a, const void *bytes, size_t len)
@@ -726,7 +733,8 @@ bool auth_can_revoke(const struct auth *a, const struct token *t)
 
 void auth_tend(struct auth *a)
 {
-        auth_old_tend(a->old);
+        if (a->phase == AUTH_RUNNING)
+                auth_old_tend(a->old);
 }
 
 const char *auth_error(const struct auth *a)
@@ -741,7 +749,7 @@ json_t *auth_status(const struct auth *a)
 
 void auth_revoke_all(struct auth *a, void (*done)(void *arg), void *arg)
 {
-        a->is_ending = true;
+        a->phase = AUTH_ENDING;
         loop_timer_cancel(a->timer);
         login_cancel(a->login);
         vault_link_cancel(a->token_call);
@@ -783,10 +791,11 @@ struct auth_relogin_result auth_relogin(struct auth *a, auth_relogin_fn fn, void
                 return (struct auth_relogin_result){
                         .outcome = AUTH_RELOGIN_IMPOSSIBLE,
                         .error = "the token_file method does not log in; put a new token in the file instead"};
-        if (a->is_ending || !vault_link_is_open(a->link))
+        if (a->phase == AUTH_ENDING || !vault_link_is_open(a->link))
                 return (struct auth_relogin_result){.outcome = AUTH_RELOGIN_UNAVAILABLE,
-                                                    .error = a->is_ending ? "the agent is shutting down"
-                                                                          : "Vault is unreachable or sealed"};
+                                                    .error = a->phase == AUTH_ENDING
+                                                                     ? "the agent is shutting down"
+                                                                     : "Vault is unreachable or sealed"};
         look_at_credentials(a);
         if (r->method->has_lockout && r->refusals > 0 && now_usec < r->login_usec && !a->login)
                 return (struct auth_relogin_result){

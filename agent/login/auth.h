@@ -50,7 +50,7 @@ struct token *auth_find(const struct auth *a, uint64_t generation); /* borrowed;
  */
 void auth_doubt(struct auth *a, struct token *t);
 void auth_verify(struct auth *a, const struct token *t); /* Only the lookup of auth_doubt(): a living token is never replaced. */
-void auth_tend(struct auth *a);               /* leases went: old tokens without any are revoked */
+void auth_tend(struct auth *a);               /* Revokes the replaced tokens that have no claims left. */
 const char *auth_error(const struct auth *a); /* why there is no token, or why renewing it fails; "" */
 json_t *auth_status(const struct auth *a);    /* new: for status; no secret in it */
 bool auth_can_revoke(const struct auth *a, const struct token *t); /* is it ours, and of a kind that can be revoked? */

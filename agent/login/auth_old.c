@@ -118,12 +118,12 @@ void auth_old_tend(struct auth_old *o)
         for (size_t i = 0; i < r->old_len;) {
                 struct token *t = r->old[i];
 
-                if (!token_alive(t, now) || (t->leases == 0 && !auth_record_can_revoke(r, t))) {
+                if (!token_alive(t, now) || (t->claims == 0 && !auth_record_can_revoke(r, t))) {
                         drop(r, i, token_alive(t, now));
                         changed = true;
                         continue;
                 }
-                if (t->leases == 0 && !o->revoking && may_ask)
+                if (t->claims == 0 && !o->revoking && may_ask)
                         revoke(o, t);
                 i++;
         }

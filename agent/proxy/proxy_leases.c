@@ -36,7 +36,7 @@ struct proxy_lease {
         uint64_t readers;
         bool is_counted; /* false: its readers are unknown, so it is held until it expires */
 
-        struct token *token; /* of a caller's lease: referenced; NULL if it is not known any more */
+        struct token_claim claim; /* Of a caller's lease; empty if its token is no longer known. */
         uint64_t end_usec;
 };
 
@@ -63,9 +63,9 @@ static uint64_t end_of(const struct proxy_lease *l)
 
         if (l->name)
                 return kept && !kept->gone ? lease_boot_end_usec(kept) : 0;
-        if (!l->token)
+        if (!l->claim.token)
                 return l->end_usec;
-        return l->token->dead ? 0 : usec_min(l->end_usec, l->token->end_usec);
+        return l->claim.token->dead ? 0 : usec_min(l->end_usec, l->claim.token->end_usec);
 }
 
 static bool is_valid(const struct proxy_lease *l)
@@ -110,10 +110,8 @@ static void make_shared(struct proxy_lease *l, const char *name, uint64_t versio
 
 static void make_owned(struct proxy_lease *l, struct token *token, uint64_t end_usec)
 {
-        l->token = token_ref(token);
+        l->claim = token_claim(token);
         l->end_usec = end_usec;
-        if (token)
-                token->leases++;
 }
 
 static bool is_offered(const struct proxy_lease *l)
@@ -126,9 +124,7 @@ static void lease_free(struct proxy_lease *l)
         TAILQ_REMOVE(&l->all->list, l, link);
         if (is_offered(l))
                 name_map_remove(l->all->offered, l->name);
-        if (l->token)
-                l->token->leases--;
-        token_unref(l->token);
+        token_release(&l->claim);
         json_decref(l->held);
         proxy_callers_done(&l->callers);
         mem_free(l->id);
@@ -155,8 +151,9 @@ static json_t *pack(const struct proxy_lease *l, bool with_readers)
         cleanup_json json_t *more =
                 l->name ? json_pack("{s:s, s:I, s:b, s:o}", "name", l->name, "version", (json_int_t)l->version,
                                     "offered", is_offered(l), "callers", proxy_callers_save(&l->callers))
-                        : json_pack("{s:I, s:I}", "generation", (json_int_t)(l->token ? l->token->generation : 0),
-                                    "end_usec", (json_int_t)l->end_usec);
+                        : json_pack("{s:I, s:I}", "generation",
+                                    (json_int_t)(l->claim.token ? l->claim.token->generation : 0), "end_usec",
+                                    (json_int_t)l->end_usec);
 
         json_object_update(j, more);
         if (with_readers && l->is_counted)
@@ -246,6 +243,12 @@ static void recover(const char *name, const struct lease *lease, void *arg)
 
 /* --- all leases --- */
 
+static void commit_releases(struct proxy_leases *all)
+{
+        proxy_leases_save(all);
+        auth_tend(all->ctx->auth);
+}
+
 static void sweep(void *arg)
 {
         uint64_t now_usec = clock_boottime_usec(), next_usec = USEC_NEVER;
@@ -265,10 +268,8 @@ static void sweep(void *arg)
                 has_changed = true;
         }
         loop_timer_at(all->timer, next_usec);
-        if (!has_changed)
-                return;
-        proxy_leases_save(all);
-        auth_tend(all->ctx->auth);
+        if (has_changed)
+                commit_releases(all);
 }
 
 void proxy_leases_check(struct proxy_leases *all)
@@ -380,9 +381,9 @@ struct proxy_lease *proxy_leases_offer(const struct proxy_leases *all, const cha
         *ret_is_fresh = proxy_lease_is_fresh(&(struct proxy_lease_facts){
                 .first_usec = kept->first_usec,
                 .left_usec = usec_sub(kept->end_usec, now_usec),
-                .token_left_usec = kept->token ? usec_sub(kept->token->end_usec, now_usec) : 0,
+                .token_left_usec = kept->claim.token ? usec_sub(kept->claim.token->end_usec, now_usec) : 0,
                 .is_extendable = kept->movable && !kept->failing,
-                .has_current_token = kept->token && kept->token == auth_token(all->ctx->auth)});
+                .has_current_token = kept->claim.token && kept->claim.token == auth_token(all->ctx->auth)});
         return l;
 }
 
@@ -413,8 +414,7 @@ void proxy_lease_settle(struct proxy_lease *l)
         if (l->name && (!l->is_counted || l->readers > 0))
                 return;
         release(l);
-        proxy_leases_save(all);
-        auth_tend(all->ctx->auth);
+        commit_releases(all);
 }
 
 void proxy_lease_revoked(struct proxy_lease *l)
@@ -482,7 +482,7 @@ void proxy_leases_hand_over(struct proxy_leases *all)
                 if (!l->name && is_valid(l))
                         keepers_discard(all->ctx->keepers,
                                         &(struct lease_grant){.id = l->id,
-                                                              .token = l->token,
+                                                              .token = l->claim.token,
                                                               .asked_usec = now_usec,
                                                               .duration_usec = l->end_usec - now_usec});
                 release(l);

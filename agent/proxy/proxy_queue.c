@@ -34,7 +34,7 @@ static void transmit(struct proxy_queue *q, struct proxy_message *m)
                                                     .path = m->target,
                                                     .headers = headers,
                                                     .secret_header = "X-Vault-Token",
-                                                    .secret_value = m->token->value,
+                                                    .secret_value = m->claim.token->value,
                                                     .body = m->body,
                                                     .response_max = PROXY_RESPONSE_MAX,
                                                     .idle_max_sec = IDLE_SEC,
@@ -68,8 +68,7 @@ static void pump(struct proxy_queue *q)
                 TAILQ_INSERT_TAIL(&q->flying, m, link);
                 q->waiting_len--;
                 q->flying_len++;
-                m->token = token_ref(token);
-                token->leases++; /* The lease that it may create would die with its token. */
+                m->claim = token_claim(token);
                 transmit(q, m);
         }
         if (q->waiting_len > 0 && !may_send)
@@ -78,40 +77,32 @@ static void pump(struct proxy_queue *q)
                 loop_timer_in(q->timer, POLL_USEC);
 }
 
-/* Return: the message's token, which the caller must release; NULL if it was not sent. */
-static struct token *take_out(struct proxy_message *m)
+/* Returns the message's claim, which the caller must release. It is empty if the message was not sent. */
+static struct token_claim take_out(struct proxy_message *m)
 {
         struct proxy_queue *q = m->queue;
-        struct token *token = m->token;
+        struct token_claim claim = m->claim;
 
-        TAILQ_REMOVE(token ? &q->flying : &q->waiting, m, link);
-        *(token ? &q->flying_len : &q->waiting_len) -= 1;
+        TAILQ_REMOVE(claim.token ? &q->flying : &q->waiting, m, link);
+        *(claim.token ? &q->flying_len : &q->waiting_len) -= 1;
         m->queue = NULL;
         m->call = NULL;
-        m->token = NULL;
-        return token;
-}
-
-static void release(const struct proxy_queue *q, struct token *token)
-{
-        if (!token)
-                return;
-        token->leases--;
-        if (token->leases == 0 && token != auth_token(q->ctx->auth))
-                auth_tend(q->ctx->auth);
-        token_unref(token);
+        m->claim = token_claim(NULL);
+        return claim;
 }
 
 static void on_response(const struct http_client_reply *http, void *arg)
 {
         struct proxy_message *m = arg;
         struct proxy_queue *q = m->queue;
-        struct proxy_result result = {.http = http, .asked_usec = m->since_usec};
+        struct proxy_result result = {.http = http, .token = m->claim.token, .asked_usec = m->since_usec};
+        struct token_claim claim;
 
         vault_link_observe(q->ctx->link, http);
-        result.token = take_out(m);
+        claim = take_out(m);
         m->done(&result, m->arg);
-        release(q, result.token);
+        token_release(&claim);
+        auth_tend(q->ctx->auth);
         pump(q);
 }
 
@@ -176,15 +167,13 @@ void proxy_queue_send(struct proxy_queue *q, struct proxy_message *m)
 
 void proxy_queue_cancel(struct proxy_message *m)
 {
-        struct token *token;
+        struct token_claim claim;
 
         if (!m->queue)
                 return;
         http_call_cancel(m->call);
-        token = take_out(m);
-        if (token) /* This happens only at shutdown, when no token is to be revoked for it. */
-                token->leases--;
-        token_unref(token);
+        claim = take_out(m);
+        token_release(&claim);
 }
 
 void proxy_queue_wake(struct proxy_queue *q)

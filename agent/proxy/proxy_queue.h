@@ -7,11 +7,12 @@
 #include <sys/queue.h>
 #include <sys/types.h>
 
+#include "agent/rules/token_claim.h"
+
 struct http_client_reply;
 struct proxy_context;
 struct proxy_queue;
 struct secret;
-struct token;
 
 struct proxy_result { /* borrowed while the callback runs */
         const struct http_client_reply *http; /* NULL: the request was not sent */
@@ -33,7 +34,7 @@ struct proxy_message { /* The sender owns it, and everything that it points to, 
         TAILQ_ENTRY(proxy_message) link;
         struct proxy_queue *queue; /* NULL: it is neither waiting nor in flight */
         struct http_call *call;    /* NULL while it waits */
-        struct token *token;
+        struct token_claim claim;
         uint64_t since_usec;
 };
 

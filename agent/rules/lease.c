@@ -94,9 +94,7 @@ void lease_begin(struct lease *l, struct instant now, const struct lease_grant *
                 begin_certificate(l, now, grant->not_after_usec);
         if (*l->id == '\0')
                 return;
-        l->token = token_ref(grant->token);
-        if (l->token)
-                l->token->leases++;
+        l->claim = token_claim(grant->token);
         if (grant->not_after_usec == 0)
                 begin_lease(l, now, grant, verify_usec);
 }
@@ -127,9 +125,7 @@ void lease_set_renew_at(struct lease *l, struct instant now, float renew_at)
 
 void lease_end(struct lease *l)
 {
-        if (l->token)
-                l->token->leases--;
-        token_unref(l->token);
+        token_release(&l->claim);
         if (l->id != no_id)
                 mem_free(l->id);
         *l = (struct lease){0};
@@ -142,7 +138,7 @@ uint64_t lease_end_usec(const struct lease *l, struct instant now)
 
 uint64_t lease_boot_end_usec(const struct lease *l)
 {
-        return l->token && *l->id != '\0' ? usec_min(l->end_usec, l->token->end_usec) : l->end_usec;
+        return l->claim.token && *l->id != '\0' ? usec_min(l->end_usec, l->claim.token->end_usec) : l->end_usec;
 }
 
 uint64_t lease_last_usec(const struct lease *l, struct instant now)
@@ -159,8 +155,8 @@ uint64_t lease_last_tenth_usec(const struct lease *l, struct instant now)
 
         if (end == USEC_NEVER)
                 return USEC_NEVER;
-        if (l->token && l->token->end_usec == end)
-                life = usec_min(life, usec_sub(end, l->token->last_start_usec));
+        if (l->claim.token && l->claim.token->end_usec == end)
+                life = usec_min(life, usec_sub(end, l->claim.token->last_start_usec));
         return usec_sub(end, life / 10);
 }
 
@@ -172,7 +168,7 @@ static uint64_t grace_of(const struct lease *l, uint64_t grace_usec)
 
 static bool is_ended_by_token(const struct lease *l, uint64_t due_usec)
 {
-        const struct token *t = l->token;
+        const struct token *t = l->claim.token;
 
         return t && (t->end_usec < due_usec || (t->is_batch && t->end_usec <= usec_add(l->end_usec, SAME_END_USEC)));
 }

@@ -6,15 +6,14 @@
 #include <stdint.h>
 
 #include "agent/rules/instant.h"
+#include "agent/rules/token_claim.h"
 #include "agent/vault/vault_api.h"
 #include "common/backoff.h"
-
-struct token;
 
 struct lease {
         uint64_t number;     /* the version */
         char *id;            /* lease_id, of lease_id_new(); "" where there is none */
-        struct token *token; /* its maker, referenced; NULL: long gone, or no lease */
+        struct token_claim claim; /* On the token that created it; empty if that is unknown or there is no lease. */
         uint64_t issued_wall_usec;
         uint64_t first_usec;        /* lease_duration at minting; certificates: notAfter minus receipt */
         uint64_t end_usec;          /* CLOCK_BOOTTIME, by the lease alone; USEC_NEVER */

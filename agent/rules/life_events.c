@@ -549,10 +549,10 @@ void life_on_vault_back(struct life *l, struct instant now, uint64_t outage_usec
 void life_on_token_gone(struct life *l, struct instant now, const struct token *t)
 {
         (void)now;
-        if (l->has_current && l->current.token == t && *l->current.id != '\0')
+        if (l->has_current && l->current.claim.token == t && *l->current.id != '\0')
                 l->current.gone = true;
         for (size_t i = 0; i < l->replaced_len; i++)
-                if (l->replaced[i].token == t)
+                if (l->replaced[i].claim.token == t)
                         l->replaced[i].gone = true;
 }
 

@@ -38,6 +38,20 @@ struct token *token_unref(struct token *t)
         return NULL;
 }
 
+struct token_claim token_claim(struct token *t)
+{
+        if (t)
+                t->claims++;
+        return (struct token_claim){.token = token_ref(t)};
+}
+
+void token_release(struct token_claim *claim)
+{
+        if (claim->token)
+                claim->token->claims--;
+        claim->token = token_unref(claim->token);
+}
+
 /* Where it cannot be renewed this is when to log in anew (rule 6): tokens that were made together do not go together. */
 static void plan_renewal(struct token *t, struct instant now)
 {

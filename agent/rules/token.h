@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "agent/rules/instant.h"
+#include "agent/rules/token_claim.h"
 #include "agent/vault/vault_api.h"
 #include "common/backoff.h"
 #include "common/digest.h"
@@ -33,7 +34,7 @@ struct token {
         bool is_new_identity; /* Its permissions may differ: it has another role or user, or a relogin created it. */
         char fingerprint[DIGEST_HEX_LEN + 1]; /* The identity that logged in (auth_identity.h); "" if unknown. */
         struct backoff backoff;
-        unsigned leases; /* leases held that it made */
+        unsigned claims; /* See token_claim.h. */
 };
 
 enum token_step {

@@ -155,7 +155,7 @@ static bool tend_token(struct fleet *f, struct fleet_agent *a, uint64_t *at_usec
         enum token_step due = TOKEN_LOGIN;
         uint64_t at = USEC_NEVER;
 
-        if (a->old && a->old->leases == 0) {
+        if (a->old && a->old->claims == 0) {
                 fleet_vault_count(f, FLEET_TOKEN);
                 a->old = token_unref(a->old);
         }

@@ -83,7 +83,7 @@ void sim_free(struct sim *s)
 {
         life_done(&s->life);
         for (unsigned i = 0; i < s->tokens; i++) {
-                assert_int_equal(s->token[i].token->leases, 0);
+                assert_int_equal(s->token[i].token->claims, 0);
                 token_unref(s->token[i].token);
         }
         mem_free(s);
@@ -256,7 +256,7 @@ static void tend_tokens(struct sim *s)
         for (unsigned i = s->tokens > 32 ? s->tokens - 32 : 0; i < s->tokens; i++) {
                 struct sim_token *t = &s->token[i];
 
-                if (i != s->current_token && t->revoked_s < 0 && t->token->leases == 0)
+                if (i != s->current_token && t->revoked_s < 0 && t->token->claims == 0)
                         t->revoked_s = s->now_s;
         }
 }

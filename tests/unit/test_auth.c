@@ -242,7 +242,7 @@ static void replaced_batch_token_is_a_credential_until_it_expires(void **state)
                                         "end_usec", (json_int_t)(held_usec + 1), "is_batch", 1));
         assert_int_equal(state_save_tokens(s->state, json_incref(saved)), 0);
         load_again(s);
-        auth_tend(s->auth);
+        auth_start(s->auth);
         assert_null(auth_find(s->auth, 0));
         assert_true(has_credential(s, "token: hvb.ReplacedBatchToken0123\n"));
         held_usec++;

@@ -158,7 +158,7 @@ static struct token *any_token(void)
         struct token *t = token_new(any(0, VERSIONS_MAX), calloc(1, 1), any_id());
 
         t->refs = any_int(10, 1000000); /* more than one call gives back: the last one is use_references()'s */
-        t->leases = any_int(10, 1000000);
+        t->claims = any_int(10, 1000000);
         t->first_usec = any_usec();
         t->end_usec = any_usec();
         t->last_start_usec = any_usec();
@@ -205,12 +205,15 @@ static void use_new_life(void)
 static void use_references(void)
 {
         struct token *t = token_new(1, calloc(1, 1), NULL);
+        struct token_claim claim = token_claim(t);
 
         token_ref(NULL);
         token_unref(NULL);
         token_ref(t);
         token_unref(t);
-        //@ assert t->refs == 1;
+        token_release(&claim);
+        token_release(&claim);
+        //@ assert t->refs == 1 && t->claims == 0;
         token_unref(t);
         //@ assert \dangling(&t);
 }
@@ -222,7 +225,7 @@ static struct lease any_lease(struct token *t)
         return (struct lease){
                 .number = any(0, VERSIONS_MAX),
                 .id = lease_id_new(any_id()),
-                .token = any_maker(t),
+                .claim = {any_maker(t)},
                 .issued_wall_usec = any_usec(),
                 .first_usec = any_usec(),
                 .end_usec = any_usec(),
