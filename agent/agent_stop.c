@@ -62,11 +62,21 @@ static void on_revoked(void *arg)
         end(a);
 }
 
+static void check_tokens(void *arg)
+{
+        struct agent *a = arg;
+
+        if (!auth_is_busy(a->auth))
+                on_revoked(a);
+}
+
 static void on_leases_revoked(void *arg)
 {
         struct agent *a = arg;
 
-        auth_revoke_all(a->auth, on_revoked, a);
+        auth_on_progress(a->auth, check_tokens, a);
+        auth_revoke_all(a->auth);
+        check_tokens(a);
 }
 
 static void revoke_all(struct agent *a)

@@ -1009,7 +1009,7 @@ static void on_fetch_failed(struct keeper *k, const struct vault_reply *reply, c
         discard_lease(k, reply);
         if (r->made_token) {
                 log_warn("%s: the response contains a Vault token; revoking that token", k->name);
-                stray_tokens_revoke(&k->all->strays, reply->auth.token);
+                auth_revoke_unexpected(k->all->ctx.auth, reply->auth.token);
         }
         mint_failed(k, &explained, life_mints(&k->life) ? "requesting a new version" : "reading");
         if (reply->deleted && fetch_is_wanted(&k->fetch, k->cfg) && k->cfg->remove_deleted &&

@@ -10,7 +10,6 @@
 #include "agent/keeper/fetch.h"
 #include "agent/keeper/keepers.h"
 #include "agent/keeper/mint_budget.h"
-#include "agent/keeper/stray_tokens.h"
 #include "agent/store/store.h"
 #include "common/loop/loop.h"
 
@@ -74,7 +73,6 @@ struct keepers {
         struct loop_timer *reaper; /* frees finished keepers, which a loop over the list may still point to */
         struct mint_budgets budgets;
         struct mounts mounts;
-        struct stray_tokens strays;
         struct keymaker *keymaker;
         const struct config *config; /* the one in use */
         json_t *blocks;              /* spec identity -> name of the block; NULL until a template asks */

@@ -36,7 +36,6 @@ struct keepers *keepers_new(const struct keepers_context *ctx)
         all->ctx = *ctx;
         all->reaper = loop_timer_new(ctx->loop, on_reap, all);
         all->keymaker = keymaker_new(ctx->loop);
-        all->strays = (struct stray_tokens){.loop = ctx->loop, .link = ctx->link};
         keepers_metrics_add(all, ctx->metrics);
         return all;
 }
@@ -52,7 +51,6 @@ struct keepers *keepers_free(struct keepers *all)
         mem_free(all->farewell);
         json_decref(all->blocks);
         mounts_done(&all->mounts);
-        stray_tokens_done(&all->strays);
         return mem_free(all);
 }
 
@@ -261,7 +259,7 @@ void keepers_on_clock_step(struct keepers *all)
 void keepers_stop(struct keepers *all)
 {
         all->phase = KEEPERS_STOPPED;
-        all->strays.on_answer = NULL; /* the wait of keepers_finish() is over */
+        auth_on_progress(all->ctx.auth, NULL, NULL); /* the wait of keepers_finish() is over */
         for (struct keeper *k = all->first; k; k = k->next) {
                 loop_timer_cancel(k->timer);
                 keeper_cancel(k);

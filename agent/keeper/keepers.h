@@ -112,7 +112,6 @@ uint64_t keepers_mint_wait_usec(const struct keepers *all, const char *name); /*
 void keepers_discard(struct keepers *all, const struct lease_grant *grant);   /* revokes a lease that nobody has */
 /* Calls fn for each saved lease of the proxy that was not claimed. Between keepers_begin() and the loop. */
 void keepers_each_unclaimed(const struct keepers *all, void (*fn)(const char *name, const struct lease *lease, void *arg), void *arg);
-void keepers_revoke_token(struct keepers *all, const struct secret *token); /* one that a response contained */
 
 /* --- what operators ask --- */
 

@@ -15,7 +15,7 @@ static bool awaits_answer(const struct keepers *all)
         for (const struct keeper *k = all->first; k; k = k->next)
                 if (k->call && k->life.in_flight == LIFE_MINT && life_mints(&k->life))
                         return true;
-        return stray_tokens_in_flight(&all->strays);
+        return auth_is_busy(all->ctx.auth);
 }
 
 /* The queue would go on sending until the wait is over, and nobody would hear the last answers. */
@@ -50,7 +50,8 @@ int keepers_finish(struct keepers *all, void (*done)(void *arg), void *arg)
 {
         take_back_queued(all);
         vault_link_recheck(all->ctx.link); /* The last revocations must not fail because the probe had slowed down. */
-        stray_tokens_finish(&all->strays, on_answer, all);
+        auth_on_progress(all->ctx.auth, on_answer, all);
+        auth_drain(all->ctx.auth);
         if (all->phase != KEEPERS_STOPPED)
                 all->phase = KEEPERS_FINISHING;
         all->on_answer = awaits_answer(all) ? on_answer : NULL;

@@ -79,8 +79,3 @@ void keepers_each_unclaimed(const struct keepers *all,
                 for (size_t i = 0; k->origin == ORIGIN_PROXY && !k->cfg && i < k->life.replaced_len; i++)
                         fn(k->name, &k->life.replaced[i], arg);
 }
-
-void keepers_revoke_token(struct keepers *all, const struct secret *token)
-{
-        stray_tokens_revoke(&all->strays, token);
-}

@@ -7,8 +7,8 @@
 
 #include "agent/login/auth_events.h"
 #include "agent/login/auth_identity.h"
-#include "agent/login/auth_old.h"
 #include "agent/login/auth_record.h"
+#include "agent/login/auth_scan.h"
 #include "agent/login/auth_watch.h"
 #include "agent/login/login.h"
 #include "agent/client/vault_link.h"
@@ -17,6 +17,7 @@
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
+#include "common/secret.h"
 
 #define DOUBT_APART_USEC       (10 * USEC_PER_SEC)
 #define CREDENTIALS_LOOK_USEC  (2 * USEC_PER_SEC)
@@ -48,7 +49,8 @@ struct auth {
         struct vault_link *link;
         struct auth_record record;
         struct auth_queue told;
-        struct auth_old *old;
+        loop_fn wake; /* See auth_on_progress(). */
+        void *wake_arg;
         struct login *login;          /* under way; NULL */
         struct link_call *token_call; /* renew-self, or a look-up of the current token */
         struct loop_timer *timer;
@@ -92,6 +94,27 @@ static void on_step(void *arg)
         step(arg);
 }
 
+static struct token *current(const struct auth *a)
+{
+        return tokens_get(a->record.tokens, TOKEN_CURRENT);
+}
+
+static void save_tokens(void *arg)
+{
+        struct auth *a = arg;
+
+        auth_record_save(&a->record);
+}
+
+static void on_revocation(void *arg)
+{
+        struct auth *a = arg;
+
+        step(a);
+        if (a->wake)
+                a->wake(a->wake_arg);
+}
+
 struct auth *auth_new(struct loop *loop, struct vault_link *link, struct state *state, const struct config_auth *config,
                       struct metrics *metrics, const struct auth_events *events, void *arg)
 {
@@ -102,7 +125,12 @@ struct auth *auth_new(struct loop *loop, struct vault_link *link, struct state *
         a->link = link;
         a->record = (struct auth_record){.state = state, .config = config, .method = auth_method_of(config)};
         a->told = (struct auth_queue){.loop = loop, .record = &a->record, .events = *events, .arg = arg};
-        a->old = auth_old_new(link, &a->record, on_step, a);
+        a->record.tokens = tokens_new(&(struct tokens_context){.loop = loop,
+                                                               .link = link,
+                                                               .are_from_file = !a->record.method->login,
+                                                               .save = save_tokens,
+                                                               .on_response = on_revocation,
+                                                               .arg = a});
         a->backoff = (struct backoff){.base_usec = USEC_PER_SEC, .cap_usec = 60 * USEC_PER_SEC};
         a->timer = loop_timer_new(loop, on_step, a);
         a->logins = metrics_add(metrics, METRIC_COUNTER, "leasekeeper_logins_total", "Logins to Vault.",
@@ -154,7 +182,6 @@ struct auth *auth_free(struct auth *a)
         answer_waiters(a, AUTH_RELOGIN_UNAVAILABLE, "the agent is shutting down");
         login_cancel(a->login);
         vault_link_cancel(a->token_call);
-        auth_old_free(a->old);
         loop_timer_free(a->timer);
         loop_defer_cancel(a->loop, tell_refused_before, a);
         auth_queue_drop(&a->told);
@@ -166,8 +193,8 @@ struct auth *auth_free(struct auth *a)
 
 static void tell_expiry(struct auth *a, struct instant now)
 {
-        if (a->record.token && !a->record.token->dead && a->record.token->end_usec != USEC_NEVER)
-                metric_set(a->expiry, (double)(now.wall_usec + a->record.token->end_usec - now.boot_usec) / 1e6);
+        if (current(a) && !current(a)->dead && current(a)->end_usec != USEC_NEVER)
+                metric_set(a->expiry, (double)(now.wall_usec + current(a)->end_usec - now.boot_usec) / 1e6);
         else
                 metric_set(a->expiry, 0);
 }
@@ -175,20 +202,20 @@ static void tell_expiry(struct auth *a, struct instant now)
 static void end_moved(struct auth *a)
 {
         tell_expiry(a, auth_now());
-        auth_queue_add(&a->told, AUTH_TOKEN_MOVED, a->record.token, NULL);
+        auth_queue_add(&a->told, AUTH_TOKEN_MOVED, current(a), NULL);
 }
 
-/* Steals t: it is current from now on. */
+/* Makes the candidate t the current token. */
 static void install(struct auth *a, struct token *t)
 {
         struct instant now = auth_now();
 
         t->is_new_identity = t->is_new_identity || auth_record_is_superseded(&a->record);
-        if (a->record.token && token_alive(a->record.token, now))
-                auth_record_retire(&a->record, a->record.token);
+        if (current(a) && token_alive(current(a), now))
+                tokens_move(a->record.tokens, TOKEN_CURRENT, TOKEN_REPLACED);
         else
-                auth_record_release(a->record.token);
-        a->record.token = t;
+                tokens_forget(a->record.tokens, TOKEN_CURRENT);
+        tokens_move(a->record.tokens, TOKEN_CANDIDATE, TOKEN_CURRENT);
         vault_link_cancel(a->token_call); /* it was about the token before, and so would its answer be */
         a->token_call = NULL;
         a->renewal_forbidden = false;
@@ -241,9 +268,8 @@ static void try_again(struct auth *a, const struct login_result *result, const c
 static void logged_in(struct auth *a)
 {
         struct auth_record *r = &a->record;
-        struct token *t = r->candidate;
+        struct token *t = tokens_get(r->tokens, TOKEN_CANDIDATE);
 
-        r->candidate = NULL;
         r->refusals = 0;
         r->login_usec = 0;
         backoff_reset(&a->backoff);
@@ -293,7 +319,7 @@ static void login_refused(struct auth *a, const struct login_result *result)
 static void end_relogin(struct auth *a, const struct login_result *result)
 {
         if (result->end == LOGIN_OK)
-                a->record.candidate->is_new_identity = a->is_relogin_due;
+                tokens_get(a->record.tokens, TOKEN_CANDIDATE)->is_new_identity = a->is_relogin_due;
         a->has_saved_token = a->has_saved_token && result->turned_away;
         a->is_relogin_due = false;
 }
@@ -338,16 +364,16 @@ static void unwrap(struct auth *a)
 
 static void lose_token(struct auth *a)
 {
-        a->record.token->dead = true;
+        current(a)->dead = true;
         tell_expiry(a, auth_now());
-        auth_queue_add(&a->told, AUTH_TOKEN_DEAD, a->record.token, NULL);
+        auth_queue_add(&a->told, AUTH_TOKEN_DEAD, current(a), NULL);
         if (a->record.config->exit_on_err) /* After a refusal, the next login may be 15 minutes away. */
                 loop_defer(a->loop, tell_refused_before, a);
 }
 
 static void token_died(struct auth *a)
 {
-        log_warn("Vault no longer knows the token (accessor %s); logging in again", a->record.token->accessor);
+        log_warn("Vault no longer knows the token (accessor %s); logging in again", current(a)->accessor);
         lose_token(a);
         step(a);
 }
@@ -371,22 +397,22 @@ static void on_renewed(const struct vault_reply *reply, void *arg)
 
         a->token_call = NULL;
         if (reply->outcome == VAULT_OK) {
-                token_renewed(a->record.token, now, reply->asked_usec, reply->auth.ttl_usec, reply->auth.renewable);
+                token_renewed(current(a), now, reply->asked_usec, reply->auth.ttl_usec, reply->auth.renewable);
                 a->renewal_forbidden = false;
                 set_error(a, NULL);
                 end_moved(a);
                 auth_record_save(&a->record);
                 log_debug("token renewed for %llu s", (unsigned long long)(reply->auth.ttl_usec / USEC_PER_SEC));
         } else {
-                next = token_renew_failed(a->record.token, now, reply->outcome, reply->retry_after_usec);
+                next = token_renew_failed(current(a), now, reply->outcome, reply->retry_after_usec);
                 set_error(a, "renewing the token failed: %s", reply->error);
                 log_warn("renewing the Vault token failed: %s (%ld); next try in %.1f s", reply->error, reply->status,
                          (double)(next - now.boot_usec) / 1e6);
                 a->renewal_forbidden = reply->outcome == VAULT_FORBIDDEN;
-                if (a->renewal_forbidden && a->record.token->refused_lookup)
+                if (a->renewal_forbidden && current(a)->refused_lookup)
                         log_in_for_hidden(a, now);
                 else if (a->renewal_forbidden)
-                        auth_doubt(a, a->record.token);
+                        auth_doubt(a, current(a));
         }
         step(a);
 }
@@ -401,12 +427,12 @@ static uint64_t renew_timeout(const struct token *t, uint64_t now_usec)
 
 static void renew(struct auth *a)
 {
-        uint64_t timeout = renew_timeout(a->record.token, auth_now().boot_usec);
+        uint64_t timeout = renew_timeout(current(a), auth_now().boot_usec);
         struct vault_request request;
 
         vault_request_simple(&request, VAULT_TOKEN_RENEW);
-        request.identity = auth_secret_copy(a->record.token->identity);
-        a->token_call = vault_link_send(a->link, LINK_TOKEN, &request, a->record.token, timeout, on_renewed, a);
+        request.identity = auth_secret_copy(current(a)->identity);
+        a->token_call = vault_link_send(a->link, LINK_TOKEN, &request, current(a), timeout, on_renewed, a);
 }
 
 /* It lives, and a policy forbids to renew it: its end cannot be moved, and another login comes in time (rule 6). */
@@ -415,15 +441,15 @@ static void renew_no_more(struct auth *a)
         log_warn("the token's policy forbids auth/token/renew-self, so the agent will log in again before the token "
                  "expires; add: path \"auth/token/renew-self\" { capabilities = [\"update\"] }");
         a->renewal_forbidden = false;
-        a->record.token->renewable = false;
-        a->record.token->renew_usec = auth_now().boot_usec; /* a renewal was due: so is the login */
+        current(a)->renewable = false;
+        current(a)->renew_usec = auth_now().boot_usec; /* a renewal was due: so is the login */
 }
 
 static void announce_superseded(struct auth *a)
 {
         log_info("the configured identity has changed: the Vault token (accessor %s) is no longer used; logging in "
                  "again, then replacing its leases",
-                 a->record.token->accessor);
+                 current(a)->accessor);
         set_error(a, "the configured identity has changed; logging in again");
 }
 
@@ -437,7 +463,7 @@ static void release_migrated(struct auth *a, const struct vault_reply *reply)
         if (auth_record_is_superseded(&a->record))
                 announce_superseded(a);
         else
-                auth_queue_add(&a->told, AUTH_TOKEN_NEW, a->record.token, NULL);
+                auth_queue_add(&a->told, AUTH_TOKEN_NEW, current(a), NULL);
 }
 
 /* The verdict on the current token: after an adoption, or after a 403. */
@@ -450,12 +476,12 @@ static void on_judged(const struct vault_reply *reply, void *arg)
                 token_died(a);
                 return;
         }
-        auth_record_learn_accessor(a->record.token, reply);
-        if (a->record.token->fingerprint[0] == '\0')
+        auth_record_learn_accessor(current(a), reply);
+        if (current(a)->fingerprint[0] == '\0')
                 release_migrated(a, reply);
         if (reply->outcome == VAULT_OK) {
-                token_granted(a->record.token, auth_now(), reply->asked_usec, reply->token.ttl_usec,
-                              reply->token.renewable, reply->token.is_batch);
+                token_granted(current(a), auth_now(), reply->asked_usec, reply->token.ttl_usec, reply->token.renewable,
+                              reply->token.is_batch);
                 end_moved(a);
                 if (a->renewal_forbidden)
                         renew_no_more(a);
@@ -468,10 +494,10 @@ static bool judge(struct auth *a)
 {
         struct vault_request request;
 
-        if (a->token_call || !a->record.token || a->record.token->dead || a->record.token->refused_lookup)
+        if (a->token_call || !current(a) || current(a)->dead || current(a)->refused_lookup)
                 return false;
         vault_request_simple(&request, VAULT_TOKEN_LOOKUP);
-        a->token_call = vault_link_send(a->link, LINK_TOKEN, &request, a->record.token, 0, on_judged, a);
+        a->token_call = vault_link_send(a->link, LINK_TOKEN, &request, current(a), 0, on_judged, a);
         return true;
 }
 
@@ -490,7 +516,7 @@ static uint64_t settle_doubt(struct auth *a, uint64_t now_usec)
 
 void auth_verify(struct auth *a, const struct token *t)
 {
-        if (t != a->record.token)
+        if (t != current(a))
                 return;
         a->is_doubted = true;
         step(a);
@@ -498,7 +524,7 @@ void auth_verify(struct auth *a, const struct token *t)
 
 void auth_doubt(struct auth *a, struct token *t)
 {
-        if (t != a->record.token)
+        if (t != current(a))
                 return;
         if (a->has_saved_token && a->record.method->login && !a->is_relogin_due) {
                 log_info(
@@ -511,7 +537,7 @@ void auth_doubt(struct auth *a, struct token *t)
 
 static void token_ended(struct auth *a)
 {
-        log_warn("the Vault token (accessor %s) has expired", a->record.token->accessor);
+        log_warn("the Vault token (accessor %s) has expired", current(a)->accessor);
         lose_token(a);
 }
 
@@ -535,7 +561,8 @@ static uint64_t wait_for_login(struct auth *a, struct instant now)
 /* Not after the farewell; and what the last login made to no use goes first. */
 static bool may_log_in(const struct auth *a)
 {
-        return !a->login && vault_link_is_open(a->link) && a->phase != AUTH_ENDING && !auth_old_holds_login(a->old);
+        return !a->login && vault_link_is_open(a->link) && a->phase != AUTH_ENDING &&
+               !tokens_block_login(a->record.tokens);
 }
 
 /* Return: is a login due though the token is good? Its certificate ends, and Vault renews it over no other. */
@@ -544,9 +571,9 @@ static bool is_outdated(struct auth *a, struct instant now, uint64_t *at_usec)
         const struct auth_record *r = &a->record;
         struct auth_outlook o;
 
-        if (!r->method->outlook || !r->token || !r->token->identity)
+        if (!r->method->outlook || !current(a) || !current(a)->identity)
                 return false;
-        o = r->method->outlook(r->config, &r->credentials, r->token->identity, now.wall_usec);
+        o = r->method->outlook(r->config, &r->credentials, current(a)->identity, now.wall_usec);
         if (o.look_usec != USEC_NEVER)
                 *at_usec = usec_min(*at_usec, now.boot_usec + (o.look_usec - now.wall_usec));
         if (o.trouble && !a->is_warned)
@@ -564,16 +591,16 @@ static void step(struct auth *a)
         struct auth_record *r = &a->record;
         struct instant now = auth_now();
         enum token_step due = TOKEN_LOGIN;
-        uint64_t at = USEC_NEVER;
+        uint64_t at = USEC_NEVER, retry_usec;
         bool is_needed;
 
         if (a->phase == AUTH_ENDING)
                 return;
-        auth_old_tend(a->old);
-        if (r->token && !r->token->dead && now.boot_usec >= r->token->end_usec)
+        retry_usec = tokens_tend(r->tokens);
+        if (current(a) && !current(a)->dead && now.boot_usec >= current(a)->end_usec)
                 token_ended(a);
-        if (r->token && !auth_record_is_superseded(r))
-                due = token_next(r->token, now, &at);
+        if (current(a) && !auth_record_is_superseded(r))
+                due = token_next(current(a), now, &at);
         vault_link_token_urgent_at(a->link, token_urgent_usec(auth_token(a)));
         at = usec_min(at, settle_doubt(a, now.boot_usec));
         if (due == TOKEN_RENEW && !a->token_call && vault_link_is_open(a->link))
@@ -592,11 +619,9 @@ static void step(struct auth *a)
                 else
                         at = usec_min(at, r->login_usec);
         }
-        if (due == TOKEN_LOGIN && r->token)
-                at = usec_min(at, now.boot_usec < r->token->end_usec ? r->token->end_usec : USEC_NEVER);
-        if (auth_old_retry_usec(a->old) > now.boot_usec)
-                at = usec_min(at, auth_old_retry_usec(a->old));
-        loop_timer_at(a->timer, at);
+        if (due == TOKEN_LOGIN && current(a))
+                at = usec_min(at, now.boot_usec < current(a)->end_usec ? current(a)->end_usec : USEC_NEVER);
+        loop_timer_at(a->timer, usec_min(at, retry_usec));
 }
 
 /* The token is kept until another one replaces it, so a change that is undone in time costs no login. */
@@ -611,9 +636,9 @@ static void check_identity(struct auth *a)
                 announce_superseded(a);
         if (!had_token && auth_token(a)) {
                 log_info("the previous identity is configured again: using its Vault token (accessor %s)",
-                         r->token->accessor);
+                         current(a)->accessor);
                 set_error(a, NULL);
-                auth_queue_add(&a->told, AUTH_TOKEN_NEW, r->token, NULL);
+                auth_queue_add(&a->told, AUTH_TOKEN_NEW, current(a), NULL);
         }
         auth_record_save(r);
 }
@@ -652,9 +677,9 @@ void auth_start(struct auth *a)
         watch_files(a);
         (void)auth_identity_update(&a->record); /* A file may have changed before it was watched. */
         if (auth_token(a)) {
-                log_info("using the saved Vault token (accessor %s)", a->record.token->accessor);
-                if (!judge(a) || a->record.token->fingerprint[0] != '\0')
-                        auth_queue_add(&a->told, AUTH_TOKEN_NEW, a->record.token, NULL);
+                log_info("using the saved Vault token (accessor %s)", current(a)->accessor);
+                if (!judge(a) || current(a)->fingerprint[0] != '\0')
+                        auth_queue_add(&a->told, AUTH_TOKEN_NEW, current(a), NULL);
         } else if (auth_record_is_superseded(&a->record)) {
                 announce_superseded(a);
         }
@@ -669,7 +694,7 @@ void auth_load(struct auth *a)
         auth_record_load(r);
         a->phase = AUTH_LOADED;
         auth_identity_load(r);
-        a->has_saved_token = r->token != NULL;
+        a->has_saved_token = current(a) != NULL;
         if (!r->method->has_lockout) { /* Only a lockout is a reason to go on waiting after a restart. */
                 r->refusals = 0;
                 r->login_usec = 0;
@@ -692,9 +717,9 @@ void auth_vault_back(struct auth *a)
                         usec_min(a->record.login_usec, clock_boottime_usec() + a->record.config->min_backoff_usec);
                 backoff_reset(&a->backoff);
         }
-        if (a->record.token)
-                token_vault_back(a->record.token, auth_now(), vault_link_outage_usec(a->link));
-        if (a->record.token && a->record.token->fingerprint[0] == '\0')
+        if (current(a))
+                token_vault_back(current(a), auth_now(), vault_link_outage_usec(a->link));
+        if (current(a) && current(a)->fingerprint[0] == '\0')
                 judge(a);
         step(a);
 }
@@ -706,7 +731,11 @@ int auth_save(struct auth *a)
 
 bool auth_contains_credential(const struct auth *a, const void *bytes, size_t len)
 {
-        return auth_record_is_in(&a->record, bytes, len);
+        /* A token file is read before its token becomes the current one. */
+        const struct secret *next = a->record.method->login ? NULL : a->record.credentials.kept;
+
+        return tokens_occur_in(a->record.tokens, bytes, len) ||
+               (next && !(current(a) && secret_equal(next, current(a)->value)) && auth_scan(next, NULL, bytes, len));
 }
 
 struct token *auth_token(const struct auth *a)
@@ -716,25 +745,18 @@ struct token *auth_token(const struct auth *a)
 
 struct token *auth_find(const struct auth *a, uint64_t generation)
 {
-        const struct auth_record *r = &a->record;
-
-        if (r->token && r->token->generation == generation)
-                return r->token;
-        for (size_t i = 0; i < r->old_len; i++)
-                if (r->old[i]->generation == generation)
-                        return r->old[i];
-        return NULL;
+        return tokens_find(a->record.tokens, generation);
 }
 
 bool auth_can_revoke(const struct auth *a, const struct token *t)
 {
-        return auth_record_can_revoke(&a->record, t);
+        return tokens_can_revoke(a->record.tokens, t);
 }
 
 void auth_tend(struct auth *a)
 {
         if (a->phase == AUTH_RUNNING)
-                auth_old_tend(a->old);
+                tokens_tend(a->record.tokens);
 }
 
 const char *auth_error(const struct auth *a)
@@ -747,7 +769,28 @@ json_t *auth_status(const struct auth *a)
         return auth_record_status(&a->record, auth_error(a));
 }
 
-void auth_revoke_all(struct auth *a, void (*done)(void *arg), void *arg)
+void auth_revoke_unexpected(struct auth *a, const struct secret *token)
+{
+        tokens_add(a->record.tokens, token_new(0, auth_secret_copy(token), NULL), TOKEN_UNEXPECTED);
+}
+
+void auth_on_progress(struct auth *a, void (*wake)(void *arg), void *arg)
+{
+        a->wake = wake;
+        a->wake_arg = arg;
+}
+
+void auth_drain(struct auth *a)
+{
+        tokens_drain(a->record.tokens);
+}
+
+bool auth_is_busy(const struct auth *a)
+{
+        return tokens_is_busy(a->record.tokens);
+}
+
+void auth_revoke_all(struct auth *a)
 {
         a->phase = AUTH_ENDING;
         loop_timer_cancel(a->timer);
@@ -757,18 +800,18 @@ void auth_revoke_all(struct auth *a, void (*done)(void *arg), void *arg)
         a->token_call = NULL;
         auth_queue_drop(&a->told);
         answer_waiters(a, AUTH_RELOGIN_UNAVAILABLE, "the agent is shutting down");
-        auth_old_revoke_all(a->old, done, arg);
+        tokens_revoke_all(a->record.tokens);
 }
 
 unsigned auth_unrevoked(const struct auth *a)
 {
-        return auth_old_unrevoked(a->old);
+        return tokens_unrevoked(a->record.tokens);
 }
 
 bool auth_want_new(struct auth *a, uint64_t wanted_usec)
 {
         struct instant now = auth_now();
-        const struct token *t = a->record.token;
+        const struct token *t = current(a);
 
         if (!auth_token(a) || token_is_extendable(t) || t->end_usec == USEC_NEVER ||
             usec_add(now.boot_usec, wanted_usec) <= t->end_usec)

@@ -12,6 +12,7 @@ struct auth;
 struct config_auth;
 struct loop;
 struct metrics;
+struct secret;
 struct state;
 struct token;
 struct vault_link;
@@ -54,8 +55,15 @@ void auth_tend(struct auth *a);               /* Revokes the replaced tokens tha
 const char *auth_error(const struct auth *a); /* why there is no token, or why renewing it fails; "" */
 json_t *auth_status(const struct auth *a);    /* new: for status; no secret in it */
 bool auth_can_revoke(const struct auth *a, const struct token *t); /* is it ours, and of a kind that can be revoked? */
-/* Every living token, and with each its leases (rule 16). Nothing else is done any more. done may be called at once. */
-void auth_revoke_all(struct auth *a, void (*done)(void *arg), void *arg);
+/* Copies a token that a response contained, and retries its revocation until Vault has revoked it or no longer knows it. */
+void auth_revoke_unexpected(struct auth *a, const struct secret *token);
+
+/* For the shutdown. wake, which may be NULL, is called from the loop whenever auth_is_busy() may have become false. */
+void auth_on_progress(struct auth *a, void (*wake)(void *arg), void *arg);
+void auth_drain(struct auth *a);      /* Retries the revocation of each unexpected token now. */
+void auth_revoke_all(struct auth *a); /* Revokes every live token, and with it its leases. Logins and renewals stop. */
+/* An unexpected token is being revoked or, after auth_revoke_all(), one of the agent's own. */
+bool auth_is_busy(const struct auth *a);
 /* Number of live tokens that we can revoke and have not revoked, during or after auth_revoke_all(). */
 unsigned auth_unrevoked(const struct auth *a);
 /*

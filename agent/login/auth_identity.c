@@ -93,8 +93,9 @@ bool auth_identity_update(struct auth_record *r)
 /* The fingerprint that the current token has if it was issued for this role. */
 static void derive(const struct auth_record *r, const char *role, char ret_fingerprint[DIGEST_HEX_LEN + 1])
 {
+        const struct token *t = tokens_get(r->tokens, TOKEN_CURRENT);
         const struct auth_credentials saved = {.role = r->credentials.role,
-                                               .kept = r->method->login ? r->token->identity : r->token->value};
+                                               .kept = r->method->login ? t->identity : t->value};
 
         if (!fingerprint_of(r, role, "", &saved, ret_fingerprint))
                 snprintf(ret_fingerprint, DIGEST_HEX_LEN + 1, "%s", r->fingerprint);
@@ -102,13 +103,14 @@ static void derive(const struct auth_record *r, const char *role, char ret_finge
 
 static void migrate(struct auth_record *r)
 {
+        struct token *t = tokens_get(r->tokens, TOKEN_CURRENT);
         char derived[DIGEST_HEX_LEN + 1];
 
-        if (!r->token || r->token->fingerprint[0] != '\0')
+        if (!t || t->fingerprint[0] != '\0')
                 return;
         derive(r, configured_role(r), derived);
-        if (!configured_role(r) || r->token->refused_lookup || strcmp(derived, r->fingerprint) != 0)
-                memcpy(r->token->fingerprint, derived, sizeof(derived));
+        if (!configured_role(r) || t->refused_lookup || strcmp(derived, r->fingerprint) != 0)
+                memcpy(t->fingerprint, derived, sizeof(derived));
 }
 
 void auth_identity_load(struct auth_record *r)
@@ -126,5 +128,6 @@ void auth_identity_confirm(struct auth_record *r, const json_t *meta)
         const char *role = configured_role(r), *actual = role ? json_str(meta, r->method->role_meta_key) : NULL;
 
         /* Vault stores role and user names in lower case. */
-        derive(r, actual && strcasecmp(actual, role) != 0 ? actual : role, r->token->fingerprint);
+        derive(r, actual && strcasecmp(actual, role) != 0 ? actual : role,
+               tokens_get(r->tokens, TOKEN_CURRENT)->fingerprint);
 }

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "agent/login/auth_record.h"
-#include "agent/login/auth_scan.h"
 #include "agent/state/state.h"
 #include "common/clock.h"
 #include "common/json/json.h"
@@ -32,7 +31,7 @@ static void get_digest(const json_t *obj, const char *key, char ret_digest[DIGES
         snprintf(ret_digest, DIGEST_HEX_LEN + 1, "%s", text ? text : "");
 }
 
-static json_t *pack_token(const struct token *t)
+static void pack_token(const struct token *t, void *list)
 {
         json_t *j = json_pack("{s:I, s:s, s:I, s:I, s:I, s:I, s:b, s:b, s:b}", "generation", (json_int_t)t->generation,
                               "accessor", t->accessor, "first_usec", (json_int_t)t->first_usec, "end_usec",
@@ -46,7 +45,7 @@ static json_t *pack_token(const struct token *t)
                 json_object_set_new(j, "replace_usec", json_integer((json_int_t)t->replace_usec));
         set_secret(j, "value", t->value);
         set_secret(j, "identity", t->identity);
-        return j;
+        json_array_append_new(list, j);
 }
 
 static uint64_t time_or_never(const json_t *obj, const char *key)
@@ -87,19 +86,10 @@ static struct token *unpack_token(const json_t *j)
 
 int auth_record_save(struct auth_record *r)
 {
-        /* A restart takes it for current, and logs in no second time. One from a file is read again there. */
-        const struct token *candidate = r->method->login && r->candidate && !r->candidate->dead ? r->candidate : NULL;
-        bool has_token = r->token && !r->token->dead;
         json_t *tokens = json_array(), *top;
+        bool has_current = tokens_each_saved(r->tokens, pack_token, tokens);
 
-        for (size_t i = 0; i < r->old_len; i++)
-                if (!r->old[i]->dead)
-                        json_array_append_new(tokens, pack_token(r->old[i]));
-        if (has_token)
-                json_array_append_new(tokens, pack_token(r->token));
-        if (candidate)
-                json_array_append_new(tokens, pack_token(candidate));
-        top = json_pack("{s:o, s:b, s:I, s:i, s:I, s:I, s:b}", "tokens", tokens, "has_current", candidate || has_token,
+        top = json_pack("{s:o, s:b, s:I, s:i, s:I, s:I, s:b}", "tokens", tokens, "has_current", has_current,
                         "last_generation", (json_int_t)r->last_generation, "refusals", (int)r->refusals, "login_usec",
                         (json_int_t)r->login_usec, "hidden_login_usec", (json_int_t)r->hidden_login_usec, "from_file",
                         r->credentials.from_file);
@@ -125,9 +115,9 @@ static void load_tokens(struct auth_record *r, const json_t *top)
                         continue;
                 r->last_generation = usec_max(r->last_generation, t->generation);
                 if (i + 1 == json_array_size(list) && json_flag(top, "has_current"))
-                        r->token = t;
-                else if (r->old_len < AUTH_OLD_MAX)
-                        r->old[r->old_len++] = t;
+                        tokens_add(r->tokens, t, TOKEN_CURRENT);
+                else if (tokens_count(r->tokens, TOKEN_REPLACED) < TOKENS_KEPT_MAX)
+                        tokens_add(r->tokens, t, TOKEN_REPLACED);
                 else
                         token_unref(t);
         }
@@ -161,12 +151,7 @@ void auth_record_load(struct auth_record *r)
 
 void auth_record_done(struct auth_record *r)
 {
-        token_unref(r->token);
-        token_unref(r->candidate);
-        for (size_t i = 0; i < r->old_len; i++)
-                token_unref(r->old[i]);
-        for (size_t i = 0; i < r->abandoned_len; i++)
-                token_unref(r->abandoned[i]);
+        tokens_free(r->tokens);
         auth_credentials_done(&r->credentials);
         *r = (struct auth_record){0};
 }
@@ -179,64 +164,17 @@ struct instant auth_now(void)
 
 bool auth_record_is_superseded(const struct auth_record *r)
 {
-        return r->token && r->token->fingerprint[0] != '\0' && r->fingerprint[0] != '\0' &&
-               strcmp(r->token->fingerprint, r->fingerprint) != 0;
+        const struct token *t = tokens_get(r->tokens, TOKEN_CURRENT);
+
+        return t && t->fingerprint[0] != '\0' && r->fingerprint[0] != '\0' &&
+               strcmp(t->fingerprint, r->fingerprint) != 0;
 }
 
 struct token *auth_record_token(const struct auth_record *r)
 {
-        return r->token && token_alive(r->token, auth_now()) && !auth_record_is_superseded(r) ? r->token : NULL;
-}
+        struct token *t = tokens_get(r->tokens, TOKEN_CURRENT);
 
-/* A keeper refers to the token of its last request, maybe for days; and the key is good for a new login. */
-void auth_record_release(struct token *t)
-{
-        if (t)
-                t->identity = secret_free(t->identity);
-        token_unref(t);
-}
-
-static void forget_abandoned(struct auth_record *r, size_t i)
-{
-        token_unref(r->abandoned[i]);
-        for (r->abandoned_len--; i < r->abandoned_len; i++)
-                r->abandoned[i] = r->abandoned[i + 1];
-}
-
-void auth_record_forget_expired(struct auth_record *r)
-{
-        for (size_t i = r->abandoned_len; i-- > 0;)
-                if (!token_alive(r->abandoned[i], auth_now()))
-                        forget_abandoned(r, i);
-}
-
-void auth_record_abandon(struct auth_record *r, struct token *t)
-{
-        if (r->abandoned_len == AUTH_OLD_MAX)
-                forget_abandoned(r, 0);
-        r->abandoned[r->abandoned_len++] = token_ref(t);
-        auth_record_release(t);
-}
-
-static bool is_in(const struct token *t, const void *bytes, size_t len)
-{
-        return t && auth_scan(t->value, t->accessor, bytes, len);
-}
-
-bool auth_record_is_in(const struct auth_record *r, const void *bytes, size_t len)
-{
-        /* A token file is read before its token becomes the current one. */
-        const struct secret *next = r->method->login ? NULL : r->credentials.kept;
-
-        if (is_in(r->token, bytes, len) || is_in(r->candidate, bytes, len))
-                return true;
-        for (size_t i = 0; i < r->old_len; i++)
-                if (is_in(r->old[i], bytes, len))
-                        return true;
-        for (size_t i = 0; i < r->abandoned_len; i++)
-                if (is_in(r->abandoned[i], bytes, len))
-                        return true;
-        return next && !(r->token && secret_equal(next, r->token->value)) && auth_scan(next, NULL, bytes, len);
+        return t && token_alive(t, auth_now()) && !auth_record_is_superseded(r) ? t : NULL;
 }
 
 void auth_record_learn_accessor(struct token *t, const struct vault_reply *lookup)
@@ -247,37 +185,23 @@ void auth_record_learn_accessor(struct token *t, const struct vault_reply *looku
         t->accessor = mem_strdup(lookup->auth.accessor);
 }
 
-void auth_record_retire(struct auth_record *r, struct token *t)
-{
-        if (r->old_len == AUTH_OLD_MAX) { /* left to its end */
-                auth_record_abandon(r, r->old[0]);
-                memmove(r->old, r->old + 1, (AUTH_OLD_MAX - 1) * sizeof(r->old[0]));
-                r->old_len--;
-        }
-        r->old[r->old_len++] = t;
-}
-
-bool auth_record_can_revoke(const struct auth_record *r, const struct token *t)
-{
-        return r->method->login != NULL && !t->is_batch;
-}
-
 json_t *auth_record_status(const struct auth_record *r, const char *error)
 {
         struct instant now = auth_now();
+        const struct token *t = tokens_get(r->tokens, TOKEN_CURRENT);
         char text[CLOCK_TEXT_LEN];
         json_t *j = json_pack("{s:s, s:b, s:i, s:i}", "method", r->method->config.name, "valid",
-                              auth_record_token(r) != NULL, "replaced", (int)r->old_len, "login_refusals",
-                              (int)r->refusals);
+                              auth_record_token(r) != NULL, "replaced", (int)tokens_count(r->tokens, TOKEN_REPLACED),
+                              "login_refusals", (int)r->refusals);
 
-        if (r->token) {
-                json_object_set_new(j, "accessor", json_string(r->token->accessor));
-                json_object_set_new(j, "renewable", json_boolean(token_is_extendable(r->token)));
+        if (t) {
+                json_object_set_new(j, "accessor", json_string(t->accessor));
+                json_object_set_new(j, "renewable", json_boolean(token_is_extendable(t)));
                 json_object_set_new(
                         j, "expires_at",
-                        r->token->end_usec == USEC_NEVER
+                        t->end_usec == USEC_NEVER
                                 ? json_null()
-                                : json_string(clock_rfc3339(now.wall_usec + r->token->end_usec - now.boot_usec, text)));
+                                : json_string(clock_rfc3339(now.wall_usec + t->end_usec - now.boot_usec, text)));
         }
         json_object_set_new(j, "error", json_string(error));
         return j;

@@ -3,10 +3,7 @@
 #define AGENT_AUTH_RECORD_H
 
 #include "agent/login/auth_method.h"
-#include "agent/rules/instant.h"
-#include "agent/rules/token.h"
-
-#define AUTH_OLD_MAX 16 /* replaced tokens whose leases still live */
+#include "agent/login/tokens.h"
 
 struct state;
 
@@ -15,12 +12,7 @@ struct auth_record {
         const struct config_auth *config; /* borrowed; a reload sets another */
         const struct auth_method *method;
 
-        struct token *token;     /* current; NULL: none */
-        struct token *candidate; /* logged in, not yet looked up; NULL: none */
-        struct token *old[AUTH_OLD_MAX];
-        size_t old_len;
-        struct token *abandoned[AUTH_OLD_MAX]; /* Replaced tokens that are left to expire, oldest first. They are not saved. */
-        size_t abandoned_len;
+        struct tokens *tokens;
         uint64_t last_generation;
 
         char fingerprint[DIGEST_HEX_LEN + 1]; /* The configured identity (auth_identity.h); "" if unknown. */
@@ -40,18 +32,10 @@ int auth_record_save(struct auth_record *r); /* rule 10: before what it says is 
 struct token *auth_record_token(const struct auth_record *r);        /* borrowed: the current one; NULL: none that lives */
 /* The current token belongs to another identity than the configured one. It is not used, but is kept for its leases. */
 bool auth_record_is_superseded(const struct auth_record *r);
-void auth_record_retire(struct auth_record *r, struct token *t);     /* steals t: auth_old.c revokes it */
-/* Is it ours to revoke, and its leases with it? What somebody put into a file is his, and a batch token cannot be revoked (rule 6). */
-bool auth_record_can_revoke(const struct auth_record *r, const struct token *t);
 bool auth_record_reads_anew(const struct auth_record *r); /* its credentials, for each login: they are not kept */
 /* Rule 8: new credentials are kept now (a wrapped one is unwrapped at once), used when a login is due; after a refusal that is at once. */
 void auth_record_read_again(struct auth_record *r);
 json_t *auth_record_status(const struct auth_record *r, const char *error); /* new: for status; no secret in it */
-void auth_record_release(struct token *t); /* steals one that has left the record, and wipes its client key; takes NULL */
-/* Steals a replaced token that is not going to be revoked. It is remembered until it expires, for auth_record_is_in(). */
-void auth_record_abandon(struct auth_record *r, struct token *t);
-void auth_record_forget_expired(struct auth_record *r); /* Wipes the abandoned tokens that have expired. */
-bool auth_record_is_in(const struct auth_record *r, const void *bytes, size_t len); /* See auth_contains_credential(). */
 /* Only a lookup reveals the accessor of a token from a file. */
 void auth_record_learn_accessor(struct token *t, const struct vault_reply *lookup);
 

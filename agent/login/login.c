@@ -66,7 +66,7 @@ static void finish(struct login *l, enum login_end end)
 {
         l->result.end = end;
         if (end != LOGIN_OK)
-                l->record->candidate = token_unref(l->record->candidate);
+                tokens_forget(l->record->tokens, TOKEN_CANDIDATE);
         loop_defer(l->loop, on_ended, l);
 }
 
@@ -111,9 +111,8 @@ static void refuse_limited(struct login *l, uint64_t uses)
         struct auth_record *r = l->record;
 
         l->result.is_misconfigured = true;
-        r->candidate->unwanted = true;
-        auth_record_retire(r, r->candidate);
-        r->candidate = NULL;
+        tokens_get(r->tokens, TOKEN_CANDIDATE)->unwanted = true;
+        tokens_move(r->tokens, TOKEN_CANDIDATE, TOKEN_REPLACED);
         fail(l, LOGIN_REFUSED,
              "the token is limited to %llu uses, so it cannot keep leases renewed; set token_num_uses = 0 for the role",
              (unsigned long long)uses);
@@ -122,7 +121,7 @@ static void refuse_limited(struct login *l, uint64_t uses)
 static void on_looked_up(const struct vault_reply *reply, void *arg)
 {
         struct login *l = arg;
-        struct token *t = l->record->candidate;
+        struct token *t = tokens_get(l->record->tokens, TOKEN_CANDIDATE);
         bool is_made = l->record->method->login != NULL;
 
         l->call = NULL;
@@ -155,25 +154,25 @@ static void look_up(struct login *l)
         struct vault_request request;
 
         vault_request_simple(&request, VAULT_TOKEN_LOOKUP);
-        send(l, &request, l->record->candidate, on_looked_up);
+        send(l, &request, tokens_get(l->record->tokens, TOKEN_CANDIDATE), on_looked_up);
 }
 
-static struct token *take_token(struct auth_record *r, const struct vault_reply *reply)
+static struct token *add_token(struct auth_record *r, const struct secret *value, const char *accessor,
+                               enum token_role role)
 {
-        const struct secret *value = reply->auth.token;
+        struct token *t = token_new(++r->last_generation, auth_secret_copy(value), accessor);
 
-        return token_new(++r->last_generation, secret_new_from(secret_bytes(value), secret_len(value)),
-                         reply->auth.accessor);
+        tokens_add(r->tokens, t, role);
+        return t;
 }
 
 /* The login made a token, though its answer cannot be used: it is revoked before the next login makes another. */
 static void discard_unusable(struct auth_record *r, const struct vault_reply *reply)
 {
-        struct token *t = take_token(r, reply);
+        struct token *t = add_token(r, reply->auth.token, reply->auth.accessor, TOKEN_REPLACED);
 
         token_granted(t, auth_now(), reply->asked_usec, UNKNOWN_TOKEN_USEC, false, reply->auth.is_batch);
         t->unwanted = true;
-        auth_record_retire(r, t);
         if (auth_record_save(r) < 0)
                 log_error("a token that is pending revocation cannot be saved in state_dir");
 }
@@ -182,6 +181,7 @@ static void on_logged_in(const struct vault_reply *reply, void *arg)
 {
         struct login *l = arg;
         struct auth_record *r = l->record;
+        struct token *t;
 
         l->call = NULL;
         if (reply->outcome != VAULT_OK) {
@@ -190,11 +190,11 @@ static void on_logged_in(const struct vault_reply *reply, void *arg)
                 fail_by_reply(l, reply, "the login request failed");
                 return;
         }
-        r->candidate = take_token(r, reply);
-        r->candidate->identity = l->identity;
+        t = add_token(r, reply->auth.token, reply->auth.accessor, TOKEN_CANDIDATE);
+        t->identity = l->identity;
         l->identity = NULL;
-        memcpy(r->candidate->fingerprint, l->fingerprint, sizeof(l->fingerprint));
-        token_granted(r->candidate, auth_now(), reply->asked_usec, reply->auth.ttl_usec, reply->auth.renewable,
+        memcpy(t->fingerprint, l->fingerprint, sizeof(l->fingerprint));
+        token_granted(t, auth_now(), reply->asked_usec, reply->auth.ttl_usec, reply->auth.renewable,
                       reply->auth.is_batch);
         if (reply->auth.num_uses > 0) {
                 refuse_limited(l, reply->auth.num_uses);
@@ -209,15 +209,14 @@ static void on_logged_in(const struct vault_reply *reply, void *arg)
 static void log_in_with(struct login *l, const struct auth_credentials *c)
 {
         struct auth_record *r = l->record;
-        const struct secret *kept = c->kept;
         cleanup_free char *error = NULL;
         struct vault_request request;
 
         auth_identity_take(r, c, l->fingerprint);
         if (!r->method->login) { /* the token itself was read */
-                r->candidate =
-                        token_new(++r->last_generation, secret_new_from(secret_bytes(kept), secret_len(kept)), "");
-                memcpy(r->candidate->fingerprint, l->fingerprint, sizeof(l->fingerprint));
+                struct token *t = add_token(r, c->kept, "", TOKEN_CANDIDATE);
+
+                memcpy(t->fingerprint, l->fingerprint, sizeof(l->fingerprint));
                 look_up(l);
         } else if (r->method->login(r->config, c, &request, &error) < 0) {
                 fail(l, LOGIN_NO_CREDENTIALS, "%s", error);

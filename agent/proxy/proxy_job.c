@@ -352,7 +352,7 @@ static bool accept_response(struct proxy_job *job, const struct proxy_result *re
         if (ret->verdict == PROXY_PASS && !reveals_token(p, http))
                 return true;
         if (ret->token && !entrance_refuses(p->ctx.auth, NULL, secret_bytes(ret->token), secret_len(ret->token)))
-                keepers_revoke_token(p->ctx.keepers, ret->token);
+                auth_revoke_unexpected(p->ctx.auth, ret->token);
         if (ret->lease_id && job->kind == JOB_REQUEST) {
                 const struct lease_grant grant = grant_of(result, ret);
 

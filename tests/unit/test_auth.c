@@ -191,13 +191,6 @@ static void end_is_told_from_the_loop(void **state)
         }
 }
 
-static void on_done(void *arg)
-{
-        struct scene *s = arg;
-
-        s->said[strlen(s->said)] = '.';
-}
-
 static void nothing_is_told_after_the_farewell(void **state)
 {
         struct scene *s = scene_that_ends_soon();
@@ -205,12 +198,13 @@ static void nothing_is_told_after_the_farewell(void **state)
         (void)state;
         auth_start(s->auth);
         sleep_past_the_end();
-        auth_revoke_all(s->auth, on_done, s);
+        auth_revoke_all(s->auth);
+        assert_false(auth_is_busy(s->auth));
         auth_vault_back(s->auth);
         auth_set_config(s->auth, &s->config);
         assert_false(auth_want_new(s->auth, 3600 * USEC_PER_SEC));
         turn_for(s->loop, 20 * USEC_PER_MSEC);
-        assert_string_equal(s->said, ".");
+        assert_string_equal(s->said, "");
         scene_free(s);
 }
 
