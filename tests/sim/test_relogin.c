@@ -132,7 +132,7 @@ static void denial_of_the_saved_token_does_not_count_towards_num_retries(void **
         world_at(LOGIN)->back_s = 3;
         world_config(block);
         plain = world_read("agent.hcl");
-        strict = mem_printf("vault { retry { num_retries = 1 } %s", plain + strlen("vault {"));
+        strict = mem_printf("vault { retry { num_retries = -1 } %s", plain + strlen("vault {"));
         world_file("agent.hcl", strict);
         world_start();
         world_run_for(30);
