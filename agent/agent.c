@@ -84,7 +84,7 @@ static void on_look(void *arg)
         cleanup_free char *missing = NULL;
 
         a->looking = false;
-        if (a->ending)
+        if (a->phase != AGENT_RUNNING)
                 return;
         if (a->ready) {
                 mem_give_back();
@@ -202,7 +202,7 @@ static void on_hup(void *arg)
         struct agent *a = arg;
         cleanup_json json_t *body = NULL;
 
-        if (a->ending)
+        if (a->phase != AGENT_RUNNING)
                 return;
         sdnotify_reloading();
         log_file_reopen();
@@ -216,7 +216,7 @@ static void on_usr1(void *arg)
 {
         struct agent *a = arg;
 
-        if (a->ending)
+        if (a->phase != AGENT_RUNNING)
                 return;
         log_info("SIGUSR1: rotating every secret");
         rotate_all(a);
@@ -226,7 +226,7 @@ static void on_term(void *arg)
 {
         struct agent *a = arg;
 
-        if (!a->ending)
+        if (a->phase == AGENT_RUNNING)
                 log_info("shutting down on a signal");
         agent_stop(a);
 }
@@ -344,6 +344,7 @@ static void run(struct agent *a)
         clock = clock_step_new(a->loop, on_clock_step, a);
         a->look_timer = loop_timer_new(a->loop, on_look, a);
         a->saving.timer = loop_timer_new(a->loop, agent_save, a);
+        a->stop.timer = loop_timer_new(a->loop, agent_advance, a);
         a->extend_timer = loop_timer_new(a->loop, on_extend, a);
         if (open_parts(a) == 0 && start_outputs(a) == 0) {
                 watchdog = watchdog_new(a->loop);
@@ -356,7 +357,7 @@ static void run(struct agent *a)
         }
         close_parts(a);
         clock_step_free(clock);
-        loop_timer_free(a->end_timer);
+        loop_timer_free(a->stop.timer);
         loop_timer_free(a->look_timer);
         loop_timer_free(a->saving.timer);
         loop_timer_free(a->extend_timer);

@@ -32,7 +32,7 @@ static int on_rotate(const char *name, json_t **ret_body, uint64_t *ret_retry_af
         struct agent *a = arg;
         int status;
 
-        if (a->ending) {
+        if (a->phase != AGENT_RUNNING) {
                 *ret_body = json_pack("{s:[s]}", "errors", "the agent is shutting down");
                 return 503;
         }
@@ -69,7 +69,7 @@ static void on_relogin(struct store_relogin *request, void *arg)
         struct auth_relogin_result result = {.outcome = AUTH_RELOGIN_UNAVAILABLE,
                                              .error = "the agent is shutting down"};
 
-        if (!a->ending)
+        if (a->phase == AGENT_RUNNING)
                 result = auth_relogin(a->auth, on_relogin_result, request);
         if (result.outcome != AUTH_RELOGIN_PENDING)
                 on_relogin_result(&result, request);

@@ -23,6 +23,23 @@ struct agent_saving { /* agent_save.c */
         bool is_lost; /* the directory is new, and everything is to be saved again */
 };
 
+/* The phase only moves forward, and may skip steps. */
+enum agent_phase {
+        AGENT_RUNNING,
+        AGENT_STOPPING_PROGRAM,
+        AGENT_DRAINING, /* Responses in flight may contain leases, which must be saved. */
+        AGENT_AWAITING_CONSUMERS,
+        AGENT_REVOKING_LEASES,
+        AGENT_REVOKING_TOKENS, /* It shares the deadline of the previous phase. */
+        AGENT_DONE,
+};
+
+struct agent_stop { /* agent_stop.c */
+        struct loop_timer *timer;
+        uint64_t deadline_usec;
+        uint64_t idle_since_usec; /* USEC_NEVER while a consumer is connected. */
+};
+
 struct agent {
         struct agent_options options;
         struct config *config;
@@ -35,17 +52,15 @@ struct agent {
         struct keepers *keepers;
         struct proxy *proxy;
         struct outputs *outputs; /* NULL until they start */
-        struct loop_timer *look_timer, *extend_timer, *end_timer;
+        struct loop_timer *look_timer, *extend_timer;
         uint64_t start_usec;
-        uint64_t consumers_until_usec; /* at shutdown: when the wait for consumers ends; 0: it has not begun */
-        unsigned unfinished;           /* at shutdown: the parts whose requests are still in flight */
-        void (*on_finished)(void *agent);
-        unsigned idle_checks;          /* consecutive checks during that wait that found no consumer */
-        bool ready, looking, ending;
+        enum agent_phase phase;
+        bool ready, looking;
         bool revoke_requested; /* by `token revoke -self`, which overrides on_stop */
         bool has_revoked_all;
         struct agent_reload reload;
         struct agent_saving saving;
+        struct agent_stop stop;
         int exit_code, program_code; /* of the program of exec, or for which it was ended; 0: it says nothing */
 };
 
@@ -74,5 +89,6 @@ void agent_stop(struct agent *a);                 /* shuts down as on_stop says,
 void agent_give_up(struct agent *a);              /* the same, with exit code 1 */
 void agent_on_program_end(int code, void *agent); /* the same, with the exit code of that program */
 void agent_finish_one_shot(struct agent *a);      /* exits without revoking: the files are about to be used */
+void agent_advance(void *agent);                  /* Ends the phase if no part is busy or its deadline has passed. */
 
 #endif

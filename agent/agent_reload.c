@@ -114,7 +114,7 @@ int agent_reload(struct agent *a, json_t **ret_body)
 {
         struct config *next;
 
-        if (a->ending) {
+        if (a->phase != AGENT_RUNNING) {
                 *ret_body = json_pack("{s:[s]}", "errors", "the agent is shutting down");
                 return 503;
         }

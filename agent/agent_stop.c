@@ -22,34 +22,10 @@
 #define CHECK_USEC          (50 * USEC_PER_MSEC)
 #define REVOKE_WAIT_USEC    (3 * USEC_PER_SEC)
 
-static void next_step_in(struct agent *a, loop_fn step, uint64_t usec)
+static void report_revocations(struct agent *a)
 {
-        loop_timer_free(a->end_timer);
-        a->end_timer = loop_timer_new(a->loop, step, a);
-        loop_timer_in(a->end_timer, usec);
-}
+        unsigned leases = keepers_forget_revoked(a->keepers), tokens = auth_unrevoked(a->auth);
 
-static void end(void *arg)
-{
-        struct agent *a = arg;
-
-        a->end_timer = loop_timer_free(a->end_timer);
-        a->exit_code = a->options.exit_after_auth && !a->ready; /* the caller must not go on without its secrets */
-        if (a->program_code)
-                a->exit_code = a->program_code;
-        loop_stop(a->loop);
-}
-
-/* Called when Vault has answered every revocation, or when the time is up. */
-static void on_revoked(void *arg)
-{
-        struct agent *a = arg;
-        unsigned leases, tokens;
-
-        if (!a->end_timer)
-                return;
-        leases = keepers_forget_revoked(a->keepers);
-        tokens = auth_unrevoked(a->auth);
         a->has_revoked_all = leases == 0 && tokens == 0;
         if (!a->has_revoked_all)
                 log_warn("shutdown: %u lease(s) and %u token(s) were not revoked; %s", leases, tokens,
@@ -59,118 +35,131 @@ static void on_revoked(void *arg)
                 log_warn("shutdown: all leases are revoked, but %s could not be emptied", a->config->state_dir);
         else
                 log_info("shutdown: all leases are revoked, and the state is removed");
-        end(a);
 }
 
-static void check_tokens(void *arg)
+/* Schedules agent_advance(), except in the phase that polls. */
+static void wake(void *arg)
 {
         struct agent *a = arg;
 
-        if (!auth_is_busy(a->auth))
-                on_revoked(a);
+        if (a->phase != AGENT_AWAITING_CONSUMERS)
+                loop_timer_in(a->stop.timer, 0);
 }
 
-static void on_leases_revoked(void *arg)
+static void enter(struct agent *a, enum agent_phase phase)
 {
-        struct agent *a = arg;
+        bool is_auto = a->config->keep_if_connected, was_revoking = a->phase >= AGENT_REVOKING_LEASES;
 
-        auth_on_progress(a->auth, check_tokens, a);
-        auth_revoke_all(a->auth);
-        check_tokens(a);
+        a->phase = phase;
+        switch (phase) {
+        case AGENT_RUNNING:
+        case AGENT_STOPPING_PROGRAM: return;
+        case AGENT_DRAINING:
+                agent_save(a);
+                keepers_drain(a->keepers, wake, a);
+                auth_on_progress(a->auth, wake, a);
+                auth_drain(a->auth);
+                proxy_drain(a->proxy, wake, a);
+                a->stop.deadline_usec = clock_boottime_usec() + MINT_WAIT_USEC;
+                break;
+        case AGENT_AWAITING_CONSUMERS:
+                if (!is_auto)
+                        keepers_stop(a->keepers);
+                a->stop.idle_since_usec = USEC_NEVER;
+                a->stop.deadline_usec = clock_boottime_usec() + (is_auto ? AUTO_WAIT_USEC : CONSUMERS_WAIT_USEC);
+                loop_timer_in(a->stop.timer, 0); /* The consumers are notified before they are counted. */
+                return;
+        case AGENT_REVOKING_LEASES:
+                if (is_auto || a->revoke_requested)
+                        keepers_stop(a->keepers);
+                state_on_trouble(a->state, NULL, NULL); /* What is being revoked must not be saved again. */
+                loop_timer_cancel(a->saving.timer);
+                proxy_hand_over(a->proxy);
+                keepers_leave(a->keepers);
+                a->stop.deadline_usec = clock_boottime_usec() + REVOKE_WAIT_USEC;
+                keepers_revoke_rest(a->keepers);
+                break;
+        case AGENT_REVOKING_TOKENS: auth_revoke_all(a->auth); break;
+        case AGENT_DONE:
+                if (was_revoking)
+                        report_revocations(a);
+                /* The caller of a one-shot run must not continue without its secrets. */
+                a->exit_code = a->program_code ? a->program_code : a->options.exit_after_auth && !a->ready;
+                loop_stop(a->loop);
+                return;
+        }
+        agent_advance(a);
 }
 
-static void revoke_all(struct agent *a)
+static enum agent_phase phase_after_draining(const struct agent *a)
 {
-        if (a->config->keep_if_connected || a->revoke_requested)
-                keepers_stop(a->keepers);
-        state_on_trouble(a->state, NULL, NULL); /* What is being revoked must not be saved again. */
-        loop_timer_cancel(a->saving.timer);
-        proxy_hand_over(a->proxy);
-        keepers_leave(a->keepers);
-        next_step_in(a, on_revoked, REVOKE_WAIT_USEC);
-        keepers_revoke_rest(a->keepers, on_leases_revoked, a);
+        if (a->options.exit_after_auth && a->ready) /* The files are about to be used. */
+                return AGENT_DONE;
+        if (a->revoke_requested)
+                return AGENT_REVOKING_LEASES;
+        return a->config->revoke_on_stop ? AGENT_AWAITING_CONSUMERS : AGENT_DONE;
 }
 
 /* With "auto", one empty check is not enough: a consumer may be reconnecting, or between two long polls. */
-static void check_consumers(void *arg)
+static void check_consumers(struct agent *a, uint64_t now, bool is_late)
 {
-        struct agent *a = arg;
-        bool is_auto = a->config->keep_if_connected, is_late = clock_boottime_usec() >= a->consumers_until_usec;
+        bool is_auto = a->config->keep_if_connected;
         /* A client of the proxy keeps no connection open, so its lease is the only sign that it runs. */
         size_t connected = store_watchers(a->store) + (is_auto ? proxy_handed_out(a->proxy) : 0);
 
-        a->idle_checks = connected > 0 ? 0 : a->idle_checks + 1;
-        if (a->idle_checks > (is_auto ? AUTO_IDLE_USEC / CHECK_USEC : 0) || (is_late && !is_auto)) {
+        a->stop.idle_since_usec = connected > 0 ? USEC_NEVER : usec_min(a->stop.idle_since_usec, now);
+        if (is_auto ? now >= usec_add(a->stop.idle_since_usec, AUTO_IDLE_USEC) : connected == 0 || is_late) {
                 if (connected > 0)
                         log_warn("shutdown: %zu consumer(s) still connected; revoking the leases anyway", connected);
-                revoke_all(a);
+                enter(a, AGENT_REVOKING_LEASES);
         } else if (is_late && connected > 0) {
                 log_info("shutdown: %zu consumer(s) still connected; keeping the token and leases for the next start",
                          connected);
-                end(a);
+                enter(a, AGENT_DONE);
         } else {
-                next_step_in(a, check_consumers, CHECK_USEC);
+                loop_timer_in(a->stop.timer, CHECK_USEC);
         }
 }
 
-static void on_mints_saved(void *arg)
+void agent_advance(void *agent)
 {
-        struct agent *a = arg;
-        bool is_auto = a->config->keep_if_connected;
+        struct agent *a = agent;
+        uint64_t now = clock_boottime_usec();
+        bool is_late = now >= a->stop.deadline_usec;
 
-        if (a->consumers_until_usec) /* a response came after the wait for it had timed out */
-                return;
-        if (a->revoke_requested) {
-                a->consumers_until_usec = clock_boottime_usec();
-                revoke_all(a);
-                return;
+        loop_timer_at(a->stop.timer, is_late ? USEC_NEVER : a->stop.deadline_usec);
+        switch (a->phase) {
+        case AGENT_DRAINING:
+                if (is_late || !(keepers_is_busy(a->keepers) || auth_is_busy(a->auth) || proxy_is_busy(a->proxy)))
+                        enter(a, phase_after_draining(a));
+                break;
+        case AGENT_AWAITING_CONSUMERS: check_consumers(a, now, is_late); break;
+        case AGENT_REVOKING_LEASES:
+                if (is_late || !keepers_is_busy(a->keepers))
+                        enter(a, is_late ? AGENT_DONE : AGENT_REVOKING_TOKENS);
+                break;
+        case AGENT_REVOKING_TOKENS:
+                if (is_late || !auth_is_busy(a->auth))
+                        enter(a, AGENT_DONE);
+                break;
+        default: break;
         }
-        if (!a->config->revoke_on_stop) {
-                end(a);
-                return;
-        }
-        if (!is_auto)
-                keepers_stop(a->keepers);
-        a->consumers_until_usec = clock_boottime_usec() + (is_auto ? AUTO_WAIT_USEC : CONSUMERS_WAIT_USEC);
-        next_step_in(a, check_consumers, 0);
-}
-
-static void on_part_finished(void *arg)
-{
-        struct agent *a = arg;
-
-        if (--a->unfinished == 0)
-                a->on_finished(a);
-}
-
-/* Nothing new is requested; done(a) is called when the leases that are being issued are saved. */
-static void finish_mints(struct agent *a, loop_fn done)
-{
-        agent_save(a);
-        a->on_finished = done;
-        a->unfinished = (unsigned)(keepers_finish(a->keepers, on_part_finished, a) +
-                                   proxy_finish(a->proxy, on_part_finished, a));
-        if (a->unfinished == 0)
-                done(a);
-        else
-                next_step_in(a, done, MINT_WAIT_USEC);
 }
 
 void agent_stop(struct agent *a)
 {
-        if (a->ending)
+        if (a->phase != AGENT_RUNNING)
                 return;
-        a->ending = true;
         sdnotify_stopping();
+        enter(a, AGENT_STOPPING_PROGRAM);
         if (!outputs_leave(a->outputs))
-                finish_mints(a, on_mints_saved);
+                enter(a, AGENT_DRAINING);
 }
 
 void agent_give_up(struct agent *a)
 {
-        if (a->ending)
-                return;
-        a->program_code = 1;
+        if (a->phase == AGENT_RUNNING)
+                a->program_code = 1;
         agent_stop(a);
 }
 
@@ -178,16 +167,14 @@ void agent_on_program_end(int code, void *agent)
 {
         struct agent *a = agent;
 
-        if (!a->ending)
+        if (a->phase == AGENT_RUNNING)
                 sdnotify_stopping();
-        a->ending = true;
         if (code)
                 a->program_code = code;
-        finish_mints(a, on_mints_saved);
+        enter(a, AGENT_DRAINING);
 }
 
 void agent_finish_one_shot(struct agent *a)
 {
-        a->ending = true;
-        finish_mints(a, end);
+        enter(a, AGENT_DRAINING);
 }

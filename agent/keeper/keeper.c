@@ -1212,8 +1212,8 @@ static void on_answer(const struct vault_reply *response, void *arg)
         k->asked_with =
                 token_unref(k->asked_with); /* A replaced token must not stay in memory until the next request. */
         keeper_step(k);
-        if (k->all->on_answer)
-                k->all->on_answer(k->all);
+        if (k->all->wake)
+                k->all->wake(k->all->wake_arg);
 }
 
 /* --- the step --- */

@@ -82,10 +82,10 @@ struct keepers {
         bool can_ask; /* Vault is reachable and there is a token */
         bool drops_refused;                  /* see keepers_drop_refused() */
         bool said_no_look_up, said_no_revoke; /* for the current token: logged once for all secrets */
-        struct farewell *farewell;           /* keepers_farewell.c; NULL before the shutdown */
-        void (*on_answer)(void *all);        /* called after each response while the shutdown waits for mints; NULL */
-        void (*on_finished)(void *arg);
-        void *finished_arg;
+        struct revocation *final;            /* At shutdown. Those of one keeper are adjacent. */
+        size_t final_len;
+        void (*wake)(void *arg);             /* NULL before keepers_drain(). */
+        void *wake_arg;
         int leaving;            /* keepers in KEEPER_LEAVING */
         unsigned nothing_valid; /* secrets without a valid version: the probe hurries */
         struct metric *rotations, *renewals, *mints, *budget_waits, *revocations, *ended_in_use;

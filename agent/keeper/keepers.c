@@ -48,7 +48,7 @@ struct keepers *keepers_free(struct keepers *all)
                 keeper_free(all->first);
         loop_timer_free(all->reaper);
         keymaker_free(all->keymaker);
-        mem_free(all->farewell);
+        mem_free(all->final);
         json_decref(all->blocks);
         mounts_done(&all->mounts);
         return mem_free(all);
@@ -259,7 +259,6 @@ void keepers_on_clock_step(struct keepers *all)
 void keepers_stop(struct keepers *all)
 {
         all->phase = KEEPERS_STOPPED;
-        auth_on_progress(all->ctx.auth, NULL, NULL); /* the wait of keepers_finish() is over */
         for (struct keeper *k = all->first; k; k = k->next) {
                 loop_timer_cancel(k->timer);
                 keeper_cancel(k);

@@ -63,19 +63,16 @@ void keepers_on_clock_step(struct keepers *all); /* the wall clock was set by mo
 
 /* --- the end --- */
 
-/*
- * Nothing new is asked of Vault. A lease that is being made while nobody waits for the answer would live on unknown to anybody, and a database
- * user with it, at some engines for ever. Stray tokens get a last try.
- * Return: 0: nothing is under way; 1: done is called once the last answer is there and saved.
- */
-int keepers_finish(struct keepers *all, void (*done)(void *arg), void *arg);
+/* Starts no more requests, and calls wake after each response from now on. */
+void keepers_drain(struct keepers *all, void (*wake)(void *arg), void *arg);
+/* A request of keepers_revoke_rest() is in flight, or a mint, whose lease nobody would know if the agent exited now. */
+bool keepers_is_busy(const struct keepers *all);
 
 /* --- with on_stop = "revoke", in this order --- */
 
 void keepers_stop(struct keepers *all);  /* nothing is asked of Vault any more; readers are told why */
 void keepers_leave(struct keepers *all); /* no secret is in the store any more, and its outputs are gone */
-/* Each lease by itself that does not go with its token. done: once all were answered, at once where there is none. */
-void keepers_revoke_rest(struct keepers *all, void (*done)(void *arg), void *arg);
+void keepers_revoke_rest(struct keepers *all); /* Revokes each lease that will not be revoked with its token. */
 /* After the revocations: remove the state of each secret whose leases are all gone. Return: the number of leases left. */
 unsigned keepers_forget_revoked(struct keepers *all);
 

@@ -10,12 +10,21 @@
 
 #include <string.h>
 
-static bool awaits_answer(const struct keepers *all)
+struct revocation { /* of one lease */
+        const struct keeper *keeper;
+        const struct token *token; /* whose revocation takes the lease with it; NULL: it is revoked by itself */
+        bool in_flight, succeeded;
+};
+
+bool keepers_is_busy(const struct keepers *all)
 {
         for (const struct keeper *k = all->first; k; k = k->next)
                 if (k->call && k->life.in_flight == LIFE_MINT && life_mints(&k->life))
                         return true;
-        return auth_is_busy(all->ctx.auth);
+        for (size_t i = 0; i < all->final_len; i++)
+                if (all->final[i].in_flight)
+                        return true;
+        return false;
 }
 
 /* The queue would go on sending until the wait is over, and nobody would hear the last answers. */
@@ -36,61 +45,25 @@ static void take_back_queued(struct keepers *all)
         }
 }
 
-static void on_answer(void *arg)
-{
-        struct keepers *all = arg;
-
-        if (!all->on_answer || awaits_answer(all))
-                return;
-        all->on_answer = NULL;
-        all->on_finished(all->finished_arg);
-}
-
-int keepers_finish(struct keepers *all, void (*done)(void *arg), void *arg)
+void keepers_drain(struct keepers *all, void (*wake)(void *arg), void *arg)
 {
         take_back_queued(all);
         vault_link_recheck(all->ctx.link); /* The last revocations must not fail because the probe had slowed down. */
-        auth_on_progress(all->ctx.auth, on_answer, all);
-        auth_drain(all->ctx.auth);
-        if (all->phase != KEEPERS_STOPPED)
-                all->phase = KEEPERS_FINISHING;
-        all->on_answer = awaits_answer(all) ? on_answer : NULL;
-        all->on_finished = done;
-        all->finished_arg = arg;
-        return all->on_answer != NULL;
-}
-
-struct revocation { /* of one lease */
-        struct farewell *farewell;
-        const struct keeper *keeper;
-        const struct token *token; /* whose revocation takes the lease with it; NULL: it is revoked by itself */
-        bool succeeded;
-};
-
-struct farewell {
-        unsigned left;
-        void (*done)(void *arg);
-        void *arg;
-        size_t len;
-        struct revocation items[]; /* those of one keeper are adjacent */
-};
-
-static void over(struct farewell *f)
-{
-        if (--f->left > 0)
-                return;
-        f->done(f->arg);
+        all->phase = KEEPERS_FINISHING;
+        all->wake = wake;
+        all->wake_arg = arg;
 }
 
 static void on_revoked(const struct vault_reply *reply, void *arg)
 {
         struct revocation *r = arg;
 
+        r->in_flight = false;
         r->succeeded = reply->outcome == VAULT_OK;
         if (!r->succeeded)
                 log_warn("%s: revoking a lease at shutdown failed: %s (%ld)", r->keeper->name, reply->error,
                          reply->status);
-        over(r->farewell);
+        r->keeper->all->wake(r->keeper->all->wake_arg);
 }
 
 /*
@@ -105,7 +78,7 @@ static bool is_of_one_namespace(const struct lease *l, const struct token *t)
         return !end || (value_len >= len && strcmp(secret_bytes(t->value) + value_len - len, end) == 0);
 }
 
-static void revoke(const struct keeper *k, const struct lease *l, struct farewell *f)
+static void revoke(const struct keeper *k, const struct lease *l)
 {
         const struct keepers_context *ctx = &k->all->ctx;
         struct vault_request request;
@@ -113,49 +86,43 @@ static void revoke(const struct keeper *k, const struct lease *l, struct farewel
 
         if (*l->id == '\0' || !l->claim.token || !token_alive(l->claim.token, keeper_now()))
                 return;
-        r = &f->items[f->len++];
-        *r = (struct revocation){.farewell = f, .keeper = k};
+        r = &k->all->final[k->all->final_len++];
+        *r = (struct revocation){.keeper = k};
         if (auth_can_revoke(ctx->auth, l->claim.token) && is_of_one_namespace(l, l->claim.token)) {
                 r->token = l->claim.token;
                 return;
         }
-        f->left++;
+        r->in_flight = true;
         vault_request_lease(&request, VAULT_LEASE_REVOKE, l->id);
         vault_link_send(ctx->link, LINK_TOKEN, &request, l->claim.token, 0, on_revoked, r);
 }
 
-void keepers_revoke_rest(struct keepers *all, void (*done)(void *arg), void *arg)
+void keepers_revoke_rest(struct keepers *all)
 {
-        struct farewell *f;
         size_t most = 0;
 
         for (const struct keeper *k = all->first; k; k = k->next)
                 most += 1 + k->life.replaced_len;
-        f = all->farewell = mem_new(sizeof(*f) + most * sizeof(f->items[0]));
-        f->left = 1; /* itself, until all are sent */
-        f->done = done;
-        f->arg = arg;
+        all->final = mem_array(most, sizeof(*all->final));
         for (const struct keeper *k = all->first; k; k = k->next) {
                 if (k->life.has_current)
-                        revoke(k, &k->life.current, f);
+                        revoke(k, &k->life.current);
                 for (size_t i = 0; i < k->life.replaced_len; i++)
-                        revoke(k, &k->life.replaced[i], f);
+                        revoke(k, &k->life.replaced[i]);
         }
-        over(f);
 }
 
 unsigned keepers_forget_revoked(struct keepers *all)
 {
-        const struct farewell *f = all->farewell;
+        const struct revocation *items = all->final;
         unsigned left = 0;
 
-        for (size_t i = 0; i < f->len;) {
-                const struct keeper *k = f->items[i].keeper;
+        for (size_t i = 0; i < all->final_len;) {
+                const struct keeper *k = items[i].keeper;
                 unsigned before = left;
 
-                for (; i < f->len && f->items[i].keeper == k; i++)
-                        left += f->items[i].token ? token_alive(f->items[i].token, keeper_now())
-                                                  : !f->items[i].succeeded;
+                for (; i < all->final_len && items[i].keeper == k; i++)
+                        left += items[i].token ? token_alive(items[i].token, keeper_now()) : !items[i].succeeded;
                 if (left == before && k->state != KEEPER_SUPERSEDED)
                         state_remove_secret(all->ctx.state, k->name);
         }

@@ -10,7 +10,6 @@
 #include "agent/proxy/proxy_sinks.h"
 #include "agent/store/health.h"
 #include "agent/store/store.h"
-#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
 
@@ -73,8 +72,6 @@ struct proxy *proxy_free(struct proxy *p)
 {
         if (!p)
                 return NULL;
-        p->is_awaited = false;
-        p->finish_timer = loop_timer_free(p->finish_timer);
         proxy_jobs_cancel(p);
         proxy_sinks_free(p->sinks);
         proxy_audit_free(p->audit);
@@ -159,13 +156,16 @@ json_t *proxy_rotate(struct proxy *p, const char *name)
         return names;
 }
 
-int proxy_finish(struct proxy *p, void (*done)(void *arg), void *arg)
+void proxy_drain(struct proxy *p, void (*wake)(void *arg), void *arg)
 {
         proxy_queue_close(p->queue);
-        loop_timer_free(p->finish_timer);
-        p->finish_timer = loop_timer_new(p->ctx.loop, done, arg);
-        p->is_awaited = !TAILQ_EMPTY(&p->jobs);
-        return p->is_awaited;
+        p->wake = wake;
+        p->wake_arg = arg;
+}
+
+bool proxy_is_busy(const struct proxy *p)
+{
+        return !TAILQ_EMPTY(&p->jobs);
 }
 
 unsigned proxy_handed_out(const struct proxy *p)
@@ -175,8 +175,6 @@ unsigned proxy_handed_out(const struct proxy *p)
 
 void proxy_hand_over(struct proxy *p)
 {
-        p->is_awaited = false;
-        p->finish_timer = loop_timer_free(p->finish_timer);
         proxy_jobs_cancel(p);
         proxy_leases_hand_over(p->leases);
 }

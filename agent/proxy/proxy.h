@@ -45,8 +45,9 @@ void proxy_troubles(const struct proxy *p, struct health *h);
 json_t *proxy_rotate(struct proxy *p, const char *name);
 void proxy_refresh(struct proxy *p); /* A signal's rotation: the next reads get new leases and values, but nothing is revoked. */
 
-/* Sends no more requests. Return: 0 if none is in progress; 1 if done will be called when the last one has been answered. */
-int proxy_finish(struct proxy *p, void (*done)(void *arg), void *arg);
+/* Sends no more requests, and calls wake whenever one ends from now on, even in proxy_free(). */
+void proxy_drain(struct proxy *p, void (*wake)(void *arg), void *arg);
+bool proxy_is_busy(const struct proxy *p);
 unsigned proxy_handed_out(const struct proxy *p); /* the number of valid leases that its clients have */
 void proxy_hand_over(struct proxy *p); /* With on_stop = "revoke": the keepers get all leases, to revoke them. */
 

@@ -129,10 +129,8 @@ static void job_free(struct proxy_job *job)
         mem_free(job->lookup);
         mem_free(job->correlation_header);
         mem_free(job);
-        if (p->is_awaited && TAILQ_EMPTY(&p->jobs)) {
-                p->is_awaited = false;
-                loop_timer_in(p->finish_timer, 0);
-        }
+        if (p->wake)
+                p->wake(p->wake_arg);
 }
 
 static struct proxy_event event_of(const struct proxy_job *job)

@@ -18,8 +18,8 @@ struct proxy {
         struct mounts mounts;    /* only secrets engines */
         uint64_t *rate_due_usec; /* for each proxy block */
         TAILQ_HEAD(, proxy_job) jobs;
-        bool is_awaited; /* The shutdown waits for finish_timer, which the last job arms. */
-        struct loop_timer *finish_timer;
+        void (*wake)(void *arg); /* NULL before proxy_drain(). */
+        void *wake_arg;
 };
 
 void proxy_jobs_cancel(struct proxy *p);  /* answers each with 503 */
