@@ -115,18 +115,24 @@ static void add_requested_names(json_t *set, int type, const char *list)
         }
 }
 
-static json_t *requested_names(const json_t *parameters)
+/* Vault copies only a host name or an email address into the alternative names. Its rule for host names is not exactly ours. */
+static bool is_always_copied(const char *common_name)
+{
+        return (pki_name_is_dns(common_name) && !strchr(common_name, '_')) || strchr(common_name, '@');
+}
+
+static json_t *requested_names(const json_t *parameters, const json_t *certified)
 {
         const char *common_name = json_str(parameters, "common_name");
         const char *exclude = json_str(parameters, "exclude_cn_from_sans");
         bool excludes = exclude && *exclude && strchr("1tT", *exclude);
         json_t *set = json_object();
 
-        if (common_name && !excludes && (pki_name_is_dns(common_name) || strchr(common_name, '@')))
-                add_requested_names(set, GEN_DNS, common_name);
         add_requested_names(set, GEN_DNS, json_str(parameters, "alt_names"));
         add_requested_names(set, GEN_IPADD, json_str(parameters, "ip_sans"));
         add_requested_names(set, GEN_URI, json_str(parameters, "uri_sans"));
+        if (common_name && !excludes && (is_always_copied(common_name) || !json_equal(set, certified)))
+                add_name(set, strchr(common_name, '@') ? GEN_EMAIL : GEN_DNS, common_name, strlen(common_name));
         return set;
 }
 
@@ -152,7 +158,8 @@ static bool has_requested_names(const char *pem, const json_t *parameters)
 {
         BIO *bio = BIO_new_mem_buf(pem, -1);
         X509 *cert = bio ? PEM_read_bio_X509(bio, NULL, NULL, NULL) : NULL;
-        cleanup_json json_t *requested = requested_names(parameters), *certified = cert ? certified_names(cert) : NULL;
+        cleanup_json json_t *certified = cert ? certified_names(cert) : NULL;
+        cleanup_json json_t *requested = requested_names(parameters, certified);
         const char *requested_common = json_str(parameters, "common_name");
         char common[512] = "";
 

@@ -26,7 +26,8 @@ def vault(server):
     client.write("sys/mounts/kv1", {"type": "kv"})
     client.write("sys/mounts/pki", {"type": "pki"})
     client.write("pki/root/generate/internal", {"common_name": "root", "key_type": "ec", "ttl": "48h", "not_before_duration": "9h"})
-    for role, more in {"web": {}, "unstored": {"no_store": True}, "backdated": {"not_before_duration": "5h"}}.items():
+    for role, more in {"web": {}, "unstored": {"no_store": True}, "backdated": {"not_before_duration": "5h"},
+                       "lenient": {"enforce_hostnames": False}}.items():
         client.write(f"pki/roles/{role}", {"allow_any_name": True, "allowed_uri_sans": "*", "allowed_user_ids": "*", "key_type": "ec",
                                            "ttl": "1h", **more})
     policy = "".join(f'path "{path}" {{ capabilities = ["read", "update", "list"] }}\n'
@@ -255,7 +256,9 @@ def status_of_secret(agent):
     certificate("`common_name=a.test` `exclude_cn_from_sans=true`", "a: |{{ sprig_nindent 2 .Cert }}{{ indent 2 .Key }}"),
     certificate("`common_name=a.test` `remove_roots_from_chain=true`", BUNDLE + "{{ len .CAChain }}"),
     certificate().replace("pki/issue", "pki/issuer/default/issue"),
-], ids=["bundle", "names", "indented", "without roots", "named issuer"])
+    certificate("`common_name=a_b.test`", role="lenient"),
+    certificate("`common_name=a.test.`", role="lenient"),
+], ids=["bundle", "names", "indented", "without roots", "named issuer", "underscore", "trailing dot"])
 def test_pki_cert_adopts_its_destination_after_a_reboot(agent, contents):
     first = render_once(agent, contents)
     reboot(agent)
