@@ -34,7 +34,6 @@
 #define REFUSALS_MAX        2                  /* A single 403 may only mean that the token has died. */
 #define EARLIER_IDENTITY    1                  /* Stands for an earlier identity whose fingerprint was not saved. */
 
-static void on_fetched(struct keeper *k, const struct vault_reply *reply);
 static void on_answer(const struct vault_reply *reply, void *arg);
 
 struct instant keeper_now(void)
@@ -86,7 +85,7 @@ static struct fetch_secret subject_of(const struct keeper *k)
         return (struct fetch_secret){.name = k->name,
                                      .cfg = k->cfg,
                                      .current = current_of(k),
-                                     .token = k->asked_with,
+                                     .token = k->request.token,
                                      .auth = k->all->ctx.auth,
                                      .mounts = &k->all->mounts,
                                      .is_new = !k->life.has_current && k->refreshed_usec == 0};
@@ -206,9 +205,9 @@ static bool is_unused(const struct keeper *k)
 
 void keeper_cancel(struct keeper *k)
 {
-        token_release(&k->claim);
-        vault_link_cancel(k->call);
-        k->call = NULL;
+        token_release(&k->request.claim);
+        vault_link_cancel(k->request.call);
+        k->request.call = NULL;
         fetch_end(&k->fetch, &k->all->mounts);
 }
 
@@ -232,18 +231,6 @@ static void free_implicit(struct keeper *k)
         mem_free(k->implicit->name);
         spec_done(&k->implicit->spec);
         k->implicit = mem_free(k->implicit);
-}
-
-/* The current version becomes a replaced one, whose lease is revoked after the grace period. */
-static void retire_current(struct keeper *k)
-{
-        struct lease current = k->life.current;
-
-        free_unpublished(k);
-        if (!k->life.has_current)
-                return;
-        k->life.has_current = false;
-        life_adopt_replaced(&k->life, keeper_now(), &current);
 }
 
 static void set_state(struct keeper *k, enum keeper_state state)
@@ -272,7 +259,8 @@ static void set_state(struct keeper *k, enum keeper_state state)
         case KEEPER_LEAVING:
                 k->life.leaving = true;
                 keeper_follow_outputs(k);
-                retire_current(k);
+                free_unpublished(k);
+                life_on_retired(&k->life, keeper_now());
                 break;
         case KEEPER_FINISHED:
                 loop_timer_cancel(k->timer);
@@ -523,7 +511,7 @@ static bool note_identity(struct keeper *k)
 {
         uint64_t before = k->fetched_by;
 
-        k->fetched_by = identity_of(k->asked_with);
+        k->fetched_by = identity_of(k->request.token);
         return k->fetched_by != before;
 }
 
@@ -554,11 +542,11 @@ static void assume_identity(struct keeper *k)
 static void give_up_saved(struct keeper *k, const char *why)
 {
         log_info("%s: the saved version is not used because %s; fetching a new one", k->name, why);
-        if (k->all->ctx.is_one_shot && has_lease(k) && k->life.current.claim.token == auth_token(k->all->ctx.auth)) {
-                lease_end(&k->life.current);
-                k->life.has_current = false;
-        }
-        retire_current(k);
+        if (k->all->ctx.is_one_shot && has_lease(k) && k->life.current.claim.token == auth_token(k->all->ctx.auth))
+                life_on_abandoned(&k->life);
+        else
+                life_on_retired(&k->life, keeper_now());
+        free_unpublished(k);
         set_state(k, KEEPER_ACTIVE);
 }
 
@@ -621,14 +609,14 @@ static void count_refusal(struct keeper *k, const struct vault_reply *reply)
 {
         bool refused = reply->outcome == VAULT_FORBIDDEN || reply->outcome == VAULT_NOT_FOUND;
 
-        if (reply->outcome == VAULT_FORBIDDEN && k->asked_with == auth_token(k->all->ctx.auth) && is_foreign(k))
-                k->life.current.end_usec = 0; /* The configured identity was never allowed to have this value. */
+        if (reply->outcome == VAULT_FORBIDDEN && k->request.token == auth_token(k->all->ctx.auth) && is_foreign(k))
+                life_on_access_lost(&k->life); /* The configured identity was never allowed to have this value. */
         if (!refused || !k->all->drops_refused || !k->in_template || !k->life.has_current || has_lease(k)) {
                 k->refusals = 0;
                 return;
         }
         if (++k->refusals >= REFUSALS_MAX || reply->outcome == VAULT_NOT_FOUND)
-                k->life.current.end_usec = 0;
+                life_on_access_lost(&k->life);
 }
 
 /* --- requests --- */
@@ -654,17 +642,14 @@ static uint64_t timeout_of(const struct keeper *k)
 }
 
 /* Steals the members of request. */
-static void send_request(struct keeper *k, enum link_class class, struct vault_request *request,
-                         void (*answered)(struct keeper *k, const struct vault_reply *reply))
+static void send_request(struct keeper *k, enum link_class class, struct vault_request *request, enum request_kind kind)
 {
         struct token *t = auth_token(k->all->ctx.auth);
 
-        token_unref(k->asked_with);
-        k->asked_with = token_ref(t);
-        k->answered = answered;
-        k->call = vault_link_send(k->all->ctx.link, class, request, t, timeout_of(k), on_answer, k);
-        if (answered == on_fetched)
-                k->claim = token_claim(t);
+        token_unref(k->request.token);
+        k->request = (struct request){
+                .kind = kind, .token = token_ref(t), .claim = token_claim(kind == REQUEST_FETCH ? t : NULL)};
+        k->request.call = vault_link_send(k->all->ctx.link, class, request, t, timeout_of(k), on_answer, k);
 }
 
 /* We send key_type and key_bits to issue/ in case the role accepts any type. Every other role warns about them. */
@@ -745,7 +730,7 @@ static void looked_up(struct keeper *k, const struct vault_reply *reply)
         } else if (reply->outcome == VAULT_REFUSED && reply->lease_word == VAULT_LEASE_INVALID) {
                 fail(k, "Vault no longer knows the lease of version %llu", (unsigned long long)number);
                 life_on_looked_up(&k->life, keeper_now(), reply->asked_usec, 0);
-        } else if (reply->outcome == VAULT_FORBIDDEN && auth_token(k->all->ctx.auth) == k->asked_with) {
+        } else if (reply->outcome == VAULT_FORBIDDEN && auth_token(k->all->ctx.auth) == k->request.token) {
                 if (!k->all->said_no_look_up)
                         log_warn("the policy forbids sys/leases/lookup, so a revoked lease is detected only when it is "
                                  "renewed or a consumer rejects it; add: path \"sys/leases/lookup\" { capabilities = "
@@ -800,7 +785,7 @@ static void on_verification(struct keeper *k, const struct vault_reply *reply)
             reply->outcome == VAULT_SEALED || reply->outcome == VAULT_THROTTLED)
                 life_on_look_up_failed(&k->life, keeper_now(), reply->retry_after_usec);
         else if (keeper_certificate_status(reply) == CERTIFICATE_REVOKED)
-                k->life.current.gone = true;
+                life_on_gone(&k->life);
         else
                 set_state(k, KEEPER_ACTIVE);
 }
@@ -827,10 +812,8 @@ static void on_confirmation(struct keeper *k, const struct vault_reply *reply)
 
 static void on_certificate(struct keeper *k, const struct vault_reply *reply)
 {
-        k->life.in_flight = LIFE_WAIT;
-        if (!k->life.has_current || k->life.current.number != k->life.in_flight_number)
+        if (!life_on_checked(&k->life))
                 return;
-        k->life.current.verify_usec = USEC_NEVER;
         if (k->state == KEEPER_UNVERIFIED)
                 on_verification(k, reply);
         else if (keeper_is_withheld(k))
@@ -855,20 +838,18 @@ static void ask_about_lease(struct keeper *k, const struct life_action *action)
 
         if (path) {
                 vault_request_read(&request, path);
-                send_request(k, k->unpublished ? LINK_URGENT : LINK_LOOK_UP, &request, on_certificate);
-        } else if (*lease->id ==
-                   '\0') { /* A reload has changed the path of a certificate that was yet to be verified. */
-                k->life.in_flight = LIFE_WAIT;
-                k->life.current.verify_usec = USEC_NEVER;
+                send_request(k, k->unpublished ? LINK_URGENT : LINK_LOOK_UP, &request, REQUEST_CERTIFICATE);
+        } else if (*lease->id == '\0') { /* A reload has changed the path of an unverified certificate. */
+                (void)life_on_checked(&k->life);
         } else if (action->step == LIFE_RENEW) {
                 vault_request_lease(&request, VAULT_LEASE_RENEW, lease->id);
-                send_request(k, LINK_RENEW, &request, renewed);
+                send_request(k, LINK_RENEW, &request, REQUEST_RENEW);
         } else if (action->step == LIFE_LOOK_UP) {
                 vault_request_lease(&request, VAULT_LEASE_LOOKUP, lease->id);
-                send_request(k, lease->rejected ? LINK_DOUBT : LINK_LOOK_UP, &request, looked_up);
+                send_request(k, lease->rejected ? LINK_DOUBT : LINK_LOOK_UP, &request, REQUEST_LOOK_UP);
         } else {
                 vault_request_lease(&request, VAULT_LEASE_REVOKE, lease->id);
-                send_request(k, LINK_REVOKE, &request, revoked);
+                send_request(k, LINK_REVOKE, &request, REQUEST_REVOKE);
         }
 }
 
@@ -880,10 +861,10 @@ static void mint_failed(struct keeper *k, const struct vault_reply *reply, const
                 life_on_mint_turned_away(&k->life, keeper_now(), reply->retry_after_usec);
         else
                 life_on_mint_failed(&k->life, keeper_now(), reply->outcome, reply->retry_after_usec);
-        if (reply->outcome == VAULT_FORBIDDEN && k->asked_with != auth_token(k->all->ctx.auth))
+        if (reply->outcome == VAULT_FORBIDDEN && k->request.token != auth_token(k->all->ctx.auth))
                 keeper_retry_now(k); /* The refusal of a replaced token says nothing about the path. */
         if (reply->outcome == VAULT_FORBIDDEN &&
-            (k->asked_with != auth_token(k->all->ctx.auth) || auth_is_relogging_in(k->all->ctx.auth)))
+            (k->request.token != auth_token(k->all->ctx.auth) || auth_is_relogging_in(k->all->ctx.auth)))
                 backoff_reset(&k->life.mint_backoff); /* It must not count towards num_retries either. */
         report_failure(k, what, reply, k->life.mint_retry_usec);
 }
@@ -892,7 +873,7 @@ static void mint_failed(struct keeper *k, const struct vault_reply *reply, const
 static void discard_lease(struct keeper *k, const struct vault_reply *reply)
 {
         const struct lease_grant grant = {.id = reply->lease_id ? reply->lease_id : "",
-                                          .token = k->asked_with,
+                                          .token = k->request.token,
                                           .asked_usec = keeper_now().boot_usec, /* it lives no longer than from here */
                                           .duration_usec = reply->lease_usec ? reply->lease_usec : UNKNOWN_LEASE_USEC};
 
@@ -990,7 +971,7 @@ static void take_same(struct keeper *k, const struct source_content *c)
 static void on_unwanted(struct keeper *k, const struct vault_reply *reply)
 {
         const struct lease_grant grant = {.id = reply->lease_id ? reply->lease_id : "",
-                                          .token = k->asked_with,
+                                          .token = k->request.token,
                                           .asked_usec = reply->asked_usec,
                                           .duration_usec = reply->lease_usec};
 
@@ -1014,7 +995,7 @@ static void on_fetch_failed(struct keeper *k, const struct vault_reply *reply, c
         mint_failed(k, &explained, life_mints(&k->life) ? "requesting a new version" : "reading");
         if (reply->deleted && fetch_is_wanted(&k->fetch, k->cfg) && k->cfg->remove_deleted &&
             k->life.kind == KIND_STATIC && k->life.has_current)
-                k->life.current.gone = true;
+                life_on_gone(&k->life);
         if (r->has_detour)
                 fetch_detour(&k->fetch, &k->life.mint_retry_usec);
 }
@@ -1126,7 +1107,7 @@ static void request_content(struct keeper *k, struct instant now)
                 }
                 if (k->budget)
                         k->budget->known = true;
-                send_request(k, class_of(k), &request, on_fetched);
+                send_request(k, class_of(k), &request, REQUEST_FETCH);
                 return;
         }
         end_fetch(k);
@@ -1156,7 +1137,7 @@ static void begin_fetch(struct keeper *k, struct instant now, enum life_why why)
                 break;
         case FETCH_LOOK_UP:
                 vault_request_mount(&request, k->fetch.spec->path);
-                send_request(k, class_of(k), &request, on_mount);
+                send_request(k, class_of(k), &request, REQUEST_MOUNT);
                 break;
         case FETCH_MAKE_KEY:
                 if (!fetch_make_key(&k->fetch, k->all->keymaker, on_key, k))
@@ -1168,26 +1149,33 @@ static void begin_fetch(struct keeper *k, struct instant now, enum life_why why)
 
 /* --- responses --- */
 
-/* Passes a response to k->answered, and notes whether it confirms a withheld version. */
+/* Passes a response to its handler, and notes whether it confirms a withheld version. */
 static void apply_response(struct keeper *k, const struct vault_reply *reply)
 {
         bool is_check = (k->life.in_flight == LIFE_RENEW || k->life.in_flight == LIFE_LOOK_UP) &&
                         k->life.in_flight_number == k->life.current.number;
 
         /* Only a token lookup can tell a forbidden path from a dead token (LEASES.md, rule 7). */
-        if (reply->outcome == VAULT_FORBIDDEN && k->asked_with && k->answered != on_mount)
-                auth_doubt(k->all->ctx.auth, k->asked_with);
+        if (reply->outcome == VAULT_FORBIDDEN && k->request.token && k->request.kind != REQUEST_MOUNT)
+                auth_doubt(k->all->ctx.auth, k->request.token);
         if (reply->asked_usec == 0) { /* Vault became unreachable while the request was queued. */
                 life_on_unsent(&k->life, keeper_now());
                 fail(k, "the request could not be sent to Vault: %s", reply->error);
                 return;
         }
-        k->answered(k, reply);
+        switch (k->request.kind) {
+        case REQUEST_MOUNT: on_mount(k, reply); break;
+        case REQUEST_FETCH: on_fetched(k, reply); break;
+        case REQUEST_RENEW: renewed(k, reply); break;
+        case REQUEST_LOOK_UP: looked_up(k, reply); break;
+        case REQUEST_REVOKE: revoked(k, reply); break;
+        case REQUEST_CERTIFICATE: on_certificate(k, reply); break;
+        }
         if (k->state != KEEPER_UNCONFIRMED || reply->outcome != VAULT_OK || k->life.current.gone ||
             why_unconfirmable(k))
                 return;
         /* A fetch that brought other content has replaced the withheld version by now. */
-        if (is_check || (k->answered == on_fetched && k->life.kind == KIND_STATIC && !k->error &&
+        if (is_check || (k->request.kind == REQUEST_FETCH && k->life.kind == KIND_STATIC && !k->error &&
                          k->fetch.mount != FETCH_MOUNT_SUSPECT))
                 set_state(k, KEEPER_ACTIVE);
 }
@@ -1196,11 +1184,11 @@ static void on_answer(const struct vault_reply *response, void *arg)
 {
         struct keeper *k = arg;
         struct vault_reply reply = *response;
-        bool is_fetch = k->answered == on_fetched;
-        struct token_claim claim = k->claim; /* It lasts until the new lease has a claim of its own. */
+        bool is_fetch = k->request.kind == REQUEST_FETCH;
+        struct token_claim claim = k->request.claim; /* It lasts until the new lease has a claim of its own. */
 
-        k->call = NULL;
-        k->claim = token_claim(NULL);
+        k->request.call = NULL;
+        k->request.claim = token_claim(NULL);
         if (is_fetch && k->fetch.spec->optional && reply.outcome == VAULT_NOT_FOUND)
                 reply.outcome = VAULT_OK;
         apply_response(k, &reply);
@@ -1209,8 +1197,7 @@ static void on_answer(const struct vault_reply *response, void *arg)
         if (k->fetch.spec)
                 end_fetch(k);
         token_release(&claim);
-        k->asked_with =
-                token_unref(k->asked_with); /* A replaced token must not stay in memory until the next request. */
+        k->request.token = token_unref(k->request.token); /* A replaced token must not stay in memory. */
         keeper_step(k);
         if (k->all->wake)
                 k->all->wake(k->all->wake_arg);
@@ -1543,8 +1530,8 @@ static void take_over(const struct keeper *heir, bool is_loaded)
                         continue;
                 if (is_loaded)
                         life_done(&k->life);
-                set_state(k, !is_loaded || (k->call && k->life.in_flight == LIFE_MINT) ? KEEPER_SUPERSEDED
-                                                                                       : KEEPER_FINISHED);
+                set_state(k, !is_loaded || (k->request.call && k->life.in_flight == LIFE_MINT) ? KEEPER_SUPERSEDED
+                                                                                               : KEEPER_FINISHED);
         }
 }
 
@@ -1601,7 +1588,7 @@ void keeper_free(struct keeper *k)
         if (k->next)
                 k->next->prev = k->prev;
         keeper_cancel(k);
-        token_unref(k->asked_with);
+        token_unref(k->request.token);
         loop_timer_free(k->timer);
         life_done(&k->life);
         if (k->budget)

@@ -25,6 +25,15 @@ enum keeper_state {
         KEEPER_FINISHED,       /* it is freed in the next loop iteration */
 };
 
+enum request_kind { REQUEST_MOUNT, REQUEST_FETCH, REQUEST_RENEW, REQUEST_LOOK_UP, REQUEST_REVOKE, REQUEST_CERTIFICATE };
+
+struct request { /* A keeper has at most one request in flight. */
+        struct link_call *call;   /* NULL once the response has arrived. */
+        struct token *token;      /* Referenced until the response has been applied. */
+        struct token_claim claim; /* Only a fetch has one, because it may create a lease. */
+        enum request_kind kind;
+};
+
 struct keeper { /* The small fields are last, because there may be ten thousand keepers. */
         struct keepers *all;
         struct keeper *prev, *next;
@@ -34,6 +43,7 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
         struct store_secret *secret;
         struct life life;
         struct fetch fetch;
+        struct request request;
         struct mint_budget *budget; /* NULL: a static secret */
         struct loop_timer *timer;   /* the next step */
 
@@ -43,11 +53,6 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
         char *revoke_error;                /* why the last revocation failed, unless with a 403; NULL */
         uint64_t refreshed_usec;           /* wall clock of the last good response */
         uint64_t fetched_by;               /* the start of the fingerprint of the identity that fetched life.current; 0: unknown */
-
-        struct link_call *call; /* the one request in flight; NULL */
-        void (*answered)(struct keeper *k, const struct vault_reply *reply);
-        struct token *asked_with; /* referenced */
-        struct token_claim claim; /* Held while a fetch is in flight. */
 
         enum keeper_state state;
         enum secret_origin origin;

@@ -19,7 +19,7 @@ struct revocation { /* of one lease */
 bool keepers_is_busy(const struct keepers *all)
 {
         for (const struct keeper *k = all->first; k; k = k->next)
-                if (k->call && k->life.in_flight == LIFE_MINT && life_mints(&k->life))
+                if (k->request.call && k->life.in_flight == LIFE_MINT && life_mints(&k->life))
                         return true;
         for (size_t i = 0; i < all->final_len; i++)
                 if (all->final[i].in_flight)
@@ -33,11 +33,11 @@ static void take_back_queued(struct keepers *all)
         const struct instant now = keeper_now();
 
         for (struct keeper *k = all->first; k; k = k->next)
-                if (k->call && k->life.in_flight == LIFE_MINT && vault_link_is_queued(k->call))
+                if (k->request.call && k->life.in_flight == LIFE_MINT && vault_link_is_queued(k->request.call))
                         life_on_unsent(&k->life, now);
         /* Once all draws are given back: secrets of one path share a budget, and each saves it. */
         for (struct keeper *k = all->first; k; k = k->next) {
-                if (!k->call || k->life.in_flight != LIFE_WAIT)
+                if (!k->request.call || k->life.in_flight != LIFE_WAIT)
                         continue;
                 keeper_cancel(k);
                 if (k->life.in_flight_drew)

@@ -143,6 +143,7 @@ void life_on_renew_failed(struct life *l, struct instant now, enum vault_outcome
 void life_on_looked_up(struct life *l, struct instant now, uint64_t asked_usec, uint64_t ttl_usec);
 void life_on_look_up_failed(struct life *l, struct instant now, uint64_t retry_after_usec);
 void life_on_look_up_forbidden(struct life *l, struct instant now); /* rule 15: no more of them under this token */
+bool life_on_checked(struct life *l); /* Ends a LOOK_UP of a certificate. Return: is that version still the current one? */
 void life_on_revoked(struct life *l);
 void life_on_revoke_failed(struct life *l, struct instant now, enum vault_outcome outcome, uint64_t retry_after_usec);
 
@@ -160,6 +161,12 @@ enum life_why life_open_wish(const struct life *l); /* what a restart would forg
 void life_match(struct life *l, bool outdated); /* outdated: the current version was made for other parameters than are configured */
 void life_on_parameters(struct life *l);        /* the path or the parameters are others now */
 void life_reconfigured(struct life *l, struct instant now); /* l->config is another now */
+
+/* Each of these ends the current version. After the first two, the next step is LIFE_LOSE. */
+void life_on_gone(struct life *l);                        /* It was deleted or revoked at Vault. */
+void life_on_access_lost(struct life *l);                 /* Vault refuses to return it, so it expires now. */
+void life_on_retired(struct life *l, struct instant now); /* Its lease is revoked after the grace period. */
+void life_on_abandoned(struct life *l);                   /* Its lease is left to expire. */
 
 void life_on_acked(struct life *l, uint64_t number);
 void life_all_moved_on(struct life *l, struct instant now, uint64_t number); /* rule 3: revoke it at once */

@@ -394,6 +394,14 @@ void life_on_look_up_forbidden(struct life *l, struct instant now)
                 decide_denied(l, now);
 }
 
+bool life_on_checked(struct life *l)
+{
+        if (landed(l) != &l->current)
+                return false;
+        l->current.verify_usec = USEC_NEVER;
+        return true;
+}
+
 void life_on_revoked(struct life *l)
 {
         l->in_flight = LIFE_WAIT;
@@ -442,6 +450,30 @@ void life_dropped(struct life *l, uint64_t number)
                         return;
                 }
         }
+}
+
+void life_on_gone(struct life *l)
+{
+        l->current.gone = true;
+}
+
+void life_on_access_lost(struct life *l)
+{
+        l->current.end_usec = 0;
+}
+
+void life_on_retired(struct life *l, struct instant now)
+{
+        if (l->has_current)
+                life_adopt_replaced(l, now, &l->current);
+        l->has_current = false;
+}
+
+void life_on_abandoned(struct life *l)
+{
+        if (l->has_current)
+                lease_end(&l->current);
+        l->has_current = false;
 }
 
 void life_on_acked(struct life *l, uint64_t number)

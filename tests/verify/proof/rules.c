@@ -312,7 +312,7 @@ static void answer(struct life *l, struct token *t, struct instant now)
         uint64_t asked = any(0, CLOCK_MAX), usec = any(0, ANSWER_MAX), retry = any_usec();
         enum vault_outcome outcome = any_int(VAULT_UNREACHABLE, VAULT_MALFORMED);
 
-        switch (any_int(0, 16)) {
+        switch (any_int(0, 17)) {
         case 0: life_on_content(l, now, &grant); break;
         case 1: life_on_read(l, now, usec); break;
         case 2: life_on_same(l, now, usec); break;
@@ -329,6 +329,7 @@ static void answer(struct life *l, struct token *t, struct instant now)
         case 13: life_on_look_up_forbidden(l, now); break;
         case 14: life_on_revoked(l); break;
         case 15: life_on_lifetime(l, now, usec, any_usec(), any_flag()); break;
+        case 16: life_on_checked(l); break;
         default: life_on_revoke_failed(l, now, outcome, retry); break;
         }
 }
@@ -339,7 +340,7 @@ static void disturb(struct life *l, struct token *t, struct instant now)
         uint64_t number = any_usec(), usec = any_usec();
         enum life_why why = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED);
 
-        switch (any_int(0, 19)) {
+        switch (any_int(0, 23)) {
         case 0: life_lost(l, why); break;
         case 1: life_dropped(l, number); break;
         case 2: life_stale(l); break;
@@ -364,6 +365,10 @@ static void disturb(struct life *l, struct token *t, struct instant now)
         case 16: life_on_token_gone(l, now, t); break;
         case 17: life_adopt_replaced(l, now, &saved); break;
         case 18: life_withdraw_reject(l); break;
+        case 19: life_on_gone(l); break;
+        case 20: life_on_access_lost(l); break;
+        case 21: life_on_retired(l, now); break;
+        case 22: life_on_abandoned(l); break;
         default: life_adopt_current(l, now, &saved); break;
         }
 }
