@@ -1149,15 +1149,26 @@ static void begin_fetch(struct keeper *k, struct instant now, enum life_why why)
 
 /* --- responses --- */
 
+/*
+ * Only a token lookup can tell a forbidden path from a dead token (LEASES.md, rule 7). A new login replaces every lease, which
+ * is worthwhile only if a secret cannot be fetched. Many policies deny the other requests on purpose.
+ */
+static void on_denied(const struct keeper *k)
+{
+        if (k->request.kind == REQUEST_FETCH)
+                auth_doubt(k->all->ctx.auth, k->request.token);
+        else if (k->request.kind != REQUEST_MOUNT && k->request.kind != REQUEST_CERTIFICATE)
+                auth_verify(k->all->ctx.auth, k->request.token);
+}
+
 /* Passes a response to its handler, and notes whether it confirms a withheld version. */
 static void apply_response(struct keeper *k, const struct vault_reply *reply)
 {
         bool is_check = (k->life.in_flight == LIFE_RENEW || k->life.in_flight == LIFE_LOOK_UP) &&
                         k->life.in_flight_number == k->life.current.number;
 
-        /* Only a token lookup can tell a forbidden path from a dead token (LEASES.md, rule 7). */
-        if (reply->outcome == VAULT_FORBIDDEN && k->request.token && k->request.kind != REQUEST_MOUNT)
-                auth_doubt(k->all->ctx.auth, k->request.token);
+        if (reply->outcome == VAULT_FORBIDDEN && k->request.token)
+                on_denied(k);
         if (reply->asked_usec == 0) { /* Vault became unreachable while the request was queued. */
                 life_on_unsent(&k->life, keeper_now());
                 fail(k, "the request could not be sent to Vault: %s", reply->error);
