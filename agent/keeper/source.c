@@ -9,6 +9,8 @@
 #include "common/mem.h"
 
 #define TTL_MAX_S (10 * 365 * 86400ULL)
+/* Temporary cloud credentials last at most this long. An unknown engine that states more is probably KV version 1. */
+#define TEMPORARY_MAX_USEC (USEC_PER_SEC * 36 * 3600)
 
 static const struct source *const sources[] = {
         &source_sign,  /* a certificate, of .../sign/ROLE */
@@ -45,7 +47,7 @@ static void take_lifetime(const struct source_answer *a, struct source_content *
         uint64_t ttl;
 
         ret->ttl_usec = a->reply->lease_usec;
-        ret->ttl_decides = knows_engine && !is_stored && ret->ttl_usec > 0;
+        ret->ttl_decides = !is_stored && ret->ttl_usec > 0 && (knows_engine || ret->ttl_usec <= TEMPORARY_MAX_USEC);
         for (size_t i = 0; !is_stored && i < array_len(expiring); i++) {
                 if (json_str(a->reply->data, expiring[i].credential) &&
                     json_u64(a->reply->data, expiring[i].ttl, &ttl) && ttl > 0) {

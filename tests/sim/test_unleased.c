@@ -78,6 +78,26 @@ static void rule_11_lease_duration_alone_is_no_expiry(void **state)
         (void)state;
 }
 
+static void rule_11_lease_duration_of_an_unknown_engine_sets_the_schedule(void **state)
+{
+        world.lease_s = 3600;
+        start("cloud/sts/app", "parameters { }");
+        world_run_to(2200);
+        assert_int_equal(world_asked("cloud/sts/app"), 1);
+        world_run_to(2600);
+        assert_int_equal(world_asked("cloud/sts/app"), 2);
+        (void)state;
+}
+
+static void rule_11_kv_behind_a_hidden_mount_is_still_refreshed(void **state)
+{
+        world_at(MOUNTS "kv/app")->status = 403;
+        start("kv/app", "");
+        world_run_to(340);
+        assert_int_equal(world_asked("kv/app"), 2);
+        (void)state;
+}
+
 static void rule_11_late_rotation_of_a_static_role_is_noticed_within_a_second(void **state)
 {
         for (unsigned late_s = 2; late_s < 18; late_s += 3) {
@@ -152,6 +172,8 @@ int main(void)
                 T(rule_11_secret_id_keeps_its_schedule_across_a_restart),
                 T(rule_11_expired_secret_id_is_not_served),
                 T(rule_11_lease_duration_alone_is_no_expiry),
+                T(rule_11_lease_duration_of_an_unknown_engine_sets_the_schedule),
+                T(rule_11_kv_behind_a_hidden_mount_is_still_refreshed),
                 T(rule_11_late_rotation_of_a_static_role_is_noticed_within_a_second),
                 T(rule_11_missing_secret_does_not_flood_mount_lookups),
                 T(rule_5_decrypting_is_free_but_a_restart_does_not_repeat_it),

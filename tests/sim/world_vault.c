@@ -339,6 +339,11 @@ static struct answer usual(struct http_call *c)
                 return (struct answer){.status = 200,
                                        .body = json_pack("{s:s, s:I, s:{s:i}}", "lease_id", "", "lease_duration",
                                                          (json_int_t)2764800, "data", "content", (int)world.content)};
+        if (strcmp(path, "cloud/sts/app") == 0)
+                return (struct answer){.status = 200,
+                                       .body = json_pack("{s:s, s:I, s:{s:i}}", "lease_id", "", "lease_duration",
+                                                         (json_int_t)world.lease_s, "data", "key",
+                                                         (int)world_asked(path))};
         return refuse(404, "no handler for route");
 }
 
