@@ -411,7 +411,7 @@ static void publish_version(struct keeper *k, struct store_version *v)
         v->lease_id = *l->id != '\0' ? mem_strdup(l->id) : NULL;
         if (v->lease_id)
                 v->lease_usec = l->first_usec;
-        v->renewable = v->lease_id && l->movable;
+        v->renewable = v->lease_id && l->renewable;
         store_publish(k->all->ctx.store, k->secret, v);
         k->life.current.unnamed = store_read_unnamed(k->secret, l->number);
         count_valid(k, had);
@@ -697,6 +697,28 @@ static void report_failure(struct keeper *k, const char *what, const struct vaul
 
 /* --- renewals, lookups and revocations --- */
 
+/* Readers keep a published version until the next one arrives, because it may still be better than none. */
+static void replace_broken(struct keeper *k, const char *why)
+{
+        if (keeper_is_withheld(k)) {
+                give_up_saved(k, why);
+                return;
+        }
+        log_warn("%s: replacing version %llu because %s", k->name, (unsigned long long)k->life.current.number, why);
+        life_on_broken(&k->life);
+        set_state(k, KEEPER_ACTIVE);
+}
+
+/* Does PostgreSQL report the current version's own role as missing? The SQLSTATE covers translated messages. */
+static bool reports_dropped_user(const struct keeper *k, const struct vault_reply *reply)
+{
+        const struct store_version *v = reply->outcome == VAULT_REFUSED ? current_of(k) : NULL;
+        cleanup_json json_t *data = v ? json_read(secret_bytes(v->data), secret_len(v->data), NULL, 0) : NULL;
+        const char *user = json_str(data, "username"), *named = user && *user ? strstr(reply->error, user) : NULL;
+
+        return named && (strstr(named, "\" does not exist") == named + strlen(user) || strstr(named, "SQLSTATE 42704"));
+}
+
 static void renewed(struct keeper *k, const struct vault_reply *reply)
 {
         uint64_t number = k->life.in_flight_number;
@@ -711,8 +733,12 @@ static void renewed(struct keeper *k, const struct vault_reply *reply)
                                      reply->retry_after_usec);
         }
         lease = life_find(&k->life, number);
-        if (lease && reply->outcome != VAULT_OK)
+        if (lease == &k->life.current && reports_dropped_user(k, reply))
+                replace_broken(k, "its database user no longer exists");
+        else if (lease && reply->outcome != VAULT_OK && lease->failing)
                 report_failure(k, "renewing the lease", reply, lease->renew_usec);
+        else if (lease && reply->outcome != VAULT_OK)
+                log_info("%s: the saved lease stays in use, although renewing it failed: %s", k->name, reply->error);
         if (lease == &k->life.current && reply->warnings && !lease->warned) {
                 k->life.current.warned = true;
                 log_warnings(k, reply);
@@ -843,7 +869,9 @@ static void ask_about_lease(struct keeper *k, const struct life_action *action)
                 (void)life_on_checked(&k->life);
         } else if (action->step == LIFE_RENEW) {
                 vault_request_lease(&request, VAULT_LEASE_RENEW, lease->id);
-                send_request(k, LINK_RENEW, &request, REQUEST_RENEW);
+                send_request(
+                        k, lease->unconfirmed && lease->renew_usec > clock_boottime_usec() ? LINK_LOOK_UP : LINK_RENEW,
+                        &request, REQUEST_RENEW);
         } else if (action->step == LIFE_LOOK_UP) {
                 vault_request_lease(&request, VAULT_LEASE_LOOKUP, lease->id);
                 send_request(k, lease->rejected ? LINK_DOUBT : LINK_LOOK_UP, &request, REQUEST_LOOK_UP);
@@ -1371,7 +1399,7 @@ static void on_due(void *arg)
 
 static void load_wish(struct keeper *k, const char *saved)
 {
-        static const enum life_why wishes[] = {LIFE_WHY_ROTATE, LIFE_WHY_SIGNAL, LIFE_WHY_REJECTED};
+        static const enum life_why wishes[] = {LIFE_WHY_ROTATE, LIFE_WHY_SIGNAL, LIFE_WHY_REJECTED, LIFE_WHY_GONE};
 
         for (size_t i = 0; saved && i < array_len(wishes); i++)
                 if (strcmp(saved, life_why_text(wishes[i])) == 0)
@@ -1433,6 +1461,7 @@ static void load_current(struct keeper *k, const json_t *top)
         if (json_u64(top, "ttl_usec", &k->life.ttl_usec))
                 k->life.ttl_decides =
                         k->life.ttl_usec > 0 && (json_flag(top, "ttl_decides") || l.end_usec != USEC_NEVER);
+        l.unconfirmed = l.renewable; /* Unlike a lookup, a renewal reaches the database. */
         life_adopt_current(&k->life, now, &l);
         if (lease_end_usec(&k->life.current, now) <= now.boot_usec) { /* nobody gets it: the first step loses it */
                 store_version_done(&v);

@@ -36,6 +36,7 @@ static json_t *pack_lease(const struct lease *l)
                               (json_int_t)l->first_usec);
 
         set_flag(j, "movable", l->movable);
+        set_flag(j, "capped", l->renewable && !l->movable);
         set_flag(j, "failing", l->failing);
         set_flag(j, "acked", l->acked);
         set_flag(j, "rejected", l->rejected);
@@ -69,6 +70,7 @@ int keeper_record_lease(const json_t *j, const struct auth *auth, struct lease *
         if (l.verify_every_usec == USEC_NEVER)
                 l.verify_every_usec = 0;
         l.movable = json_flag(j, "movable");
+        l.renewable = l.movable || json_flag(j, "capped");
         l.failing = json_flag(j, "failing");
         l.acked = json_flag(j, "acked");
         l.rejected = json_flag(j, "rejected");

@@ -62,7 +62,7 @@ static void begin_lease(struct lease *l, struct instant now, const struct lease_
 {
         l->first_usec = grant->duration_usec;
         l->end_usec = usec_add(grant->asked_usec, grant->duration_usec);
-        l->movable = grant->renewable;
+        l->movable = l->renewable = grant->renewable;
         l->backoff.base_usec = usec_min(10 * USEC_PER_SEC, grant->duration_usec / 50);
         l->backoff.cap_usec = usec_min(300 * USEC_PER_SEC, grant->duration_usec / 10);
         l->verify_every_usec = verify_every(l, verify_usec);
@@ -206,6 +206,8 @@ void lease_renewed(struct lease *l, struct instant now, uint64_t asked_usec, uin
         l->late_usec = 0;
         l->failing = false;
         l->doubtful = false;
+        l->unconfirmed = false;
+        l->renewable = renewable;
         if (!renewable || duration_usec < l->first_usec)
                 l->movable = false;
         backoff_reset(&l->backoff);
@@ -216,9 +218,18 @@ void lease_renewed(struct lease *l, struct instant now, uint64_t asked_usec, uin
 void lease_renew_failed(struct lease *l, struct instant now, enum vault_outcome outcome, enum vault_lease_word word,
                         uint64_t retry_after_usec)
 {
-        l->failing = true;
+        bool is_early = l->unconfirmed && !(l->movable && l->renew_usec <= now.boot_usec);
+
         if (outcome == VAULT_UNREACHABLE || outcome == VAULT_MALFORMED)
                 l->late_usec = usec_add(now.boot_usec, l->first_usec);
+        /* A confirmation is repeated after an outage. After any other failure, the lookup that is still due takes its place. */
+        l->unconfirmed =
+                is_early && (outcome == VAULT_UNREACHABLE || outcome == VAULT_SEALED || outcome == VAULT_THROTTLED);
+        if (l->unconfirmed)
+                lease_look_up_failed(l, now, retry_after_usec);
+        if (is_early)
+                return;
+        l->failing = true;
         if (outcome == VAULT_REFUSED && word != VAULT_LEASE_UNKNOWN)
                 l->doubtful = true;
         if (l->doubtful)
@@ -271,7 +282,8 @@ void lease_vault_back(struct lease *l, struct instant now, uint64_t outage_usec)
         if (outage_usec > 0 && l->replace_wall_usec <= now.wall_usec)
                 l->replace_wall_usec = usec_add(now.wall_usec, usec_sub(resume_usec, now.boot_usec));
         if (l->verify_usec > 0 && l->verify_usec <= now.boot_usec && !l->doubtful && !l->rejected)
-                l->verify_usec = usec_add(now.boot_usec, fraction(l->verify_every_usec, now.random));
+                l->verify_usec = l->unconfirmed ? resume_usec
+                                                : usec_add(now.boot_usec, fraction(l->verify_every_usec, now.random));
 }
 
 void lease_look_up_failed(struct lease *l, struct instant now, uint64_t retry_after_usec)

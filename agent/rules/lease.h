@@ -25,6 +25,8 @@ struct lease {
         uint64_t verify_usec;       /* rule 15: the next look-up; USEC_NEVER */
         uint64_t verify_every_usec; /* 0: never */
         struct backoff backoff;
+        bool renewable;       /* Vault accepts renewals, even if they no longer extend it. */
+        bool unconfirmed;     /* It is from the saved state, so its next check is a renewal instead of a lookup. */
         bool movable;         /* a renewal can still move its end */
         bool failing;         /* the last renewal failed: stale */
         bool doubtful;        /* a renewal's answer says it may be gone: look it up now */

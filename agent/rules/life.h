@@ -30,7 +30,7 @@ enum life_why {
         LIFE_WHY_NONE,
         LIFE_WHY_FIRST,    /* nothing yet */
         LIFE_WHY_EXPIRED,  /* it ended */
-        LIFE_WHY_GONE,     /* Vault does not know the lease any more */
+        LIFE_WHY_GONE,     /* Vault no longer knows the lease, or its user or issuer is gone */
         LIFE_WHY_DUE,      /* rules 2, 11, 12 */
         LIFE_WHY_FAILING,  /* rule 4: renewals fail and the last tenth has begun */
         LIFE_WHY_REJECTED, /* a consumer was refused by the server */
@@ -157,7 +157,7 @@ void life_stale(struct life *l);                       /* STALE */
 void life_wish(struct life *l, enum life_why why, uint64_t at_usec);
 void life_wish_unfulfilled(struct life *l);     /* the mint for it failed: it is a wish again */
 void life_withdraw_reject(struct life *l);      /* No consumer is refused any more, so the current version may stay. */
-enum life_why life_open_wish(const struct life *l); /* what a restart would forget: ROTATE, SIGNAL, REJECTED; NONE */
+enum life_why life_open_wish(const struct life *l); /* what a restart would forget: ROTATE, SIGNAL, REJECTED, GONE; NONE */
 void life_match(struct life *l, bool outdated); /* outdated: the current version was made for other parameters than are configured */
 void life_on_parameters(struct life *l);        /* the path or the parameters are others now */
 void life_reconfigured(struct life *l, struct instant now); /* l->config is another now */
@@ -168,6 +168,7 @@ void life_on_access_lost(struct life *l);                 /* Vault refuses to re
 void life_on_retired(struct life *l, struct instant now); /* Its lease is revoked after the grace period. */
 void life_on_abandoned(struct life *l);                   /* Its lease is left to expire. */
 
+void life_on_broken(struct life *l); /* The current version has lost its user or issuer. It is stale until it is replaced. */
 void life_on_acked(struct life *l, uint64_t number);
 void life_all_moved_on(struct life *l, struct instant now, uint64_t number); /* rule 3: revoke it at once */
 void life_put_off(struct life *l, uint64_t usec); /* all that was replaced is revoked so much later */

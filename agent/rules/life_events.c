@@ -476,6 +476,12 @@ void life_on_abandoned(struct life *l)
         l->has_current = false;
 }
 
+void life_on_broken(struct life *l)
+{
+        l->current.failing = true;
+        life_wish(l, LIFE_WHY_GONE, 0);
+}
+
 void life_on_acked(struct life *l, uint64_t number)
 {
         struct lease *lease = find(l, number);

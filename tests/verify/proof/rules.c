@@ -237,6 +237,8 @@ static struct lease any_lease(struct token *t)
                 .verify_usec = any_usec(),
                 .verify_every_usec = any_usec(),
                 .backoff = any_backoff(),
+                .renewable = any_flag(),
+                .unconfirmed = any_flag(),
                 .movable = any_flag(),
                 .failing = any_flag(),
                 .doubtful = any_flag(),
@@ -340,7 +342,7 @@ static void disturb(struct life *l, struct token *t, struct instant now)
         uint64_t number = any_usec(), usec = any_usec();
         enum life_why why = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED);
 
-        switch (any_int(0, 23)) {
+        switch (any_int(0, 24)) {
         case 0: life_lost(l, why); break;
         case 1: life_dropped(l, number); break;
         case 2: life_stale(l); break;
@@ -369,6 +371,7 @@ static void disturb(struct life *l, struct token *t, struct instant now)
         case 20: life_on_access_lost(l); break;
         case 21: life_on_retired(l, now); break;
         case 22: life_on_abandoned(l); break;
+        case 23: life_on_broken(l); break;
         default: life_adopt_current(l, now, &saved); break;
         }
 }
