@@ -1035,6 +1035,7 @@ static void on_fetched(struct keeper *k, const struct vault_reply *reply)
 
         if (r.outcome == FETCH_CONTENT || r.outcome == FETCH_SAME) {
                 succeed(k);
+                k->is_saved = false;
                 k->kind_known = true;
                 set_kind(k, r.content.kind);
         }
@@ -1472,6 +1473,7 @@ static void load_current(struct keeper *k, const json_t *top)
         /* A secret ID may have been used or destroyed, which Vault cannot be asked. A restart of Vault Agent gets a new one. */
         if (k->all->config->compat && k->life.kind == KIND_STATIC && l.end_usec != USEC_NEVER)
                 k->life.refresh_usec = 0;
+        k->is_saved = true;
         serve_saved(k, &v);
 }
 

@@ -1,4 +1,6 @@
 /* agent/render/output_template.c: template and env_template blocks as an output. */
+#include <errno.h>
+
 #include "agent/output/place.h"
 #include "agent/render/child.h"
 #include "agent/render/render.h"
@@ -109,6 +111,24 @@ static void write_up(struct metric_rows *rows, void *arg)
                 metric_row(rows, g->items[i]->delivery.state == DELIVERY_WRITTEN, target_name(g->items[i]));
 }
 
+/* Users of Vault Agent delete a file and restart the agent to get new credentials. Without `restore`, a missing file is normal. */
+static bool wants_fresh(const struct render_config *c)
+{
+        struct stat st;
+
+        return !c->is_variable && !c->is_overruled && c->restore && fs_stat(c->destination, FS_FOLLOW, &st) == -ENOENT;
+}
+
+static void on_fallback(void *arg)
+{
+        struct renders *all = arg;
+
+        all->fallback = loop_timer_free(all->fallback);
+        for (size_t i = 0; i < all->group->len; i++)
+                if (render_at(all, i)->wants_fresh && render_at(all, i)->missing > 0)
+                        target_changed(all->group->items[i], 0, 0);
+}
+
 /* Every template runs at once, so that it has asked for its saved secrets before the rest of the state counts as unused. */
 static int start(const struct output_context *ctx, void **ret_self)
 {
@@ -119,13 +139,17 @@ static int start(const struct output_context *ctx, void **ret_self)
         all->swept = json_object();
         all->judge = loop_timer_new(ctx->loop, render_on_judge, all);
         all->patience = loop_timer_new(ctx->loop, on_patience, all);
+        all->fallback = loop_timer_new(ctx->loop, on_fallback, all);
+        loop_timer_in(all->fallback, PATIENCE_USEC);
         all->child = child_new(all, ctx->config);
         configure(all, ctx->config);
         metrics_add_rows(ctx->metrics, METRIC_GAUGE, "leasekeeper_template_up",
                          "1 if the template was rendered with the current versions of its secrets.", "template",
                          write_up, all->group);
-        for (size_t i = 0; i < all->group->len; i++)
+        for (size_t i = 0; i < all->group->len; i++) {
+                render_at(all, i)->wants_fresh = ctx->config->compat && wants_fresh(render_at(all, i)->cfg);
                 render_now(all->group->items[i]);
+        }
         *ret_self = all;
         return 0;
 }
@@ -232,6 +256,7 @@ static void stop(void *self)
         json_decref(all->swept);
         loop_timer_free(all->judge);
         loop_timer_free(all->patience);
+        loop_timer_free(all->fallback);
         mem_free(all);
 }
 

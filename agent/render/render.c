@@ -44,7 +44,8 @@ void render_on_secret(struct dependency *d, enum store_change change)
         }
         if (change == STORE_FAILING) /* Commands no longer wait for this template. */
                 loop_timer_in(renders_of(d->target)->patience, 0);
-        else if (change == STORE_NEW || change == STORE_METADATA || change == STORE_LOST)
+        if (change == STORE_NEW || change == STORE_METADATA || change == STORE_LOST ||
+            (change == STORE_FAILING && r->wants_fresh && store_usable(d->secret)))
                 on_input(r);
 }
 
@@ -96,6 +97,7 @@ static void write_output(struct render *r, const struct secret *output, json_t *
         else if (err != RENDER_FILE_SAME)
                 log_info("template %s rendered", c->destination);
         r->has_written = true;
+        r->wants_fresh = false;
         r->target.version += err != RENDER_FILE_SAME;
         target_written(&r->target, snapshot, err != RENDER_FILE_SAME);
 }

@@ -15,6 +15,7 @@ struct render {
         uint64_t waits_usec;     /* CLOCK_BOOTTIME: since when a secret has been missing; 0: none is */
         uint64_t paced_usec;     /* CLOCK_BOOTTIME: a template with many secrets is not run again before this time */
         unsigned missing;        /* dependencies with is_missing */
+        bool wants_fresh;        /* Its destination has been missing since the start, so saved secrets are replaced. */
         bool has_written;        /* its destination, since the start */
 };
 
@@ -22,6 +23,7 @@ struct renders {
         struct target_group *group;
         const struct renders_config *config;
         struct loop_timer *judge, *patience;
+        struct loop_timer *fallback; /* Templates that want fresh secrets wait until it fires; NULL afterwards. */
         struct child *child;
         json_t *swept;          /* for place_sweep() */
         uint64_t patience_usec; /* CLOCK_BOOTTIME: after a start or reload, actions wait until then for all files */

@@ -78,12 +78,25 @@ static struct store_secret *resolve(const struct render_pass *p, const struct te
         return s;
 }
 
+static bool awaits_fresh(const struct render_pass *p, struct store_secret *s)
+{
+        void *arg;
+
+        return p->render->wants_fresh && store_control(p->store, &arg)->refetch_saved(s) &&
+               renders_of(&p->render->target)->fallback;
+}
+
+/*
+ * A saved version that is being replaced counts as missing, so nothing is written. The template still gets it, because the saved
+ * secrets that it asks for next would otherwise count as unused, and be lost if Vault is unreachable.
+ */
 static int answer(void *context, const struct template_ask *ask, struct template_reply *ret, char **ret_error)
 {
         struct render_pass *p = context;
         struct store_secret *s = resolve(p, ask, ret_error);
         const struct store_version *v = s ? store_usable(s) : NULL;
         struct dependency *d;
+        bool is_usable;
 
         if (!s)
                 return -EACCES;
@@ -91,11 +104,13 @@ static int answer(void *context, const struct template_ask *ask, struct template
         render_apply_renew_at(p->render, s);
         if (!v && ask->kind == TEMPLATE_PKI)
                 render_offer_certificate(p->render, s);
-        if (!v || (ask->kind != TEMPLATE_PKI && render_refuses_adopted(p->render, s))) {
+        is_usable = v && (ask->kind == TEMPLATE_PKI || !render_refuses_adopted(p->render, s));
+        if (awaits_fresh(p, s) || !is_usable) {
                 p->missing += !d->is_missing;
                 d->is_missing = true;
-                return 0;
         }
+        if (!is_usable)
+                return 0;
         store_give_to_output(p->store, s); /* whoever reads the file may have it the moment it is there */
         if (v->lease_id)
                 snapshot_add(&p->snapshot, store_name(s), v->number);
@@ -168,6 +183,8 @@ static int write_file(void *context, const struct template_write *w, char **ret_
                                 .append = w->append};
         int r;
 
+        if (p->missing > 0)
+                return 0;
         if (!config_find_user(w->user, &f.owner.uid) || !config_find_group(w->group, &f.owner.gid)) {
                 *ret_error = mem_printf("%s: unknown user \"%s\" or group \"%s\"%s", shown(p, w->path),
                                         shown(p, w->user), shown(p, w->group), STANDALONE_NAMES_NOTE);
@@ -232,7 +249,7 @@ int render_pass_run(struct render_pass *p, struct secret **ret_output, char **re
 
         template_findings_done(&none);
         template_free(t);
-        return r;
+        return r == 0 && p->missing > 0 ? TEMPLATE_INCOMPLETE : r;
 }
 
 void render_pass_done(struct render_pass *p)

@@ -172,6 +172,8 @@ struct store_control {
         const char *(*trouble)(const struct store_secret *s, unsigned *ret_tries);
         json_t *(*leases)(const struct store_secret *s); /* new: the snapshot of its current and replaced leases */
         void (*reread)(struct store_secret *s, uint64_t at_usec); /* A template cannot use its content: read it by then, if free. */
+        /* Replaces a version that an earlier run created. Return: is a new version on its way, without a failure so far? */
+        bool (*refetch_saved)(struct store_secret *s);
         bool (*refuses)(const void *bytes, size_t len, void *arg); /* Do bytes from this host contain a token of the agent? */
         void (*unsaved)(int error, void *arg);                     /* An output's record could not be saved. */
         void (*give_up)(const char *why, void *arg); /* the process ends with 1: the configuration wants it so */
