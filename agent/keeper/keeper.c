@@ -244,6 +244,7 @@ static void set_state(struct keeper *k, enum keeper_state state)
         }
         k->all->leaving += (state == KEEPER_LEAVING) - (k->state == KEEPER_LEAVING);
         k->state = state;
+        k->issuer_path = mem_free(k->issuer_path);
         switch (state) {
         case KEEPER_ACTIVE:
         case KEEPER_SUPERSEDED: break;
@@ -804,6 +805,52 @@ static void revoked(struct keeper *k, const struct vault_reply *reply)
         keeper_save(k);
 }
 
+/* Steals path, which is the next request about the CA. If it is NULL, the certificate has passed all checks. */
+static void check_issuer(struct keeper *k, char *path)
+{
+        bool is_done = !path && !(keeper_is_withheld(k) && why_unconfirmable(k));
+
+        set_state(k, is_done ? KEEPER_ACTIVE : k->state);
+        k->issuer_path = path;
+}
+
+static char *first_issuer_path(const struct keeper *k)
+{
+        const struct store_version *v = k->life.kind == KIND_CERTIFICATE ? current_of(k) : NULL;
+
+        return v && !v->made_for ? keeper_certificate_issuer_path(&k->cfg->spec, v->data) : NULL;
+}
+
+/* A gateway's refusal of one of these paths is final, like a denial by the policy. */
+static void on_issuer(struct keeper *k, const struct vault_reply *reply)
+{
+        const char *why;
+
+        if (reply->outcome == VAULT_SEALED || reply->outcome == VAULT_THROTTLED || reply->status == 0) {
+                life_on_look_up_failed(&k->life, keeper_now(), reply->retry_after_usec);
+                return;
+        }
+        why = keeper_certificate_issuer_fault(current_of(k)->data, reply, &k->issuer_path);
+        if (why)
+                replace_broken(k, why);
+        else
+                check_issuer(k, mem_strdup(k->issuer_path));
+}
+
+/* If a secret with new content is the public key of an SSH CA, the certificates of that mount must follow it. */
+static void recheck_certificates_of(const struct keeper *ca)
+{
+        for (struct keeper *k = strstr(ca->cfg->spec.path, "/config/ca") ? ca->all->first : NULL; k; k = k->next) {
+                cleanup_free char *path = k->state == KEEPER_ACTIVE ? first_issuer_path(k) : NULL;
+
+                if (!path || strcmp(path, ca->cfg->spec.path) != 0)
+                        continue;
+                set_state(k, KEEPER_UNVERIFIED);
+                check_issuer(k, mem_strdup(path));
+                loop_timer_in(k->timer, 0);
+        }
+}
+
 /* A certificate stays in use unless Vault says that it is revoked. */
 static void on_verification(struct keeper *k, const struct vault_reply *reply)
 {
@@ -813,7 +860,7 @@ static void on_verification(struct keeper *k, const struct vault_reply *reply)
         else if (keeper_certificate_status(reply) == CERTIFICATE_REVOKED)
                 life_on_gone(&k->life);
         else
-                set_state(k, KEEPER_ACTIVE);
+                check_issuer(k, first_issuer_path(k));
 }
 
 static void on_confirmation(struct keeper *k, const struct vault_reply *reply)
@@ -833,14 +880,18 @@ static void on_confirmation(struct keeper *k, const struct vault_reply *reply)
                         set_state(k, KEEPER_ADOPTING_CHAIN);
                 else
                         give_up_saved(k, "the certificate differs from Vault's copy");
+        } else {
+                check_issuer(k, first_issuer_path(k));
         }
 }
 
 static void on_certificate(struct keeper *k, const struct vault_reply *reply)
 {
-        if (!life_on_checked(&k->life))
+        if (!life_on_checked(&k->life) || !current_of(k))
                 return;
-        if (k->state == KEEPER_UNVERIFIED)
+        if (k->issuer_path)
+                on_issuer(k, reply);
+        else if (k->state == KEEPER_UNVERIFIED)
                 on_verification(k, reply);
         else if (keeper_is_withheld(k))
                 on_confirmation(k, reply);
@@ -851,6 +902,8 @@ static char *certificate_path(const struct keeper *k)
 {
         if (k->life.kind != KIND_CERTIFICATE || k->state == KEEPER_ACTIVE || !k->cfg || !current_of(k))
                 return NULL;
+        if (k->issuer_path)
+                return mem_strdup(k->issuer_path);
         return k->state == KEEPER_ADOPTING_CHAIN ? keeper_certificate_chain_path(&k->cfg->spec)
                                                  : keeper_certificate_path(&k->cfg->spec, current_of(k)->data);
 }
@@ -863,7 +916,7 @@ static void ask_about_lease(struct keeper *k, const struct life_action *action)
         struct vault_request request;
 
         if (path) {
-                vault_request_read(&request, path);
+                (path[strlen(path) - 1] == '/' ? vault_request_list : vault_request_read)(&request, path);
                 send_request(k, k->unpublished ? LINK_URGENT : LINK_LOOK_UP, &request, REQUEST_CERTIFICATE);
         } else if (*lease->id == '\0') { /* A reload has changed the path of an unverified certificate. */
                 (void)life_on_checked(&k->life);
@@ -984,6 +1037,7 @@ static void take_content(struct keeper *k, const struct vault_reply *reply, cons
         if (r->is_absent)
                 log_info("%s: the optional secret does not exist: %s", k->name, reply->error);
         log_warnings(k, reply);
+        recheck_certificates_of(k);
 }
 
 static void take_same(struct keeper *k, const struct source_content *c)
@@ -1193,7 +1247,7 @@ static void on_denied(const struct keeper *k)
 /* Passes a response to its handler, and notes whether it confirms a withheld version. */
 static void apply_response(struct keeper *k, const struct vault_reply *reply)
 {
-        bool is_check = (k->life.in_flight == LIFE_RENEW || k->life.in_flight == LIFE_LOOK_UP) &&
+        bool is_check = (k->request.kind == REQUEST_RENEW || k->request.kind == REQUEST_LOOK_UP) &&
                         k->life.in_flight_number == k->life.current.number;
 
         if (reply->outcome == VAULT_FORBIDDEN && k->request.token)
@@ -1432,7 +1486,11 @@ static void serve_saved(struct keeper *k, struct store_version *v)
         } else if (path && k->origin == ORIGIN_IMPLICIT) {
                 stage(k, v, KEEPER_UNVERIFIED);
         } else {
-                set_state(k, path ? KEEPER_UNVERIFIED : KEEPER_ACTIVE);
+                /* Vault keeps no record of an SSH certificate, so only its CA is checked. */
+                char *ca_path = is_certificate && !path ? keeper_certificate_issuer_path(&k->cfg->spec, v->data) : NULL;
+
+                set_state(k, path || ca_path ? KEEPER_UNVERIFIED : KEEPER_ACTIVE);
+                k->issuer_path = ca_path;
                 publish_version(k, v);
         }
 }
@@ -1640,6 +1698,7 @@ void keeper_free(struct keeper *k)
         mem_free(k->name);
         mem_free(k->error);
         mem_free(k->revoke_error);
+        mem_free(k->issuer_path);
         mem_free(k);
 }
 

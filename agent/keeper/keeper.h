@@ -16,7 +16,7 @@
 /* set_state() in keeper.c makes every transition. The states before KEEPER_LEAVING have a configuration and a place in the store. */
 enum keeper_state {
         KEEPER_ACTIVE,
-        KEEPER_UNVERIFIED,     /* the current version is a saved certificate, which may have been revoked */
+        KEEPER_UNVERIFIED,     /* the current version is a certificate that may have been revoked, or lost its CA */
         KEEPER_UNCONFIRMED,    /* `unpublished` is a saved version that Vault has yet to confirm */
         KEEPER_ADOPTING,       /* `unpublished` is a certificate from a file, to be compared with Vault's copy */
         KEEPER_ADOPTING_CHAIN, /* it equals Vault's copy, and waits for Vault's chain */
@@ -49,6 +49,7 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
 
         struct store_version *unpublished; /* the content of life.current, if the store does not have it yet */
         uint64_t unpublished_usec;         /* CLOCK_BOOTTIME: since when */
+        char *issuer_path;                 /* The next request of a check of the certificate's CA; NULL outside such a check. */
         char *error;                       /* the last failure; NULL */
         char *revoke_error;                /* why the last revocation failed, unless with a 403; NULL */
         uint64_t refreshed_usec;           /* wall clock of the last good response */

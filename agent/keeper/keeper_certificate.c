@@ -5,9 +5,11 @@
 
 #include "agent/config/config_read.h"
 #include "agent/pki/certificate_file.h"
+#include "agent/pki/certificate_ssh.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
+#define ISSUERS     "issuers/"
 #define CONTENT_MAX ((size_t)64 << 20) /* more than a file and a response can contain */
 
 static json_t *read_object(const struct secret *text)
@@ -98,6 +100,58 @@ enum certificate_status keeper_certificate_status(const struct vault_reply *repl
         if (reply->outcome != VAULT_OK || !json_u64(reply->data, "revocation_time", &revoked))
                 return CERTIFICATE_UNKNOWN;
         return revoked > 0 ? CERTIFICATE_REVOKED : CERTIFICATE_GOOD;
+}
+
+char *keeper_certificate_issuer_path(const struct spec *spec, const struct secret *data)
+{
+        const char *verb = verb_of(spec->path);
+        cleanup_json json_t *fields = verb ? read_object(data) : NULL;
+        const char *rest = json_str(fields, "signed_key")   ? "config/ca"
+                           : json_str(fields, "issuing_ca") ? ISSUERS
+                                                            : NULL;
+
+        return rest ? mem_printf("%.*s/%s", (int)(verb - spec->path), spec->path, rest) : NULL;
+}
+
+/* The list of issuers and the status of a root need no permission. The status of an intermediate CA does. */
+static const char *find_issuer(const char *pem, json_t *issuers, const char *list_path, char **ret_path)
+{
+        int mount_len = (int)(strlen(list_path) - strlen(ISSUERS));
+        cleanup_free char *error = NULL;
+        struct certificate_facts facts;
+        const char *id;
+        json_t *issuer;
+
+        if (!pem || certificate_read(pem, &facts, &error) < 0)
+                return NULL;
+        json_object_foreach (issuers, id, issuer) {
+                const char *serial = json_str(issuer, "serial_number");
+
+                if (!serial || !*serial) /* The list cannot show that an issuer is absent. */
+                        return NULL;
+                if (strcmp(serial, facts.serial) != 0)
+                        continue;
+                *ret_path = certificate_is_root(pem) ? mem_printf("%.*scert/%s", mount_len, list_path, serial)
+                                                     : mem_printf("%.*sissuer/%s", mount_len, list_path, id);
+                return NULL;
+        }
+        return "its issuer was deleted";
+}
+
+const char *keeper_certificate_issuer_fault(const struct secret *data, const struct vault_reply *reply, char **path)
+{
+        const json_t *response = reply->outcome == VAULT_OK ? reply->data : NULL;
+        cleanup_json json_t *fields = read_object(data);
+        const char *signed_key = json_str(fields, "signed_key"), *ca = json_str(response, "public_key");
+        json_t *issuers = json_object_get(response, "key_info");
+        cleanup_free char *requested = *path;
+
+        *path = NULL;
+        if (signed_key)
+                return ca && certificate_ssh_has_other_ca(signed_key, ca) ? "the SSH CA was replaced" : NULL;
+        if (json_object_size(issuers) > 0 && requested[strlen(requested) - 1] == '/')
+                return find_issuer(json_str(fields, "issuing_ca"), issuers, requested, path);
+        return keeper_certificate_status(reply) == CERTIFICATE_REVOKED ? "its issuer was revoked" : NULL;
 }
 
 /* A serial number proves nothing, because anybody can put one into a certificate of their own. */

@@ -23,6 +23,14 @@ enum certificate_status { CERTIFICATE_UNKNOWN, CERTIFICATE_GOOD, CERTIFICATE_REV
 enum certificate_status keeper_certificate_status(const struct vault_reply *reply);
 bool keeper_certificate_is_vaults(const struct secret *data, const struct vault_reply *reply);
 
+/* Return: new: the first path to request about the CA of an X.509 or SSH certificate; NULL if there is none. A list ends in "/". */
+char *keeper_certificate_issuer_path(const struct spec *spec, const struct secret *data);
+/*
+ * Reads the response from *path, and replaces *path by the next one to request, or by NULL.
+ * Return: why the certificate must be replaced; NULL if nothing shows that, as when the policy denies the request.
+ */
+const char *keeper_certificate_issuer_fault(const struct secret *data, const struct vault_reply *reply, char **path);
+
 /* Return: new: where the PKI engine has the issuer's chain. Only for a spec that keeper_certificate_path() accepts. */
 char *keeper_certificate_chain_path(const struct spec *spec);
 /* Replaces the chain in *data by the one in the response from that path. Return: false if that issuer did not sign the certificate. */

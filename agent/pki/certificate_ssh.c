@@ -1,4 +1,4 @@
-/* agent/pki/certificate_ssh.c: reads an OpenSSH certificate up to its valid_before. */
+/* agent/pki/certificate_ssh.c: reads an OpenSSH certificate up to the key of its CA. */
 #include "agent/pki/certificate_ssh.h"
 
 #include <errno.h>
@@ -58,13 +58,13 @@ static bool take_string(struct blob *b, struct blob *ret)
         return true;
 }
 
-static int read_end(struct blob b, uint64_t *ret_end_usec)
+static int read_end(struct blob *b, uint64_t *ret_end_usec)
 {
         uint64_t serial, type, valid_after, valid_before;
         struct blob name, unused;
         unsigned fields = 0;
 
-        if (!take_string(&b, &name) || !take_string(&b, &unused)) /* the nonce */
+        if (!take_string(b, &name) || !take_string(b, &unused)) /* the nonce */
                 return -EBADMSG;
         for (size_t i = 0; i < array_len(types); i++)
                 if (strlen(types[i].type) == name.len && memcmp(types[i].type, name.p, name.len) == 0)
@@ -72,28 +72,55 @@ static int read_end(struct blob b, uint64_t *ret_end_usec)
         if (fields == 0)
                 return -EBADMSG;
         while (fields-- > 0)
-                if (!take_string(&b, &unused))
+                if (!take_string(b, &unused))
                         return -EBADMSG;
-        if (!take_number(&b, 8, &serial) || !take_number(&b, 4, &type) || !take_string(&b, &unused) /* key id */ ||
-            !take_string(&b, &unused) /* principals */ || !take_number(&b, 8, &valid_after) ||
-            !take_number(&b, 8, &valid_before) || valid_before <= valid_after)
+        if (!take_number(b, 8, &serial) || !take_number(b, 4, &type) || !take_string(b, &unused) /* key id */ ||
+            !take_string(b, &unused) /* principals */ || !take_number(b, 8, &valid_after) ||
+            !take_number(b, 8, &valid_before) || valid_before <= valid_after)
                 return -EBADMSG;
         *ret_end_usec = valid_before < USEC_NEVER / USEC_PER_SEC ? valid_before * USEC_PER_SEC : USEC_NEVER;
         return 0;
 }
 
-int certificate_ssh_end(const char *line, uint64_t *ret_end_usec)
+/* Return: new: the bytes of the line's second word, which ret refers to. ret is empty if that word is not base64. */
+static unsigned char *decode(const char *line, struct blob *ret)
 {
         const char *text = line + strcspn(line, " ");
+        unsigned char *bytes;
         size_t len;
-        cleanup_free unsigned char *bytes = NULL;
         int n;
 
+        *ret = (struct blob){0};
         text += strspn(text, " ");
         len = strcspn(text, " \r\n");
         if (len == 0 || len % 4 != 0 || len > LINE_MAX_LEN)
-                return -EBADMSG;
+                return NULL;
         bytes = mem_new(len / 4 * 3 + 1);
-        n = EVP_DecodeBlock(bytes, (const unsigned char *)text, (int)len); /* what pads it counts as zeros */
-        return n < 0 ? -EBADMSG : read_end((struct blob){bytes, (size_t)n}, ret_end_usec);
+        n = EVP_DecodeBlock(bytes, (const unsigned char *)text, (int)len) - (text[len - 1] == '=') -
+            (text[len - 2] == '=');
+        if (n > 0)
+                *ret = (struct blob){bytes, (size_t)n};
+        return bytes;
+}
+
+int certificate_ssh_end(const char *line, uint64_t *ret_end_usec)
+{
+        struct blob b;
+        cleanup_free unsigned char *bytes = decode(line, &b);
+
+        return bytes ? read_end(&b, ret_end_usec) : -EBADMSG;
+}
+
+bool certificate_ssh_has_other_ca(const char *line, const char *ca_line)
+{
+        struct blob b, ca, field;
+        cleanup_free unsigned char *bytes = decode(line, &b), *ca_bytes = decode(ca_line, &ca);
+        uint64_t end_usec;
+
+        if (!bytes || !ca_bytes || ca.len == 0 || read_end(&b, &end_usec) < 0)
+                return false;
+        for (int i = 0; i < 4; i++) /* The critical options, extensions and a reserved field precede the CA's key. */
+                if (!take_string(&b, &field))
+                        return false;
+        return field.len != ca.len || memcmp(field.p, ca.p, ca.len) != 0;
 }

@@ -113,6 +113,37 @@ static void one_that_is_cut_is_none(void **state)
         assert_true(is_whole);
 }
 
+static char *read_key(const char *name)
+{
+        cleanup_free char *path = mem_printf("%s/%s", folder, name);
+        char *text = NULL;
+        size_t len;
+
+        assert_int_equal(fs_read_whole(path, 1 << 20, &text, &len), 0);
+        return text;
+}
+
+/* The public keys of these types end in zero, one and two padding characters. */
+static void only_a_different_key_is_another_ca(void **state)
+{
+        static const char *const types[] = {"ed25519", "ecdsa -b 256", "ecdsa -b 384"};
+
+        (void)state;
+        for (size_t i = 0; i < array_len(types); i++) {
+                cleanup_free char *make = mem_printf("rm ca ca.pub && ssh-keygen -q -t %s -N '' -f ca", types[i]);
+                cleanup_free char *line = NULL, *ca = NULL, *other = NULL;
+
+                run(make);
+                line = signed_key(types[i], "-1m:+2h");
+                ca = read_key("ca.pub");
+                other = read_key("k.pub");
+                assert_false(certificate_ssh_has_other_ca(line, ca));
+                assert_true(certificate_ssh_has_other_ca(line, other));
+                assert_false(certificate_ssh_has_other_ca(line, "ssh-ed25519 !!!!"));
+                assert_false(certificate_ssh_has_other_ca(other, ca));
+        }
+}
+
 static int setup(void **state)
 {
         (void)state;
@@ -136,6 +167,7 @@ int main(void)
                 cmocka_unit_test(one_for_ever_has_no_end),
                 cmocka_unit_test(anything_else_is_none),
                 cmocka_unit_test(one_that_is_cut_is_none),
+                cmocka_unit_test(only_a_different_key_is_another_ca),
         };
 
         return cmocka_run_group_tests(tests, setup, teardown);

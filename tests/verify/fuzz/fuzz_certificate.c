@@ -72,6 +72,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
         check(r, &facts, error);
         (void)certificate_ssh_end(certificate, &ssh_end);
+        (void)certificate_ssh_has_other_ca(certificate, key);
         if (!object) /* no UTF-8: it cannot come out of JSON */
                 return 0;
         error = NULL;
