@@ -839,11 +839,11 @@ static void rule_15_changed_verify_counts_for_what_is_there(void **state)
         configure_verify("20s");
         world_start();
         world_run_for(65);
-        assert_int_equal(world_asked("sys/leases/lookup"), 2 + 1 + 3); /* what was adopted is asked about at once */
+        assert_int_equal(world_asked("sys/leases/lookup"), 2 + 3); /* The first check after a restart is a renewal. */
         configure_verify("0s");
         world_signal(SIGHUP);
         world_run_for(300);
-        assert_int_equal(world_asked("sys/leases/lookup"), 6);
+        assert_int_equal(world_asked("sys/leases/lookup"), 5);
         assert_int_equal(world_asked(DB), 1);
         (void)state;
 }

@@ -30,7 +30,7 @@ static void rule_6_new_token_replaces_its_leases(void **state)
         sim_run_to(s, 420);
         assert_int_equal(sim_count(s, LIFE_MINT), 2);
         assert_int_equal(sim_live(s), 1);
-        assert_true(s->life.current.token == s->token[1].token);
+        assert_true(s->life.current.claim.token == s->token[1].token);
         assert_true(s->nothing_s < 0.1);
         sim_free(s);
         (void)state;
@@ -153,7 +153,7 @@ static void rule_6_new_token_does_not_wait_until_the_old_one_is_dead(void **stat
         sim_run_to(s, 53);
         assert_int_equal(sim_count(s, LIFE_MINT), 2); /* one replacement at a time, as long as that is possible */
         sim_run_to(s, 59);
-        assert_true(s->life.current.token == s->token[1].token);
+        assert_true(s->life.current.claim.token == s->token[1].token);
         assert_int_equal(sim_count(s, LIFE_LOSE), 0);
         sim_free(s);
         (void)state;

@@ -93,9 +93,9 @@ def test_token_saved_without_fingerprint_is_checked_against_its_metadata(stand):
     first, user = accessor(stand), user_of(stand)
     agent.stop()
     remove_fingerprints(agent)
-    lookups = len(made.asked("sys/leases/lookup"))
+    renewals = len(made.asked("sys/leases/renew"))
     relaunch(agent)
-    wait_until("the saved lease to be looked up", lambda: len(made.asked("sys/leases/lookup")) > lookups)
+    wait_until("the saved lease to be renewed", lambda: len(made.asked("sys/leases/renew")) > renewals)
     assert (accessor(stand), user_of(stand), logins(made, method)) == (first, user, 1)
 
     agent.stop()

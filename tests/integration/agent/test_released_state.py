@@ -39,7 +39,7 @@ def test_released_state_needs_no_login_and_no_new_lease(agent, vault, version):
     for _ in ("upgrade", "restart on the converted state"):
         vault.forget_requests()
         agent.start()
-        vault.wait_for("sys/leases/lookup")
+        vault.wait_for("sys/leases/renew")
         vault.wait_for("kv/notes/dbinfo")
         assert_adopted(agent, vault, world)
         assert agent.stop() == 0
@@ -60,7 +60,7 @@ def test_lease_held_by_failing_actions_is_kept(agent, vault, version):
     world = thaw(version, agent, vault)
     (agent.dir / "broken").touch()
     agent.launch()
-    vault.wait_for("sys/leases/lookup")
+    vault.wait_for("sys/leases/renew")
     # "db" and "stuck" have the same grace period: once the old "db" is revoked, an unheld "stuck" would be gone too.
     assert agent.ask("POST", "rotate/db").status == 202
     (old_db,) = (lease for lease in world["leases"] if lease.startswith("database/creds/db/"))
@@ -83,7 +83,7 @@ def test_every_state_file_has_a_format_version(agent, vault):
     thaw("0.2.0", agent, vault)
     (agent.dir / "broken").touch()
     agent.launch()
-    vault.wait_for("sys/leases/lookup")
+    vault.wait_for("sys/leases/renew")
     assert agent.stop() == 0
     records = {path.name: [json.loads(line) for line in path.read_text().split("\n") if line] for path in agent.state.glob("*.json*")}
     assert {name.split("-")[0] for name in records} == {"tokens.json", "secret", "outputs.jsonl"}

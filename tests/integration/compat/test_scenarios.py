@@ -17,6 +17,7 @@ from pathlib import Path
 
 import pytest
 import scenario_matrix
+import scenario_repairs  # noqa: F401 (adds to CASES)
 import scenario_settings  # noqa: F401 (adds to CASES)
 from scenario_cases import CASES
 from scenario_fixture import TOP, Failed, Fixture, Missed, Observation, Servers, Skipped, interrupted
