@@ -32,7 +32,6 @@ static const char *const source_names[SOURCES] = {
         "web identity",  "container endpoint", "instance metadata",
 };
 
-/* A source that is not set up is expected. One that is set up and fails is worth a warning if a later one is used. */
 enum failure { ABSENT, BROKEN };
 
 struct aws_chain {
@@ -43,7 +42,7 @@ struct aws_chain {
         struct cloud_endpoint endpoint;
         struct http_client *client;
         struct secret *token; /* What the current source is shown: a web identity, authorization or IMDSv2 token. */
-        struct buf tried, broken;
+        struct buf tried;
         aws_chain_fn fn;
         void *arg;
 };
@@ -67,7 +66,6 @@ void aws_chain_cancel(struct aws_chain *c)
         close_source(c);
         aws_keys_done(&c->keys);
         buf_done(&c->tried);
-        buf_done(&c->broken);
         mem_free(c->region);
         mem_free(c);
 }
@@ -76,9 +74,6 @@ static void report(void *arg)
 {
         struct aws_chain *c = arg;
 
-        if (c->source < SOURCES && c->broken.len > 0)
-                log_warn("using AWS credentials from the %s, because an earlier source failed: %s",
-                         source_names[c->source], buf_text(&c->broken));
         if (c->source < SOURCES)
                 c->fn(&c->keys, source_names[c->source], c->arg);
         else
@@ -101,12 +96,10 @@ __attribute__((format(printf, 3, 4))) static void give_up(struct aws_chain *c, e
         vsnprintf(reason, sizeof(reason), fmt, ap);
         va_end(ap);
         add_reason(&c->tried, c->source, reason);
-        if (failure == BROKEN)
-                add_reason(&c->broken, c->source, reason);
         close_source(c);
         aws_keys_done(&c->keys);
         /* A task or pod that has a role of its own must not fall back to the role of its host. */
-        c->source = c->source == CONTAINER && failure == BROKEN ? SOURCES : c->source + 1;
+        c->source = failure == BROKEN ? SOURCES : c->source + 1;
         loop_defer(c->loop, c->source == SOURCES ? report : try_source, c);
 }
 
@@ -151,7 +144,8 @@ static void try_environment(struct aws_chain *c)
 static void try_profile(struct aws_chain *c)
 {
         const char *profile = cloud_variable("AWS_PROFILE");
-        bool is_chosen = profile || cloud_variable("AWS_SHARED_CREDENTIALS_FILE");
+        const char *file = cloud_variable("AWS_SHARED_CREDENTIALS_FILE");
+        bool is_chosen = profile || (file && strcmp(file, "/dev/null") != 0);
         cleanup_free char *path = aws_profile_path(), *error = NULL;
         int r;
 

@@ -221,7 +221,7 @@ int aws_profile_read(const char *path, const char *profile, struct aws_keys *ret
         p.error = mem_strdup(text_encoding_problem(text.start, length(text)));
         if (!p.error)
                 read_lines(&p, text);
-        r = p.error || p.has_profile || p.bad_line > 0 ? -EBADMSG : -ENOKEY;
+        r = p.error || p.keys.id || p.keys.secret || p.unsupported || p.bad_line > 0 ? -EBADMSG : -ENOKEY;
         if (!p.error)
                 p.error = find_problem(&p);
         if (p.error) {

@@ -9,7 +9,7 @@ char *aws_profile_path(void);
 
 /*
  * Returns 0 and fills ret_keys. Otherwise ret_error (new) names the cause without quoting the file, and the result is
- * -ENOENT if there is no file, -ENOKEY if it has no such profile, -EBADMSG if the profile is unusable, or -errno.
+ * -ENOENT if there is no file, -ENOKEY if the profile is absent or sets no credentials, -EBADMSG if it is unusable, or -errno.
  */
 int aws_profile_read(const char *path, const char *profile, struct aws_keys *ret_keys, char **ret_error);
 

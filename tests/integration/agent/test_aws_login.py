@@ -190,7 +190,6 @@ def test_first_available_source_is_used(agent, aws, first):
     fetched = [path for path in aws.paths if path != "/"]
     assert fetched == {"web": ["/sts"], "container": ["/task?id=1"], "instance": [
         TOKEN_PATH, fake_aws.ROLES, fake_aws.ROLES + fake_aws.INSTANCE_ROLE]}.get(first, [])
-    assert "earlier source failed" not in agent.log()
 
 
 @pytest.mark.parametrize(("configured", "region", "host"), [
@@ -242,13 +241,31 @@ def test_error_names_every_source(agent, aws):
     assert aws.paths == []
 
 
-def test_failed_source_is_reported_when_a_later_one_works(agent, aws):
-    agent.provide("web").env.update(AWS_ACCESS_KEY_ID="half", AWS_PROFILE="missing")
-    aws.issue("unused").token, aws.web_token = aws.web_token, "another token of the issuer"
+def test_web_identity_does_not_fall_back_to_the_instance_role(agent, aws):
+    agent.provide("web").method = ""
+    aws.issue("unused").token, aws.web_token = aws.web_token, "another-token-of-the-issuer"
+    agent.launch().wait_log("InvalidIdentityToken: Cannot verify")
+    agent.provide("web").wait_log("ready: ")
+    assert [caller.principal for caller in aws.callers] == ["web"] and TOKEN_PATH not in aws.paths
+
+
+@pytest.mark.parametrize(("variable", "reason"), [
+    ("AWS_ACCESS_KEY_ID", "environment: AWS_SECRET_ACCESS_KEY is not set"),
+    ("AWS_PROFILE", "/.aws/credentials: No such file"),
+    ("AWS_SHARED_CREDENTIALS_FILE", "shared credentials file: missing: No such file"),
+    ("AWS_WEB_IDENTITY_TOKEN_FILE", "web identity: AWS_ROLE_ARN is not set"),
+])
+def test_incomplete_source_ends_the_search(agent, aws, variable, reason):
+    agent.env[variable] = "missing"
+    assert reason in agent.failure() and aws.paths == []
+
+
+@pytest.mark.parametrize("file", ["", "/dev/null"])
+def test_file_without_credentials_is_not_a_source(agent, file):
+    (agent.dir / ".aws").mkdir()
+    (agent.dir / ".aws/credentials").write_text("[default]\nregion = eu-west-1\n")
+    agent.env["AWS_SHARED_CREDENTIALS_FILE"] = file
     assert agent.logs_in_as() == "instance"
-    for reason in ("environment: AWS_SECRET_ACCESS_KEY is not set", "shared credentials file: ",
-                   "web identity: STS refused the token: InvalidIdentityToken: Cannot verify"):
-        assert reason in agent.log()
 
 
 def test_container_does_not_fall_back_to_the_instance_role(agent, aws):
