@@ -327,6 +327,7 @@ static void finish_curl(struct http_call *call, CURLcode code)
 {
         int error = call->too_long ? -EMSGSIZE : call->is_lost ? -ECONNRESET : error_of(code);
         const char *detail = *call->detail ? call->detail : curl_easy_strerror(code);
+        cleanup_free char *explained = NULL;
 
         call->is_resolving = false;
         if (call->is_abandoned) {
@@ -340,7 +341,10 @@ static void finish_curl(struct http_call *call, CURLcode code)
                                                    : "the response is larger than 32 MiB";
         if (code == CURLE_SSL_CACERT_BADFILE && http_trust_error(call->client->model.trust))
                 detail = http_trust_error(call->client->model.trust);
-        finish(call, error, detail);
+        if (code == CURLE_PEER_FAILED_VERIFICATION &&
+            (strstr(detail, "hostname mismatch") || strstr(detail, "subject name")))
+                explained = mem_printf("%s; use an address or tls_server_name that the certificate lists", detail);
+        finish(call, error, explained ? explained : detail);
 }
 
 /* What curl has brought to an end. */

@@ -17,6 +17,7 @@
 #include "common/http/http_client.h"
 #include "common/http/http_client_options.h"
 #include "common/http/http_client_trust.h"
+#include "common/http/http_client_verify.h"
 #include "common/http/http_proxy.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -251,7 +252,40 @@ static CURLcode on_curl_tls(CURL *easy, void *ssl_ctx, void *trust)
         if (http_trust_load(trust))
                 return CURLE_SSL_CACERT_BADFILE;
         http_trust_add_to(trust, SSL_CTX_get_cert_store(ssl_ctx));
+        http_verify_install(ssl_ctx, false);
         return CURLE_OK;
+}
+
+static CURLcode on_curl_tls_with_name(CURL *easy, void *ssl_ctx, void *trust)
+{
+        CURLcode code = on_curl_tls(easy, ssl_ctx, trust);
+
+        http_verify_install(ssl_ctx, true);
+        return code;
+}
+
+static bool is_https_proxy(const char *text)
+{
+        struct http_proxy proxy;
+        bool is_https = !http_proxy_parse(text, &proxy) && strcmp(proxy.scheme, "https") == 0;
+
+        http_proxy_done(&proxy);
+        return is_https;
+}
+
+/*
+ * libcurl's check of the host name is turned off only for a name of two labels, and only after its replacement is installed.
+ * It stays on with an HTTPS proxy, because the callback cannot tell the proxy's handshake from the server's.
+ */
+static CURLcode set_verification(struct http_client_model *m, const char *proxy)
+{
+        bool checks_name = http_verify_has_short_name(m->base) && !(proxy && is_https_proxy(proxy));
+        curl_ssl_ctx_callback on_tls = checks_name ? on_curl_tls_with_name : on_curl_tls;
+        CURLcode code = curl_easy_setopt(m->easy, CURLOPT_SSL_CTX_FUNCTION, on_tls);
+
+        if (code == CURLE_OK)
+                code = curl_easy_setopt(m->easy, CURLOPT_SSL_CTX_DATA, m->trust);
+        return code == CURLE_OK && checks_name ? curl_easy_setopt(m->easy, CURLOPT_SSL_VERIFYHOST, 0L) : code;
 }
 
 /* A shared libcurl knows where its distribution keeps CA certificates. The one in the static build does not. */
@@ -288,10 +322,7 @@ static CURLcode set_trust(struct http_client_model *m, const struct http_client_
         if (code == CURLE_OK && (has_own || config->system_ca_dirs))
                 code = curl_easy_setopt(m->easy, CURLOPT_CAPATH,
                                         http_trust_is_unlistable(config->ca_path) ? config->ca_path : NO_CA_DIRECTORY);
-        if (code != CURLE_OK || !adds || config->skip_verify)
-                return code;
-        code = curl_easy_setopt(m->easy, CURLOPT_SSL_CTX_FUNCTION, on_curl_tls);
-        return code == CURLE_OK ? curl_easy_setopt(m->easy, CURLOPT_SSL_CTX_DATA, m->trust) : code;
+        return code != CURLE_OK || config->skip_verify ? code : set_verification(m, config->proxy);
 }
 
 static bool set_headers(struct http_client_model *m, const struct secret *lines)

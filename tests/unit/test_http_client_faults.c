@@ -230,6 +230,7 @@ static void wrong_server_is_refused(void **state)
                    (struct http_client_config){.ca_path = "/etc/ssl/certs", .ca_cert = json_str(other.told, "ca_cert")},
                    "the system's CAs");
         refuse_tls(&fake_vault, (struct http_client_config){.server_name = "vault.example"}, "another name");
+        refuse_tls(&fake_vault, (struct http_client_config){.server_name = "a.vault.example"}, "a longer name");
         json_decref(fake_control("POST", "/call", "{\"set\":\"on_connect\",\"value\":\"plain\"}"));
         refuse_tls(&fake_vault, (struct http_client_config){0}, "plain HTTP on the TLS port");
         json_decref(fake_control("POST", "/call", "{\"set\":\"on_connect\",\"value\":null}"));

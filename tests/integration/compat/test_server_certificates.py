@@ -1,0 +1,192 @@
+"""Good and bad server certificates on both agents. An agent has accepted a certificate if its login reaches the server."""
+
+import contextlib
+import dataclasses
+import datetime
+import ipaddress
+import select
+import socket
+import socketserver
+import ssl
+import threading
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from daemons import Agent
+from programs import bao_program
+from vault import FakeVault
+
+HOST, WILDCARD = "vault-0.vault-internal", "*.vault-internal"
+PEM = serialization.Encoding.PEM
+WRONG_NAME, NO_ISSUER = "tls_server_name that the certificate lists", "unable to get local issuer"
+KEYS = {name: ec.generate_private_key(ec.SECP256R1()) for name in ("root", "foreign", "third", "issuer", "server")}
+
+
+def certificate(subject, issuer, *extensions, days=1, signer=None):
+    def name(text):
+        return x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, text)])
+
+    end = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days)
+    builder = (x509.CertificateBuilder().subject_name(name(subject)).issuer_name(name(issuer))
+               .public_key(KEYS.get(subject, KEYS["server"]).public_key()).serial_number(x509.random_serial_number())
+               .not_valid_before(end - datetime.timedelta(2)).not_valid_after(end))
+    for extension in extensions:
+        builder = builder.add_extension(extension, critical=False)
+    return builder.sign(KEYS[signer or issuer], hashes.SHA256()).public_bytes(PEM)
+
+
+def ca(subject, issuer, *extensions, length=None, **options):
+    return certificate(subject, issuer, x509.BasicConstraints(True, length), *extensions, **options)
+
+
+def leaf(name, issuer="root", *extensions, subject="server", **options):
+    entry = x509.IPAddress(ipaddress.ip_address(name)) if name[0].isdigit() else x509.DNSName(name)
+    return certificate(subject, issuer, x509.SubjectAlternativeName([entry]), *extensions, **options)
+
+
+@dataclasses.dataclass
+class Case:
+    chain: bytes
+    error: str = ""  # Our message, or empty if we accept the certificate.
+    host: str = HOST  # With a proxy, the host of the address. Otherwise tls_server_name.
+    proxy: str = ""
+    proxy_name: str = "127.0.0.1"
+    system_trust: bool = False
+    differs: bool = False  # The reference decides the other way; see MIGRATING.md.
+
+
+TRUSTED_COPY = ca("issuer", "root")
+FOREIGN_CHAIN = leaf(WILDCARD, "issuer") + ca("issuer", "foreign")
+ELSEWHERE_ONLY = x509.NameConstraints([x509.DNSName("elsewhere")], None)
+CLIENTS_ONLY = x509.ExtendedKeyUsage([x509.ExtendedKeyUsageOID.CLIENT_AUTH])
+
+CASES = {
+    "exact_name": Case(leaf(HOST)),
+    "other_name": Case(leaf("vault-1.vault-internal"), WRONG_NAME),
+    "wildcard": Case(leaf(WILDCARD)),
+    "wildcard_in_upper_case": Case(leaf(WILDCARD.upper())),
+    "wildcard_with_system_trust": Case(leaf(WILDCARD), system_trust=True),
+    "other_wildcard_with_system_trust": Case(leaf("*.other"), WRONG_NAME, system_trust=True),
+    "other_wildcard": Case(leaf("*.other"), WRONG_NAME),
+    "longer_wildcard": Case(leaf(WILDCARD + ".other"), WRONG_NAME),
+    "wildcard_with_nul": Case(leaf(WILDCARD + "\0.other"), WRONG_NAME),
+    "wildcard_for_two_labels": Case(leaf(WILDCARD), WRONG_NAME, "a." + HOST),
+    "wildcard_for_no_label": Case(leaf(WILDCARD), WRONG_NAME, "vault-internal"),
+    "partial_wildcard": Case(leaf("vault-*.vault-internal"), WRONG_NAME),
+    "two_wildcards": Case(leaf("*.*"), WRONG_NAME),
+    "wildcard_of_three_labels": Case(leaf("*.vault.svc"), host="vault.vault.svc"),
+    "ip_address": Case(leaf("127.0.0.1"), host=""),
+    "other_ip_address": Case(leaf("127.0.0.2"), WRONG_NAME, ""),
+    "wildcard_for_an_ip_address": Case(leaf("*.0.0.1"), WRONG_NAME, ""),
+    "only_common_name": Case(certificate(HOST, "root"), differs=True),
+    "wildcard_in_common_name": Case(certificate(WILDCARD, "root"), WRONG_NAME),
+    "common_name_beside_a_name": Case(leaf("other", subject=HOST), WRONG_NAME),
+    "common_name_beside_an_ip_address": Case(leaf("127.0.0.1", subject=HOST), WRONG_NAME),
+    "expired": Case(leaf(WILDCARD, days=-1), "has expired"),
+    "not_yet_valid": Case(leaf(WILDCARD, days=3), "not yet valid"),
+    "self_signed": Case(leaf(WILDCARD, "server"), "self-signed"),
+    "wrong_signature": Case(leaf(WILDCARD, signer="foreign"), "error"),
+    "for_clients": Case(leaf(WILDCARD, "root", CLIENTS_ONLY), "purpose"),
+    "foreign_chain": Case(FOREIGN_CHAIN, NO_ISSUER),
+    "trusted_copy_first": Case(leaf(WILDCARD, "issuer") + TRUSTED_COPY + ca("issuer", "foreign")),
+    "trusted_copy_second": Case(FOREIGN_CHAIN + TRUSTED_COPY),
+    "trusted_copy_third": Case(FOREIGN_CHAIN + ca("foreign", "foreign") + ca("issuer", "third") + TRUSTED_COPY),
+    "trusted_copy_for_an_ip_address": Case(leaf("127.0.0.1", "issuer") + ca("issuer", "foreign") + TRUSTED_COPY, host=""),
+    "trusted_copy_for_another_name": Case(FOREIGN_CHAIN + TRUSTED_COPY, WRONG_NAME, "vault.other"),
+    "trusted_copy_for_another_ip_address": Case(FOREIGN_CHAIN + TRUSTED_COPY, WRONG_NAME, ""),
+    "cross_signed_root": Case(FOREIGN_CHAIN + ca("foreign", "foreign") + ca("foreign", "root")),
+    "cross_signed_root_with_short_path": Case(FOREIGN_CHAIN + ca("foreign", "third") + ca("foreign", "root", length=0), NO_ISSUER),
+    "copy_is_untrusted": Case(FOREIGN_CHAIN + ca("issuer", "third") + ca("third", "third"), NO_ISSUER),
+    "copy_is_expired": Case(FOREIGN_CHAIN + ca("issuer", "root", days=-1), NO_ISSUER),
+    "copy_has_wrong_signature": Case(FOREIGN_CHAIN + ca("issuer", "root", signer="third"), NO_ISSUER),
+    "copy_is_no_ca": Case(FOREIGN_CHAIN + certificate("issuer", "root", x509.BasicConstraints(False, None)), NO_ISSUER),
+    "copy_is_for_other_names": Case(FOREIGN_CHAIN + ca("issuer", "root", ELSEWHERE_ONLY), NO_ISSUER),
+    "copy_is_for_clients": Case(FOREIGN_CHAIN + ca("issuer", "root", CLIENTS_ONLY), NO_ISSUER),
+    "http_proxy_wildcard": Case(FOREIGN_CHAIN + TRUSTED_COPY, proxy="http"),
+    "http_proxy_name_of_the_proxy": Case(leaf("127.0.0.1"), WRONG_NAME, proxy="http"),
+    "https_proxy_exact_name": Case(leaf(HOST, "issuer") + ca("issuer", "foreign") + TRUSTED_COPY, proxy="https"),
+    "https_proxy_name_of_the_proxy": Case(leaf("127.0.0.1"), WRONG_NAME, proxy="https"),
+    "https_proxy_with_name_of_the_server": Case(leaf(HOST), WRONG_NAME, proxy="https", proxy_name=HOST),
+    "https_proxy_wildcard": Case(leaf(WILDCARD), WRONG_NAME, proxy="https", differs=True),
+}
+
+
+class Tunnel(socketserver.BaseRequestHandler):
+    """A proxy that connects to the port of a CONNECT request on loopback, whatever the host is."""
+
+    def handle(self):
+        tls = self.server.tls
+        with contextlib.suppress(OSError), tls.wrap_socket(self.request, server_side=True) if tls else self.request as client:
+            words = client.recv(65536).split()
+            if words[:1] != [b"CONNECT"]:
+                return
+            with socket.create_connection(("127.0.0.1", int(words[1].split(b":")[1]))) as server:
+                client.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
+                while data := (source := select.select([client, server], [], [])[0][0]).recv(65536):
+                    (server if source is client else client).sendall(data)
+
+
+class Site(contextlib.ExitStack):
+    def __init__(self, scratch, directory):
+        super().__init__()
+        self.scratch, self.file = scratch, directory / "server.pem"
+        self.ca_file = directory / "ca.pem"
+        self.ca_file.write_bytes(ca("root", "root"))
+
+    def context(self, chain, context=None):
+        key = KEYS["server"].private_bytes(PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+        self.file.write_bytes(chain + key)
+        context = context or ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(self.file)
+        return context
+
+    def vault(self, chain):
+        vault = self.enter_context(contextlib.closing(FakeVault(tls=False)))
+        vault.tls = self.context(chain)
+        return vault
+
+    def proxy(self, case):
+        server = self.enter_context(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Tunnel))
+        server.tls = self.context(leaf(case.proxy_name)) if case.proxy == "https" else None
+        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
+        self.callback(server.shutdown)
+        return f"{case.proxy}://127.0.0.1:{server.server_address[1]}"
+
+    def launch(self, which, vault, case):
+        agent = Agent(self.scratch, f"https://{case.host if case.proxy else '127.0.0.1'}:{vault.port}",
+                      "" if case.system_trust else str(self.ca_file), mode="agent",
+                      program=bao_program() if which == "reference" else "")
+        agent.env["VAULT_MAX_RETRIES"] = "0"
+        if case.system_trust:
+            agent.env["SSL_CERT_FILE"] = str(self.ca_file)
+        if case.proxy:
+            agent.env["HTTPS_PROXY"] = self.proxy(case)
+        elif case.host:
+            agent.vault_lines.append(f'tls_server_name = "{case.host}"')
+        self.callback(agent.stop)
+        return agent.configure('template {\n contents = "text"\n destination = "@/out"\n}').launch()
+
+
+@pytest.fixture
+def site(scratch, tmp_path):
+    with Site(scratch, tmp_path) as site:
+        yield site
+
+
+def is_accepted(agent, vault):
+    failure = "tls: failed to" if agent.is_reference else "login request failed"
+    agent.process.wait_for("a login or an error", lambda: vault.requests() or failure in agent.log())
+    return bool(vault.requests())
+
+
+@pytest.mark.parametrize("agent", ["ours", "reference"])
+@pytest.mark.parametrize("name", CASES)
+def test_certificate(site, name, agent):
+    case = CASES[name]
+    vault = site.vault(case.chain)
+    running = site.launch(agent, vault, case)
+    expected = bool(case.error) if case.differs and agent == "reference" else not case.error
+    assert is_accepted(running, vault) == expected, running.log()
+    assert agent == "reference" or case.error in running.log()
