@@ -7,8 +7,7 @@
 #include "agent/login/aws_chain.h"
 #include "agent/login/aws_endpoint.h"
 #include "agent/login/aws_sign.h"
-#include "common/clock.h"
-#include "common/log.h"
+#include "agent/login/cloud_fetch.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"
@@ -80,58 +79,11 @@ static void check(struct config_reader *r, const struct hcl_node *at, const void
         check_key(r, at, "session_token", own->keys.session_token);
 }
 
-struct aws_fetch {
-        struct aws_chain *chain;
-        auth_fetched_fn fn;
-        void *arg;
-};
-
-static void on_keys(const struct aws_keys *keys, const char *text, void *arg)
-{
-        cleanup_free struct aws_fetch *fetch = arg;
-        cleanup_free char *error = NULL;
-
-        if (keys) {
-                log_info("signing the login with AWS credentials from the %s", text);
-                fetch->fn(&(struct auth_credentials){.aws = keys, .kept = keys->session_token}, NULL, fetch->arg);
-        } else {
-                error = mem_printf("no AWS credentials were found (%s)", text);
-                fetch->fn(NULL, error, fetch->arg);
-        }
-}
-
-static struct auth_fetch *fetch_keys(struct loop *loop, const struct config_auth *config, auth_fetched_fn fn, void *arg)
+static struct auth_fetch *fetch(struct loop *loop, const struct config_auth *config, auth_fetched_fn fn, void *arg)
 {
         const struct aws *own = config->settings;
-        struct aws_fetch *fetch = mem_new(sizeof(*fetch));
 
-        *fetch = (struct aws_fetch){aws_chain_start(loop, &own->keys, region_of(own), on_keys, fetch), fn, arg};
-        return (struct auth_fetch *)fetch;
-}
-
-static void cancel_fetch(struct auth_fetch *fetch)
-{
-        aws_chain_cancel(((struct aws_fetch *)fetch)->chain);
-        mem_free(fetch);
-}
-
-static int build_login(const struct config_auth *config, const struct auth_credentials *c, struct vault_request *ret,
-                       char **ret_error)
-{
-        const struct aws *own = config->settings;
-        struct aws_proof proof;
-
-        (void)ret_error;
-        aws_proof_make(c->aws, region_of(own), own->header_value, clock_realtime_usec(), &proof);
-        vault_request_login(ret, config->mount_path, NULL,
-                            (const struct vault_member[]){{"role", own->role, NULL},
-                                                          {"iam_http_request_method", "POST", NULL},
-                                                          {"iam_request_url", NULL, proof.url},
-                                                          {"iam_request_headers", NULL, proof.headers},
-                                                          {"iam_request_body", NULL, proof.body}},
-                            5);
-        aws_proof_done(&proof);
-        return 0;
+        return aws_chain_fetch(loop, &own->keys, region_of(own), own->header_value, fn, arg);
 }
 
 static const char *configured_role(const struct config_auth *config)
@@ -169,7 +121,7 @@ const struct auth_method auth_aws = {
         .role_meta_key = "role",
         .principal = principal,
         .read = auth_read_nothing,
-        .fetch = fetch_keys,
-        .cancel_fetch = cancel_fetch,
-        .login = build_login,
+        .fetch = fetch,
+        .cancel_fetch = cloud_fetch_cancel,
+        .login = cloud_fetch_login,
 };

@@ -48,23 +48,6 @@ static struct auth_fetch *fetch(struct loop *loop, const struct config_auth *con
         return azure_token_fetch(loop, config->settings, fn, arg);
 }
 
-static int build_login(const struct config_auth *config, const struct auth_credentials *c, struct vault_request *ret,
-                       char **ret_error)
-{
-        const struct vault_member members[] = {
-                {"role", configured_role(config), NULL},
-                {"jwt", NULL, c->kept},
-                {"vm_name", json_str(c->instance, "name"), NULL},
-                {"vmss_name", json_str(c->instance, "vmScaleSetName"), NULL},
-                {"resource_group_name", json_str(c->instance, "resourceGroupName"), NULL},
-                {"subscription_id", json_str(c->instance, "subscriptionId"), NULL},
-        };
-
-        (void)ret_error;
-        vault_request_login(ret, config->mount_path, NULL, members, array_len(members));
-        return 0;
-}
-
 static const char *const variables[] = {"AZURE_CLIENT_SECRET=", "AZURE_FEDERATED_TOKEN_FILE=", NULL};
 
 const struct auth_method auth_azure = {
@@ -81,5 +64,5 @@ const struct auth_method auth_azure = {
         .read = auth_read_nothing,
         .fetch = fetch,
         .cancel_fetch = cloud_fetch_cancel,
-        .login = build_login,
+        .login = cloud_fetch_login,
 };

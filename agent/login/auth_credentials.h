@@ -7,7 +7,6 @@
 
 #include "agent/config/credential.h"
 
-struct aws_keys;
 struct json_t;
 struct secret;
 
@@ -20,8 +19,7 @@ struct auth_credentials {
         struct secret *wrapping; /* a wrapping token that waits to be unwrapped; NULL */
         struct secret *seen;     /* what the file held when it was last read; NULL */
         struct secret *role;     /* approle: the role-id, when it was last read; NULL */
-        const struct aws_keys *aws; /* aws: the keys that were fetched for this login; borrowed. */
-        const struct json_t *instance; /* azure: the machine's metadata, fetched for this login; borrowed, or NULL. */
+        struct json_t *fields;   /* The login body that a cloud method fetched, without the role; borrowed. */
         enum credential_kind kind; /* How auth_file_read() reads the file. */
         bool from_file;          /* `kept` came from the file, which may be removed after the login */
 };

@@ -70,16 +70,6 @@ static struct auth_fetch *fetch(struct loop *loop, const struct config_auth *con
         return gcp_token_fetch(loop, config->settings, fn, arg);
 }
 
-static int build_login(const struct config_auth *config, const struct auth_credentials *c, struct vault_request *ret,
-                       char **ret_error)
-{
-        const struct vault_member members[] = {{"role", configured_role(config), NULL}, {"jwt", NULL, c->kept}};
-
-        (void)ret_error;
-        vault_request_login(ret, config->mount_path, NULL, members, array_len(members));
-        return 0;
-}
-
 static const char *const variables[] = {
         "GOOGLE_CREDENTIALS=", "GOOGLE_CLOUD_KEYFILE_JSON=", "GOOGLE_APPLICATION_CREDENTIALS=", NULL};
 
@@ -97,5 +87,5 @@ const struct auth_method auth_gcp = {
         .read = auth_read_nothing,
         .fetch = fetch,
         .cancel_fetch = cloud_fetch_cancel,
-        .login = build_login,
+        .login = cloud_fetch_login,
 };

@@ -1,4 +1,7 @@
-/* agent/login/aws_chain.c: tries one source of AWS credentials after another. Each ends in found() or give_up(). */
+/*
+ * agent/login/aws_chain.c: uses the first source of AWS credentials that is set up. Its failure is final, so that a pod or task
+ * never logs in with the role of its host.
+ */
 #include "agent/login/aws_chain.h"
 
 #include <ctype.h>
@@ -8,86 +11,38 @@
 #include <string.h>
 
 #include "agent/config/credential.h"
-#include "agent/login/auth_credentials.h"
 #include "agent/login/aws_endpoint.h"
 #include "agent/login/aws_profile.h"
 #include "agent/login/aws_sign.h"
+#include "agent/login/cloud_fetch.h"
 #include "agent/vault/vault_error.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/http/http_client.h"
-#include "common/json/json.h"
 #include "common/log.h"
-#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"
 
 #define ROLES_PATH "/latest/meta-data/iam/security-credentials/"
+#define NO_ROLE    "the instance has no IAM role; attach an instance profile"
 
-enum source { CONFIGURATION, ENVIRONMENT, PROFILE, WEB_IDENTITY, CONTAINER, INSTANCE, SOURCES };
-
-static const char *const source_names[SOURCES] = {
-        "configuration", "environment",        "shared credentials file",
-        "web identity",  "container endpoint", "instance metadata",
-};
-
-enum failure { ABSENT, BROKEN };
-
-struct aws_chain {
-        struct loop *loop;
-        char *region;
-        enum source source;
-        struct aws_keys keys;
-        struct cloud_endpoint endpoint;
-        struct http_client *client;
-        struct secret *token; /* What the current source is shown: a web identity, authorization or IMDSv2 token. */
-        struct buf tried;
-        aws_chain_fn fn;
-        void *arg;
-};
-
-static void try_source(void *arg);
-static void report(void *arg);
-
-static void close_source(struct aws_chain *c)
+static void set_value(json_t *values, const char *name, const char *text)
 {
-        c->client = http_client_free(c->client);
-        c->token = secret_free(c->token);
-        cloud_endpoint_done(&c->endpoint);
+        json_object_set_new(values, name, json_string_nocheck(text));
 }
 
-void aws_chain_cancel(struct aws_chain *c)
+/* Notes why the current source is not set up, and names the next one. */
+static void skip(json_t *values, const char *reason, const char *next)
 {
-        if (!c)
-                return;
-        loop_defer_cancel(c->loop, try_source, c);
-        loop_defer_cancel(c->loop, report, c);
-        close_source(c);
-        aws_keys_done(&c->keys);
-        buf_done(&c->tried);
-        mem_free(c->region);
-        mem_free(c);
+        cleanup_free char *all =
+                mem_printf("%s%s: %s; ", json_str(values, "skipped"), json_str(values, "source"), reason);
+
+        set_value(values, "skipped", all);
+        set_value(values, "source", next);
 }
 
-static void report(void *arg)
-{
-        struct aws_chain *c = arg;
-
-        if (c->source < SOURCES)
-                c->fn(&c->keys, source_names[c->source], c->arg);
-        else
-                c->fn(NULL, buf_text(&c->tried), c->arg);
-        aws_chain_cancel(c);
-}
-
-static void add_reason(struct buf *list, enum source source, const char *reason)
-{
-        buf_printf(list, "%s%s: %s", list->len > 0 ? "; " : "", source_names[source], reason);
-}
-
-__attribute__((format(printf, 3, 4))) static void give_up(struct aws_chain *c, enum failure failure, const char *fmt,
-                                                          ...)
+__attribute__((format(printf, 3, 4))) static void give_up(struct auth_fetch *f, json_t *values, const char *fmt, ...)
 {
         char reason[512];
         va_list ap;
@@ -95,103 +50,59 @@ __attribute__((format(printf, 3, 4))) static void give_up(struct aws_chain *c, e
         va_start(ap, fmt);
         vsnprintf(reason, sizeof(reason), fmt, ap);
         va_end(ap);
-        add_reason(&c->tried, c->source, reason);
-        close_source(c);
-        aws_keys_done(&c->keys);
-        /* A task or pod that has a role of its own must not fall back to the role of its host. */
-        c->source = failure == BROKEN ? SOURCES : c->source + 1;
-        loop_defer(c->loop, c->source == SOURCES ? report : try_source, c);
+        cloud_fetch_fail(f, "no AWS credentials were found (%s%s: %s)", json_str(values, "skipped"),
+                         json_str(values, "source"), reason);
 }
 
-/* The current source has filled c->keys. */
-static void found(struct aws_chain *c)
+static void sign_login(struct auth_fetch *f, json_t *values, const struct aws_keys *keys)
 {
-        if (!c->keys.id || !c->keys.secret) {
-                give_up(c, BROKEN, "the %s is missing", c->keys.id ? "secret access key" : "access key ID");
-        } else if (!cloud_is_well_formed(c->keys.id) || !cloud_is_well_formed(c->keys.secret) ||
-                   !cloud_is_well_formed(c->keys.session_token)) {
-                give_up(c, BROKEN, "a key or token is longer than 16 KiB, or has a space or an unprintable character");
-        } else {
-                close_source(c);
-                loop_defer(c->loop, report, c);
-        }
+        struct aws_proof proof;
+        json_t *fields;
+
+        log_info("signing the login with AWS credentials from the %s", json_str(values, "source"));
+        aws_proof_make(keys, json_str(values, "region"), json_str(values, "server_id"), clock_realtime_usec(), &proof);
+        fields = json_pack("{s:s, s:s, s:s, s:s}", "iam_http_request_method", "POST", "iam_request_url",
+                           secret_bytes(proof.url), "iam_request_headers", secret_bytes(proof.headers),
+                           "iam_request_body", secret_bytes(proof.body));
+        cloud_fetch_finish_with(f, fields, keys->session_token);
+        aws_proof_done(&proof);
 }
 
-/* --- local sources --- */
-
-static struct secret *secret_of_variable(const char *name, const char *old_name)
+/* Steals the keys. */
+static void found(struct auth_fetch *f, json_t *values, struct aws_keys keys)
 {
-        return cloud_secret_of(cloud_variable(cloud_variable(name) ? name : old_name));
-}
-
-static struct aws_keys keys_of_environment(void)
-{
-        return (struct aws_keys){.id = secret_of_variable("AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY"),
-                                 .secret = secret_of_variable("AWS_SECRET_ACCESS_KEY", "AWS_SECRET_KEY"),
-                                 .session_token = cloud_secret_of(cloud_variable("AWS_SESSION_TOKEN"))};
-}
-
-static void try_environment(struct aws_chain *c)
-{
-        c->keys = keys_of_environment();
-        if (c->keys.id && c->keys.secret)
-                found(c);
+        if (!keys.id || !keys.secret)
+                give_up(f, values, "the %s is missing", keys.id ? "secret access key" : "access key ID");
+        else if (!cloud_is_well_formed(keys.id) || !cloud_is_well_formed(keys.secret) ||
+                 !cloud_is_well_formed(keys.session_token))
+                give_up(f, values, "a key or token is longer than 16 KiB, or has a space or an unprintable character");
         else
-                give_up(c, c->keys.id || c->keys.secret ? BROKEN : ABSENT, "%s is not set",
-                        c->keys.id ? "AWS_SECRET_ACCESS_KEY" : "AWS_ACCESS_KEY_ID");
+                sign_login(f, values, &keys);
+        aws_keys_done(&keys);
 }
 
-static void try_profile(struct aws_chain *c)
+static void on_failure(struct auth_fetch *f, json_t *values, const struct http_client_reply *reply,
+                       const struct secret *credential)
 {
-        const char *profile = cloud_variable("AWS_PROFILE");
-        const char *file = cloud_variable("AWS_SHARED_CREDENTIALS_FILE");
-        bool is_chosen = profile || (file && strcmp(file, "/dev/null") != 0);
-        cleanup_free char *path = aws_profile_path(), *error = NULL;
-        int r;
-
-        if (!path) {
-                give_up(c, is_chosen ? BROKEN : ABSENT, "neither HOME nor AWS_SHARED_CREDENTIALS_FILE is set");
-                return;
-        }
-        r = aws_profile_read(path, profile ? profile : "default", &c->keys, &error);
-        if (r == 0)
-                found(c);
-        else
-                give_up(c, is_chosen || r == -EBADMSG ? BROKEN : ABSENT, "%.200s: %s", path, error);
-}
-
-/* --- sources that are asked by HTTP --- */
-
-/* These return false after giving up. */
-static bool read_token(struct aws_chain *c, const char *path)
-{
-        cleanup_free char *error = NULL;
-
-        if (credential_read(path, CREDENTIAL_TOKEN, &c->token, &error) == 0)
-                return true;
-        give_up(c, BROKEN, "%.200s: %s", path, error);
-        return false;
-}
-
-static bool open_client(struct aws_chain *c)
-{
-        uint64_t timeout_usec = c->source == WEB_IDENTITY ? CLOUD_API_TIMEOUT_USEC : CLOUD_METADATA_TIMEOUT_USEC;
-        cleanup_free char *error = NULL;
-
-        c->client = cloud_client_new(c->loop, &c->endpoint, cloud_variable("AWS_CA_BUNDLE"), timeout_usec, &error);
-        if (!c->client)
-                give_up(c, BROKEN, "%s", error);
-        return c->client != NULL;
-}
-
-static bool is_ok(struct aws_chain *c, const struct http_client_reply *reply)
-{
+        (void)credential;
         if (reply->error)
-                give_up(c, BROKEN, "%s", reply->error_text);
-        else if (reply->status != 200)
-                give_up(c, BROKEN, "%s responded with status %ld", c->endpoint.origin, reply->status);
-        return !reply->error && reply->status == 200;
+                give_up(f, values, "%s", reply->error_text);
+        else
+                give_up(f, values, "%s responded with status %ld", json_str(values, "origin"), reply->status);
 }
+
+static void send_to(struct auth_fetch *f, json_t *values, const struct cloud_endpoint *endpoint,
+                    struct cloud_request request, cloud_step_fn next)
+{
+        set_value(values, "origin", endpoint->origin);
+        request.service = "AWS";
+        request.ca_file = cloud_variable("AWS_CA_BUNDLE");
+        if (!request.on_failure)
+                request.on_failure = on_failure;
+        cloud_fetch_send_to(f, endpoint, &request, next);
+}
+
+/* --- STS --- */
 
 /* Returns the new text of the first element of that name, or NULL. STS's keys are base64, so they have no entities. */
 static struct secret *xml_text(const struct secret *document, const char *name)
@@ -208,191 +119,252 @@ static struct secret *xml_text(const struct secret *document, const char *name)
         return start < end ? secret_new_from(start, (size_t)(end - start)) : NULL;
 }
 
-static void on_assumed_role(const struct http_client_reply *reply, void *arg)
+static void on_sts_failure(struct auth_fetch *f, json_t *values, const struct http_client_reply *reply,
+                           const struct secret *credential)
 {
-        struct aws_chain *c = arg;
         cleanup_secret struct secret *code = xml_text(reply->body, "Code"), *message = xml_text(reply->body, "Message");
 
-        if (!reply->error && reply->status != 200 && code && message) {
+        if (!reply->error && code && message) {
                 cleanup_free char *name = vault_error_line(secret_bytes(code));
                 cleanup_free char *line = vault_error_line(secret_bytes(message));
 
-                auth_redact(name, c->token);
-                auth_redact(line, c->token);
-                give_up(c, BROKEN, "STS refused the token: %.60s: %s", name, line);
-        } else if (is_ok(c, reply)) {
-                c->keys = (struct aws_keys){.id = xml_text(reply->body, "AccessKeyId"),
-                                            .secret = xml_text(reply->body, "SecretAccessKey"),
-                                            .session_token = xml_text(reply->body, "SessionToken")};
-                found(c);
+                auth_redact(name, credential);
+                auth_redact(line, credential);
+                give_up(f, values, "STS refused the token: %.60s: %s", name, line);
+        } else {
+                on_failure(f, values, reply, credential);
         }
 }
 
-static void assume_role(struct aws_chain *c, const char *role)
+static void on_assumed_role(struct auth_fetch *f, json_t *values, const struct secret *response)
 {
-        static const char *const headers[] = {"Content-Type: application/x-www-form-urlencoded; charset=utf-8", NULL};
+        found(f, values,
+              (struct aws_keys){xml_text(response, "AccessKeyId"), xml_text(response, "SecretAccessKey"),
+                                xml_text(response, "SessionToken")});
+}
+
+static struct secret *role_form(const char *action)
+{
         const char *session = cloud_variable("AWS_ROLE_SESSION_NAME");
         cleanup_free char *unique = mem_printf("leasekeeper-%llu", (unsigned long long)clock_realtime_usec());
-        cleanup_secret struct secret *form = secret_new(CLOUD_FORM_MAX);
-        const struct http_client_request request = {
-                .method = "POST", .path = c->endpoint.path, .headers = headers, .body = form};
+        struct secret *form = secret_new(CLOUD_FORM_MAX);
 
-        cloud_form_add(form, "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=", role);
+        cloud_form_add(form, "Action=", action);
+        cloud_form_add(form, "&Version=2011-06-15&RoleArn=", cloud_variable("AWS_ROLE_ARN"));
         cloud_form_add(form, "&RoleSessionName=", session ? session : unique);
-        cloud_form_add(form, "&WebIdentityToken=", secret_bytes(c->token));
-        http_client_send(c->client, &request, on_assumed_role, c);
+        return form;
 }
 
-static void try_web_identity(struct aws_chain *c)
+static void use_web_identity(struct auth_fetch *f, json_t *values, const char *file)
 {
-        const char *file = cloud_variable("AWS_WEB_IDENTITY_TOKEN_FILE"), *role = cloud_variable("AWS_ROLE_ARN");
+        cleanup_secret struct secret *form = role_form("AssumeRoleWithWebIdentity"), *token = NULL;
+        struct cloud_request request = {.form = form, .on_failure = on_sts_failure};
+        struct cloud_endpoint endpoint = {0};
         cleanup_free char *error = NULL;
 
-        if (!file || !role)
-                give_up(c, file || role ? BROKEN : ABSENT, "%s is not set",
-                        file ? "AWS_ROLE_ARN" : "AWS_WEB_IDENTITY_TOKEN_FILE");
-        else if (aws_endpoint_sts(c->region, &c->endpoint, &error) < 0)
-                give_up(c, BROKEN, "%s", error);
-        else if (read_token(c, file) && open_client(c))
-                assume_role(c, role);
-}
-
-/* The container endpoint and the instance metadata service return the same document. */
-static void on_document(const struct http_client_reply *reply, void *arg)
-{
-        struct aws_chain *c = arg;
-        cleanup_json json_t *document = NULL;
-        const char *code;
-
-        if (!is_ok(c, reply))
-                return;
-        document = json_read(secret_bytes(reply->body), secret_len(reply->body), NULL, 0);
-        code = json_str(document, "Code");
-        if (!document) {
-                give_up(c, BROKEN, "the response of %s is not JSON", c->endpoint.origin);
-        } else if (code && strcmp(code, "Success") != 0) {
-                give_up(c, BROKEN, "%s reports %s", c->endpoint.origin,
-                        parse_is_name(code, strlen(code)) ? code : "an error");
+        if (aws_endpoint_sts(json_str(values, "region"), &endpoint, &error) < 0) {
+                give_up(f, values, "%s", error);
+        } else if (credential_read(file, CREDENTIAL_TOKEN, &token, &error) != 0) {
+                give_up(f, values, "%.200s: %s", file, error);
         } else {
-                c->keys = (struct aws_keys){.id = cloud_secret_of(json_str(document, "AccessKeyId")),
-                                            .secret = cloud_secret_of(json_str(document, "SecretAccessKey")),
-                                            .session_token = cloud_secret_of(json_str(document, "Token"))};
-                found(c);
+                cloud_form_add(form, "&WebIdentityToken=", secret_bytes(token));
+                request.credential = token;
+                send_to(f, values, &endpoint, request, on_assumed_role);
         }
+        cloud_endpoint_done(&endpoint);
 }
 
-static void get(struct aws_chain *c, const char *path, http_reply_fn fn)
-{
-        const char *header = c->source == CONTAINER ? "Authorization" : "X-aws-ec2-metadata-token";
-        const struct http_client_request request = {
-                .method = "GET", .path = path, .secret_header = c->token ? header : NULL, .secret_value = c->token};
+/* --- the instance metadata service and the container endpoint, which return the same document --- */
 
-        http_client_send(c->client, &request, fn, c);
+static struct aws_keys keys_of_document(const json_t *document)
+{
+        return (struct aws_keys){.id = cloud_secret_of(json_str(document, "AccessKeyId")),
+                                 .secret = cloud_secret_of(json_str(document, "SecretAccessKey")),
+                                 .session_token = cloud_secret_of(json_str(document, "Token"))};
 }
 
-static void try_container(struct aws_chain *c)
+static void on_document(struct auth_fetch *f, json_t *values, const struct secret *response)
 {
-        const char *file = cloud_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
+        cleanup_json json_t *document = json_read(secret_bytes(response), secret_len(response), NULL, 0);
+        const char *code = json_str(document, "Code"), *origin = json_str(values, "origin");
+
+        if (!document)
+                give_up(f, values, "the response of %s is not JSON", origin);
+        else if (code && strcmp(code, "Success") != 0)
+                give_up(f, values, "%s reports %s", origin, parse_is_name(code, strlen(code)) ? code : "an error");
+        else
+                found(f, values, keys_of_document(document));
+}
+
+static void on_instance_failure(struct auth_fetch *f, json_t *values, const struct http_client_reply *reply,
+                                const struct secret *credential)
+{
+        if (!credential && reply->error == -ETIMEDOUT && !reply->unsent)
+                give_up(f, values, "%s; in a container, raise the instance's HttpPutResponseHopLimit to 2",
+                        reply->error_text);
+        else if (credential && reply->status == 404)
+                give_up(f, values, NO_ROLE);
+        else
+                on_failure(f, values, reply, credential);
+}
+
+/* The first request gets the session token that the others need. */
+static void send_to_instance(struct auth_fetch *f, json_t *values, const char *path, cloud_step_fn next)
+{
+        const char *text = json_str(values, "instance_token");
+        cleanup_secret struct secret *token = text ? secret_new_from(text, strlen(text)) : NULL;
+        const struct cloud_request request = {.method = token ? "GET" : "PUT",
+                                              .path = path,
+                                              .metadata_header =
+                                                      token ? NULL : "X-aws-ec2-metadata-token-ttl-seconds: 60",
+                                              .credential = token,
+                                              .credential_header = "X-aws-ec2-metadata-token",
+                                              .on_failure = on_instance_failure};
+        struct cloud_endpoint endpoint = {0};
         cleanup_free char *error = NULL;
-        int r = aws_endpoint_container(&c->endpoint, &error);
 
-        if (r == 0) {
-                give_up(c, ABSENT, "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI and _FULL_URI are not set");
-                return;
-        }
-        if (r < 0) {
-                give_up(c, BROKEN, "%s", error);
-                return;
-        }
-        if (!file)
-                c->token = cloud_secret_of(cloud_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN"));
-        if ((!file || read_token(c, file)) && open_client(c))
-                get(c, c->endpoint.path, on_document);
+        if (aws_endpoint_instance(&endpoint, &error) > 0)
+                send_to(f, values, &endpoint, request, next);
+        else
+                give_up(f, values, "%s", error ? error : "AWS_EC2_METADATA_DISABLED is true");
+        cloud_endpoint_done(&endpoint);
 }
 
-static void on_instance_role(const struct http_client_reply *reply, void *arg)
+static void on_instance_role(struct auth_fetch *f, json_t *values, const struct secret *response)
 {
-        struct aws_chain *c = arg;
-        cleanup_free char *role = mem_strndup(secret_bytes(reply->body), strcspn(secret_bytes(reply->body), "\r\n"));
+        cleanup_free char *role = mem_strndup(secret_bytes(response), strcspn(secret_bytes(response), "\r\n"));
         cleanup_buf struct buf path = BUF_INIT;
 
-        if (reply->status == 404 || (reply->status == 200 && !*role)) {
-                give_up(c, BROKEN, "the instance has no IAM role; attach an instance profile");
-        } else if (is_ok(c, reply)) {
-                buf_str(&path, ROLES_PATH);
-                buf_percent(&path, role, "+=,@");
-                get(c, buf_text(&path), on_document);
-        }
+        buf_str(&path, ROLES_PATH);
+        buf_percent(&path, role, "+=,@");
+        if (*role)
+                send_to_instance(f, values, buf_text(&path), on_document);
+        else
+                give_up(f, values, NO_ROLE);
 }
 
-static void on_instance_token(const struct http_client_reply *reply, void *arg)
+static void on_instance_token(struct auth_fetch *f, json_t *values, const struct secret *response)
 {
-        struct aws_chain *c = arg;
+        const char *text = secret_bytes(response);
 
-        if (reply->error == -ETIMEDOUT && !reply->unsent) {
-                give_up(c, BROKEN, "%s; in a container, raise the instance's HttpPutResponseHopLimit to 2",
-                        reply->error_text);
-        } else if (is_ok(c, reply)) {
-                c->token = secret_new_from(secret_bytes(reply->body), strcspn(secret_bytes(reply->body), "\r\n"));
-                get(c, ROLES_PATH, on_instance_role);
-        }
+        json_object_set_new(values, "instance_token", json_stringn_nocheck(text, strcspn(text, "\r\n")));
+        send_to_instance(f, values, ROLES_PATH, on_instance_role);
 }
 
-static void try_instance(struct aws_chain *c)
+/* --- the order of the sources, from last to first --- */
+
+static void try_container(struct auth_fetch *f, json_t *values)
 {
-        static const char *const headers[] = {"X-aws-ec2-metadata-token-ttl-seconds: 60", NULL};
-        const struct http_client_request request = {.method = "PUT", .path = "/latest/api/token", .headers = headers};
+        const char *file = cloud_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
+        cleanup_secret struct secret *token =
+                file ? NULL : cloud_secret_of(cloud_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN"));
+        struct cloud_endpoint endpoint = {0};
         cleanup_free char *error = NULL;
-        int r = aws_endpoint_instance(&c->endpoint, &error);
+        int r = aws_endpoint_container(&endpoint, &error);
+
+        if (r == 0) {
+                skip(values, "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI and _FULL_URI are not set", "instance metadata");
+                send_to_instance(f, values, "/latest/api/token", on_instance_token);
+        } else if (r < 0) {
+                give_up(f, values, "%s", error);
+        } else if (file && credential_read(file, CREDENTIAL_TOKEN, &token, &error) != 0) {
+                give_up(f, values, "%.200s: %s", file, error);
+        } else {
+                send_to(f, values, &endpoint,
+                        (struct cloud_request){.credential = token, .credential_header = "Authorization"}, on_document);
+        }
+        cloud_endpoint_done(&endpoint);
+}
+
+static void try_web_identity(struct auth_fetch *f, json_t *values)
+{
+        const char *file = cloud_variable("AWS_WEB_IDENTITY_TOKEN_FILE"), *role = cloud_variable("AWS_ROLE_ARN");
+
+        if (file && role) {
+                use_web_identity(f, values, file);
+        } else if (file || role) {
+                give_up(f, values, "%s is not set", file ? "AWS_ROLE_ARN" : "AWS_WEB_IDENTITY_TOKEN_FILE");
+        } else {
+                skip(values, "AWS_WEB_IDENTITY_TOKEN_FILE is not set", "container endpoint");
+                try_container(f, values);
+        }
+}
+
+/* These two return 1 and the keys. Otherwise they set ret_error (new), and return 0 if the source is not set up, or -EINVAL. */
+static int read_profile(struct aws_keys *ret, char **ret_error)
+{
+        const char *profile = cloud_variable("AWS_PROFILE"), *file = cloud_variable("AWS_SHARED_CREDENTIALS_FILE");
+        cleanup_free char *path = aws_profile_path(), *error = NULL;
+        int r = path ? aws_profile_read(path, profile ? profile : "default", ret, &error) : -ENOENT;
 
         if (r == 0)
-                give_up(c, ABSENT, "AWS_EC2_METADATA_DISABLED is true");
-        else if (r < 0)
-                give_up(c, BROKEN, "%s", error);
-        else if (open_client(c))
-                http_client_send(c->client, &request, on_instance_token, c);
+                return 1;
+        *ret_error = path ? mem_printf("%.200s: %s", path, error)
+                          : mem_strdup("neither HOME nor AWS_SHARED_CREDENTIALS_FILE is set");
+        return profile || (file && strcmp(file, "/dev/null") != 0) || r == -EBADMSG ? -EINVAL : 0;
 }
 
-static void try_source(void *arg)
+static int read_environment(struct aws_keys *ret, char **ret_error)
 {
-        static void (*const sources[SOURCES])(struct aws_chain *) = {
-                found, try_environment, try_profile, try_web_identity, try_container, try_instance,
-        };
-        struct aws_chain *c = arg;
+        const char *id = cloud_variable("AWS_ACCESS_KEY_ID"), *key = cloud_variable("AWS_SECRET_ACCESS_KEY");
 
-        sources[c->source](c);
+        id = id ? id : cloud_variable("AWS_ACCESS_KEY");
+        key = key ? key : cloud_variable("AWS_SECRET_KEY");
+        if (!id || !key) {
+                *ret_error = mem_printf("%s is not set", id ? "AWS_SECRET_ACCESS_KEY" : "AWS_ACCESS_KEY_ID");
+                return id || key ? -EINVAL : 0;
+        }
+        *ret = (struct aws_keys){cloud_secret_of(id), cloud_secret_of(key),
+                                 cloud_secret_of(cloud_variable("AWS_SESSION_TOKEN"))};
+        return 1;
 }
 
-struct aws_chain *aws_chain_start(struct loop *loop, const struct aws_keys *configured, const char *region,
-                                  aws_chain_fn fn, void *arg)
+static void start(struct auth_fetch *f, json_t *values, const struct secret *response)
 {
-        struct aws_chain *c = mem_new(sizeof(*c));
+        struct aws_keys keys = keys_of_document(values);
+        cleanup_free char *error = NULL;
+        int r = keys.id ? 1 : read_environment(&keys, &error);
 
-        *c = (struct aws_chain){.loop = loop,
-                                .region = mem_strdup(region),
-                                .source = configured->id ? CONFIGURATION : ENVIRONMENT,
-                                .keys = {auth_secret_copy(configured->id), auth_secret_copy(configured->secret),
-                                         auth_secret_copy(configured->session_token)},
-                                .fn = fn,
-                                .arg = arg};
-        loop_defer(loop, try_source, c);
-        return c;
+        (void)response;
+        if (r == 0) {
+                skip(values, error, "shared credentials file");
+                error = mem_free(error);
+                r = read_profile(&keys, &error);
+        }
+        if (r > 0) {
+                found(f, values, keys);
+        } else if (r < 0) {
+                give_up(f, values, "%s", error);
+        } else {
+                skip(values, error, "web identity");
+                try_web_identity(f, values);
+        }
+}
+
+struct auth_fetch *aws_chain_fetch(struct loop *loop, const struct aws_keys *configured, const char *region,
+                                   const char *server_id, auth_fetched_fn fn, void *arg)
+{
+        json_t *values = json_pack("{s:s, s:s*, s:s, s:s}", "region", region, "server_id", server_id, "skipped", "",
+                                   "source", configured->id ? "configuration" : "environment");
+
+        if (configured->id) {
+                set_value(values, "AccessKeyId", secret_bytes(configured->id));
+                set_value(values, "SecretAccessKey", secret_bytes(configured->secret));
+                set_value(values, "Token", configured->session_token ? secret_bytes(configured->session_token) : "");
+        }
+        return cloud_fetch_start(loop, values, start, fn, arg);
 }
 
 /* --- the principal --- */
 
 static struct secret *local_key_id(void)
 {
-        const char *profile = cloud_variable("AWS_PROFILE");
-        cleanup_free char *path = aws_profile_path(), *error = NULL;
-        struct aws_keys keys = keys_of_environment();
+        cleanup_free char *environment_error = NULL, *profile_error = NULL;
+        struct aws_keys keys = {0};
         struct secret *id;
 
-        if (!keys.id || !keys.secret) {
-                aws_keys_done(&keys);
-                if (!path || aws_profile_read(path, profile ? profile : "default", &keys, &error) < 0)
-                        return NULL;
-        }
+        if (read_environment(&keys, &environment_error) <= 0)
+                (void)read_profile(&keys, &profile_error);
         id = auth_secret_copy(keys.id);
         aws_keys_done(&keys);
         return id;

@@ -5,24 +5,16 @@
 #ifndef AGENT_AWS_CHAIN_H
 #define AGENT_AWS_CHAIN_H
 
-struct aws_chain;
+#include "agent/login/auth_method.h"
+
 struct aws_keys;
-struct loop;
-struct secret;
 
 /*
- * Called once from the loop; the chain then frees itself. With keys, text names their source. If keys is NULL, text says what
- * was wrong with each source. Both are borrowed.
+ * Starts a cloud fetch that ends in a signed login. If configured has keys, they are copied and no source is tried.
+ * region and server_id are those of aws_proof_make(). The agent's own requests to STS prefer the environment's region.
  */
-typedef void (*aws_chain_fn)(const struct aws_keys *keys, const char *text, void *arg);
-
-/*
- * If configured has keys, they are copied and no source is tried. region is for STS if the environment names none.
- * The chain is borrowed until fn is called or it is cancelled.
- */
-struct aws_chain *aws_chain_start(struct loop *loop, const struct aws_keys *configured, const char *region,
-                                  aws_chain_fn fn, void *arg);
-void aws_chain_cancel(struct aws_chain *chain); /* Takes NULL. */
+struct auth_fetch *aws_chain_fetch(struct loop *loop, const struct aws_keys *configured, const char *region,
+                                   const char *server_id, auth_fetched_fn fn, void *arg);
 
 /*
  * Returns a new text that changes with the principal of the first source that is set up: the access key ID; the role and the

@@ -137,8 +137,11 @@ static void on_instance(struct auth_fetch *f, json_t *values, const struct secre
                 cloud_fetch_fail(f, "Azure's instance metadata service: the response does not describe a machine");
                 return;
         }
-        if (compute)
-                json_object_set(values, "instance", compute);
+        json_object_set_new(values, "login",
+                            json_pack("{s:s*, s:s*, s:s*, s:s*}", "vm_name", json_str(compute, "name"), "vmss_name",
+                                      json_str(compute, "vmScaleSetName"), "resource_group_name",
+                                      json_str(compute, "resourceGroupName"), "subscription_id",
+                                      json_str(compute, "subscriptionId")));
         if (json_flag(values, "from_environment"))
                 use_environment(f, json_str(values, "scope"));
         else

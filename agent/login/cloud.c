@@ -7,10 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agent/config/config_environment.h"
 #include "agent/config/credential.h"
 #include "agent/login/jwt_claims.h"
-#include "common/http/http_client.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"
@@ -37,20 +35,6 @@ void cloud_endpoint_done(struct cloud_endpoint *endpoint)
         mem_free(endpoint->origin);
         mem_free(endpoint->path);
         *endpoint = (struct cloud_endpoint){0};
-}
-
-struct http_client *cloud_client_new(struct loop *loop, const struct cloud_endpoint *endpoint, const char *ca_file,
-                                     uint64_t timeout_usec, char **ret_error)
-{
-        struct http_client_config config = {
-                .address = endpoint->origin, .proxy = endpoint->proxy, .timeout_usec = timeout_usec};
-
-        if (strncmp(config.address, "https:", 6) == 0) {
-                config_environment_trust(&config);
-                config.ca_pem = NULL; /* Vault's CA does not vouch for a cloud provider. */
-                config.ca_cert = ca_file;
-        }
-        return http_client_new(loop, &config, ret_error);
 }
 
 const char *cloud_variable(const char *name)

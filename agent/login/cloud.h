@@ -4,16 +4,9 @@
 
 #include <stdbool.h>
 #include <stddef.h>
-#include <stdint.h>
 
-#include "common/clock.h"
+#define CLOUD_FORM_MAX ((size_t)1 << 20)
 
-#define CLOUD_METADATA_TIMEOUT_USEC (5 * USEC_PER_SEC)
-#define CLOUD_API_TIMEOUT_USEC      (20 * USEC_PER_SEC)
-#define CLOUD_FORM_MAX              ((size_t)1 << 20)
-
-struct http_client;
-struct loop;
 struct secret;
 
 struct cloud_endpoint {
@@ -25,9 +18,6 @@ struct cloud_endpoint {
 /* Returns 1 and fills ret, or -EINVAL and a new ret_error, which names the variable but not the URL. */
 int cloud_endpoint_parse(const char *variable, const char *url, struct cloud_endpoint *ret, char **ret_error);
 void cloud_endpoint_done(struct cloud_endpoint *endpoint);
-/* The client trusts ca_file, or the system's CAs if that is NULL. Returns NULL and a new ret_error on failure. */
-struct http_client *cloud_client_new(struct loop *loop, const struct cloud_endpoint *endpoint, const char *ca_file,
-                                     uint64_t timeout_usec, char **ret_error);
 
 /* Returns the borrowed value of a variable, or NULL if it is unset or empty. */
 const char *cloud_variable(const char *name);

@@ -10,6 +10,7 @@
 
 #include "agent/login/cloud.h"
 #include "common/base64.h"
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

@@ -10,6 +10,7 @@
 #include "agent/login/cloud_fetch.h"
 #include "agent/login/gcp_key.h"
 #include "common/buf.h"
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

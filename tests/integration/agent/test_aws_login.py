@@ -246,7 +246,7 @@ def test_web_identity_does_not_fall_back_to_the_instance_role(agent, aws):
     aws.issue("unused").token, aws.web_token = aws.web_token, "another-token-of-the-issuer"
     agent.launch().wait_log("InvalidIdentityToken: Cannot verify")
     agent.provide("web").wait_log("ready: ")
-    assert [caller.principal for caller in aws.callers] == ["web"] and TOKEN_PATH not in aws.paths
+    assert {caller.principal for caller in aws.callers} == {"web"} and TOKEN_PATH not in aws.paths
 
 
 @pytest.mark.parametrize(("variable", "reason"), [

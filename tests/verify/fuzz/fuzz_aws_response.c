@@ -128,20 +128,20 @@ static void check_key(const struct secret *key, const char *name, const json_t *
         must(strncmp(element + strspn(element, " \t\n\v\f\r"), close, strlen(close)) == 0);
 }
 
-static void check_keys(const struct aws_keys *keys, const char *source_name, const json_t *document)
-{
-        static const char *const names[SOURCES] = {"web identity", "container endpoint", "instance metadata"};
-        struct aws_proof proof;
+typeof(aws_proof_make) __wrap_aws_proof_make, __real_aws_proof_make;
 
-        must(strcmp(source_name, names[exchange.source]) == 0);
+void __wrap_aws_proof_make(const struct aws_keys *keys, const char *region, const char *server_id, uint64_t wall_usec,
+                           struct aws_proof *ret)
+{
+        cleanup_json json_t *document = json_read(secret_bytes(exchange.body), secret_len(exchange.body), NULL, 0);
+
         must(exchange.status == 200 && keys->id && keys->secret);
         check_key(keys->id, "AccessKeyId", document);
         check_key(keys->secret, "SecretAccessKey", document);
         if (keys->session_token)
                 check_key(keys->session_token, exchange.source == WEB_IDENTITY ? "SessionToken" : "Token", document);
-        aws_proof_make(keys, "us-east-1", NULL, 0, &proof);
-        must(secret_len(proof.headers) > secret_len(keys->id) + secret_len(keys->session_token));
-        aws_proof_done(&proof);
+        __real_aws_proof_make(keys, region, server_id, wall_usec, ret);
+        must(secret_len(ret->headers) > secret_len(keys->id) + secret_len(keys->session_token));
 }
 
 static bool is_usable_document(const json_t *document)
@@ -166,7 +166,7 @@ static void check_error(const char *text, const json_t *document)
                 must(!strstr(text, VALUE) || (code && strstr(code, VALUE)));
 }
 
-static void on_result(const struct aws_keys *keys, const char *text, void *arg)
+static void on_result(const struct auth_credentials *c, const char *text, void *arg)
 {
         bool has_document = exchange.status == 200 && exchange.requests == (exchange.source == INSTANCE ? 3 : 1);
         cleanup_json json_t *document = NULL;
@@ -175,11 +175,9 @@ static void on_result(const struct aws_keys *keys, const char *text, void *arg)
         must(exchange.requests > 0);
         if (exchange.source != WEB_IDENTITY) {
                 document = json_read(secret_bytes(exchange.body), secret_len(exchange.body), NULL, 0);
-                must((keys != NULL) == (has_document && is_usable_document(document)));
+                must((c != NULL) == (has_document && is_usable_document(document)));
         }
-        if (keys)
-                check_keys(keys, text, document);
-        else
+        if (!c)
                 check_error(text, document);
         exchange.reports++;
         loop_stop(main_loop);
@@ -220,7 +218,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                 start();
         exchange = (struct exchange){.source = data[0] % SOURCES, .input = data + 1, .input_len = size - 1};
         enable_source(exchange.source);
-        aws_chain_start(main_loop, &(struct aws_keys){0}, "us-east-1", on_result, NULL);
+        aws_chain_fetch(main_loop, &(struct aws_keys){0}, "us-east-1", NULL, on_result, NULL);
         must(loop_run(main_loop) == 0);
         must(exchange.reports == 1);
         secret_free(exchange.body);
