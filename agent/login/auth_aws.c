@@ -101,6 +101,14 @@ static struct secret *principal(const struct config_auth *config, const struct a
         return aws_chain_principal(&own->keys);
 }
 
+/* State saved by 0.5.0 names temporary keys by their ID too. */
+static struct secret *former_principal(const struct config_auth *config)
+{
+        const struct aws *own = config->settings;
+
+        return aws_chain_key_id(&own->keys);
+}
+
 static const char *const variables[] = {"AWS_ACCESS_KEY",
                                         "AWS_SECRET_",
                                         "AWS_SESSION_TOKEN=",
@@ -120,6 +128,7 @@ const struct auth_method auth_aws = {
         .role = configured_role,
         .role_meta_key = "role",
         .principal = principal,
+        .former_principal = former_principal,
         .read = auth_read_nothing,
         .fetch = fetch,
         .cancel_fetch = cloud_fetch_cancel,

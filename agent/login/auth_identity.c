@@ -33,7 +33,15 @@ static bool fingerprint_of(const struct auth_record *r, const char *role, const 
 static bool note_principal(struct auth_record *r, const struct auth_credentials *c)
 {
         cleanup_secret struct secret *principal = r->method->principal ? r->method->principal(r->config, c) : NULL;
+        cleanup_secret struct secret *former =
+                r->method->former_principal ? r->method->former_principal(r->config) : NULL;
+        char digest[DIGEST_HEX_LEN + 1];
 
+        if (former) {
+                digest_hex(secret_bytes(former), digest);
+                if (strcmp(digest, r->principal) == 0)
+                        return true;
+        }
         if (secret_len(principal) > 0)
                 digest_hex(secret_bytes(principal), r->principal);
         else if (principal)

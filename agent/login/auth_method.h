@@ -36,6 +36,8 @@ struct auth_method {
          * after the credentials are gone (auth_identity.h).
          */
         struct secret *(*principal)(const struct config_auth *config, const struct auth_credentials *c);
+        /* New: the name that an earlier release saved for the same principal, or NULL. Optional. */
+        struct secret *(*former_principal)(const struct config_auth *config);
         /* Reads the credential files. 1: the credentials changed; 0: they did not; -errno: ret_error (new) names the file */
         int (*read)(const struct config_auth *config, struct auth_credentials *c, char **ret_error);
         /* Optional. Fetches credentials that are used for one login and never saved. config is not kept. */

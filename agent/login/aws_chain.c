@@ -25,7 +25,10 @@
 #include "common/secret.h"
 
 #define ROLES_PATH "/latest/meta-data/iam/security-credentials/"
+#define FORM_TYPE  "application/x-www-form-urlencoded"
 #define NO_ROLE    "the instance has no IAM role; attach an instance profile"
+
+typedef void (*keys_fn)(struct auth_fetch *f, json_t *values, const struct aws_keys *keys);
 
 static void set_value(json_t *values, const char *name, const char *text)
 {
@@ -68,8 +71,8 @@ static void sign_login(struct auth_fetch *f, json_t *values, const struct aws_ke
         aws_proof_done(&proof);
 }
 
-/* Steals the keys. */
-static void found(struct auth_fetch *f, json_t *values, struct aws_keys keys)
+/* Steals the keys, and passes them on if they are usable. */
+static void found(struct auth_fetch *f, json_t *values, struct aws_keys keys, keys_fn next)
 {
         if (!keys.id || !keys.secret)
                 give_up(f, values, "the %s is missing", keys.id ? "secret access key" : "access key ID");
@@ -77,7 +80,7 @@ static void found(struct auth_fetch *f, json_t *values, struct aws_keys keys)
                  !cloud_is_well_formed(keys.session_token))
                 give_up(f, values, "a key or token is longer than 16 KiB, or has a space or an unprintable character");
         else
-                sign_login(f, values, &keys);
+                next(f, values, &keys);
         aws_keys_done(&keys);
 }
 
@@ -140,7 +143,8 @@ static void on_assumed_role(struct auth_fetch *f, json_t *values, const struct s
 {
         found(f, values,
               (struct aws_keys){xml_text(response, "AccessKeyId"), xml_text(response, "SecretAccessKey"),
-                                xml_text(response, "SessionToken")});
+                                xml_text(response, "SessionToken")},
+              sign_login);
 }
 
 static struct secret *role_form(const char *action)
@@ -174,6 +178,56 @@ static void use_web_identity(struct auth_fetch *f, json_t *values, const char *f
         cloud_endpoint_done(&endpoint);
 }
 
+static void send_assume_role(struct auth_fetch *f, json_t *values, const struct cloud_endpoint *endpoint,
+                             const struct aws_keys *keys)
+{
+        static const char type_line[] = "Content-Type: " FORM_TYPE;
+        const char *host = strrchr(endpoint->origin, '/') + 1;
+        cleanup_free char *date = aws_date(clock_realtime_usec());
+        cleanup_free char *host_line = mem_printf("Host: %s", host), *date_line = mem_printf("X-Amz-Date: %s", date);
+        cleanup_secret struct secret *form = role_form("AssumeRole"), *authorization = secret_new(CLOUD_FORM_MAX);
+        const struct aws_header headers[] = {
+                {"Content-Type", FORM_TYPE},
+                {"Host", host},
+                {"X-Amz-Date", date},
+                {"X-Amz-Security-Token", keys->session_token ? secret_bytes(keys->session_token) : NULL},
+        };
+        const struct aws_request request = {.region = aws_environment_region(json_str(values, "region")),
+                                            .service = "sts",
+                                            .date = date,
+                                            .headers = headers,
+                                            .headers_len = array_len(headers),
+                                            .body = secret_bytes(form),
+                                            .path = endpoint->path};
+        cleanup_secret struct secret *signature = aws_sign(keys, &request);
+        const char *lines[] = {NULL, type_line, host_line, date_line, NULL};
+
+        (void)secret_append_str(authorization, "Authorization: ");
+        (void)secret_append_str(authorization, secret_bytes(signature));
+        lines[0] = secret_bytes(authorization);
+        send_to(f, values, endpoint,
+                (struct cloud_request){.form = form,
+                                       .headers = lines,
+                                       .credential = keys->session_token,
+                                       .credential_header = "X-Amz-Security-Token",
+                                       .on_failure = on_sts_failure},
+                on_assumed_role);
+}
+
+/* As in Vault Agent, AWS_ROLE_ARN without a token file is assumed with the container's or instance's keys, but not with local ones. */
+static void assume_role(struct auth_fetch *f, json_t *values, const struct aws_keys *keys)
+{
+        struct cloud_endpoint endpoint = {0};
+        cleanup_free char *error = NULL;
+
+        set_value(values, "source", "role in AWS_ROLE_ARN");
+        if (aws_endpoint_sts(json_str(values, "region"), &endpoint, &error) < 0)
+                give_up(f, values, "%s", error);
+        else
+                send_assume_role(f, values, &endpoint, keys);
+        cloud_endpoint_done(&endpoint);
+}
+
 /* --- the instance metadata service and the container endpoint, which return the same document --- */
 
 static struct aws_keys keys_of_document(const json_t *document)
@@ -193,7 +247,7 @@ static void on_document(struct auth_fetch *f, json_t *values, const struct secre
         else if (code && strcmp(code, "Success") != 0)
                 give_up(f, values, "%s reports %s", origin, parse_is_name(code, strlen(code)) ? code : "an error");
         else
-                found(f, values, keys_of_document(document));
+                found(f, values, keys_of_document(document), cloud_variable("AWS_ROLE_ARN") ? assume_role : sign_login);
 }
 
 static void on_instance_failure(struct auth_fetch *f, json_t *values, const struct http_client_reply *reply,
@@ -282,8 +336,8 @@ static void try_web_identity(struct auth_fetch *f, json_t *values)
 
         if (file && role) {
                 use_web_identity(f, values, file);
-        } else if (file || role) {
-                give_up(f, values, "%s is not set", file ? "AWS_ROLE_ARN" : "AWS_WEB_IDENTITY_TOKEN_FILE");
+        } else if (file) {
+                give_up(f, values, "AWS_ROLE_ARN is not set");
         } else {
                 skip(values, "AWS_WEB_IDENTITY_TOKEN_FILE is not set", "container endpoint");
                 try_container(f, values);
@@ -332,7 +386,7 @@ static void start(struct auth_fetch *f, json_t *values, const struct secret *res
                 r = read_profile(&keys, &error);
         }
         if (r > 0) {
-                found(f, values, keys);
+                found(f, values, keys, sign_login);
         } else if (r < 0) {
                 give_up(f, values, "%s", error);
         } else {
@@ -357,33 +411,61 @@ struct auth_fetch *aws_chain_fetch(struct loop *loop, const struct aws_keys *con
 
 /* --- the principal --- */
 
-static struct secret *local_key_id(void)
+/* Returns what read_profile() does, for all sources that need no request. ret_source (new) says where the keys are. */
+static int read_local(const struct aws_keys *configured, struct aws_keys *ret, char **ret_source)
 {
-        cleanup_free char *environment_error = NULL, *profile_error = NULL;
-        struct aws_keys keys = {0};
-        struct secret *id;
+        const char *profile = cloud_variable("AWS_PROFILE");
+        cleanup_free char *path = NULL, *environment_error = NULL, *profile_error = NULL;
+        int r;
 
-        if (read_environment(&keys, &environment_error) <= 0)
-                (void)read_profile(&keys, &profile_error);
-        id = auth_secret_copy(keys.id);
-        aws_keys_done(&keys);
-        return id;
+        *ret = (struct aws_keys){.id = auth_secret_copy(configured->id),
+                                 .session_token = auth_secret_copy(configured->session_token)};
+        r = configured->id ? 1 : read_environment(ret, &environment_error);
+        if (r != 0) {
+                *ret_source = mem_strdup(configured->id ? "configuration" : "environment");
+                return r;
+        }
+        path = aws_profile_path();
+        *ret_source = mem_printf("%s\n%s", path ? path : "", profile ? profile : "default");
+        return read_profile(ret, &profile_error);
 }
 
-struct secret *aws_chain_principal(const struct aws_keys *configured)
+static struct secret *remote_principal(void)
 {
         const char *file = cloud_variable("AWS_WEB_IDENTITY_TOKEN_FILE"), *role = cloud_variable("AWS_ROLE_ARN");
         const char *uri = cloud_variable("AWS_CONTAINER_CREDENTIALS_FULL_URI");
-        struct secret *id = configured->id ? auth_secret_copy(configured->id) : local_key_id();
+        cleanup_free char *name = NULL;
 
-        if (id)
-                return id;
         if (file && role)
                 return cloud_principal(role, file, NULL);
         if (!uri)
                 uri = cloud_variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
-        if (uri)
-                return cloud_principal(uri, cloud_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
-                                       cloud_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN"));
-        return secret_new(0);
+        if (!uri)
+                return role ? cloud_secret_of(role) : secret_new(0);
+        name = role ? mem_printf("%s\n%s", role, uri) : mem_strdup(uri);
+        return cloud_principal(name, cloud_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
+                               cloud_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN"));
+}
+
+struct secret *aws_chain_principal(const struct aws_keys *configured)
+{
+        cleanup_free char *source = NULL;
+        struct aws_keys keys;
+        int r = read_local(configured, &keys, &source);
+        struct secret *principal = r == 0                           ? remote_principal()
+                                   : keys.id && !keys.session_token ? auth_secret_copy(keys.id)
+                                                                    : cloud_secret_of(source);
+
+        aws_keys_done(&keys);
+        return principal;
+}
+
+struct secret *aws_chain_key_id(const struct aws_keys *configured)
+{
+        cleanup_free char *source = NULL;
+        struct aws_keys keys;
+        struct secret *id = read_local(configured, &keys, &source) > 0 ? auth_secret_copy(keys.id) : NULL;
+
+        aws_keys_done(&keys);
+        return id;
 }

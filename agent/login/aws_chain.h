@@ -17,10 +17,12 @@ struct auth_fetch *aws_chain_fetch(struct loop *loop, const struct aws_keys *con
                                    const char *server_id, auth_fetched_fn fn, void *arg);
 
 /*
- * Returns a new text that changes with the principal of the first source that is set up: the access key ID; the role and the
- * subject of a web identity; or the container endpoint and its authorization. It is empty for the instance's role, which belongs
- * to the machine. Contacts nothing, so a saved token can be adopted while AWS is unreachable.
+ * Returns a new text that changes with the principal of the first source that is set up (LEASES.md, rule 8), or NULL if its
+ * token file cannot be read. Local keys that are temporary or unreadable are named by their source. The text is empty for the
+ * instance's role, which belongs to the machine. Contacts nothing, so a saved token can be adopted while AWS is unreachable.
  */
 struct secret *aws_chain_principal(const struct aws_keys *configured);
+/* Returns the new access key ID of the configuration, environment or profile, or NULL. */
+struct secret *aws_chain_key_id(const struct aws_keys *configured);
 
 #endif

@@ -53,7 +53,9 @@ static void digest_request(const struct aws_request *request, struct buf *names,
 {
         cleanup_secret struct secret *text = secret_new(TEXT_MAX);
 
-        append(text, "POST\n/\n\n");
+        append(text, "POST\n");
+        append(text, request->path ? request->path : "/");
+        append(text, "\n\n");
         for (size_t i = 0; i < request->headers_len; i++) {
                 const struct aws_header *header = &request->headers[i];
 
@@ -119,6 +121,16 @@ struct secret *aws_sign(const struct aws_keys *keys, const struct aws_request *r
         return result;
 }
 
+char *aws_date(uint64_t wall_usec)
+{
+        time_t seconds = (time_t)(wall_usec / USEC_PER_SEC);
+        char date[sizeof("20150830T123600Z")] = "";
+        struct tm tm;
+
+        (void)strftime(date, sizeof(date), "%Y%m%dT%H%M%SZ", gmtime_r(&seconds, &tm));
+        return mem_strdup(date);
+}
+
 char *aws_sts_host(const char *region)
 {
         static const struct {
@@ -167,8 +179,7 @@ void aws_proof_make(const struct aws_keys *keys, const char *region, const char 
         cleanup_free char *host = is_global ? mem_strdup("sts.amazonaws.com") : aws_sts_host(region);
         cleanup_free char *url = mem_printf("https://%s/", host);
         cleanup_secret struct secret *authorization = NULL;
-        time_t seconds = (time_t)(wall_usec / USEC_PER_SEC);
-        char date[sizeof("20150830T123600Z")] = "";
+        cleanup_free char *date = aws_date(wall_usec);
         const struct aws_header headers[] = {
                 {"Content-Type", "application/x-www-form-urlencoded; charset=utf-8"},
                 {"Host", host},
@@ -182,9 +193,7 @@ void aws_proof_make(const struct aws_keys *keys, const char *region, const char 
                                             .headers = headers,
                                             .headers_len = array_len(headers),
                                             .body = "Action=GetCallerIdentity&Version=2011-06-15"};
-        struct tm tm;
 
-        (void)strftime(date, sizeof(date), "%Y%m%dT%H%M%SZ", gmtime_r(&seconds, &tm));
         authorization = aws_sign(keys, &request);
         *ret = (struct aws_proof){
                 .url = base64(url), .headers = encode_headers(&request, authorization), .body = base64(request.body)};

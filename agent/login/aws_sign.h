@@ -18,14 +18,18 @@ struct aws_header {
         const char *name, *value; /* A header whose value is NULL is left out. */
 };
 
-/* A POST to "/" without a query string, which is the only form that STS needs. */
+/* A POST without a query string, which is the only form that STS needs. */
 struct aws_request {
         const char *region, *service;
         const char *date;                 /* The value of X-Amz-Date, such as "20150830T123600Z". */
         const struct aws_header *headers; /* Sorted by name, ignoring case. All of them are signed. */
         size_t headers_len;
         const char *body;
+        const char *path; /* NULL stands for "/". */
 };
+
+/* Returns the new value of X-Amz-Date. */
+char *aws_date(uint64_t wall_usec);
 
 /* Returns the new value of the Authorization header. */
 struct secret *aws_sign(const struct aws_keys *keys, const struct aws_request *request);

@@ -62,8 +62,8 @@ static void signatures_match_the_published_test_suite(void **state)
                                                      {"My-Header1", cases[i].header},
                                                      {"X-Amz-Date", DATE},
                                                      {"X-Amz-Security-Token", cases[i].token}};
-                const struct aws_request request = {"us-east-1", "service",          DATE,
-                                                    headers,     array_len(headers), cases[i].body};
+                const struct aws_request request = {"us-east-1",        "service",     DATE, headers,
+                                                    array_len(headers), cases[i].body, NULL};
                 cleanup_secret struct secret *actual = aws_sign(&keys, &request);
                 cleanup_free char *expected = mem_printf("AWS4-HMAC-SHA256 Credential=AKIDEXAMPLE/20150830/us-east-1/"
                                                          "service/aws4_request, SignedHeaders=%s, Signature=%s",

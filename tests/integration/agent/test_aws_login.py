@@ -157,16 +157,21 @@ class AwsAgent(Agent):
                             AWS_CONTAINER_AUTHORIZATION_TOKEN=self.aws.container_token)
         return self
 
-    def write_profile(self, file, name):
-        keys = self.aws.issue("profile", temporary=False)
+    def write_profile(self, file, name, temporary=False):
+        keys = self.aws.issue("profile", temporary)
         (self.dir / file).parent.mkdir(exist_ok=True)
         (self.dir / file).write_text(f"[first]\naws_access_key_id = a\naws_secret_access_key = b\n\n"
-                                     f"[{name}]\naws_access_key_id = {keys.id}\naws_secret_access_key = {keys.secret}\n")
+                                     f"[{name}]\naws_access_key_id = {keys.id}\naws_secret_access_key = {keys.secret}\n"
+                                     + (f"aws_session_token = {keys.token}\n" if temporary else ""))
 
     def logs_in_as(self):
         assert self.run("-exit-after-auth") == 0, self.log()
         assert self.read("out") == "hunter2"
         return self.aws.callers[-1].principal
+
+    def keeps_token(self):
+        self.logs_in_as()
+        return "logged in to Vault" not in self.log()
 
     def failure(self):
         assert self.run("-exit-after-auth") == 1, self.log()
@@ -249,6 +254,7 @@ def test_web_identity_does_not_fall_back_to_the_instance_role(agent, aws):
     assert {caller.principal for caller in aws.callers} == {"web"} and TOKEN_PATH not in aws.paths
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("variable", "reason"), [
     ("AWS_ACCESS_KEY_ID", "environment: AWS_SECRET_ACCESS_KEY is not set"),
     ("AWS_PROFILE", "/.aws/credentials: No such file"),
@@ -260,6 +266,7 @@ def test_incomplete_source_ends_the_search(agent, aws, variable, reason):
     assert reason in agent.failure() and aws.paths == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("file", ["", "/dev/null"])
 def test_file_without_credentials_is_not_a_source(agent, file):
     (agent.dir / ".aws").mkdir()
@@ -351,9 +358,51 @@ def test_saved_token_is_not_used_by_another_principal(agent):
         assert "logged in to Vault" not in agent.log()
 
 
-@pytest.mark.parametrize("source", ["environment", "web", "container"])
+@pytest.mark.parametrize("source", ["profile", "web", "container"])
 def test_saved_token_is_not_used_with_other_credentials_of_the_same_source(agent, aws, source):
     agent.provide(source).logs_in_as()
     aws.web_token, aws.container_token = aws.web_token + "2", aws.container_token + "2"
     agent.provide(source).logs_in_as()
     assert "logged in to Vault" in agent.log() and "using the saved Vault token" not in agent.log()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["container", "instance"])
+def test_role_without_a_token_file_is_assumed(agent, aws, source):
+    assert agent.provide(source).logs_in_as() == source
+    (agent.dir / "out").unlink()
+    agent.env["AWS_ROLE_ARN"] = f"arn:aws:iam::{fake_aws.ACCOUNT}:role/web"
+    assert "AccessDenied" in agent.failure().partition("role in AWS_ROLE_ARN: ")[2]
+    aws.may_assume.add(source)
+    assert agent.logs_in_as() == "web"
+    assert agent.provide("environment").logs_in_as() == "environment"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["configuration", "environment"])
+def test_refreshed_temporary_keys_keep_the_token(agent, source):
+    assert [agent.provide(source).keeps_token() for _ in range(2)] == [False, True]
+
+
+@pytest.mark.slow
+def test_temporary_keys_are_identified_by_their_profile(agent):
+    for profile, is_kept in (("a", False), ("a", True), ("b", False)):
+        agent.write_profile(".aws/credentials", profile, temporary=True)
+        agent.env["AWS_PROFILE"] = profile
+        assert agent.keeps_token() == is_kept
+    (agent.dir / ".aws/credentials").write_text("")  # A tool is rewriting the file.
+    assert agent.keeps_token()
+    (agent.dir / "out").unlink()
+    agent.env["AWS_PROFILE"] = "c"
+    assert "has no profile [c]" in agent.failure()
+
+
+@pytest.mark.slow
+def test_token_saved_under_the_id_of_temporary_keys_is_adopted(agent, aws):
+    """0.5.0 saved every key's ID, as the agent still does for a key without a session token."""
+    keys = aws.issue("environment", temporary=False)
+    agent.env.update(AWS_ACCESS_KEY_ID=keys.id, AWS_SECRET_ACCESS_KEY=keys.secret)
+    agent.logs_in_as()
+    keys.token = agent.env["AWS_SESSION_TOKEN"] = aws.issue("unused").token
+    assert agent.keeps_token()
+    assert [agent.provide("environment").keeps_token() for _ in range(2)] == [False, True]

@@ -73,7 +73,7 @@ class Keys:
 
 @dataclass
 class Caller:
-    """A GetCallerIdentity request whose signature was right."""
+    """A request whose signature was right."""
 
     principal: str
     host: str
@@ -95,6 +95,7 @@ class FakeAws:
         self.callers: list[Caller] = []
         self.paths: list[str] = []
         self.overrides: dict[str, Response | threading.Event] = {}
+        self.may_assume: set[str] = set()
         self.region = "us-east-1"
         self.web_token = "eyJ" + secrets.token_urlsafe(600) + "+/="
         self.container_token = "Bearer " + secrets.token_urlsafe(30)
@@ -153,7 +154,7 @@ class FakeAws:
         if (method, path) == ("POST", "/"):
             return self._identify(headers, body)
         if (method, path) == ("POST", "/sts"):
-            return self._assume_role(dict(urllib.parse.parse_qsl(body)))
+            return self._assume_role(headers, body)
         if (method, path) == ("GET", "/task?id=1"):
             return self._document("container") if headers.get("authorization") == self.container_token else (401, "")
         return self._instance(method, path, headers) if path.startswith("/latest/") else (404, "")
@@ -173,22 +174,30 @@ class FakeAws:
         return 200, json.dumps({**more, "AccessKeyId": keys.id, "SecretAccessKey": keys.secret, "Token": keys.token,
                                 "Expiration": time.strftime("%FT%TZ", time.gmtime(time.time() + 3600))}, indent=2)
 
-    def _assume_role(self, form: Mapping[str, str]) -> Response:
-        if (form.get("Action"), form.get("Version")) != ("AssumeRoleWithWebIdentity", "2011-06-15"):
+    def _assume_role(self, headers: Mapping[str, str], body: str) -> Response:
+        form = dict(urllib.parse.parse_qsl(body))
+        action = form.get("Action")
+        if action not in ("AssumeRole", "AssumeRoleWithWebIdentity") or form.get("Version") != "2011-06-15":
             return sts_error(400, "InvalidAction", "Unknown operation")
         if not re.fullmatch(r"[\w+=,.@-]{2,64}", form.get("RoleSessionName", "")):
             return sts_error(400, "ValidationError", "Bad roleSessionName")
-        if form.get("WebIdentityToken") != self.web_token:
+        if action == "AssumeRole":
+            caller = self._verify("/sts", headers, body)
+            if not isinstance(caller, Caller):
+                return caller
+            if caller.principal not in self.may_assume:
+                return sts_error(403, "AccessDenied", f"{caller.principal} is not authorized to perform: sts:AssumeRole")
+        elif form.get("WebIdentityToken") != self.web_token:
             return sts_error(400, "InvalidIdentityToken", f"Cannot verify {form.get('WebIdentityToken')}")
         keys = self.issue(form["RoleArn"].removeprefix(f"arn:aws:iam::{ACCOUNT}:role/"))
-        return 200, (f"<AssumeRoleWithWebIdentityResponse {XMLNS}><AssumeRoleWithWebIdentityResult><Credentials>\n"
+        return 200, (f"<{action}Response {XMLNS}><{action}Result><Credentials>\n"
                      f"<SessionToken>{keys.token}</SessionToken>\n<SecretAccessKey>{keys.secret}</SecretAccessKey>\n"
                      f"<AccessKeyId>{keys.id}</AccessKeyId>\n"
-                     "</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>")
+                     f"</Credentials></{action}Result></{action}Response>")
 
-    def _identify(self, headers: Mapping[str, str], body: str) -> Response:
+    def _verify(self, path: str, headers: Mapping[str, str], body: str) -> Caller | Response:
         match = AUTHORIZATION.fullmatch(headers.get("authorization", ""))
-        if not match or dict(urllib.parse.parse_qsl(body)) != {"Action": "GetCallerIdentity", "Version": "2011-06-15"}:
+        if not match:
             return sts_error(400, "IncompleteSignature", "Malformed request")
         key_id, day, region, names, signature = match.groups()
         keys, signed, date = self.keys.get(key_id), names.split(";"), headers["x-amz-date"]
@@ -197,13 +206,21 @@ class FakeAws:
         age = datetime.now(UTC) - datetime.strptime(date, "%Y%m%dT%H%M%S%z")
         if region != self.region or day != date[:8] or abs(age.total_seconds()) > 900 or "host" not in signed:
             return sts_error(403, "SignatureDoesNotMatch", "Credential should be scoped to a valid region and date.")
-        request = AWSRequest("POST", f"https://{headers['host']}/", {name: headers[name] for name in signed}, body.encode())
+        request = AWSRequest("POST", f"https://{headers['host']}{path}", {name: headers[name] for name in signed}, body.encode())
         request.context["timestamp"] = date
         signer = SigV4Auth(Credentials(keys.id, keys.secret), "sts", region)
         expected = signer.signature(signer.string_to_sign(request, signer.canonical_request(request)), request)
         if not hmac.compare_digest(expected, signature):
             return sts_error(403, "SignatureDoesNotMatch", f"Expected x-amz-security-token:{keys.token}")
-        self.callers.append(Caller(keys.principal, headers["host"], region, signed))
+        return Caller(keys.principal, headers["host"], region, signed)
+
+    def _identify(self, headers: Mapping[str, str], body: str) -> Response:
+        if dict(urllib.parse.parse_qsl(body)) != {"Action": "GetCallerIdentity", "Version": "2011-06-15"}:
+            return sts_error(400, "InvalidAction", "Unknown operation")
+        caller = self._verify("/", headers, body)
+        if not isinstance(caller, Caller):
+            return caller
+        self.callers.append(caller)
         return 200, (f"<GetCallerIdentityResponse {XMLNS}><GetCallerIdentityResult>"
-                     f"<Arn>arn:aws:sts::{ACCOUNT}:assumed-role/{keys.principal}/session</Arn><UserId>AROATEST:session</UserId>"
+                     f"<Arn>arn:aws:sts::{ACCOUNT}:assumed-role/{caller.principal}/session</Arn><UserId>AROATEST:session</UserId>"
                      f"<Account>{ACCOUNT}</Account></GetCallerIdentityResult></GetCallerIdentityResponse>")
