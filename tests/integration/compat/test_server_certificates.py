@@ -21,6 +21,13 @@ from vault import FakeVault
 HOST, WILDCARD = "vault-0.vault-internal", "*.vault-internal"
 PEM = serialization.Encoding.PEM
 WRONG_NAME, NO_ISSUER = "tls_server_name that the certificate lists", "unable to get local issuer"
+TEMPLATE = """
+template_config { static_secret_render_interval = "1s" }
+template {
+  contents = "{{ (secret `kv/app`).Data.password }}"
+  destination = "@/out"
+}
+"""
 KEYS = {name: ec.generate_private_key(ec.SECP256R1()) for name in ("root", "foreign", "third", "issuer", "server")}
 
 
@@ -87,7 +94,7 @@ CASES = {
     "expired": Case(leaf(WILDCARD, days=-1), "has expired"),
     "not_yet_valid": Case(leaf(WILDCARD, days=3), "not yet valid"),
     "self_signed": Case(leaf(WILDCARD, "server"), "self-signed"),
-    "wrong_signature": Case(leaf(WILDCARD, signer="foreign"), "error"),
+    "wrong_signature": Case(leaf(WILDCARD, signer="foreign"), "login request failed"),
     "for_clients": Case(leaf(WILDCARD, "root", CLIENTS_ONLY), "purpose"),
     "foreign_chain": Case(FOREIGN_CHAIN, NO_ISSUER),
     "trusted_copy_first": Case(leaf(WILDCARD, "issuer") + TRUSTED_COPY + ca("issuer", "foreign")),
@@ -98,6 +105,9 @@ CASES = {
     "trusted_copy_for_another_ip_address": Case(FOREIGN_CHAIN + TRUSTED_COPY, WRONG_NAME, ""),
     "cross_signed_root": Case(FOREIGN_CHAIN + ca("foreign", "foreign") + ca("foreign", "root")),
     "cross_signed_root_with_short_path": Case(FOREIGN_CHAIN + ca("foreign", "third") + ca("foreign", "root", length=0), NO_ISSUER),
+    "two_cas_with_the_trusted_copy_second": Case(
+        leaf(WILDCARD, "issuer") + ca("issuer", "third") + ca("issuer", "foreign") + ca("foreign", "third") + ca("foreign", "root"),
+        NO_ISSUER, differs=True),
     "copy_is_untrusted": Case(FOREIGN_CHAIN + ca("issuer", "third") + ca("third", "third"), NO_ISSUER),
     "copy_is_expired": Case(FOREIGN_CHAIN + ca("issuer", "root", days=-1), NO_ISSUER),
     "copy_has_wrong_signature": Case(FOREIGN_CHAIN + ca("issuer", "root", signer="third"), NO_ISSUER),
@@ -145,6 +155,7 @@ class Site(contextlib.ExitStack):
     def vault(self, chain):
         vault = self.enter_context(contextlib.closing(FakeVault(tls=False)))
         vault.tls = self.context(chain)
+        vault.model.kv["kv/app"] = {"password": "hunter2"}
         return vault
 
     def proxy(self, case):
@@ -166,7 +177,7 @@ class Site(contextlib.ExitStack):
         elif case.host:
             agent.vault_lines.append(f'tls_server_name = "{case.host}"')
         self.callback(agent.stop)
-        return agent.configure('template {\n contents = "text"\n destination = "@/out"\n}').launch()
+        return agent.configure(TEMPLATE).launch()
 
 
 @pytest.fixture
@@ -190,3 +201,15 @@ def test_certificate(site, name, agent):
     expected = bool(case.error) if case.differs and agent == "reference" else not case.error
     assert is_accepted(running, vault) == expected, running.log()
     assert agent == "reference" or case.error in running.log()
+
+
+def test_connection_is_reused_but_its_session_is_not_resumed(site):
+    vault = site.vault(FOREIGN_CHAIN + TRUSTED_COPY)
+    running = site.launch("ours", vault, CASES["wildcard"])
+    running.process.wait_for("a reused connection", lambda: len(vault.requests()) > vault.connects)
+    site.context(leaf("*.other"), vault.tls)  # The context keeps its keys for session tickets.
+    vault.drop_connections()
+    running.wait_log(WRONG_NAME)
+    site.context(leaf(WILDCARD), vault.tls)
+    vault.model.kv["kv/app"] = {"password": "changed"}
+    running.process.wait_for("the new value", lambda: running.read("out") == "changed")
