@@ -2,6 +2,7 @@
 #include "tests/unit/support_fake_vault.h"
 #include "tests/unit/support_wait.h"
 
+#include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -61,14 +62,13 @@ struct fake fake_start(const char *option)
         char line[2048];
         FILE *from;
 
-        assert_int_equal(pipe(in), 0);
+        assert_int_equal(pipe2(in, O_CLOEXEC), 0);
         assert_int_equal(pipe(out), 0);
         f.pid = fork();
         assert_true(f.pid >= 0);
         if (f.pid == 0) {
                 dup2(in[0], 0);
                 dup2(out[1], 1);
-                close(in[1]); /* else its own copy would keep it from seeing the end */
                 close(out[0]);
                 execl(PYTHON, PYTHON, "-B", FAKE_VAULT, option, (char *)NULL);
                 _exit(127);
