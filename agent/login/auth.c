@@ -1,11 +1,10 @@
-/* agent/login/auth.c: the life of the current token: when it is renewed, doubted, and replaced by a login (rules 6, 7, 8). */
+/* agent/login/auth.c: sends what session_next() asks for, and reports what happens to the token. */
 #include "agent/login/auth.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "agent/login/auth_events.h"
 #include "agent/login/auth_identity.h"
 #include "agent/login/auth_record.h"
 #include "agent/login/auth_scan.h"
@@ -19,17 +18,14 @@
 #include "common/metrics/metrics.h"
 #include "common/secret.h"
 
-#define DOUBT_APART_USEC       (10 * USEC_PER_SEC)
-#define CREDENTIALS_LOOK_USEC  (2 * USEC_PER_SEC)
-#define HIDDEN_LOGIN_USEC      (900 * USEC_PER_SEC)
-#define RENEW_TIMEOUT_MOST     (60 * USEC_PER_SEC) /* from there on the configured one */
-#define RENEW_TIMEOUT_LEAST    (2 * USEC_PER_SEC)
-#define REFUSED_FIRST_USEC     (60 * USEC_PER_SEC)
-#define REFUSED_NEXT_USEC      (900 * USEC_PER_SEC)
-#define REFUSED_RETRY_MAX_USEC (60 * USEC_PER_SEC)
-#define REFUSALS_TO_GIVE_UP    4 /* Without a lockout: at 0, 1, 3 and 7 s. */
-#define TURNED_AWAY_USEC       (4 * USEC_PER_SEC)
-#define MISSING_USEC           (2 * USEC_PER_SEC)
+enum event_kind { EVENT_NEW, EVENT_MOVED, EVENT_DEAD, EVENT_REFUSED };
+
+struct event {
+        struct event *next;
+        enum event_kind kind;
+        struct token *token; /* Referenced: the token that was current at the time. */
+        char *error;
+};
 
 enum auth_phase {
         AUTH_NEW,    /* Saving would overwrite what has not been read. */
@@ -48,30 +44,32 @@ struct auth {
         struct loop *loop;
         struct vault_link *link;
         struct auth_record record;
-        struct auth_queue told;
+        struct session *session; /* The record's. */
+        struct auth_events events;
+        void *events_arg;
+        struct event *pending;
         loop_fn wake; /* See auth_on_progress(). */
         void *wake_arg;
         struct login *login;          /* under way; NULL */
         struct link_call *token_call; /* renew-self, or a look-up of the current token */
         struct loop_timer *timer;
         struct auth_watch *files; /* the credential files */
-        struct backoff backoff;   /* no answer to a login */
-        uint64_t doubted_usec;    /* the last look-up for a 403 */
-        bool is_doubted;          /* there was another 403 since */
-        bool renewal_forbidden;   /* the last renewal was answered 403 */
         bool is_warned;           /* that the certificate of the token ends */
         bool is_look_due;         /* at the credential files, once the login is over */
         bool is_other_login;      /* is configured since the last such look */
-        bool has_saved_token;     /* The current token is from an earlier run, and no login has been tried since. */
-        bool is_relogin_due;      /* Until the next login has ended, whatever its outcome. */
-        bool is_login_optional;   /* The login under way is only a relogin: the current token needs no replacement. */
         struct relogin_waiter *waiters;
         enum auth_phase phase;
         char *error;
         struct metric *logins, *expiry;
 };
 
+static const char *const outcomes[] = {[LOGIN_OK] = "ok",
+                                       [LOGIN_REFUSED] = "refused",
+                                       [LOGIN_NO_ANSWER] = "no_answer",
+                                       [LOGIN_NO_CREDENTIALS] = "no_credentials"};
+
 static void step(struct auth *a);
+static void perform(struct auth *a, enum session_step what);
 static void look_at_credentials(struct auth *a);
 
 __attribute__((format(printf, 2, 3))) static void set_error(struct auth *a, const char *fmt, ...)
@@ -99,6 +97,72 @@ static struct token *current(const struct auth *a)
         return tokens_get(a->record.tokens, TOKEN_CURRENT);
 }
 
+static void pop_event(struct auth *a, bool deliver)
+{
+        struct event *e = a->pending;
+        bool is_current = e->token == auth_token(a); /* Otherwise a later event makes this one obsolete. */
+
+        a->pending = e->next;
+        if (deliver && e->kind == EVENT_REFUSED)
+                a->events.on_refused(e->error, a->events_arg);
+        else if (deliver && e->kind == EVENT_DEAD)
+                a->events.on_token_dead(e->token, a->events_arg);
+        else if (deliver && is_current)
+                (e->kind == EVENT_NEW ? a->events.on_token : a->events.on_token_moved)(e->token, a->events_arg);
+        token_unref(e->token);
+        mem_free(e->error);
+        mem_free(e);
+}
+
+static void deliver_events(void *arg)
+{
+        struct auth *a = arg;
+
+        while (a->pending)
+                pop_event(a, true);
+}
+
+static void drop_events(struct auth *a)
+{
+        loop_defer_cancel(a->loop, deliver_events, a);
+        while (a->pending)
+                pop_event(a, false);
+}
+
+static void report(struct auth *a, enum event_kind kind)
+{
+        struct event **last = &a->pending;
+
+        while (*last)
+                last = &(*last)->next;
+        *last = mem_new(sizeof(**last));
+        **last = (struct event){.kind = kind, .token = token_ref(current(a)), .error = mem_strdup(a->error)};
+        loop_defer(a->loop, deliver_events, a);
+}
+
+static void configure(struct auth *a, const struct config_auth *config)
+{
+        const struct auth_method *method = a->record.method;
+
+        a->record.config = config;
+        a->session->config = (struct session_config){.min_backoff_usec = config->min_backoff_usec,
+                                                     .max_backoff_usec = config->max_backoff_usec,
+                                                     .is_token_file = !method->login,
+                                                     .has_lockout = method->has_lockout,
+                                                     .fetches_credentials = method->fetch != NULL,
+                                                     .retries_refusals = config->retries_refusals};
+}
+
+static void update_facts(struct auth *a)
+{
+        struct session_facts *facts = &a->session->facts;
+
+        facts->is_vault_down = !vault_link_is_open(a->link);
+        facts->is_login_blocked = tokens_block_login(a->record.tokens);
+        facts->is_superseded = auth_record_is_superseded(&a->record);
+        facts->has_wrapping = a->record.credentials.wrapping != NULL;
+}
+
 static void save_tokens(void *arg)
 {
         struct auth *a = arg;
@@ -118,20 +182,22 @@ static void on_revocation(void *arg)
 struct auth *auth_new(struct loop *loop, struct vault_link *link, struct state *state, const struct config_auth *config,
                       struct metrics *metrics, const struct auth_events *events, void *arg)
 {
-        static const char *const outcomes[] = {"ok", "refused", "no_answer", "no_credentials"};
         struct auth *a = mem_new(sizeof(*a));
 
         a->loop = loop;
         a->link = link;
-        a->record = (struct auth_record){.state = state, .config = config, .method = auth_method_of(config)};
-        a->told = (struct auth_queue){.loop = loop, .record = &a->record, .events = *events, .arg = arg};
+        a->record = (struct auth_record){.state = state, .method = auth_method_of(config)};
+        a->events = *events;
+        a->events_arg = arg;
+        a->session = &a->record.session;
+        session_init(a->session);
+        configure(a, config);
         a->record.tokens = tokens_new(&(struct tokens_context){.loop = loop,
                                                                .link = link,
                                                                .are_from_file = !a->record.method->login,
                                                                .save = save_tokens,
                                                                .on_response = on_revocation,
                                                                .arg = a});
-        a->backoff = (struct backoff){.base_usec = USEC_PER_SEC, .cap_usec = 60 * USEC_PER_SEC};
         a->timer = loop_timer_new(loop, on_step, a);
         a->logins = metrics_add(metrics, METRIC_COUNTER, "leasekeeper_logins_total", "Logins to Vault.",
                                 "method,outcome", NULL);
@@ -148,17 +214,17 @@ struct auth *auth_new(struct loop *loop, struct vault_link *link, struct state *
 static void tell_refused_before(void *arg)
 {
         struct auth *a = arg;
-        uint64_t now = auth_now().boot_usec;
+        uint64_t wait_usec = session_refusal_wait_usec(a->session, auth_now());
 
-        if (auth_token(a) || a->record.refusals == 0 || now >= a->record.login_usec)
+        if (auth_token(a) || wait_usec == 0)
                 return;
         set_error(
                 a,
                 "Vault has already refused these credentials; provide new ones, or they will be tried again in %.0f s",
-                (double)(a->record.login_usec - now) / 1e6);
+                (double)wait_usec / 1e6);
         log_warn("login to Vault (%s): %s", a->record.method->config.name, auth_error(a));
         if (!a->record.config->retries_refusals)
-                auth_queue_add(&a->told, AUTH_REFUSED, NULL, auth_error(a));
+                report(a, EVENT_REFUSED);
 }
 
 /* error is NULL after a successful login. */
@@ -184,7 +250,7 @@ struct auth *auth_free(struct auth *a)
         vault_link_cancel(a->token_call);
         loop_timer_free(a->timer);
         loop_defer_cancel(a->loop, tell_refused_before, a);
-        auth_queue_drop(&a->told);
+        drop_events(a);
         auth_watch_free(a->files);
         auth_record_done(&a->record);
         mem_free(a->error);
@@ -202,126 +268,63 @@ static void tell_expiry(struct auth *a, struct instant now)
 static void end_moved(struct auth *a)
 {
         tell_expiry(a, auth_now());
-        auth_queue_add(&a->told, AUTH_TOKEN_MOVED, current(a), NULL);
-}
-
-/* Makes the candidate t the current token. */
-static void install(struct auth *a, struct token *t)
-{
-        struct instant now = auth_now();
-
-        t->is_new_identity = t->is_new_identity || auth_record_is_superseded(&a->record);
-        if (current(a) && token_alive(current(a), now))
-                tokens_move(a->record.tokens, TOKEN_CURRENT, TOKEN_REPLACED);
-        else
-                tokens_forget(a->record.tokens, TOKEN_CURRENT);
-        tokens_move(a->record.tokens, TOKEN_CANDIDATE, TOKEN_CURRENT);
-        vault_link_cancel(a->token_call); /* it was about the token before, and so would its answer be */
-        a->token_call = NULL;
-        a->renewal_forbidden = false;
-        set_error(a, NULL);
-        tell_expiry(a, now);
-        if (auth_record_save(&a->record) < 0)
-                log_error("the new token cannot be saved in state_dir; the agent will have to log in again after a "
-                          "restart");
-        auth_queue_add(&a->told, AUTH_TOKEN_NEW, t, NULL);
-        step(a);
+        report(a, EVENT_MOVED);
 }
 
 /* --- logging in --- */
-
-/* The operator's bounds go before rule 8's own waits. */
-static uint64_t bounded(const struct config_auth *config, uint64_t wait_usec)
-{
-        if (config->max_backoff_usec > 0)
-                wait_usec = usec_min(wait_usec, config->max_backoff_usec);
-        return usec_max(wait_usec, config->min_backoff_usec);
-}
-
-/*
- * is_final: a one-shot run gives up, because another try is unlikely to succeed. A failed relogin is not repeated and leaves the
- * agent healthy, but its wait applies to the next login, because Vault counts it towards a lockout.
- */
-static void try_again(struct auth *a, const struct login_result *result, const char *outcome, uint64_t wait_usec,
-                      bool is_final)
-{
-        struct auth_record *r = &a->record;
-
-        wait_usec = bounded(r->config, wait_usec);
-        r->login_usec = usec_add(clock_boottime_usec(), wait_usec);
-        metric_inc(a->logins, 1, r->method->config.name, outcome);
-        if (r->refusals > 0) /* a restart waits as long */
-                auth_record_save(r);
-        if (a->is_login_optional && auth_token(a)) {
-                log_warn("login to Vault (%s): %s; the current token stays in use", r->method->config.name,
-                         result->error);
-        } else {
-                set_error(a, "%s", result->error);
-                log_warn("login to Vault (%s): %s; next try in %.1f s", r->method->config.name, auth_error(a),
-                         (double)wait_usec / 1e6);
-                if (is_final || (r->config->exit_on_err && !auth_token(a)))
-                        auth_queue_add(&a->told, AUTH_REFUSED, NULL, auth_error(a));
-        }
-        step(a);
-}
 
 static void logged_in(struct auth *a)
 {
         struct auth_record *r = &a->record;
         struct token *t = tokens_get(r->tokens, TOKEN_CANDIDATE);
+        struct instant now = auth_now();
 
-        r->refusals = 0;
-        r->login_usec = 0;
-        backoff_reset(&a->backoff);
-        metric_inc(a->logins, 1, r->method->config.name, "ok");
         log_info("logged in to Vault (%s), accessor %s", r->method->config.name, t->accessor);
         if (auth_record_reads_anew(r))
                 auth_file_forget(&r->credentials);
         else if (r->method->logged_in)
                 r->method->logged_in(r->config, &r->credentials);
-        install(a, t);
+        update_facts(a);
+        session_on_logged_in(a->session, t);
+        if (current(a) && token_alive(current(a), now))
+                tokens_move(r->tokens, TOKEN_CURRENT, TOKEN_REPLACED);
+        else
+                tokens_forget(r->tokens, TOKEN_CURRENT);
+        tokens_move(r->tokens, TOKEN_CANDIDATE, TOKEN_CURRENT);
+        vault_link_cancel(a->token_call); /* It was about the previous token. */
+        a->token_call = NULL;
+        set_error(a, NULL);
+        tell_expiry(a, now);
+        if (auth_record_save(r) < 0)
+                log_error("the new token cannot be saved in state_dir; the agent will have to log in again after a "
+                          "restart");
+        report(a, EVENT_NEW);
 }
 
-/* Where Vault has not seen the login it counts nothing, and may be back any moment. */
-static uint64_t wait_for_answer(struct auth *a, const struct login_result *result)
+static void login_failed(struct auth *a, const struct login_result *result)
 {
-        uint64_t wait = backoff_next(&a->backoff, backoff_random());
+        struct auth_record *r = &a->record;
+        struct instant now = auth_now();
+        bool is_optional = a->session->login == LOGIN_OPTIONAL;
+        bool is_final = session_on_login_failed(a->session, now, result);
 
-        if (result->turned_away)
-                wait = usec_min(wait, TURNED_AWAY_USEC);
-        return usec_max(wait, usec_min(result->retry_after_usec, 300 * USEC_PER_SEC));
-}
-
-/* Looking for a file costs nothing, but fetching credentials loads a service that a whole fleet shares. */
-static uint64_t wait_for_credentials(struct auth *a)
-{
-        return a->record.method->fetch ? backoff_next(&a->backoff, backoff_random()) : MISSING_USEC;
-}
-
-/*
- * Vault locks an AppRole, userpass or LDAP login out after five failures. The other methods have no lockout, and are also
- * refused while a service behind Vault is down, such as the TokenReview API (LEASES.md, rule 8).
- */
-static void login_refused(struct auth *a, const struct login_result *result)
-{
-        const struct auth_method *method = a->record.method;
-        unsigned before = a->record.refusals++;
-        bool is_hopeless = method->has_lockout || !method->login || a->record.refusals >= REFUSALS_TO_GIVE_UP;
-        uint64_t wait_usec = usec_min(USEC_PER_SEC << usec_min(before, 6), REFUSED_RETRY_MAX_USEC);
-
-        if (method->has_lockout || result->is_misconfigured)
-                wait_usec = before == 0 ? REFUSED_FIRST_USEC : REFUSED_NEXT_USEC;
-        try_again(a, result, "refused", wait_usec,
-                  result->is_misconfigured || (is_hopeless && !a->record.config->retries_refusals));
-}
-
-/* Any login satisfies a pending relogin. One that never reached Vault does not use up the saved token's only attempt. */
-static void end_relogin(struct auth *a, const struct login_result *result)
-{
-        if (result->end == LOGIN_OK)
-                tokens_get(a->record.tokens, TOKEN_CANDIDATE)->is_new_identity = a->is_relogin_due;
-        a->has_saved_token = a->has_saved_token && result->turned_away;
-        a->is_relogin_due = false;
+        if (result->end == LOGIN_NOT_WANTED) {
+                if (result->error)
+                        set_error(a, "%s", result->error);
+                return;
+        }
+        if (a->session->refusals > 0) /* The wait must survive a restart. */
+                auth_record_save(r);
+        if (is_optional && auth_token(a)) {
+                log_warn("login to Vault (%s): %s; the current token stays in use", r->method->config.name,
+                         result->error);
+                return;
+        }
+        set_error(a, "%s", result->error);
+        log_warn("login to Vault (%s): %s; next try in %.1f s", r->method->config.name, auth_error(a),
+                 (double)(a->session->login_usec - now.boot_usec) / 1e6);
+        if (is_final || (r->config->exit_on_err && !auth_token(a)))
+                report(a, EVENT_REFUSED);
 }
 
 static void on_login(const struct login_result *result, void *arg)
@@ -329,120 +332,70 @@ static void on_login(const struct login_result *result, void *arg)
         struct auth *a = arg;
 
         a->login = NULL;
-        if (result->end != LOGIN_NOT_WANTED)
-                end_relogin(a, result);
-        switch (result->end) {
-        case LOGIN_OK: logged_in(a); break;
-        case LOGIN_REFUSED: login_refused(a, result); break;
-        case LOGIN_NO_CREDENTIALS: try_again(a, result, "no_credentials", wait_for_credentials(a), false); break;
-        case LOGIN_NO_ANSWER: try_again(a, result, "no_answer", wait_for_answer(a, result), false); break;
-        case LOGIN_NOT_WANTED:
-                if (result->error)
-                        set_error(a, "%s", result->error);
-                step(a);
-                break;
-        }
-        if (result->end != LOGIN_NOT_WANTED)
+        if (result->end == LOGIN_OK)
+                logged_in(a);
+        else
+                login_failed(a, result);
+        step(a);
+        if (result->end != LOGIN_NOT_WANTED) {
+                metric_inc(a->logins, 1, a->record.method->config.name, outcomes[result->end]);
                 answer_waiters(a, result->end == LOGIN_OK ? AUTH_RELOGIN_OK : AUTH_RELOGIN_FAILED, result->error);
+        }
         if (a->is_look_due)
                 look_at_credentials(a);
 }
 
-static void log_in(struct auth *a, bool is_optional)
+static void log_in(struct auth *a)
 {
-        a->is_login_optional = is_optional;
-        a->login = login_start(a->loop, a->link, &a->record, on_login, a);
-}
+        bool has_new_credentials;
 
-static void unwrap(struct auth *a)
-{
-        a->is_login_optional = false;
-        a->login = login_unwrap(a->loop, a->link, &a->record, on_login, a);
+        a->login = login_start(a->loop, a->link, &a->record, on_login, a, &has_new_credentials);
+        if (!has_new_credentials)
+                return;
+        session_on_new_credentials(a->session);
+        if (auth_record_save(&a->record) < 0)
+                log_error("the login credentials cannot be saved in state_dir");
 }
 
 /* --- the current token --- */
 
 static void lose_token(struct auth *a)
 {
-        current(a)->dead = true;
         tell_expiry(a, auth_now());
-        auth_queue_add(&a->told, AUTH_TOKEN_DEAD, current(a), NULL);
+        report(a, EVENT_DEAD);
         if (a->record.config->exit_on_err) /* After a refusal, the next login may be 15 minutes away. */
                 loop_defer(a->loop, tell_refused_before, a);
 }
 
-static void token_died(struct auth *a)
+static void log_relogin(const struct auth *a, enum session_relogin before)
 {
-        log_warn("Vault no longer knows the token (accessor %s); logging in again", current(a)->accessor);
-        lose_token(a);
-        step(a);
-}
-
-/* Rule 7: nobody can say whether such a token lives: one login in 15 min finds out. Its end makes one due by itself. */
-static void log_in_for_hidden(struct auth *a, struct instant now)
-{
-        if (a->record.hidden_login_usec != 0 && now.boot_usec < a->record.hidden_login_usec + HIDDEN_LOGIN_USEC)
-                return;
-        if (now.boot_usec < a->record.login_usec || a->login)
-                return;
-        a->record.hidden_login_usec = now.boot_usec;
-        log_in(a, false);
+        if (a->session->relogin != before)
+                log_info(
+                        "Vault denied a request with the saved token; logging in once in case the role's policies have "
+                        "changed");
 }
 
 static void on_renewed(const struct vault_reply *reply, void *arg)
 {
         struct auth *a = arg;
         struct instant now = auth_now();
-        uint64_t next;
+        enum session_relogin before = a->session->relogin;
+        enum session_step next = session_on_renewal(a->session, now, reply);
 
         a->token_call = NULL;
         if (reply->outcome == VAULT_OK) {
-                token_renewed(current(a), now, reply->asked_usec, reply->auth.ttl_usec, reply->auth.renewable);
-                a->renewal_forbidden = false;
                 set_error(a, NULL);
                 end_moved(a);
                 auth_record_save(&a->record);
                 log_debug("token renewed for %llu s", (unsigned long long)(reply->auth.ttl_usec / USEC_PER_SEC));
         } else {
-                next = token_renew_failed(current(a), now, reply->outcome, reply->retry_after_usec);
                 set_error(a, "renewing the token failed: %s", reply->error);
                 log_warn("renewing the Vault token failed: %s (%ld); next try in %.1f s", reply->error, reply->status,
-                         (double)(next - now.boot_usec) / 1e6);
-                a->renewal_forbidden = reply->outcome == VAULT_FORBIDDEN;
-                if (a->renewal_forbidden && current(a)->refused_lookup)
-                        log_in_for_hidden(a, now);
-                else if (a->renewal_forbidden)
-                        auth_doubt(a, current(a));
+                         (double)usec_sub(current(a)->renew_usec, now.boot_usec) / 1e6);
         }
+        log_relogin(a, before);
+        perform(a, next);
         step(a);
-}
-
-/* A hung renewal must not cost the token, and all leases with it: half of what is left is for another try, or a login. */
-static uint64_t renew_timeout(const struct token *t, uint64_t now_usec)
-{
-        uint64_t left = t->end_usec > now_usec ? t->end_usec - now_usec : 0;
-
-        return left / 2 >= RENEW_TIMEOUT_MOST ? 0 : usec_max(left / 2, RENEW_TIMEOUT_LEAST);
-}
-
-static void renew(struct auth *a)
-{
-        uint64_t timeout = renew_timeout(current(a), auth_now().boot_usec);
-        struct vault_request request;
-
-        vault_request_simple(&request, VAULT_TOKEN_RENEW);
-        request.identity = auth_secret_copy(current(a)->identity);
-        a->token_call = vault_link_send(a->link, LINK_TOKEN, &request, current(a), timeout, on_renewed, a);
-}
-
-/* It lives, and a policy forbids to renew it: its end cannot be moved, and another login comes in time (rule 6). */
-static void renew_no_more(struct auth *a)
-{
-        log_warn("the token's policy forbids auth/token/renew-self, so the agent will log in again before the token "
-                 "expires; add: path \"auth/token/renew-self\" { capabilities = [\"update\"] }");
-        a->renewal_forbidden = false;
-        current(a)->renewable = false;
-        current(a)->renew_usec = auth_now().boot_usec; /* a renewal was due: so is the login */
 }
 
 static void announce_superseded(struct auth *a)
@@ -463,106 +416,87 @@ static void release_migrated(struct auth *a, const struct vault_reply *reply)
         if (auth_record_is_superseded(&a->record))
                 announce_superseded(a);
         else
-                auth_queue_add(&a->told, AUTH_TOKEN_NEW, current(a), NULL);
+                report(a, EVENT_NEW);
 }
 
-/* The verdict on the current token: after an adoption, or after a 403. */
-static void on_judged(const struct vault_reply *reply, void *arg)
+static void on_looked_up(const struct vault_reply *reply, void *arg)
 {
         struct auth *a = arg;
 
         a->token_call = NULL;
-        if (reply->outcome == VAULT_FORBIDDEN) {
-                token_died(a);
-                return;
-        }
         auth_record_learn_accessor(current(a), reply);
-        if (current(a)->fingerprint[0] == '\0')
+        if (reply->outcome != VAULT_FORBIDDEN && current(a)->fingerprint[0] == '\0')
                 release_migrated(a, reply);
+        if (session_on_lookup(a->session, auth_now(), reply))
+                log_warn("the token's policy forbids auth/token/renew-self, so the agent will log in again before the "
+                         "token "
+                         "expires; add: path \"auth/token/renew-self\" { capabilities = [\"update\"] }");
         if (reply->outcome == VAULT_OK) {
-                token_granted(current(a), auth_now(), reply->asked_usec, reply->token.ttl_usec, reply->token.renewable,
-                              reply->token.is_batch);
                 end_moved(a);
-                if (a->renewal_forbidden)
-                        renew_no_more(a);
+        } else if (reply->outcome == VAULT_FORBIDDEN) {
+                log_warn("Vault no longer knows the token (accessor %s); logging in again", current(a)->accessor);
+                lose_token(a);
         }
         step(a);
 }
 
-/* Return: is it asked? Not while it is being renewed: that answer tells as much. */
-static bool judge(struct auth *a)
+static void perform(struct auth *a, enum session_step what)
 {
+        struct instant now = auth_now();
+        struct token *t = current(a);
         struct vault_request request;
 
-        if (a->token_call || !current(a) || current(a)->dead || current(a)->refused_lookup)
-                return false;
-        vault_request_simple(&request, VAULT_TOKEN_LOOKUP);
-        a->token_call = vault_link_send(a->link, LINK_TOKEN, &request, current(a), 0, on_judged, a);
-        return true;
+        session_begin(a->session, now, what);
+        switch (what) {
+        case SESSION_WAIT:
+        case SESSION_SKIP_VERIFY: break;
+        case SESSION_EXPIRE:
+                log_warn("the Vault token (accessor %s) has expired", t->accessor);
+                lose_token(a);
+                break;
+        case SESSION_LOOK_UP:
+        case SESSION_VERIFY:
+                vault_request_simple(&request, VAULT_TOKEN_LOOKUP);
+                a->token_call = vault_link_send(a->link, LINK_TOKEN, &request, t, 0, on_looked_up, a);
+                break;
+        case SESSION_RENEW:
+                vault_request_simple(&request, VAULT_TOKEN_RENEW);
+                request.identity = auth_secret_copy(t->identity);
+                a->token_call = vault_link_send(a->link, LINK_TOKEN, &request, t,
+                                                session_renew_timeout_usec(a->session, now), on_renewed, a);
+                break;
+        case SESSION_LOG_IN:
+        case SESSION_RELOGIN: log_in(a); break;
+        case SESSION_UNWRAP: a->login = login_unwrap(a->loop, a->link, &a->record, on_login, a); break;
+        }
 }
 
-/* Rule 7: once in 10 s for all callers; an earlier call waits until then. Return: when that is. */
-static uint64_t settle_doubt(struct auth *a, uint64_t now_usec)
+static void denied(struct auth *a, const struct token *t, bool may_relogin)
 {
-        uint64_t from_usec = a->doubted_usec ? a->doubted_usec + DOUBT_APART_USEC : 0;
+        enum session_relogin before = a->session->relogin;
 
-        if (!a->is_doubted || now_usec < from_usec)
-                return a->is_doubted ? from_usec : USEC_NEVER;
-        a->is_doubted = false;
-        if (judge(a))
-                a->doubted_usec = now_usec;
-        return USEC_NEVER;
+        if (t != current(a))
+                return;
+        session_on_denied(a->session, may_relogin);
+        log_relogin(a, before);
+        step(a);
 }
 
 void auth_verify(struct auth *a, const struct token *t)
 {
-        if (t != current(a))
-                return;
-        a->is_doubted = true;
-        step(a);
+        denied(a, t, false);
 }
 
 void auth_doubt(struct auth *a, struct token *t)
 {
-        if (t != current(a))
-                return;
-        if (a->has_saved_token && a->record.method->login && !a->is_relogin_due) {
-                log_info(
-                        "Vault denied a request with the saved token; logging in once in case the role's policies have "
-                        "changed");
-                a->is_relogin_due = true;
-        }
-        auth_verify(a, t);
+        denied(a, t, true);
 }
 
-static void token_ended(struct auth *a)
+static bool read_new_credentials(struct auth_record *r)
 {
-        log_warn("the Vault token (accessor %s) has expired", current(a)->accessor);
-        lose_token(a);
-}
+        cleanup_free char *error = NULL; /* It is reported when a login is due. */
 
-/* Rule 8: a changed credential file is noticed within 2 s, and after a refusal a login is due at once. */
-static uint64_t wait_for_login(struct auth *a, struct instant now)
-{
-        char *error = NULL;
-
-        if (a->record.refusals == 0)
-                return a->record.login_usec;
-        if (a->record.method->read(a->record.config, &a->record.credentials, &error) == 1) {
-                a->record.refusals = 0;
-                a->record.login_usec = 0;
-                auth_record_save(&a->record);
-                return now.boot_usec;
-        }
-        mem_free(error);
-        return usec_min(a->record.login_usec, now.boot_usec + CREDENTIALS_LOOK_USEC);
-}
-
-/* Not after the farewell; and what the last login made to no use goes first. */
-static bool may_log_in(const struct auth *a)
-{
-        return !a->login && vault_link_is_open(a->link) && a->phase != AUTH_ENDING &&
-               !tokens_block_login(a->record.tokens);
+        return r->method->read(r->config, &r->credentials, &error) == 1;
 }
 
 /* Return: is a login due though the token is good? Its certificate ends, and Vault renews it over no other. */
@@ -588,40 +522,24 @@ static bool is_outdated(struct auth *a, struct instant now, uint64_t *at_usec)
 /* Does what is due, and arms the timer for what is next. */
 static void step(struct auth *a)
 {
-        struct auth_record *r = &a->record;
         struct instant now = auth_now();
-        enum token_step due = TOKEN_LOGIN;
-        uint64_t at = USEC_NEVER, retry_usec;
-        bool is_needed;
+        struct session_action action;
+        uint64_t at_usec;
 
         if (a->phase == AUTH_ENDING)
                 return;
-        retry_usec = tokens_tend(r->tokens);
-        if (current(a) && !current(a)->dead && now.boot_usec >= current(a)->end_usec)
-                token_ended(a);
-        if (current(a) && !auth_record_is_superseded(r))
-                due = token_next(current(a), now, &at);
+        at_usec = tokens_tend(a->record.tokens);
         vault_link_token_urgent_at(a->link, token_urgent_usec(auth_token(a)));
-        at = usec_min(at, settle_doubt(a, now.boot_usec));
-        if (due == TOKEN_RENEW && !a->token_call && vault_link_is_open(a->link))
-                renew(a);
-        is_needed = is_outdated(a, now, &at) || due == TOKEN_LOGIN;
-        /* A relogin waits for the lookup of the token: if the token is dead, its leases must be replaced at once. */
-        if ((is_needed || (a->is_relogin_due && !a->token_call)) && may_log_in(a)) {
-                if (now.boot_usec < r->login_usec)
-                        at = usec_min(at, wait_for_login(a, now));
-                else
-                        log_in(a, !is_needed);
+        a->session->facts.is_outdated = is_outdated(a, now, &at_usec);
+        update_facts(a);
+        while ((action = session_next(a->session, now)).step != SESSION_WAIT)
+                perform(a, action.step);
+        if (action.polls_credentials && read_new_credentials(&a->record)) {
+                session_on_new_credentials(a->session);
+                auth_record_save(&a->record);
+                at_usec = now.boot_usec;
         }
-        if (due != TOKEN_LOGIN && r->credentials.wrapping && !a->login && vault_link_is_open(a->link)) {
-                if (now.boot_usec >= r->login_usec)
-                        unwrap(a);
-                else
-                        at = usec_min(at, r->login_usec);
-        }
-        if (due == TOKEN_LOGIN && current(a))
-                at = usec_min(at, now.boot_usec < current(a)->end_usec ? current(a)->end_usec : USEC_NEVER);
-        loop_timer_at(a->timer, usec_min(at, retry_usec));
+        loop_timer_at(a->timer, usec_min(at_usec, action.at_usec));
 }
 
 /* The token is kept until another one replaces it, so a change that is undone in time costs no login. */
@@ -632,31 +550,38 @@ static void check_identity(struct auth *a)
 
         if (!auth_identity_update(r))
                 return;
+        session_on_new_credentials(a->session);
         if (had_token && !auth_token(a))
                 announce_superseded(a);
         if (!had_token && auth_token(a)) {
                 log_info("the previous identity is configured again: using its Vault token (accessor %s)",
                          current(a)->accessor);
                 set_error(a, NULL);
-                auth_queue_add(&a->told, AUTH_TOKEN_NEW, current(a), NULL);
+                report(a, EVENT_NEW);
         }
         auth_record_save(r);
 }
 
+/* New credentials are kept for the next login. They end its wait if it is needed, or if they must be unwrapped. */
 static void look_at_credentials(struct auth *a)
 {
         struct auth_record *r = &a->record;
+        bool is_needed;
 
-        a->is_look_due = a->login != NULL; /* each answer to it is about the credentials that it began with */
+        a->is_look_due = a->login != NULL; /* Its responses are about the credentials that it began with. */
         if (a->is_look_due)
                 return;
-        if (a->is_other_login) { /* another role, say: it was not refused yet */
-                a->is_other_login = false;
-                r->refusals = 0;
-                r->login_usec = 0;
-        }
+        if (a->is_other_login)
+                session_on_new_credentials(a->session);
+        a->is_other_login = false;
         check_identity(a);
-        auth_record_read_again(r);
+        is_needed = a->session->refusals > 0 || !auth_token(a);
+        if ((is_needed || !auth_record_reads_anew(r)) && read_new_credentials(r)) {
+                log_info("new login credentials were read; they will be used for the next login");
+                auth_record_save(r);
+                if (is_needed || r->credentials.wrapping)
+                        session_on_new_credentials(a->session);
+        }
         step(a);
 }
 
@@ -675,11 +600,14 @@ void auth_start(struct auth *a)
 {
         a->phase = AUTH_RUNNING;
         watch_files(a);
-        (void)auth_identity_update(&a->record); /* A file may have changed before it was watched. */
+        if (auth_identity_update(&a->record)) /* A file may have changed before it was watched. */
+                session_on_new_credentials(a->session);
         if (auth_token(a)) {
                 log_info("using the saved Vault token (accessor %s)", current(a)->accessor);
-                if (!judge(a) || current(a)->fingerprint[0] != '\0')
-                        auth_queue_add(&a->told, AUTH_TOKEN_NEW, current(a), NULL);
+                if (session_may_look_up(a->session))
+                        perform(a, SESSION_LOOK_UP);
+                if (!a->token_call || current(a)->fingerprint[0] != '\0')
+                        report(a, EVENT_NEW);
         } else if (auth_record_is_superseded(&a->record)) {
                 announce_superseded(a);
         }
@@ -689,38 +617,26 @@ void auth_start(struct auth *a)
 
 void auth_load(struct auth *a)
 {
-        struct auth_record *r = &a->record;
-
-        auth_record_load(r);
+        auth_record_load(&a->record);
         a->phase = AUTH_LOADED;
-        auth_identity_load(r);
-        a->has_saved_token = current(a) != NULL;
-        if (!r->method->has_lockout) { /* Only a lockout is a reason to go on waiting after a restart. */
-                r->refusals = 0;
-                r->login_usec = 0;
-        }
+        if (auth_identity_load(&a->record))
+                session_on_new_credentials(a->session);
 }
 
 void auth_set_config(struct auth *a, const struct config_auth *config)
 {
         if (!config_auth_is_same(a->record.config, config))
                 a->is_other_login = true;
-        a->record.config = config;
+        configure(a, config);
         watch_files(a);
         look_at_credentials(a);
 }
 
 void auth_vault_back(struct auth *a)
 {
-        if (a->record.refusals == 0 && !a->login) {
-                a->record.login_usec =
-                        usec_min(a->record.login_usec, clock_boottime_usec() + a->record.config->min_backoff_usec);
-                backoff_reset(&a->backoff);
-        }
-        if (current(a))
-                token_vault_back(current(a), auth_now(), vault_link_outage_usec(a->link));
-        if (current(a) && current(a)->fingerprint[0] == '\0')
-                judge(a);
+        session_on_vault_back(a->session, auth_now(), vault_link_outage_usec(a->link));
+        if (session_may_look_up(a->session) && current(a)->fingerprint[0] == '\0')
+                perform(a, SESSION_LOOK_UP);
         step(a);
 }
 
@@ -798,7 +714,7 @@ void auth_revoke_all(struct auth *a)
         vault_link_cancel(a->token_call);
         a->login = NULL;
         a->token_call = NULL;
-        auth_queue_drop(&a->told);
+        drop_events(a);
         answer_waiters(a, AUTH_RELOGIN_UNAVAILABLE, "the agent is shutting down");
         tokens_revoke_all(a->record.tokens);
 }
@@ -810,27 +726,20 @@ unsigned auth_unrevoked(const struct auth *a)
 
 bool auth_want_new(struct auth *a, uint64_t wanted_usec)
 {
-        struct instant now = auth_now();
-        const struct token *t = current(a);
-
-        if (!auth_token(a) || token_is_extendable(t) || t->end_usec == USEC_NEVER ||
-            usec_add(now.boot_usec, wanted_usec) <= t->end_usec)
+        if (a->phase == AUTH_ENDING || !auth_token(a) || !session_is_too_short(a->session, auth_now(), wanted_usec))
                 return false;
-        if (now.boot_usec < t->last_start_usec + (t->end_usec - t->last_start_usec) / 2 ||
-            now.boot_usec < a->record.login_usec)
-                return false;
-        if (may_log_in(a))
-                log_in(a, false);
+        update_facts(a);
+        if (session_may_log_in(a->session))
+                perform(a, SESSION_LOG_IN);
         return a->login != NULL;
 }
 
 struct auth_relogin_result auth_relogin(struct auth *a, auth_relogin_fn fn, void *arg)
 {
-        struct auth_record *r = &a->record;
-        uint64_t now_usec = clock_boottime_usec();
+        uint64_t wait_usec;
         struct relogin_waiter *w;
 
-        if (!r->method->login)
+        if (!a->record.method->login)
                 return (struct auth_relogin_result){
                         .outcome = AUTH_RELOGIN_IMPOSSIBLE,
                         .error = "the token_file method does not log in; put a new token in the file instead"};
@@ -840,24 +749,24 @@ struct auth_relogin_result auth_relogin(struct auth *a, auth_relogin_fn fn, void
                                                                      ? "the agent is shutting down"
                                                                      : "Vault is unreachable or sealed"};
         look_at_credentials(a);
-        if (r->method->has_lockout && r->refusals > 0 && now_usec < r->login_usec && !a->login)
+        wait_usec = session_on_relogin_request(a->session, auth_now());
+        if (wait_usec > 0)
                 return (struct auth_relogin_result){
                         .outcome = AUTH_RELOGIN_TOO_SOON,
                         .error = "Vault has refused these credentials, and further attempts could cause a lockout; "
                                  "provide new ones, or try again later",
-                        .retry_after_usec = r->login_usec - now_usec};
+                        .retry_after_usec = wait_usec};
         w = mem_new(sizeof(*w));
         *w = (struct relogin_waiter){.next = a->waiters, .fn = fn, .arg = arg};
         a->waiters = w;
-        a->is_relogin_due = true;
-        r->login_usec = 0;
         step(a);
         return (struct auth_relogin_result){.outcome = AUTH_RELOGIN_PENDING};
 }
 
 bool auth_is_relogging_in(const struct auth *a)
 {
-        return a->is_relogin_due && vault_link_is_open(a->link) && clock_boottime_usec() >= a->record.login_usec;
+        return a->session->relogin == RELOGIN_DUE && vault_link_is_open(a->link) &&
+               clock_boottime_usec() >= a->session->login_usec;
 }
 
 void auth_relogin_cancel(struct auth *a, const void *arg)

@@ -86,10 +86,6 @@ static bool update(struct auth_record *r, bool is_start)
                 return false;
         has_changed = r->fingerprint[0] != '\0' && strcmp(r->fingerprint, now) != 0;
         memcpy(r->fingerprint, now, sizeof(now));
-        if (has_changed) {
-                r->refusals = 0;
-                r->login_usec = 0;
-        }
         return has_changed;
 }
 
@@ -121,14 +117,17 @@ static void migrate(struct auth_record *r)
                 memcpy(t->fingerprint, derived, sizeof(derived));
 }
 
-void auth_identity_load(struct auth_record *r)
+bool auth_identity_load(struct auth_record *r)
 {
+        bool has_changed;
+
         /* While from_file is set, the saved JWT has not logged in yet, so it says nothing about the token. */
         if (r->lacks_principal && r->credentials.kept && !r->credentials.from_file &&
             note_principal(r, &r->credentials))
                 memcpy(r->inherited_principal, r->principal, sizeof(r->principal));
-        (void)update(r, true);
+        has_changed = update(r, true);
         migrate(r);
+        return has_changed;
 }
 
 void auth_identity_confirm(struct auth_record *r, const json_t *meta)

@@ -24,18 +24,18 @@ void auth_identity_take(struct auth_record *r, const struct auth_credentials *c,
 
 /*
  * Updates r->fingerprint from the configuration and the credential files. A file that cannot be read changes nothing.
- * Returns true if the identity differs from the one that was known; refusals of the previous one are then forgotten.
+ * Returns true if the identity differs from the one that was known.
  */
 bool auth_identity_update(struct auth_record *r);
 
 /*
- * Determines the identity after the record was loaded.
+ * Determines the identity after the record was loaded. Returns true if it differs from the saved one.
  *
  * Versions up to 0.4.0 saved no principal. It is taken from the saved JWT; without one, the agent logs in again.
  * Versions before 0.3.0 saved no fingerprint either. One is derived for the current token from the saved credentials. If the
  * method has a role or user name, which only Vault can confirm, the token stays without one until auth_identity_confirm().
  */
-void auth_identity_load(struct auth_record *r);
+bool auth_identity_load(struct auth_record *r);
 /* meta is the token's metadata from lookup-self, or NULL if it is not available. */
 void auth_identity_confirm(struct auth_record *r, const json_t *meta);
 

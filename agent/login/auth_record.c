@@ -7,7 +7,6 @@
 #include "agent/state/state.h"
 #include "common/clock.h"
 #include "common/json/json.h"
-#include "common/log.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
@@ -90,9 +89,9 @@ int auth_record_save(struct auth_record *r)
         bool has_current = tokens_each_saved(r->tokens, pack_token, tokens);
 
         top = json_pack("{s:o, s:b, s:I, s:i, s:I, s:I, s:b}", "tokens", tokens, "has_current", has_current,
-                        "last_generation", (json_int_t)r->last_generation, "refusals", (int)r->refusals, "login_usec",
-                        (json_int_t)r->login_usec, "hidden_login_usec", (json_int_t)r->hidden_login_usec, "from_file",
-                        r->credentials.from_file);
+                        "last_generation", (json_int_t)r->last_generation, "refusals", (int)r->session.refusals,
+                        "login_usec", (json_int_t)r->session.login_usec, "hidden_login_usec",
+                        (json_int_t)r->session.hidden_login_usec, "from_file", r->credentials.from_file);
         json_object_set_new(top, "fingerprint", json_string(r->fingerprint));
         json_object_set_new(top, "principal", json_string(r->principal));
         json_object_set_new(top, "inherited_principal", json_string(r->inherited_principal));
@@ -126,7 +125,7 @@ static void load_tokens(struct auth_record *r, const json_t *top)
 void auth_record_load(struct auth_record *r)
 {
         cleanup_json json_t *top = NULL;
-        uint64_t value;
+        uint64_t value, refusals = 0, login_usec = 0, hidden_login_usec = 0;
 
         r->last_generation = clock_realtime_usec() / 1000; /* a set-aside state's leases name other generations */
         if (state_load_tokens(r->state, &top) < 0)
@@ -134,10 +133,10 @@ void auth_record_load(struct auth_record *r)
         load_tokens(r, top);
         if (json_u64(top, "last_generation", &value))
                 r->last_generation = usec_max(r->last_generation, value);
-        if (json_u64(top, "refusals", &value))
-                r->refusals = (unsigned)usec_min(value, 1000);
-        json_u64(top, "login_usec", &r->login_usec);
-        json_u64(top, "hidden_login_usec", &r->hidden_login_usec);
+        json_u64(top, "refusals", &refusals);
+        json_u64(top, "login_usec", &login_usec);
+        json_u64(top, "hidden_login_usec", &hidden_login_usec);
+        session_restore(&r->session, tokens_get(r->tokens, TOKEN_CURRENT), refusals, login_usec, hidden_login_usec);
         get_digest(top, "fingerprint", r->fingerprint);
         get_digest(top, "principal", r->principal);
         get_digest(top, "inherited_principal", r->inherited_principal);
@@ -192,7 +191,7 @@ json_t *auth_record_status(const struct auth_record *r, const char *error)
         char text[CLOCK_TEXT_LEN];
         json_t *j = json_pack("{s:s, s:b, s:i, s:i}", "method", r->method->config.name, "valid",
                               auth_record_token(r) != NULL, "replaced", (int)tokens_count(r->tokens, TOKEN_REPLACED),
-                              "login_refusals", (int)r->refusals);
+                              "login_refusals", (int)r->session.refusals);
 
         if (t) {
                 json_object_set_new(j, "accessor", json_string(t->accessor));
@@ -210,20 +209,4 @@ json_t *auth_record_status(const struct auth_record *r, const char *error)
 bool auth_record_reads_anew(const struct auth_record *r)
 {
         return r->method->reads_anew && r->method->reads_anew(r->config);
-}
-
-void auth_record_read_again(struct auth_record *r)
-{
-        bool is_due = r->refusals > 0 || !auth_record_token(r);
-        char *error = NULL;
-
-        if ((is_due || !auth_record_reads_anew(r)) && r->method->read(r->config, &r->credentials, &error) == 1) {
-                log_info("new login credentials were read; they will be used for the next login");
-                auth_record_save(r);
-                if (is_due || r->credentials.wrapping) {
-                        r->refusals = 0;
-                        r->login_usec = 0;
-                }
-        }
-        mem_free(error); /* said when a login is due */
 }

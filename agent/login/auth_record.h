@@ -4,6 +4,7 @@
 
 #include "agent/login/auth_method.h"
 #include "agent/login/tokens.h"
+#include "agent/rules/session.h"
 
 struct state;
 
@@ -20,9 +21,7 @@ struct auth_record {
         char inherited_principal[DIGEST_HEX_LEN + 1]; /* The principal of a state that was saved without one, or "". */
         bool lacks_principal;                         /* The state was saved by 0.4.0 or earlier. */
         struct auth_credentials credentials;
-        unsigned refusals;          /* of these credentials, in a row (rule 8) */
-        uint64_t login_usec;        /* not before (CLOCK_BOOTTIME) */
-        uint64_t hidden_login_usec; /* the last login because a token that may not be looked up could not be renewed */
+        struct session session;
 };
 
 struct instant auth_now(void);
@@ -33,8 +32,6 @@ struct token *auth_record_token(const struct auth_record *r);        /* borrowed
 /* The current token belongs to another identity than the configured one. It is not used, but is kept for its leases. */
 bool auth_record_is_superseded(const struct auth_record *r);
 bool auth_record_reads_anew(const struct auth_record *r); /* its credentials, for each login: they are not kept */
-/* Rule 8: new credentials are kept now (a wrapped one is unwrapped at once), used when a login is due; after a refusal that is at once. */
-void auth_record_read_again(struct auth_record *r);
 json_t *auth_record_status(const struct auth_record *r, const char *error); /* new: for status; no secret in it */
 /* Only a lookup reveals the accessor of a token from a file. */
 void auth_record_learn_accessor(struct token *t, const struct vault_reply *lookup);

@@ -378,23 +378,20 @@ static struct login *login_new(struct loop *loop, struct vault_link *link, struc
 }
 
 struct login *login_start(struct loop *loop, struct vault_link *link, struct auth_record *record, login_fn fn,
-                          void *arg)
+                          void *arg, bool *ret_has_new_credentials)
 {
         struct login *l = login_new(loop, link, record, fn, arg);
         struct auth_credentials *c = &record->credentials;
         cleanup_free char *error = NULL;
         int r = record->method->read(record->config, c, &error);
 
+        *ret_has_new_credentials = r == 1;
         if (r < 0 && !c->kept && !c->wrapping) {
                 fail(l, LOGIN_NO_CREDENTIALS, "%s", error);
                 return l;
         }
         if (r < 0)
                 log_warn("%s; logging in with the previously read credentials", error);
-        if (r == 1)
-                record->refusals = 0;
-        if (r == 1 && auth_record_save(record) < 0)
-                log_error("the login credentials cannot be saved in state_dir");
         if (c->wrapping)
                 look_at_wrapping(l);
         else

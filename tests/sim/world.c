@@ -102,7 +102,9 @@ double __real_backoff_random(void);
 double __wrap_backoff_random(void);
 double __wrap_backoff_random(void)
 {
-        return fixed_jitter < 0 ? __real_backoff_random() : fixed_jitter;
+        double drawn = __real_backoff_random(); /* test_histories draws until the buffer is refilled. */
+
+        return fixed_jitter < 0 ? drawn : fixed_jitter;
 }
 
 void world_trace_request(const char *method, const char *path, unsigned token)

@@ -9,6 +9,7 @@
 #include "agent/rules/kind.h"
 #include "agent/rules/life.h"
 #include "agent/rules/outage.h"
+#include "agent/rules/session.h"
 #include "agent/rules/token.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -167,6 +168,7 @@ static struct token *any_token(void)
         t->renewable = any_flag();
         t->is_batch = any_flag();
         t->dead = any_flag();
+        t->refused_lookup = any_flag();
         t->failing = any_flag();
         t->backoff = any_backoff();
         return t;
@@ -187,6 +189,70 @@ static void use_token(void)
         case 5: token_urgent_usec(any_maker(t)); break;
         case 6: token_is_extendable(t); break;
         default: token_alive(t, now); break;
+        }
+}
+
+static struct session any_session(struct token *t)
+{
+        return (struct session){
+                .config = {any_usec(), any_usec(), any_flag(), any_flag(), any_flag(), any_flag()},
+                .facts = {any_flag(), any_flag(), any_flag(), any_flag(), any_flag()},
+                .token = t,
+                .login = any_int(LOGIN_IDLE, LOGIN_UNWRAPPING),
+                .check = any_int(CHECK_IDLE, CHECK_LOOKING_UP),
+                .relogin = any_int(RELOGIN_NONE, RELOGIN_DUE),
+                .was_on_denial = any_flag(),
+                .is_doubted = any_flag(),
+                .is_renewal_forbidden = any_flag(),
+                .refusals = any(0, UINT32_MAX),
+                .login_usec = any_usec(),
+                .hidden_login_usec = any_usec(),
+                .verify_usec = any_usec(),
+                .backoff = any_backoff(),
+        };
+}
+
+static void call_session(struct token *t, struct token *next)
+{
+        struct session s = any_session(t);
+        struct instant now = any_instant();
+        struct login_result result = {any_int(LOGIN_REFUSED, LOGIN_NOT_WANTED), NULL, any_usec(), any_flag(),
+                                      any_flag()};
+
+        switch (any_int(0, 11)) {
+        case 0: session_init(&s); break;
+        case 1: session_restore(&s, t, any_usec(), any_usec(), any_usec()); break;
+        case 2: session_begin(&s, now, session_next(&s, now).step); break;
+        case 3: session_begin(&s, now, session_may_look_up(&s) ? SESSION_LOOK_UP : SESSION_WAIT); break;
+        case 4: (void)(session_is_too_short(&s, now, any_usec()) && session_may_log_in(&s)); break;
+        case 5: session_refusal_wait_usec(&s, now); break;
+        case 6: session_on_logged_in(&s, next); break;
+        case 7: session_on_login_failed(&s, now, &result); break;
+        case 8: session_on_denied(&s, any_flag()); break;
+        case 9: session_on_new_credentials(&s); break;
+        case 10: session_on_relogin_request(&s, now); break;
+        default: session_on_vault_back(&s, now, any_usec()); break;
+        }
+}
+
+/* The entry point of the proof "session". Only an existing token is renewed or looked up. */
+void use_session(void)
+{
+        struct session s = any_session(any_token());
+        struct vault_reply reply = {
+                .outcome = any_int(VAULT_OK, VAULT_MALFORMED),
+                .asked_usec = any(0, CLOCK_MAX),
+                .retry_after_usec = any_usec(),
+                .auth = {.ttl_usec = any(0, ANSWER_MAX), .renewable = any_flag()},
+                .token = {.ttl_usec = any(0, ANSWER_MAX), .renewable = any_flag(), .is_batch = any_flag()},
+        };
+
+        switch (any_int(0, 4)) {
+        case 0: call_session(NULL, any_token()); break;
+        case 1: call_session(s.token, any_token()); break;
+        case 2: session_renew_timeout_usec(&s, any_instant()); break;
+        case 3: session_on_renewal(&s, any_instant(), &reply); break;
+        default: session_on_lookup(&s, any_instant(), &reply); break;
         }
 }
 

@@ -1,0 +1,275 @@
+/* agent/rules/session.c: the rules for logins, and for checks of the current token. */
+#include "agent/rules/session.h"
+
+#define VERIFY_APART_USEC      (10 * USEC_PER_SEC)
+#define CREDENTIALS_POLL_USEC  (2 * USEC_PER_SEC)
+#define HIDDEN_LOGIN_USEC      (900 * USEC_PER_SEC)
+#define RENEW_TIMEOUT_MAX_USEC (60 * USEC_PER_SEC)
+#define RENEW_TIMEOUT_MIN_USEC (2 * USEC_PER_SEC)
+#define REFUSED_FIRST_USEC     (60 * USEC_PER_SEC)
+#define REFUSED_NEXT_USEC      (900 * USEC_PER_SEC)
+#define RETRY_MAX_USEC         (60 * USEC_PER_SEC)
+#define TURNED_AWAY_USEC       (4 * USEC_PER_SEC)
+#define REFUSALS_TO_GIVE_UP    4 /* Without a lockout: at 0, 1, 3 and 7 s. */
+#define SAVED_REFUSALS_MAX     1000
+
+void session_init(struct session *s)
+{
+        *s = (struct session){.backoff = {.base_usec = USEC_PER_SEC, .cap_usec = RETRY_MAX_USEC}};
+}
+
+void session_restore(struct session *s, struct token *t, uint64_t refusals, uint64_t login_usec,
+                     uint64_t hidden_login_usec)
+{
+        s->token = t;
+        s->relogin = t && !s->config.is_token_file ? RELOGIN_ON_DENIAL : RELOGIN_NONE;
+        s->hidden_login_usec = hidden_login_usec;
+        if (s->config.has_lockout) { /* Only a lockout is a reason to go on waiting after a restart. */
+                s->refusals = (unsigned)usec_min(refusals, SAVED_REFUSALS_MAX);
+                s->login_usec = login_usec;
+        }
+}
+
+/* A renewal in flight reveals as much as a lookup would. */
+bool session_may_look_up(const struct session *s)
+{
+        return s->check == CHECK_IDLE && s->token && !s->token->dead && !s->token->refused_lookup;
+}
+
+bool session_may_log_in(const struct session *s)
+{
+        return s->login == LOGIN_IDLE && !s->facts.is_vault_down && !s->facts.is_login_blocked;
+}
+
+/* A relogin waits for the lookup of the token: if the token is dead, its leases must be replaced at once. */
+static enum session_step wanted_login(const struct session *s, enum token_step due)
+{
+        if (session_may_log_in(s) && (due == TOKEN_LOGIN || s->facts.is_outdated))
+                return SESSION_LOG_IN;
+        if (session_may_log_in(s) && s->relogin == RELOGIN_DUE && s->check == CHECK_IDLE)
+                return SESSION_RELOGIN;
+        if (due != TOKEN_LOGIN && s->facts.has_wrapping && s->login == LOGIN_IDLE && !s->facts.is_vault_down)
+                return SESSION_UNWRAP;
+        return SESSION_WAIT;
+}
+
+static struct session_action login_or_wait(const struct session *s, struct instant now, enum token_step due,
+                                           uint64_t at_usec)
+{
+        enum session_step step = wanted_login(s, due);
+        bool polls = step != SESSION_UNWRAP && s->refusals > 0;
+
+        if (step == SESSION_WAIT || now.boot_usec >= s->login_usec)
+                return (struct session_action){.step = step, .at_usec = at_usec};
+        if (polls)
+                at_usec = usec_min(at_usec, usec_add(now.boot_usec, CREDENTIALS_POLL_USEC));
+        return (struct session_action){.at_usec = usec_min(at_usec, s->login_usec), .polls_credentials = polls};
+}
+
+struct session_action session_next(const struct session *s, struct instant now)
+{
+        const struct token *t = s->token;
+        enum token_step due = TOKEN_LOGIN;
+        uint64_t at_usec = USEC_NEVER;
+
+        if (t && !t->dead && now.boot_usec >= t->end_usec)
+                return (struct session_action){.step = SESSION_EXPIRE};
+        if (s->is_doubted && now.boot_usec >= s->verify_usec)
+                return (struct session_action){.step = session_may_look_up(s) ? SESSION_VERIFY : SESSION_SKIP_VERIFY};
+        if (t && !s->facts.is_superseded)
+                due = token_next(t, now, &at_usec);
+        if (due == TOKEN_RENEW && s->check == CHECK_IDLE && !s->facts.is_vault_down)
+                return (struct session_action){.step = SESSION_RENEW};
+        if (s->is_doubted)
+                at_usec = usec_min(at_usec, s->verify_usec);
+        if (due == TOKEN_LOGIN && t && now.boot_usec < t->end_usec)
+                at_usec = usec_min(at_usec, t->end_usec);
+        return login_or_wait(s, now, due, at_usec);
+}
+
+void session_begin(struct session *s, struct instant now, enum session_step step)
+{
+        switch (step) {
+        case SESSION_WAIT: break;
+        case SESSION_EXPIRE: s->token->dead = true; break;
+        case SESSION_LOOK_UP: s->check = CHECK_LOOKING_UP; break;
+        case SESSION_VERIFY:
+                s->check = CHECK_LOOKING_UP;
+                s->verify_usec = usec_add(now.boot_usec, VERIFY_APART_USEC);
+                s->is_doubted = false;
+                break;
+        case SESSION_SKIP_VERIFY: s->is_doubted = false; break;
+        case SESSION_RENEW: s->check = CHECK_RENEWING; break;
+        case SESSION_LOG_IN: s->login = LOGIN_REQUIRED; break;
+        case SESSION_RELOGIN: s->login = LOGIN_OPTIONAL; break;
+        case SESSION_UNWRAP: s->login = LOGIN_UNWRAPPING; break;
+        }
+}
+
+/* During the first half of the token's TTL, a new token would not be much better. */
+bool session_is_too_short(const struct session *s, struct instant now, uint64_t ttl_usec)
+{
+        const struct token *t = s->token;
+
+        return t && !token_is_extendable(t) && usec_add(now.boot_usec, ttl_usec) > t->end_usec &&
+               now.boot_usec >= s->login_usec &&
+               now.boot_usec >= usec_add(t->last_start_usec, usec_sub(t->end_usec, t->last_start_usec) / 2);
+}
+
+uint64_t session_refusal_wait_usec(const struct session *s, struct instant now)
+{
+        return s->refusals > 0 ? usec_sub(s->login_usec, now.boot_usec) : 0;
+}
+
+/* A hung renewal must not cost the token, so half of the remaining time is left for another attempt or a login. */
+uint64_t session_renew_timeout_usec(const struct session *s, struct instant now)
+{
+        uint64_t half_usec = usec_sub(s->token->end_usec, now.boot_usec) / 2;
+
+        return half_usec >= RENEW_TIMEOUT_MAX_USEC ? 0 : usec_max(half_usec, RENEW_TIMEOUT_MIN_USEC);
+}
+
+void session_on_logged_in(struct session *s, struct token *t)
+{
+        t->is_new_identity = s->relogin == RELOGIN_DUE || s->facts.is_superseded;
+        s->token = t;
+        s->login = LOGIN_IDLE;
+        s->check = CHECK_IDLE;
+        s->relogin = RELOGIN_NONE;
+        s->is_renewal_forbidden = false;
+        backoff_reset(&s->backoff);
+        session_on_new_credentials(s);
+}
+
+/*
+ * Vault locks an AppRole, userpass or LDAP login out after five failures. The other methods have no lockout, and are also
+ * refused while a service behind Vault is down, such as the TokenReview API.
+ */
+static uint64_t count_refusal(struct session *s, const struct login_result *result)
+{
+        unsigned before = s->refusals;
+
+        if (s->refusals < INT32_MAX)
+                s->refusals++;
+        if (s->config.has_lockout || result->is_misconfigured)
+                return before == 0 ? REFUSED_FIRST_USEC : REFUSED_NEXT_USEC;
+        return before < 6 ? USEC_PER_SEC << before : RETRY_MAX_USEC;
+}
+
+static uint64_t wait_after(struct session *s, struct instant now, const struct login_result *result)
+{
+        uint64_t wait_usec;
+
+        if (result->end == LOGIN_REFUSED)
+                return count_refusal(s, result);
+        /* Looking for a file costs nothing, but fetching credentials loads a service that a whole fleet shares. */
+        if (result->end == LOGIN_NO_CREDENTIALS && !s->config.fetches_credentials)
+                return CREDENTIALS_POLL_USEC;
+        wait_usec = backoff_next(&s->backoff, now.random);
+        if (result->turned_away) /* Vault has counted nothing, and may be back at any moment. */
+                wait_usec = usec_min(wait_usec, TURNED_AWAY_USEC);
+        return usec_max(wait_usec, usec_min(result->retry_after_usec, 300 * USEC_PER_SEC));
+}
+
+/* A failed relogin is not repeated, but its wait applies to the next login, because Vault counts it towards a lockout. */
+bool session_on_login_failed(struct session *s, struct instant now, const struct login_result *result)
+{
+        const struct session_config *c = &s->config;
+        uint64_t wait_usec;
+
+        s->login = LOGIN_IDLE;
+        if (result->end == LOGIN_NOT_WANTED)
+                return false;
+        if (!result->turned_away)
+                s->relogin = RELOGIN_NONE;
+        else if (s->relogin == RELOGIN_DUE)
+                s->relogin = s->was_on_denial ? RELOGIN_ON_DENIAL : RELOGIN_NONE;
+        wait_usec = usec_min(wait_after(s, now, result), c->max_backoff_usec > 0 ? c->max_backoff_usec : USEC_NEVER);
+        s->login_usec = usec_add(now.boot_usec, usec_max(wait_usec, c->min_backoff_usec));
+        if (result->end != LOGIN_REFUSED || c->retries_refusals)
+                return result->is_misconfigured;
+        return result->is_misconfigured || c->has_lockout || c->is_token_file || s->refusals >= REFUSALS_TO_GIVE_UP;
+}
+
+/* Without a lookup, a 403 does not show whether the token is alive, so it causes at most one login in 15 minutes. */
+static enum session_step replace_hidden(struct session *s, struct instant now)
+{
+        if (s->login != LOGIN_IDLE || now.boot_usec < s->login_usec ||
+            (s->hidden_login_usec != 0 && now.boot_usec < usec_add(s->hidden_login_usec, HIDDEN_LOGIN_USEC)))
+                return SESSION_WAIT;
+        s->hidden_login_usec = now.boot_usec;
+        return SESSION_LOG_IN;
+}
+
+enum session_step session_on_renewal(struct session *s, struct instant now, const struct vault_reply *reply)
+{
+        s->check = CHECK_IDLE;
+        s->is_renewal_forbidden = reply->outcome == VAULT_FORBIDDEN;
+        if (reply->outcome == VAULT_OK)
+                token_renewed(s->token, now, reply->asked_usec, reply->auth.ttl_usec, reply->auth.renewable);
+        else
+                token_renew_failed(s->token, now, reply->outcome, reply->retry_after_usec);
+        if (s->is_renewal_forbidden && s->token->refused_lookup)
+                return replace_hidden(s, now);
+        if (s->is_renewal_forbidden)
+                session_on_denied(s, true);
+        return SESSION_WAIT;
+}
+
+bool session_on_lookup(struct session *s, struct instant now, const struct vault_reply *reply)
+{
+        s->check = CHECK_IDLE;
+        if (reply->outcome == VAULT_FORBIDDEN)
+                s->token->dead = true;
+        if (reply->outcome != VAULT_OK)
+                return false;
+        token_granted(s->token, now, reply->asked_usec, reply->token.ttl_usec, reply->token.renewable,
+                      reply->token.is_batch);
+        if (!s->is_renewal_forbidden)
+                return false;
+        s->is_renewal_forbidden = false;
+        s->token->renewable = false;
+        s->token->renew_usec = now.boot_usec; /* A renewal was due, so the login is due now. */
+        return true;
+}
+
+static void make_relogin_due(struct session *s)
+{
+        if (s->relogin != RELOGIN_DUE)
+                s->was_on_denial = s->relogin == RELOGIN_ON_DENIAL;
+        s->relogin = RELOGIN_DUE;
+}
+
+void session_on_denied(struct session *s, bool may_relogin)
+{
+        s->is_doubted = true;
+        if (may_relogin && s->relogin == RELOGIN_ON_DENIAL)
+                make_relogin_due(s);
+}
+
+void session_on_new_credentials(struct session *s)
+{
+        s->refusals = 0;
+        s->login_usec = 0;
+}
+
+uint64_t session_on_relogin_request(struct session *s, struct instant now)
+{
+        uint64_t wait_usec = session_refusal_wait_usec(s, now);
+
+        if (wait_usec > 0 && s->config.has_lockout && s->login == LOGIN_IDLE)
+                return wait_usec;
+        make_relogin_due(s);
+        s->login_usec = 0;
+        return 0;
+}
+
+void session_on_vault_back(struct session *s, struct instant now, uint64_t outage_usec)
+{
+        if (s->refusals == 0 && s->login == LOGIN_IDLE) {
+                s->login_usec = usec_min(s->login_usec, usec_add(now.boot_usec, s->config.min_backoff_usec));
+                backoff_reset(&s->backoff);
+        }
+        if (s->token)
+                token_vault_back(s->token, now, outage_usec);
+}

@@ -1,0 +1,112 @@
+/*
+ * agent/rules/session.h: decides when to log in, unwrap, renew the token or look it up (LEASES.md, rules 6 to 8). It does no I/O.
+ * The driver updates the facts, calls session_next(), passes the step to session_begin(), and reports the outcome with session_on_*().
+ */
+#ifndef AGENT_SESSION_H
+#define AGENT_SESSION_H
+
+#include "agent/rules/token.h"
+
+/* A login and a check of the current token can be in flight together. A login is optional if the token needs no replacement. */
+enum session_login { LOGIN_IDLE, LOGIN_REQUIRED, LOGIN_OPTIONAL, LOGIN_UNWRAPPING };
+enum session_check { CHECK_IDLE, CHECK_RENEWING, CHECK_LOOKING_UP };
+/* A relogin picks up changed policies. It stays due until the next login has ended, whatever the outcome. */
+enum session_relogin { RELOGIN_NONE, RELOGIN_ON_DENIAL, RELOGIN_DUE };
+
+struct session_config {
+        uint64_t min_backoff_usec, max_backoff_usec; /* 0 means no bound. */
+        bool is_token_file;
+        bool has_lockout;
+        bool fetches_credentials;
+        bool retries_refusals;
+};
+
+struct session_facts {
+        bool is_vault_down;
+        bool is_login_blocked; /* See tokens_block_login(). */
+        bool is_superseded;    /* The token belongs to another identity than the configured one. */
+        bool is_outdated;      /* The token's client certificate is about to expire. */
+        bool has_wrapping;     /* A wrapped secret ID is waiting. */
+};
+
+/* The driver writes config and facts. Only session.c writes the other fields. */
+struct session {
+        struct session_config config;
+        struct session_facts facts;
+        struct token *token; /* The current token, which is borrowed and may be dead; NULL before the first login. */
+        enum session_login login;
+        enum session_check check;
+        enum session_relogin relogin;
+        bool was_on_denial;         /* A due relogin that never reaches Vault returns to RELOGIN_ON_DENIAL. */
+        bool is_doubted;            /* A 403 has not been verified yet. */
+        bool is_renewal_forbidden;  /* The last renewal got a 403. */
+        unsigned refusals;          /* Consecutive refusals of the current credentials. */
+        uint64_t login_usec;        /* The earliest time for the next login. */
+        uint64_t hidden_login_usec; /* The last login for a token that could be neither renewed nor looked up. */
+        uint64_t verify_usec;       /* The earliest time for the next SESSION_VERIFY. */
+        struct backoff backoff;     /* For logins that failed without a refusal. */
+};
+
+enum session_step {
+        SESSION_WAIT,
+        SESSION_EXPIRE, /* The token has expired, and its leases with it. */
+        SESSION_LOOK_UP,
+        SESSION_VERIFY,      /* A lookup because of a 403. */
+        SESSION_SKIP_VERIFY, /* That lookup is impossible or redundant. Nothing is sent. */
+        SESSION_RENEW,
+        SESSION_LOG_IN,
+        SESSION_RELOGIN,
+        SESSION_UNWRAP,
+};
+
+struct session_action {
+        enum session_step step;
+        uint64_t at_usec;       /* With SESSION_WAIT: when to call session_next() again. */
+        bool polls_credentials; /* With SESSION_WAIT: new credentials would end the wait, so look for them. */
+};
+
+enum login_end {
+        LOGIN_OK,
+        LOGIN_REFUSED,
+        LOGIN_NO_ANSWER,
+        LOGIN_NO_CREDENTIALS, /* A file is missing or unreadable, or the credentials could not be fetched. */
+        LOGIN_NOT_WANTED,     /* After SESSION_UNWRAP: the secret ID was kept or discarded, and no login was tried. */
+};
+
+struct login_result {
+        enum login_end end;
+        char *error;               /* NULL if there is none. */
+        uint64_t retry_after_usec; /* 0 without a Retry-After header. */
+        bool turned_away;          /* With LOGIN_NO_ANSWER: the request never reached Vault. */
+        bool is_misconfigured;     /* With LOGIN_REFUSED: the token is unusable, and a quick retry would only waste another. */
+};
+
+void session_init(struct session *s);
+/* Continues the previous run, whose token may be NULL. Set the configuration first. */
+void session_restore(struct session *s, struct token *t, uint64_t refusals, uint64_t login_usec, uint64_t hidden_login_usec);
+
+struct session_action session_next(const struct session *s, struct instant now);
+void session_begin(struct session *s, struct instant now, enum session_step step);
+
+bool session_may_look_up(const struct session *s); /* If so, the driver may begin SESSION_LOOK_UP. */
+bool session_may_log_in(const struct session *s);
+/* Whether to log in before requesting a lease of this TTL, because the token would cut it short. */
+bool session_is_too_short(const struct session *s, struct instant now, uint64_t ttl_usec);
+uint64_t session_refusal_wait_usec(const struct session *s, struct instant now); /* What is left of the wait after a refusal. */
+uint64_t session_renew_timeout_usec(const struct session *s, struct instant now); /* 0 means the configured timeout. */
+
+void session_on_logged_in(struct session *s, struct token *t); /* The driver cancels a check that is in flight. */
+/* For any result but LOGIN_OK. Returns true if another attempt is unlikely to succeed, so that a one-shot run should give up. */
+bool session_on_login_failed(struct session *s, struct instant now, const struct login_result *result);
+/* Returns SESSION_LOG_IN if the driver must begin that step now, and otherwise SESSION_WAIT. */
+enum session_step session_on_renewal(struct session *s, struct instant now, const struct vault_reply *reply);
+/* Returns true if the lookup shows that the token's policy forbids renewals. After a 403, the token is dead. */
+bool session_on_lookup(struct session *s, struct instant now, const struct vault_reply *reply);
+/* A request with the current token got a 403. With may_relogin, that also causes a saved token's one relogin. */
+void session_on_denied(struct session *s, bool may_relogin);
+void session_on_new_credentials(struct session *s); /* Also for a new role or identity: earlier refusals no longer count. */
+/* An operator asks for a login. Returns 0, or the time to wait if the request is rejected because it could cause a lockout. */
+uint64_t session_on_relogin_request(struct session *s, struct instant now);
+void session_on_vault_back(struct session *s, struct instant now, uint64_t outage_usec);
+
+#endif
