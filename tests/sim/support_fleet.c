@@ -39,7 +39,7 @@ static void sort_in(struct fleet *f, struct fleet_agent *a)
 
 static bool can_ask(struct fleet *f, const struct fleet_agent *a)
 {
-        return !a->shut && a->token && token_alive(a->token, fleet_instant(f));
+        return !a->shut && a->session.token && token_alive(a->session.token, fleet_instant(f));
 }
 
 static void tell_gate(struct fleet *f, struct fleet_agent *a, uint64_t outage_usec)
@@ -72,16 +72,13 @@ static void no_answer(struct fleet *f, struct fleet_agent *a)
 static void vault_back(struct fleet *f, struct fleet_agent *a)
 {
         a->shut = false;
-        a->login_usec = 0;
-        backoff_reset(&a->login_backoff);
-        if (a->token)
-                token_vault_back(a->token, fleet_instant(f), f->now_usec - a->shut_usec);
+        session_on_vault_back(&a->session, fleet_instant(f), f->now_usec - a->shut_usec);
         tell_gate(f, a, f->now_usec - a->shut_usec);
 }
 
 static void probe(struct fleet *f, struct fleet_agent *a)
 {
-        uint64_t urgent_usec = token_urgent_usec(a->token && !a->token->dead ? a->token : NULL);
+        uint64_t urgent_usec = token_urgent_usec(a->session.token && !a->session.token->dead ? a->session.token : NULL);
         bool hurry = false;
 
         if (fleet_vault_probe(f)) {
@@ -107,13 +104,12 @@ static void new_token(struct fleet *f, struct fleet_agent *a, const struct fleet
 
         token_granted(t, fleet_instant(f), f->now_usec, answer->ttl_usec, !f->o.token_batch, f->o.token_batch);
         fleet_vault_count(f, FLEET_TOKEN); /* it is looked up */
-        if (!a->token)
+        if (!a->session.token)
                 fleet_vault_count(f, FLEET_LOOK_UP); /* what is mounted there */
         token_unref(a->old);
-        a->old = a->token;
-        a->token = t;
+        a->old = a->session.token;
+        session_on_logged_in(&a->session, t);
         a->token_max_usec = answer->max_usec;
-        backoff_reset(&a->login_backoff);
         for (unsigned i = 0; i < f->o.secrets; i++) { /* 20 ms a lease */
                 uint64_t spread = (uint64_t)(fleet_random(f) * f->o.secrets * 20 * USEC_PER_MSEC);
 
@@ -132,49 +128,44 @@ static void token_answered(struct fleet *f, struct fleet_agent *a)
         if (op == FLEET_LOGIN && answer.outcome == VAULT_OK)
                 new_token(f, a, &answer);
         else if (op == FLEET_LOGIN)
-                a->login_usec = f->now_usec + backoff_next(&a->login_backoff, fleet_random(f));
-        else if (answer.outcome == VAULT_OK)
-                token_renewed(a->token, fleet_instant(f), f->now_usec, answer.ttl_usec, true);
+                session_on_login_failed(&a->session, fleet_instant(f),
+                                        &(struct login_result){.end = LOGIN_NO_ANSWER, .turned_away = true});
         else
-                token_renew_failed(a->token, fleet_instant(f), answer.outcome, 0);
+                session_on_renewal(&a->session, fleet_instant(f),
+                                   &(struct vault_reply){.outcome = answer.outcome,
+                                                         .asked_usec = f->now_usec,
+                                                         .auth = {.ttl_usec = answer.ttl_usec, .renewable = true}});
         if (answer.outcome == VAULT_UNREACHABLE)
                 no_answer(f, a);
 }
 
 static void forget_token(struct fleet *f, struct fleet_agent *a)
 {
-        a->token->dead = true;
         for (unsigned i = 0; i < f->o.secrets; i++)
-                life_on_token_gone(&a->ward[i].life, fleet_instant(f), a->token);
+                life_on_token_gone(&a->ward[i].life, fleet_instant(f), a->session.token);
         tell_gate(f, a, 0);
 }
 
 /* Return: was something done? *at_usec: when something is due. */
 static bool tend_token(struct fleet *f, struct fleet_agent *a, uint64_t *at_usec)
 {
-        enum token_step due = TOKEN_LOGIN;
-        uint64_t at = USEC_NEVER;
+        struct instant now = fleet_instant(f);
+        struct session_action action;
 
         if (a->old && a->old->claims == 0) {
                 fleet_vault_count(f, FLEET_TOKEN);
                 a->old = token_unref(a->old);
         }
-        if (a->token && !a->token->dead && !token_alive(a->token, fleet_instant(f))) {
+        a->session.facts.is_vault_down = a->shut || a->flight.flying; /* This model sends one such request at a time. */
+        action = session_next(&a->session, now);
+        session_begin(&a->session, now, action.step);
+        if (action.step == SESSION_WAIT)
+                *at_usec = usec_min(*at_usec, action.at_usec);
+        else if (action.step == SESSION_EXPIRE)
                 forget_token(f, a);
-                return true;
-        }
-        if (a->token)
-                due = token_next(a->token, fleet_instant(f), &at);
-        if (a->token && !a->token->dead)
-                *at_usec = usec_min(*at_usec, a->token->end_usec);
-        if (a->flight.flying || a->shut)
-                return false;
-        if (due == TOKEN_LOGIN && a->login_usec > f->now_usec)
-                at = a->login_usec;
-        else if (due != TOKEN_WAIT)
-                fleet_vault_ask(f, &a->flight, due == TOKEN_LOGIN ? FLEET_LOGIN : FLEET_TOKEN);
-        *at_usec = usec_min(*at_usec, at);
-        return a->flight.flying;
+        else
+                fleet_vault_ask(f, &a->flight, action.step == SESSION_LOG_IN ? FLEET_LOGIN : FLEET_TOKEN);
+        return action.step != SESSION_WAIT;
 }
 
 /* --- the secrets --- */
@@ -182,7 +173,7 @@ static bool tend_token(struct fleet *f, struct fleet_agent *a, uint64_t *at_usec
 static void minted(struct fleet *f, struct fleet_agent *a, struct fleet_ward *w, const struct fleet_answer *answer)
 {
         const struct lease_grant grant = {.id = answer->id,
-                                          .token = a->token,
+                                          .token = a->session.token,
                                           .asked_usec = f->now_usec,
                                           .duration_usec = answer->ttl_usec,
                                           .renewable = !f->o.not_renewable};
@@ -296,7 +287,7 @@ static void start_agent(struct fleet *f, struct fleet_agent *a, uint64_t at_usec
         const struct life_config config = {
                 .grace_usec = 30 * USEC_PER_SEC, .refresh_usec = 300 * USEC_PER_SEC, .verify_usec = USEC_NEVER};
 
-        a->login_backoff = (struct backoff){.base_usec = USEC_PER_SEC, .cap_usec = 60 * USEC_PER_SEC};
+        session_init(&a->session);
         a->told_away = true;
         a->due_usec = at_usec;
         for (unsigned i = 0; i < f->o.secrets; i++) {
@@ -313,7 +304,7 @@ static void stop_agent(struct fleet *f, struct fleet_agent *a)
 {
         for (unsigned i = 0; i < f->o.secrets; i++)
                 life_done(&a->ward[i].life);
-        token_unref(a->token);
+        token_unref(a->session.token);
         token_unref(a->old);
         *a = (struct fleet_agent){.ward = a->ward, .place = a->place};
 }

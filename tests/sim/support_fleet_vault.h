@@ -5,7 +5,7 @@
 #include <stdint.h>
 
 #include "agent/rules/life.h"
-#include "agent/rules/token.h"
+#include "agent/rules/session.h"
 #include "tests/sim/support_fleet.h"
 
 #define FLEET_START_USEC (1000 * USEC_PER_SEC)
@@ -25,11 +25,10 @@ struct fleet_ward { /* one secret of one agent */
 };
 
 struct fleet_agent {
-        struct token *token, *old;  /* old: leases of it are still held */
+        struct session session;
+        struct token *old;          /* The replaced token, while it has claims. */
         uint64_t token_max_usec;    /* as Vault knows it */
         struct fleet_flight flight; /* of the token */
-        struct backoff login_backoff;
-        uint64_t login_usec; /* not before */
         bool shut, told_away;
         uint64_t shut_usec, probe_usec, probe_wait_usec;
         struct fleet_ward *ward;

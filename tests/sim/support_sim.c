@@ -66,8 +66,7 @@ struct sim *sim_new_(const struct sim_options *o)
         s->wall_off_s = 1.7e9;
         s->random = (42 + o->seed) * UINT64_C(0x9e3779b97f4a7c15);
         s->latency_s = 0.01;
-        s->login_backoff = (struct backoff){.base_usec = USEC_PER_SEC, .cap_usec = 60 * USEC_PER_SEC};
-        s->had_token = true;
+        session_init(&s->session);
         bucket_init(&s->bucket, s->o.burst, (uint64_t)(s->now_s * 1e6));
         s->interval_s = (double)s->bucket.interval_usec / 1e6;
         life_init(&s->life, &config,
@@ -272,46 +271,23 @@ static void set_away(struct sim *s, double outage_s)
                 life_on_vault_back(&s->life, sim_instant(s), (uint64_t)(outage_s * 1e6));
 }
 
-/* The agent's auth in small. Return: was there something to do? */
+/* Returns true if there was something to do. */
 static bool auth_step(struct sim *s, double *ret_at_s)
 {
-        struct token *t = s->token[s->current_token].token;
         struct instant now = sim_instant(s);
-        enum token_step what;
-        uint64_t at;
+        struct session_action a;
 
-        *ret_at_s = NEVER_S;
-        if (!token_alive(t, now) && s->had_token) {
-                s->had_token = false;
-                t->dead = true;
-                life_on_token_gone(&s->life, now, t);
-                set_away(s, 0);
-                return true;
-        }
-        s->had_token = token_alive(t, now);
-        if (s->o.token_ttl_s == 0 || s->gate_shut || s->auth_flight.flying)
-                return false;
-        what = token_next(t, now, &at);
-        if (s->doubt && s->had_token) {
-                s->doubt = false;
-                send(s, &s->auth_flight, SIM_TOKEN_LOOK_UP);
-                return true;
-        }
-        if (what == TOKEN_RENEW) {
-                send(s, &s->auth_flight, SIM_TOKEN_RENEW);
-                return true;
-        }
-        if (what == TOKEN_LOGIN && s->now_s >= s->login_at_s) {
-                send(s, &s->auth_flight, SIM_LOGIN);
-                return true;
-        }
-        if (at != USEC_NEVER)
-                *ret_at_s = (double)at / 1e6 + 1e-6;
-        if (what == TOKEN_LOGIN && s->login_at_s < *ret_at_s)
-                *ret_at_s = s->login_at_s;
-        if (s->had_token && t->end_usec != USEC_NEVER && (double)t->end_usec / 1e6 < *ret_at_s)
-                *ret_at_s = (double)t->end_usec / 1e6 + 1e-6;
-        return false;
+        s->session.facts.is_vault_down = s->gate_shut || s->o.token_ttl_s == 0;
+        a = session_next(&s->session, now);
+        session_begin(&s->session, now, a.step);
+        *ret_at_s = a.at_usec == USEC_NEVER ? NEVER_S : (double)a.at_usec / 1e6 + 1e-6;
+        if (a.step == SESSION_EXPIRE)
+                life_on_token_gone(&s->life, now, s->session.token);
+        else if (a.step == SESSION_LOG_IN)
+                send(s, &s->login_flight, SIM_LOGIN);
+        else if (a.step == SESSION_RENEW || a.step == SESSION_VERIFY)
+                send(s, &s->check_flight, a.step == SESSION_RENEW ? SIM_TOKEN_RENEW : SIM_TOKEN_LOOK_UP);
+        return a.step != SESSION_WAIT;
 }
 
 /* One thing at one moment. Return: false where only time can change something; *ret_at_s says until when. */
@@ -351,13 +327,9 @@ static bool step(struct sim *s, double *ret_at_s)
         return true;
 }
 
-static struct sim_flight *next_landing(struct sim *s)
+static struct sim_flight *first_to_land(struct sim_flight *a, struct sim_flight *b)
 {
-        struct sim_flight *a = &s->flight, *b = &s->auth_flight;
-
-        if (!a->flying || !b->flying)
-                return a->flying ? a : b->flying ? b : NULL;
-        return a->lands_s <= b->lands_s ? a : b;
+        return !b->flying || (a->flying && a->lands_s <= b->lands_s) ? a : b;
 }
 
 void sim_run_to(struct sim *s, double seconds)
@@ -373,8 +345,8 @@ void sim_run_to(struct sim *s, double seconds)
                 }
                 spin = 0;
                 next = at < target ? at : target;
-                f = next_landing(s);
-                if (f && f->lands_s <= next) {
+                f = first_to_land(&s->flight, first_to_land(&s->check_flight, &s->login_flight));
+                if (f->flying && f->lands_s <= next) {
                         advance(s, f->lands_s);
                         sim_land(s, f);
                 } else {
@@ -424,6 +396,8 @@ void sim_away(struct sim *s, bool away)
 
         if (!s->gate_shut)
                 s->shut_s = s->now_s;
+        else if (!away)
+                session_on_vault_back(&s->session, sim_instant(s), (uint64_t)(outage_s * 1e6));
         s->gate_shut = away;
         set_away(s, outage_s);
 }
@@ -441,8 +415,8 @@ void sim_reject(struct sim *s, bool denied)
 void sim_suspend(struct sim *s, double seconds)
 {
         s->now_s += seconds;
-        s->flight.cut = s->auth_flight.cut = true;
-        s->flight.lands_s = s->auth_flight.lands_s = s->now_s;
+        s->flight.cut = s->check_flight.cut = s->login_flight.cut = true;
+        s->flight.lands_s = s->check_flight.lands_s = s->login_flight.lands_s = s->now_s;
 }
 
 unsigned sim_count(const struct sim *s, int op)
@@ -471,6 +445,5 @@ void sim_revoke_token(struct sim *s)
 void sim_new_token(struct sim *s)
 {
         sim_token_make(s);
-        s->current_token = s->tokens - 1;
         sim_wish(s, LIFE_WHY_TOKEN);
 }

@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 #include "agent/rules/life.h"
-#include "agent/rules/token.h"
+#include "agent/rules/session.h"
 
 #define SIM_LEASES_MAX 8192
 #define SIM_TOKENS_MAX 1024
@@ -91,16 +91,12 @@ struct sim {
         struct sim_token token[SIM_TOKENS_MAX];
         unsigned tokens, current_token; /* the one in use */
         struct life_action action;      /* in flight for the secret */
-        struct sim_flight flight, auth_flight;
+        struct sim_flight flight, check_flight, login_flight;
         double latency_s;
         bool gate_shut;
         double shut_s;
         unsigned content, read_content; /* static: what the server has, what was read last */
-        /* the agent's auth, in small */
-        double login_at_s, doubted_s;
-        bool doubt; /* a 403 came: lookup-self is to be asked */
-        bool had_token;
-        struct backoff login_backoff;
+        struct session session;
         /* counted */
         unsigned count[SIM_OPS];
         double served_dead_s;  /* time that a version was served whose end was known */

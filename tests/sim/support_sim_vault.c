@@ -32,7 +32,9 @@ struct sim_token *sim_token_make(struct sim *s)
         t->token = token_new(s->tokens + 1, secret_new_from("t", 1), "a");
         token_granted(t->token, sim_instant(s), (uint64_t)(s->now_s * 1e6), (uint64_t)(ttl * 1e6), renewable,
                       s->o.token_batch);
-        s->tokens++;
+        s->current_token = s->tokens++;
+        s->check_flight.flying = s->login_flight.flying = false;
+        session_on_logged_in(&s->session, t->token);
         return t;
 }
 
@@ -224,39 +226,34 @@ static void tell_secret(struct sim *s, const struct sim_flight *f, const struct 
 static void logged_in(struct sim *s)
 {
         sim_token_make(s);
-        s->current_token = s->tokens - 1;
-        backoff_reset(&s->login_backoff);
         s->life.no_look_ups = false;
         life_wish(&s->life, LIFE_WHY_TOKEN, (uint64_t)(s->now_s * 1e6) + (uint64_t)(sim_random(s) * 1e6));
 }
 
 static void tell_auth(struct sim *s, const struct sim_flight *f, const struct done *d, uint64_t retry)
 {
-        struct token *t = s->token[f->token].token;
         struct instant now = sim_instant(s);
         uint64_t ttl = (uint64_t)(d->ttl_s + 1e-6) * 1000000; /* whole seconds */
+        bool is_refused = d->outcome == VAULT_REFUSED || d->outcome == VAULT_FORBIDDEN;
+        const struct login_result failure = {.end = is_refused ? LOGIN_REFUSED : LOGIN_NO_ANSWER,
+                                             .retry_after_usec = retry};
+        const struct vault_reply reply = {
+                .outcome = d->outcome,
+                .asked_usec = now.boot_usec,
+                .retry_after_usec = retry,
+                .auth = {.ttl_usec = ttl, .renewable = true},
+                .token = {.ttl_usec = ttl, .renewable = s->o.token_ttl_s > 0, .is_batch = s->o.token_batch}};
 
         if (f->op == SIM_LOGIN && d->outcome == VAULT_OK)
                 logged_in(s);
         else if (f->op == SIM_LOGIN)
-                s->login_at_s = s->now_s + (double)backoff_next(&s->login_backoff, now.random) / 1e6;
-        else if (f->op == SIM_TOKEN_RENEW && d->outcome == VAULT_OK)
-                token_renewed(t, now, now.boot_usec, ttl, true);
+                session_on_login_failed(&s->session, now, &failure);
         else if (f->op == SIM_TOKEN_RENEW)
-                token_renew_failed(t, now, d->outcome, retry);
-        else if (d->outcome == VAULT_OK)
-                token_granted(t, now, now.boot_usec, ttl, !s->o.token_batch, s->o.token_batch);
-        else if (d->outcome == VAULT_FORBIDDEN && !sim_token_is_alive(s, f->token))
-                t->dead = true;
-}
-
-/* Rule 7: a 403 of a living token forbids that path; lookup-self tells, once in 10 s for all who ask. */
-static void doubt(struct sim *s, unsigned token)
-{
-        if (token != s->current_token || s->now_s < s->doubted_s + 10)
-                return;
-        s->doubt = true;
-        s->doubted_s = s->now_s;
+                session_on_renewal(&s->session, now, &reply);
+        else
+                session_on_lookup(&s->session, now, &reply);
+        if (f->op == SIM_TOKEN_LOOK_UP && s->session.token->dead)
+                life_on_token_gone(&s->life, now, s->session.token);
 }
 
 void sim_land(struct sim *s, struct sim_flight *f)
@@ -271,6 +268,8 @@ void sim_land(struct sim *s, struct sim_flight *f)
                 d = (struct done){.outcome = r->outcome, .word = r->word};
         else
                 d = done_at_server(s, f);
+        if (f->op == SIM_TOKEN_LOOK_UP && d.outcome == VAULT_FORBIDDEN && sim_token_is_alive(s, f->token))
+                d.outcome = VAULT_UNAVAILABLE; /* This Vault lets every live token look itself up. */
         if (r->lost && !f->cut) {
                 if (d.lease && f->op == SIM_MINT)
                         d.lease->unknown = true;
@@ -280,8 +279,8 @@ void sim_land(struct sim *s, struct sim_flight *f)
         }
         if (f->op == SIM_REVOKE && d.outcome != VAULT_OK && named(s))
                 named(s)->excused = true;
-        if (d.outcome == VAULT_FORBIDDEN && f->op != SIM_LOGIN && f->op != SIM_TOKEN_LOOK_UP)
-                doubt(s, f->token);
+        if (d.outcome == VAULT_FORBIDDEN && f == &s->flight && f->token == s->current_token)
+                session_on_denied(&s->session, true);
         if (f == &s->flight)
                 tell_secret(s, f, &d, (uint64_t)(r->retry_after_s * 1e6));
         else

@@ -95,7 +95,7 @@ static void rule_6_token_that_cannot_be_renewed_is_replaced_in_time(void **state
                 sim_run_to(s, 3 * 86400);
                 assert_true(s->nothing_s == 0);
                 assert_int_equal(sim_count(s, LIFE_LOSE), 0);
-                assert_in_range(sim_count(s, SIM_LOGIN), 72, 110);
+                assert_in_range(sim_count(s, SIM_LOGIN), 72, 120); /* At most one per 60 % of the TTL. */
                 sim_free(s);
         }
         (void)state;
@@ -109,7 +109,7 @@ static void rule_6_look_ups_put_nothing_off(void **state)
         sim_run_to(s, 1);
         s->nothing_s = 0;
         while (sim_time(s) < 86400) {
-                s->doubt = true;
+                session_on_denied(&s->session, true);
                 sim_run_for(s, 11);
         }
         assert_true(s->nothing_s == 0);
@@ -119,7 +119,7 @@ static void rule_6_look_ups_put_nothing_off(void **state)
 
         s = sim_new(.lease_s = 3600, .token_ttl_s = 3600, .token_batch = true);
         for (int i = 0; i < 196; i++) { /* 2156 s; 60 % of the token's life are 2160 s */
-                s->doubt = true;
+                session_on_denied(&s->session, true);
                 sim_run_for(s, 11);
         }
         assert_int_equal(sim_count(s, SIM_LOGIN), 0);
