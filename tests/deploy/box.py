@@ -192,6 +192,10 @@ class Machine:
     def is_active(self, unit):
         return self.try_sh(f"systemctl is-active --quiet {unit}").returncode == 0
 
+    def wait_state(self, unit: str, state: str) -> None:
+        """A daemon can respond before systemd knows that it is ready, and an unneeded socket stops only after its service."""
+        wait_until(f"{unit} to be {state}", lambda: self.show(unit, "ActiveState")["ActiveState"] == state)
+
     def drop_in(self, unit, text):
         self.put(f"/etc/systemd/system/{unit}.d/test.conf", text)
         self.sh("systemctl daemon-reload")
@@ -201,6 +205,10 @@ class Machine:
 
     def restarts(self, unit):
         return int(self.show(unit, "NRestarts")["NRestarts"])
+
+    def messages(self, match: str) -> str:
+        """Return the messages that these arguments of journalctl select, once journald has stored all that were sent."""
+        return self.sh(f"journalctl --sync && journalctl -q --no-pager -o cat {match}")
 
     def journal(self):
         return self.try_sh("journalctl -q --no-pager -o short-precise").stdout

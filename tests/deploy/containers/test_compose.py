@@ -185,6 +185,7 @@ def test_hup_rotates_under_load(stack):
         stack.compose("kill", "-s", "HUP", "agent")
         wait_until("new versions", lambda: all(stack.versions()[n] != before[n] for n in ("db", "tls")))
         wait_until("the old user to be gone", lambda: not users & stack.users())
+        wait_until("the new certificate to be served", lambda: len(load.serials) > 1)
         settle(stack, load)
         load.wait_enough()
     load.check(stack)
@@ -200,7 +201,10 @@ def test_vault_comes_back_unsealed(stack):
         load.wait_enough()
     load.check(stack)
     # It can do its work again, not just answer.
+    users = stack.users()
     stack.rotate()
+    # If the next test interrupted this revocation, Vault would finish it during a later test that compares the users.
+    wait_until("the old user to be dropped", lambda: users - stack.users())
 
 
 def test_a_machine_that_starts_again_needs_nobody(stack):
@@ -261,7 +265,8 @@ def test_the_query_log_is_on_while_watched_and_shows_no_password(stack, tmp_path
     assert "INSERT INTO notes" in shown
     assert "IDENTIFIED BY '***'" in shown and shown.count("IDENTIFIED BY '") == shown.count("IDENTIFIED BY '***'")
     wait_until("the log to be off", lambda: stack.sql("SELECT @@general_log") == [["0"]])
-    assert not [line for line in stack.exec("db", "sh", "-c", "cat /proc/[0-9]*/cmdline").split("\0") if line == "tail"]
+    commands = "cat /proc/[0-9]*/cmdline || true"  # A process of the health check can exit before cat reads its file.
+    wait_until("tail to exit", lambda: "tail" not in stack.exec("db", "sh", "-c", commands).split("\0"))
 
 
 def test_a_program_under_exec_gets_each_new_user(stack):

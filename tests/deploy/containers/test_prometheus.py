@@ -111,14 +111,13 @@ def test_a_healthy_stack_is_silent(scraped):
 
 def test_every_query_of_the_dashboard_runs(scraped):
     assert len(expressions()) > 30
-    empty = []
     for title, expression in expressions():
         try:
             if not scraped.query(expression) and not any(word in expression for word in RARE):
-                empty.append(f"{title}: {expression}")
+                # A rate needs two scrapes, and each job and rule group has its own schedule.
+                wait_until(f"a result of {expression}", lambda query=expression: scraped.query(query), step=1)
         except Failed as e:
             pytest.fail(f"{title}: {e}")
-    assert not empty, empty
 
 
 def test_the_dashboard_has_grafanas_shape():

@@ -46,6 +46,7 @@ def rights(deployed):
 def in_unit(d, unit, command, *properties):
     """Return: as subprocess.run() does, of the command in a unit of that name, with the rights of group notes."""
     words = " ".join(f"-p {p}" for p in ("User=nobody", "Group=notes", *properties))
+    wait_until("the unit's name to be free", lambda: d.box.show(f"{unit}.service", "LoadState")["LoadState"] == "not-found")
     return d.box.try_sh(f"systemd-run -q --wait --pipe --collect --unit={unit} {words} {command}")
 
 
@@ -130,7 +131,7 @@ ExecStart=/bin/sh -c 'cd $CREDENTIALS_DIRECTORY && for f in *; do echo "%n $f=<$
 
 
 def said_by(d, unit):
-    return d.box.sh(f"journalctl --sync && journalctl -q --no-pager -o cat -u {unit}")
+    return d.box.messages(f"-u {unit}")
 
 
 def test_units_load_their_credentials_from_the_agent(rights):
@@ -188,7 +189,7 @@ def test_a_start_wakes_the_agent_by_a_socket_of_systemds(rights):
         assert d.box.sh(f"stat -c '%a %U' {CREDENTIALS}").split() == ["600", "root"]
         assert not d.box.is_active("leasekeeperd")
         d.box.sh("systemctl start reader")
-        assert d.box.is_active("leasekeeperd")
+        d.box.wait_state("leasekeeperd", "active")
         assert f"reader.service database=<{d.stand.names.database}>" in said_by(d, "reader")
     finally:
         d.box.sh("systemctl disable leasekeeperd-credential.socket; systemctl stop leasekeeperd leasekeeperd-credential.socket")

@@ -73,7 +73,7 @@ def test_a_connect_starts_the_agent(deployed):
     try:
         assert not deployed.box.is_active("leasekeeperd")
         assert deployed.versions()
-        assert deployed.box.is_active("leasekeeperd")
+        deployed.box.wait_state("leasekeeperd", "active")
     finally:
         deployed.box.sh("systemctl disable leasekeeperd.socket")
     assert deployed.box.sh("stat -c '%a %U %G' /run/leasekeeper/agent.sock").split() == ["660", "leasekeeper", "notes"]
@@ -88,10 +88,10 @@ def test_a_connect_starts_the_app(deployed):
     try:
         assert not deployed.box.is_active("notesd")
         deployed.app.add("woken up")
-        assert deployed.box.is_active("notesd")
+        deployed.box.wait_state("notesd", "active")
     finally:
         deployed.box.sh("systemctl disable notesd.socket")
-    said = deployed.box.sh("journalctl -q --no-pager _PID=%d" % deployed.box.pid("notesd"))
+    said = deployed.box.messages(f"_PID={deployed.box.pid('notesd')}")
     assert said.count("using the socket passed by the service manager") == 2
     assert "will get no response" not in said
 
@@ -100,12 +100,15 @@ def test_a_port_of_the_unit_that_nobody_serves_is_named(deployed):
     other = free_port()
     deployed.box.put("/etc/systemd/system/notesd.socket.d/zz-more.conf", f"[Socket]\nListenStream=127.0.0.1:{other}\n")
     try:
-        deployed.box.sh("systemctl daemon-reload && systemctl stop notesd && systemctl start notesd")
+        deployed.box.sh("systemctl daemon-reload && systemctl stop notesd")
+        deployed.box.wait_state("notesd.socket", "inactive")
+        deployed.box.sh("systemctl start notesd")
         deployed.wait_ready()
-        said = deployed.box.sh("journalctl -q --no-pager _PID=%d" % deployed.box.pid("notesd"))
+        said = deployed.box.messages(f"_PID={deployed.box.pid('notesd')}")
         assert f"127.0.0.1:{other}, but no listener has that address" in said
     finally:
         deployed.box.sh("rm /etc/systemd/system/notesd.socket.d/zz-more.conf && systemctl daemon-reload && systemctl stop notesd")
+        deployed.box.wait_state("notesd.socket", "inactive")
 
 
 # What an operator does, under load
@@ -143,7 +146,7 @@ def test_restart_of_the_app_under_load(deployed):
         load.wait_enough()
     load.check(deployed.stand)
     assert deployed.box.pid("notesd") not in (0, pid)
-    assert "connections still open" not in deployed.box.sh(f"journalctl -q --no-pager _PID={pid}")
+    assert "connections still open" not in deployed.box.messages(f"_PID={pid}")
 
 
 def test_a_stop_of_the_app_waits_ten_seconds_at_most(deployed):
@@ -213,7 +216,7 @@ def test_a_hung_agent_is_ended_by_the_watchdog(deployed):
         settle(deployed, load, 40)
         load.wait_enough()
     load.check(deployed.stand)
-    assert "Watchdog timeout" in deployed.box.sh("journalctl -q --no-pager -u leasekeeperd")
+    assert "Watchdog timeout" in deployed.box.messages("-u leasekeeperd")
 
 
 def test_a_configuration_that_does_not_check_changes_nothing(deployed):

@@ -33,7 +33,7 @@ def test_a_kernel_without_noswap_and_peerpidfd(deployed):
 def test_swap_is_told(deployed):
     """In the status at once, and in the log at the start: without noswap what lies in /run may reach a disk."""
     def warnings():
-        said = deployed.box.sh(f"journalctl -q --no-pager _PID={deployed.box.pid('leasekeeperd')}")
+        said = deployed.box.messages(f"_PID={deployed.box.pid('leasekeeperd')}")
         return [line for line in said.splitlines() if "swap is on and this tmpfs may be swapped out" in line]
     assert deployed.status()["kernel"]["swap"] is False
     assert not warnings()
