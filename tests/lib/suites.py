@@ -54,7 +54,7 @@ class Run:
         self._began, self._timed_out = time.monotonic(), False
         with self.log.open("w") as log:
             print(f"$ {self.suite.command}", file=log, flush=True)
-            # Linux divides the CPU among sessions and cgroups first, so a suite with many processes cannot starve another's containers.
+            # Linux divides the CPU among sessions first, so a suite with many processes cannot starve another suite.
             self.process = subprocess.Popen(self.suite.command, shell=True, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                                             start_new_session=True)
 
