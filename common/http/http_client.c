@@ -27,8 +27,19 @@
 #define STALL_SEC           15L
 #define RETRY_AFTER_MAX_SEC UINT64_C(86400)
 
-struct http_sock {
+/* A multi handle, with its kept connections and resolved names. */
+struct http_pool {
         struct http_client *client;
+        struct http_pool *older;
+        CURLM *multi;
+        struct loop_timer *timer;
+        uint64_t created_usec;
+        unsigned calls_len;
+        LIST_HEAD(, http_sock) socks;
+};
+
+struct http_sock {
+        struct http_pool *pool;
         struct loop_watch *watch;
         LIST_ENTRY(http_sock) entry;
 };
@@ -38,6 +49,7 @@ enum field { FIELD_LOCATION, FIELD_DATE, FIELD_RETRY_AFTER, FIELD_KEPT, FIELD_CO
 
 struct http_call {
         struct http_client *client;
+        struct http_pool *pool;
         LIST_ENTRY(http_call) entry;
         CURL *easy;
         struct curl_slist *headers;
@@ -63,9 +75,7 @@ struct http_call {
 
 struct http_client {
         struct loop *loop;
-        struct loop_timer *timer;
-        CURLM *multi;
-        uint64_t multi_usec; /* when multi, and with it the connection cache, was created */
+        struct http_pool *pool; /* New calls use this one. Older pools last until their calls have ended. */
         struct http_client_model model;
         uint64_t timeout_usec;
         unsigned conns_max;
@@ -75,7 +85,6 @@ struct http_client {
         bool is_dead;
         struct http_call *large; /* The one call whose body may exceed HTTP_CLIENT_BODY_LARGE, or NULL. */
         LIST_HEAD(, http_call) calls;
-        LIST_HEAD(, http_sock) socks;
 };
 
 static int error_of(CURLcode code)
@@ -250,6 +259,7 @@ static void abandon_lookup(struct http_call *call)
         struct http_call *rest = mem_new(sizeof(*rest));
 
         *rest = (struct http_call){.client = c,
+                                   .pool = call->pool,
                                    .easy = call->easy,
                                    .headers = call->headers,
                                    .request_body = call->request_body,
@@ -261,6 +271,38 @@ static void abandon_lookup(struct http_call *call)
         curl_easy_setopt(rest->easy, CURLOPT_ERRORBUFFER, rest->detail);
         (void)watch_lookup(rest);
         LIST_INSERT_HEAD(&c->calls, rest, entry);
+        rest->pool->calls_len++;
+}
+
+/* Return: the next older pool. */
+static struct http_pool *pool_free(struct http_pool *pool)
+{
+        struct http_pool *older = pool->older;
+
+        curl_multi_cleanup(pool->multi);
+        while (!LIST_EMPTY(&pool->socks)) {
+                struct http_sock *s = LIST_FIRST(&pool->socks);
+
+                LIST_REMOVE(s, entry);
+                loop_watch_free(s->watch);
+                mem_free(s);
+        }
+        loop_timer_free(pool->timer);
+        mem_free(pool);
+        return older;
+}
+
+/* This is always deferred, because collect() may still be reading a pool. */
+static void free_drained_pools(void *arg)
+{
+        const struct http_client *c = arg;
+
+        for (struct http_pool **p = &c->pool->older; *p;) {
+                if ((*p)->calls_len == 0)
+                        *p = pool_free(*p);
+                else
+                        p = &(*p)->older;
+        }
 }
 
 /* After this nothing of curl or of the loop leads to the call any more. */
@@ -270,7 +312,9 @@ static void call_detach(struct http_call *call)
         if (call->is_resolving && !call->is_abandoned && !call->client->is_dead)
                 abandon_lookup(call);
         if (call->easy)
-                curl_multi_remove_handle(call->client->multi, call->easy);
+                curl_multi_remove_handle(call->pool->multi, call->easy);
+        if (--call->pool->calls_len == 0 && call->pool != call->client->pool)
+                loop_defer(call->client->loop, free_drained_pools, call->client);
         if (call->timer)
                 loop_timer_cancel(call->timer);
         if (call->client->large == call)
@@ -348,13 +392,14 @@ static void finish_curl(struct http_call *call, CURLcode code)
 }
 
 /* What curl has brought to an end. */
-static void collect(struct http_client *c)
+static void collect(const struct http_pool *pool)
 {
+        struct http_client *c = pool->client;
         CURLMsg *msg;
         int left;
 
         c->busy++;
-        while (!c->is_dead && (msg = curl_multi_info_read(c->multi, &left))) {
+        while (!c->is_dead && (msg = curl_multi_info_read(pool->multi, &left))) {
                 CURLcode code = msg->data.result;
                 char *call = NULL;
 
@@ -367,15 +412,15 @@ static void collect(struct http_client *c)
 }
 
 /* Names are looked up in threads that libcurl makes here. */
-static void act(struct http_client *c, curl_socket_t fd, int mask)
+static void act(const struct http_pool *pool, curl_socket_t fd, int mask)
 {
         sigset_t before;
         int running;
 
         thread_block_signals(&before);
-        curl_multi_socket_action(c->multi, fd, mask, &running);
+        curl_multi_socket_action(pool->multi, fd, mask, &running);
         thread_unblock_signals(&before);
-        collect(c);
+        collect(pool);
 }
 
 static void on_timer(void *arg)
@@ -387,7 +432,7 @@ static void on_socket(int fd, unsigned what, void *arg)
 {
         struct http_sock *s = arg;
 
-        act(s->client, fd, (what & LOOP_READ ? CURL_CSELECT_IN : 0) | (what & LOOP_WRITE ? CURL_CSELECT_OUT : 0));
+        act(s->pool, fd, (what & LOOP_READ ? CURL_CSELECT_IN : 0) | (what & LOOP_WRITE ? CURL_CSELECT_OUT : 0));
 }
 
 static void on_deadline(void *arg)
@@ -405,19 +450,19 @@ static void on_deadline(void *arg)
 
 static int on_curl_timer(CURLM *multi, long timeout_msec, void *arg)
 {
-        struct http_client *c = arg;
+        const struct http_pool *pool = arg;
 
         (void)multi;
         if (timeout_msec < 0)
-                loop_timer_cancel(c->timer);
+                loop_timer_cancel(pool->timer);
         else
-                loop_timer_in(c->timer, (uint64_t)timeout_msec * USEC_PER_MSEC);
+                loop_timer_in(pool->timer, (uint64_t)timeout_msec * USEC_PER_MSEC);
         return 0;
 }
 
 static int on_curl_socket(CURL *easy, curl_socket_t fd, int what, void *arg, void *sock_arg)
 {
-        struct http_client *c = arg;
+        struct http_pool *pool = arg;
         struct http_sock *s = sock_arg;
         unsigned mask = (what & CURL_POLL_IN ? LOOP_READ : 0U) | (what & CURL_POLL_OUT ? LOOP_WRITE : 0U);
 
@@ -427,7 +472,7 @@ static int on_curl_socket(CURL *easy, curl_socket_t fd, int what, void *arg, voi
                         LIST_REMOVE(s, entry);
                         loop_watch_free(s->watch);
                         mem_free(s);
-                        curl_multi_assign(c->multi, fd, NULL);
+                        curl_multi_assign(pool->multi, fd, NULL);
                 }
                 return 0;
         }
@@ -436,10 +481,10 @@ static int on_curl_socket(CURL *easy, curl_socket_t fd, int what, void *arg, voi
                 return 0;
         }
         s = mem_new(sizeof(*s));
-        s->client = c;
-        s->watch = loop_watch_new(c->loop, fd, mask, on_socket, s);
-        LIST_INSERT_HEAD(&c->socks, s, entry);
-        curl_multi_assign(c->multi, fd, s);
+        s->pool = pool;
+        s->watch = loop_watch_new(pool->client->loop, fd, mask, on_socket, s);
+        LIST_INSERT_HEAD(&pool->socks, s, entry);
+        curl_multi_assign(pool->multi, fd, s);
         return 0;
 }
 
@@ -484,48 +529,47 @@ static size_t on_curl_head(char *bytes, size_t size, size_t count, void *arg)
         return len;
 }
 
-static void set_multi(struct http_client *c)
+static bool add_pool(struct http_client *c)
 {
-        long max = (long)c->conns_max;
+        CURLM *multi = curl_multi_init();
+        struct http_pool *pool;
 
-        c->multi_usec = clock_boottime_usec();
-        curl_multi_setopt(c->multi, CURLMOPT_SOCKETFUNCTION, on_curl_socket);
-        curl_multi_setopt(c->multi, CURLMOPT_SOCKETDATA, c);
-        curl_multi_setopt(c->multi, CURLMOPT_TIMERFUNCTION, on_curl_timer);
-        curl_multi_setopt(c->multi, CURLMOPT_TIMERDATA, c);
-        curl_multi_setopt(c->multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, max);
-        curl_multi_setopt(c->multi, CURLMOPT_MAXCONNECTS, max);
-        curl_multi_setopt(c->multi, CURLMOPT_PIPELINING, CURLPIPE_NOTHING);
+        if (!multi)
+                return false;
+        pool = mem_new(sizeof(*pool));
+        *pool = (struct http_pool){.client = c,
+                                   .older = c->pool,
+                                   .multi = multi,
+                                   .timer = loop_timer_new(c->loop, on_timer, pool),
+                                   .created_usec = clock_boottime_usec()};
+        c->pool = pool;
+        curl_multi_setopt(multi, CURLMOPT_SOCKETFUNCTION, on_curl_socket);
+        curl_multi_setopt(multi, CURLMOPT_SOCKETDATA, pool);
+        curl_multi_setopt(multi, CURLMOPT_TIMERFUNCTION, on_curl_timer);
+        curl_multi_setopt(multi, CURLMOPT_TIMERDATA, pool);
+        curl_multi_setopt(multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, (long)c->conns_max);
+        curl_multi_setopt(multi, CURLMOPT_MAXCONNECTS, (long)c->conns_max);
+        curl_multi_setopt(multi, CURLMOPT_PIPELINING, CURLPIPE_NOTHING);
+        return true;
 }
 
-static void close_multi(struct http_client *c)
+void http_client_reconnect(struct http_client *c)
 {
-        if (c->multi)
-                curl_multi_cleanup(c->multi);
-        c->multi = NULL;
-        while (!LIST_EMPTY(&c->socks)) {
-                struct http_sock *s = LIST_FIRST(&c->socks);
-
-                LIST_REMOVE(s, entry);
-                loop_watch_free(s->watch);
-                mem_free(s);
-        }
+        if (add_pool(c))
+                loop_defer(c->loop, free_drained_pools, c);
 }
 
-/* If libcurl cannot limit the lifetime of a connection, the whole connection cache is replaced while it is idle. */
+bool http_client_is_idle(const struct http_client *c)
+{
+        return LIST_EMPTY(&c->calls);
+}
+
+/* If libcurl cannot limit the lifetime of a connection, the whole pool is replaced. */
 static void expire_connections(struct http_client *c)
 {
-        CURLM *multi;
-
-        if (c->model.limits_conn_life || !LIST_EMPTY(&c->calls) ||
-            clock_boottime_usec() - c->multi_usec < HTTP_CONN_LIFE_SEC * USEC_PER_SEC)
-                return;
-        multi = curl_multi_init();
-        if (!multi)
-                return;
-        close_multi(c);
-        c->multi = multi;
-        set_multi(c);
+        if (!c->model.limits_conn_life &&
+            clock_boottime_usec() - c->pool->created_usec >= HTTP_CONN_LIFE_SEC * USEC_PER_SEC)
+                http_client_reconnect(c);
 }
 
 struct http_client *http_client_new(struct loop *loop, const struct http_client_config *config, char **ret_error)
@@ -536,19 +580,15 @@ struct http_client *http_client_new(struct loop *loop, const struct http_client_
         c->loop = loop;
         c->timeout_usec = config->timeout_usec ? config->timeout_usec : TIMEOUT_USEC;
         c->conns_max = config->conns_max ? config->conns_max : CONNS_MAX;
-        c->timer = loop_timer_new(loop, on_timer, c);
         LIST_INIT(&c->calls);
-        LIST_INIT(&c->socks);
 
         error = http_client_model_make(&c->model, config);
-        c->multi = curl_multi_init();
-        if (!error && !c->multi)
+        if (!error && !add_pool(c))
                 error = mem_printf("%s: libcurl cannot be initialized", config->address);
         if (error) {
                 *ret_error = error;
                 return http_client_free(c);
         }
-        set_multi(c);
         return c;
 }
 
@@ -560,8 +600,9 @@ struct http_client *http_client_free(struct http_client *c)
         c->is_dead = true;
         while (!LIST_EMPTY(&c->calls))
                 http_call_cancel(LIST_FIRST(&c->calls));
-        close_multi(c);
-        loop_timer_free(c->timer);
+        loop_defer_cancel(c->loop, free_drained_pools, c);
+        while (c->pool)
+                c->pool = pool_free(c->pool);
         http_client_model_done(&c->model);
         leave(c);
         return NULL;
@@ -711,7 +752,8 @@ static const char *begin(struct http_call *call, const struct http_client_reques
         refused = set_headers(call, request);
         if (refused)
                 return refused;
-        return curl_multi_add_handle(c->multi, call->easy) == CURLM_OK ? NULL : "libcurl cannot start the request";
+        return curl_multi_add_handle(call->pool->multi, call->easy) == CURLM_OK ? NULL
+                                                                                : "libcurl cannot start the request";
 }
 
 struct http_call *http_client_send(struct http_client *c, const struct http_client_request *request,
@@ -721,6 +763,8 @@ struct http_call *http_client_send(struct http_client *c, const struct http_clie
 
         expire_connections(c);
         call->client = c;
+        call->pool = c->pool;
+        call->pool->calls_len++;
         call->on_reply = on_reply;
         call->arg = arg;
         call->start_usec = clock_monotonic_usec();

@@ -73,5 +73,8 @@ struct http_client *http_client_free(struct http_client *c); /* takes NULL; call
  * be sent (a control character in a field) is told through on_reply as well. */
 struct http_call *http_client_send(struct http_client *c, const struct http_client_request *request, http_reply_fn on_reply, void *arg);
 void http_call_cancel(struct http_call *call); /* no callback any more, but the server may still do it; not in its own on_reply; takes NULL */
+/* Later calls resolve the server's name again and use new connections. Calls in progress finish on the old ones. Allowed in on_reply. */
+void http_client_reconnect(struct http_client *c);
+bool http_client_is_idle(const struct http_client *c); /* No call is in progress. */
 
 #endif

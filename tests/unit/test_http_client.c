@@ -123,6 +123,28 @@ static void connection_is_reused(void **state)
         http_client_free(c);
 }
 
+static void reconnect_lets_a_call_finish_but_does_not_reuse_its_connection(void **state)
+{
+        struct http_client *c = fake_client(&fake_vault, (struct http_client_config){0});
+        struct fake_answer a = {.left = 1};
+
+        (void)state;
+        secret_free(fake_get(c, "/v1/afresh").body);
+        http_client_send(c, &(struct http_client_request){.method = "GET", .path = "/v1/afresh"}, fake_on_answer, &a);
+        http_client_reconnect(c);
+        assert_false(http_client_is_idle(c));
+        fake_run_loop();
+        assert_int_equal(a.error, 0);
+        assert_true(http_client_is_idle(c));
+        assert_int_equal(fake_connections("afresh"), 1);
+        for (int i = 0; i < 2; i++)
+                secret_free(fake_get(c, "/v1/afresh").body);
+        assert_int_equal(fake_connections("afresh"), 2);
+        secret_free(a.body);
+        http_client_reconnect(c);
+        http_client_free(c);
+}
+
 static void calls_beyond_conns_max_wait_their_turn(void **state)
 {
         struct http_client *c = fake_client(&fake_vault, (struct http_client_config){.conns_max = 4});
@@ -543,6 +565,8 @@ int main(void)
                 cmocka_unit_test_setup(what_cannot_be_sent_is_told_later, fake_before_each),
                 cmocka_unit_test_setup(connection_is_reused, fake_before_each),
                 cmocka_unit_test_setup(calls_beyond_conns_max_wait_their_turn, fake_before_each),
+                cmocka_unit_test_setup(reconnect_lets_a_call_finish_but_does_not_reuse_its_connection,
+                                       fake_before_each),
                 cmocka_unit_test_setup(redirect_is_not_followed, fake_before_each),
                 cmocka_unit_test_setup(retry_after_is_read_in_both_forms, fake_before_each),
                 cmocka_unit_test_setup(server_name_leaves_the_host_field, fake_before_each),
