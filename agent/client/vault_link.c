@@ -56,7 +56,8 @@ struct vault_link {
 
 static void call_free(struct link_call *c)
 {
-        vault_queue_remove(&c->link->queue, c);
+        if (!c->proxied)
+                vault_queue_remove(&c->link->queue, c);
         loop_timer_free(c->again);
         if (c->refusal)
                 vault_reply_done(c->refusal);
@@ -67,13 +68,17 @@ static void call_free(struct link_call *c)
 }
 
 /* The call is gone when fn runs: what fn sends next is another. */
-static void answer(struct link_call *c, const struct vault_reply *reply)
+static void answer(struct link_call *c, const struct http_client_reply *http, const struct vault_reply *reply)
 {
+        http_reply_fn proxied_fn = c->proxied_fn;
         link_fn fn = c->fn;
         void *arg = c->arg;
 
         call_free(c);
-        fn(reply, arg);
+        if (proxied_fn)
+                proxied_fn(http, arg);
+        else
+                fn(reply, arg);
 }
 
 /* Is it about what somebody may have made a moment ago: a secret-id, a wrapping token? */
@@ -95,8 +100,7 @@ static void read_reply(enum vault_op op, const struct http_client_reply *http, s
 
 static void send_now(struct vault_link *link, struct link_call *c)
 {
-        const char *const headers[] = {"Content-Type: application/json", namespace_header_for(link, c->request.op),
-                                       NULL};
+        static const char *const headers[] = {"Content-Type: application/json", NULL};
         const struct http_client_request request = {
                 .method = c->request.method,
                 .path = c->request.path,
@@ -109,13 +113,29 @@ static void send_now(struct vault_link *link, struct link_call *c)
                 .once = c->request.once,
         };
 
-        bool by_leader = is_about_new(c->request.op) && vault_nodes_has_cluster(link->nodes);
-
-        vault_queue_sent(&link->queue, c);
-        c->by_leader = by_leader;
+        c->route =
+                (struct vault_route){.namespace_header = namespace_header_for(link, c->request.op),
+                                     .names_last_write = c->token != NULL,
+                                     .by_leader = is_about_new(c->request.op) && vault_nodes_has_cluster(link->nodes)};
         c->may_forward = vault_nodes_may_forward(link->nodes);
         c->node = vault_nodes_used(link->nodes);
-        c->http = vault_nodes_send(link->nodes, &request, by_leader, on_reply, c);
+        c->http = vault_nodes_send(link->nodes, c->proxied ? c->proxied : &request, &c->route, on_reply, c);
+}
+
+/* Asks about the node itself, without a token and past the queue. */
+static struct http_call *ask_node(struct vault_link *link, enum vault_op op, uint64_t timeout_usec, http_reply_fn fn,
+                                  void *arg)
+{
+        struct http_client_request request;
+        struct vault_request simple;
+        struct http_call *call;
+
+        vault_request_simple(&simple, op);
+        request = (struct http_client_request){
+                .method = simple.method, .path = simple.path, .timeout_usec = timeout_usec};
+        call = vault_nodes_send(link->nodes, &request, &(struct vault_route){0}, fn, arg);
+        vault_request_done(&simple);
+        return call;
 }
 
 static void doubt(struct vault_link *link);
@@ -129,8 +149,10 @@ static void pump(struct vault_link *link)
 
         if (!link->open || link->probe) /* what waits must not be lost to a Vault that is in doubt */
                 return;
-        while ((c = vault_queue_pick(&link->queue, &wait)) != NULL)
+        while ((c = vault_queue_pick(&link->queue, &wait)) != NULL) {
+                vault_queue_sent(&link->queue, c);
                 send_now(link, c);
+        }
         if (has_others) /* a node that hangs is to be left before all that it was asked has timed out */
                 wait = usec_min(wait, vault_queue_pass_late(&link->queue));
         if (wait != USEC_NEVER)
@@ -156,7 +178,7 @@ static void answer_queue(struct vault_link *link)
                 left += link->queue.waiting[k].len;
         for (enum link_class k = 0; k < LINK_CLASSES && !link->open; k++)
                 for (; left > 0 && link->queue.waiting[k].head && !link->open; left--)
-                        answer(link->queue.waiting[k].head, &away);
+                        answer(link->queue.waiting[k].head, NULL, &away);
 }
 
 static void on_answer_queue(void *arg)
@@ -281,17 +303,10 @@ static void on_probe_due(void *arg)
 {
         struct vault_link *link = arg;
         bool is_only_one = link->open && vault_nodes_len(link->nodes) == 1;
-        struct vault_request probe;
-        struct http_client_request request;
 
-        if (link->probe)
-                return;
-        vault_request_simple(&probe, link->probe_op);
-        request = (struct http_client_request){.method = probe.method,
-                                               .path = probe.path,
-                                               .timeout_usec = is_only_one ? PROBE_LONG_USEC : PROBE_SHORT_USEC};
-        link->probe = vault_nodes_send(link->nodes, &request, false, on_probe, link);
-        vault_request_done(&probe);
+        if (!link->probe)
+                link->probe = ask_node(link, link->probe_op, is_only_one ? PROBE_LONG_USEC : PROBE_SHORT_USEC, on_probe,
+                                       link);
 }
 
 /* One call without an answer may be the fault of its path alone: then nobody else is to wait, and its own back-off is to count. */
@@ -353,7 +368,7 @@ static bool is_refusal(const struct vault_reply *reply)
  */
 static bool may_be_early(const struct link_call *c, const struct vault_reply *reply)
 {
-        return is_about_new(c->request.op) && !c->doubted && !c->by_leader && is_refusal(reply);
+        return is_about_new(c->request.op) && !c->doubted && !c->route.by_leader && is_refusal(reply);
 }
 
 static void on_role(const struct http_client_reply *http, void *arg)
@@ -372,7 +387,7 @@ static void on_role(const struct http_client_reply *http, void *arg)
                 c->again = loop_timer_new(link->loop, send_again, c);
                 loop_timer_in(c->again, STANDBY_LAG_USEC);
         } else {
-                answer(c, &refusal);
+                answer(c, NULL, &refusal);
         }
         vault_reply_done(&refusal);
         vault_reply_done(&health);
@@ -382,17 +397,10 @@ static void on_role(const struct http_client_reply *http, void *arg)
 /* Steals reply. */
 static void ask_for_role(struct link_call *c, struct vault_reply *reply)
 {
-        struct vault_request health;
-        struct http_client_request request;
-
         c->doubted = true;
         c->refusal = mem_new(sizeof(*reply));
         *c->refusal = *reply;
-        vault_request_simple(&health, VAULT_HEALTH);
-        request = (struct http_client_request){
-                .method = health.method, .path = health.path, .timeout_usec = PROBE_SHORT_USEC};
-        c->http = vault_nodes_send(c->link->nodes, &request, false, on_role, c);
-        vault_request_done(&health);
+        c->http = ask_node(c->link, VAULT_HEALTH, PROBE_SHORT_USEC, on_role, c);
 }
 
 /* A read that is sent on within the same node is sent there, once. */
@@ -422,7 +430,8 @@ static bool resend_without_forwarding(struct link_call *c, const struct vault_re
                                  "sent",
                                  vault_nodes_address(nodes));
                 vault_nodes_stop_forwarding(nodes);
-        } else if (c->by_leader && reply->status == 412) { /* The index that forces forwarding is OpenBao's format. */
+        } else if (c->route.by_leader &&
+                   reply->status == 412) { /* The index that forces forwarding is OpenBao's format. */
                 vault_nodes_set_cluster(nodes, NULL);
         } else {
                 return false;
@@ -462,39 +471,50 @@ static void read_reply(enum vault_op op, const struct http_client_reply *http, s
         vault_reply_read(op, &checked, ret);
 }
 
+/* Draws every conclusion about the cluster from a call's final response. */
+static void learn(struct vault_link *link, const struct link_call *c, const struct http_client_reply *http,
+                  const struct vault_reply *reply)
+{
+        if (c->route.by_leader && is_refusal(reply)) /* The server may have refused the index that forces forwarding. */
+                vault_nodes_set_cluster(link->nodes, NULL);
+        if (reply->node_word == VAULT_NODE_NO_LEADER) /* The node's health would still be good. */
+                link->probe_op = VAULT_TOKEN_LOOKUP;
+        if (c->proxied && reply->outcome == VAULT_OK)
+                vault_nodes_keep_index(link->nodes, http);
+        if (!c->proxied && vault_nodes_learn(link->nodes, c->node, c->request.op, http, reply))
+                shut(link, reply->error);
+        else if (reply->outcome == VAULT_UNREACHABLE || reply->outcome == VAULT_SEALED)
+                doubt(link);
+}
+
 static void on_reply(const struct http_client_reply *http, void *arg)
 {
         struct link_call *c = arg;
         struct vault_link *link = c->link;
-        struct vault_reply reply;
+        struct vault_reply reply = {.outcome = VAULT_OK};
+        bool is_own = !c->proxied;
 
         c->http = NULL;
-        count(link, c->request.op, http->status, http->took_usec);
-        learn_skew(link, http->date_usec);
-        if (follow(c, http))
-                return;
-        read_reply(c->request.op, http, &reply);
-        if (resend_without_forwarding(c, &reply)) {
-                vault_reply_done(&reply);
-                return;
+        if (is_own) {
+                count(link, c->request.op, http->status, http->took_usec);
+                learn_skew(link, http->date_usec);
+                if (follow(c, http))
+                        return;
         }
+        if (is_own || http->status < 200 || http->status >= 300) /* The proxy parses its own successes. */
+                read_reply(c->request.op, http, &reply);
         reply.asked_usec = c->sent_usec;
-        if (may_be_early(c, &reply)) {
+        if (is_own && resend_without_forwarding(c, &reply)) {
+                vault_reply_done(&reply);
+        } else if (may_be_early(c, &reply)) {
                 ask_for_role(c, &reply);
-                return;
+        } else {
+                learn(link, c, http, &reply);
+                answer(c, http, &reply);
+                vault_reply_done(&reply);
+                if (is_own)
+                        pump(link);
         }
-        if (c->by_leader &&
-            is_refusal(&reply)) /* it may have been the way of asking that was refused: other servers have another */
-                vault_nodes_set_cluster(link->nodes, NULL);
-        if (reply.node_word == VAULT_NODE_NO_LEADER) /* its health would say that all is well */
-                link->probe_op = VAULT_TOKEN_LOOKUP;
-        if (vault_nodes_learn(link->nodes, c->node, c->request.op, http, &reply))
-                shut(link, reply.error);
-        else if (reply.outcome == VAULT_UNREACHABLE || reply.outcome == VAULT_SEALED)
-                doubt(link);
-        answer(c, &reply);
-        vault_reply_done(&reply);
-        pump(link);
 }
 
 static void add_metrics(struct vault_link *link, struct metrics *metrics)
@@ -609,35 +629,15 @@ void vault_link_cancel(struct link_call *call)
         loop_defer(link->loop, on_pump_soon, link);
 }
 
-struct http_call *vault_link_send_direct(struct vault_link *link, const struct http_client_request *request,
-                                         http_reply_fn fn, void *arg)
+struct link_call *vault_link_forward(struct vault_link *link, const struct http_client_request *request,
+                                     http_reply_fn fn, void *arg)
 {
-        const char *headers[5] = {"X-Vault-Request: true", link->namespace_header};
-        struct http_client_request whole = *request;
-        size_t len = link->namespace_header ? 2 : 1;
+        struct link_call *c = mem_new(sizeof(*c));
 
-        for (const char *const *h = request->headers; *h && len < array_len(headers) - 1; h++)
-                headers[len++] = *h;
-        whole.headers = headers;
-        whole.keep_header = "X-Vault-Index";
-        return http_client_send(vault_nodes_client(link->nodes), &whole, fn, arg);
-}
-
-/* An engine's error may quote the client, so a response can only cause a probe, which decides. */
-void vault_link_observe(struct vault_link *link, const struct http_client_reply *http)
-{
-        struct vault_reply reply;
-
-        if (http->status >= 200 && http->status < 300) {
-                vault_nodes_keep_index(link->nodes, http);
-                return;
-        }
-        read_reply(VAULT_READ, http, &reply);
-        if (reply.node_word == VAULT_NODE_NO_LEADER)
-                link->probe_op = VAULT_TOKEN_LOOKUP;
-        if (reply.outcome == VAULT_UNREACHABLE || reply.outcome == VAULT_SEALED)
-                doubt(link);
-        vault_reply_done(&reply);
+        *c = (struct link_call){
+                .link = link, .request.op = VAULT_READ, .proxied = request, .proxied_fn = fn, .arg = arg};
+        send_now(link, c);
+        return c;
 }
 
 bool vault_link_is_queued(const struct link_call *call)

@@ -50,13 +50,11 @@ void vault_link_cancel(struct link_call *call); /* takes NULL; no callback any m
 bool vault_link_is_queued(const struct link_call *call); /* it waits for its turn: cancelled now, it makes nothing */
 
 /*
- * For the API proxy: sends a request at once, past the queue and the rate limit, on one of VAULT_LINK_DIRECT_MAX connections that
- * the queue does not count on. The request has at most two headers. Pass each response to vault_link_observe(), so that the link
- * notices an outage. As with Vault Agent's default, no consistency headers are sent.
+ * For the API proxy, which does its own admission: sends a request at once, on one of VAULT_LINK_DIRECT_MAX connections that the queue
+ * does not count on. The request has at most two headers, and is borrowed until the call ends. Cancel the call before freeing the link.
  */
 #define VAULT_LINK_DIRECT_MAX 16
-struct http_call *vault_link_send_direct(struct vault_link *link, const struct http_client_request *request, http_reply_fn fn, void *arg);
-void vault_link_observe(struct vault_link *link, const struct http_client_reply *http);
+struct link_call *vault_link_forward(struct vault_link *link, const struct http_client_request *request, http_reply_fn fn, void *arg);
 
 /*
  * The gate (rule 4): an answer that says unreachable or sealed makes sys/health be asked, for it may be the fault of one path, or of

@@ -105,11 +105,6 @@ const char *vault_nodes_address(const struct vault_nodes *n)
         return n->items[n->used].address;
 }
 
-struct http_client *vault_nodes_client(const struct vault_nodes *n)
-{
-        return n->items[n->used].http;
-}
-
 bool vault_nodes_next(struct vault_nodes *n)
 {
         n->used = (n->used + 1) % n->len;
@@ -156,13 +151,13 @@ void vault_nodes_stop_forwarding(struct vault_nodes *n)
         n->no_forwarding = true;
 }
 
-struct http_call *vault_nodes_send(struct vault_nodes *n, const struct http_client_request *request, bool by_leader,
-                                   http_reply_fn fn, void *arg)
+struct http_call *vault_nodes_send(struct vault_nodes *n, const struct http_client_request *request,
+                                   struct vault_route *route, http_reply_fn fn, void *arg)
 {
-        const char *index = by_leader ? n->last_index : request->secret_value ? n->index : NULL;
-        const char *headers[HEADERS_MAX] = {"X-Vault-Request: true"};
+        const char *index = route->by_leader ? n->last_index : route->names_last_write ? n->index : NULL;
+        const char *headers[HEADERS_MAX] = {"X-Vault-Request: true", route->namespace_header};
         struct http_client_request whole = *request;
-        size_t len = 1;
+        size_t len = route->namespace_header ? 2 : 1;
 
         if (index)
                 headers[len++] = index;

@@ -19,15 +19,17 @@ struct vault_nodes *vault_nodes_free(struct vault_nodes *n);
 unsigned vault_nodes_len(const struct vault_nodes *n);
 unsigned vault_nodes_used(const struct vault_nodes *n);       /* the number of the one in use */
 const char *vault_nodes_address(const struct vault_nodes *n); /* of the one in use; borrowed */
-struct http_client *vault_nodes_client(const struct vault_nodes *n); /* likewise */
 bool vault_nodes_next(struct vault_nodes *n);     /* uses the next one; true: it has not failed in this outage yet */
 void vault_nodes_answered(struct vault_nodes *n); /* the one in use is good: the outage is over */
 
-/*
- * To the one in use, with headers beside those of the request. by_leader: a standby is to hand it on, whatever it knows itself; only after
- * vault_nodes_set_cluster().
- */
-struct http_call *vault_nodes_send(struct vault_nodes *n, const struct http_client_request *request, bool by_leader,
+struct vault_route {
+        const char *namespace_header; /* or NULL */
+        bool names_last_write;        /* A standby must have replicated it. */
+        bool by_leader;               /* A standby must forward the request. This requires vault_nodes_has_cluster(). */
+};
+
+/* Every request to Vault is sent here, to the node in use. */
+struct http_call *vault_nodes_send(struct vault_nodes *n, const struct http_client_request *request, struct vault_route *route,
                                    http_reply_fn fn, void *arg);
 void vault_nodes_set_cluster(struct vault_nodes *n, const char *id); /* as its health tells it; NULL: unknown */
 bool vault_nodes_has_cluster(const struct vault_nodes *n); /* It is known, and a request can be sent by_leader. */

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "agent/client/vault_link.h"
+#include "agent/client/vault_nodes.h"
 
 struct http_call;
 struct loop_timer;
@@ -26,12 +27,15 @@ struct link_call {
         bool sent, late;
         unsigned node; /* that it was sent to */
         uint64_t sent_usec, timeout_usec;
-        bool by_leader;           /* no standby answers it by what it knows itself */
+        struct vault_route route;
         bool may_forward;         /* It may have been sent with X-Vault-Inconsistent. */
         bool redirected;          /* once is enough */
         bool doubted;             /* its refusal was a standby's, or it is being asked whether it was */
         struct vault_reply *refusal; /* meanwhile; NULL */
         struct loop_timer *again; /* it is sent once more then; NULL */
+        /* A proxied call has these two instead of class, request, token and fn. */
+        const struct http_client_request *proxied;
+        http_reply_fn proxied_fn;
         link_fn fn;
         void *arg;
 };

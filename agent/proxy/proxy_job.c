@@ -468,15 +468,16 @@ static void enqueue(struct proxy_job *job, const char *method, const char *targe
 
         if (!job->correlation_header)
                 job->correlation_header = proxy_audit_header(&event);
-        job->message = (struct proxy_message){.uid = job->uid,
-                                              .method = method,
-                                              .target = target,
-                                              .correlation_header = job->correlation_header,
-                                              .body = is_own ? job->body : NULL,
-                                              .is_merge_patch = is_own && job->is_merge_patch,
-                                              .is_repeatable = is_repeatable,
-                                              .done = done,
-                                              .arg = job};
+        job->message = (struct proxy_message){
+                .uid = job->uid,
+                .request = {.method = method,
+                            .path = target,
+                            .body = is_own ? job->body : NULL,
+                            .once = !is_repeatable},
+                .headers = {job->correlation_header,
+                            is_own && job->is_merge_patch ? "Content-Type: application/merge-patch+json" : NULL},
+                .done = done,
+                .arg = job};
         proxy_queue_send(job->proxy->queue, &job->message);
 }
 
@@ -787,7 +788,7 @@ void proxy_abandon(struct proxy_job *job)
 /* A request in flight is not cancelled, because only its response names the lease that must be revoked. */
 static void withdraw(struct proxy_job *job)
 {
-        bool was_sent = job->message.call && job->message.target == job->target;
+        bool was_sent = job->message.call && job->message.request.path == job->target;
         cleanup_free char *error = mem_printf(
                 "%s: permission denied: a reload removed the caller's rule %s", job->request.path,
                 was_sent ? "after the request was sent; Vault may have carried it out" : "before the request was sent");

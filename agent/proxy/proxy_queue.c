@@ -28,20 +28,13 @@ static void on_response(const struct http_client_reply *http, void *arg);
 
 static void transmit(struct proxy_queue *q, struct proxy_message *m)
 {
-        const char *const headers[] = {m->correlation_header,
-                                       m->is_merge_patch ? "Content-Type: application/merge-patch+json" : NULL, NULL};
-        const struct http_client_request request = {.method = m->method,
-                                                    .path = m->target,
-                                                    .headers = headers,
-                                                    .secret_header = "X-Vault-Token",
-                                                    .secret_value = m->claim.token->value,
-                                                    .body = m->body,
-                                                    .response_max = PROXY_RESPONSE_MAX,
-                                                    .idle_max_sec = IDLE_SEC,
-                                                    .once = !m->is_repeatable};
-
+        m->request.headers = m->headers;
+        m->request.secret_header = "X-Vault-Token";
+        m->request.secret_value = m->claim.token->value;
+        m->request.response_max = PROXY_RESPONSE_MAX;
+        m->request.idle_max_sec = IDLE_SEC;
         m->since_usec = clock_boottime_usec();
-        m->call = vault_link_send_direct(q->ctx->link, &request, on_response, m);
+        m->call = vault_link_forward(q->ctx->link, &m->request, on_response, m);
 }
 
 static bool has_room(const struct proxy_queue *q, uid_t uid)
@@ -96,10 +89,8 @@ static void on_response(const struct http_client_reply *http, void *arg)
         struct proxy_message *m = arg;
         struct proxy_queue *q = m->queue;
         struct proxy_result result = {.http = http, .token = m->claim.token, .asked_usec = m->since_usec};
-        struct token_claim claim;
+        struct token_claim claim = take_out(m);
 
-        vault_link_observe(q->ctx->link, http);
-        claim = take_out(m);
         m->done(&result, m->arg);
         token_release(&claim);
         auth_tend(q->ctx->auth);
@@ -171,7 +162,7 @@ void proxy_queue_cancel(struct proxy_message *m)
 
         if (!m->queue)
                 return;
-        http_call_cancel(m->call);
+        vault_link_cancel(m->call);
         claim = take_out(m);
         token_release(&claim);
 }

@@ -8,11 +8,10 @@
 #include <sys/types.h>
 
 #include "agent/rules/token_claim.h"
+#include "common/http/http_client.h"
 
-struct http_client_reply;
 struct proxy_context;
 struct proxy_queue;
-struct secret;
 
 struct proxy_result { /* borrowed while the callback runs */
         const struct http_client_reply *http; /* NULL: the request was not sent */
@@ -23,17 +22,15 @@ struct proxy_result { /* borrowed while the callback runs */
 
 struct proxy_message { /* The sender owns it, and everything that it points to, until the callback. */
         uid_t uid;
-        const char *method, *target, *correlation_header;
-        const struct secret *body;
-        bool is_merge_patch;
-        bool is_repeatable; /* It changes and creates nothing, so it may be sent again if a kept connection is dead. */
+        struct http_client_request request; /* The sender sets method, path, body and once. */
+        const char *headers[3];             /* NULL-terminated */
         void (*done)(const struct proxy_result *result, void *arg);
         void *arg;
 
         /* The rest belongs to the queue. */
         TAILQ_ENTRY(proxy_message) link;
         struct proxy_queue *queue; /* NULL: it is neither waiting nor in flight */
-        struct http_call *call;    /* NULL while it waits */
+        struct link_call *call;    /* NULL while it waits */
         struct token_claim claim;
         uint64_t since_usec;
 };
