@@ -24,9 +24,16 @@
 #define PROBE_LONG_USEC     (5 * USEC_PER_SEC) /* while nobody else can be asked */
 #define PROBE_SHORT_USEC    (3 * USEC_PER_SEC) /* what waits goes on within 5 s */
 #define STANDBY_LAG_USEC    USEC_PER_SEC
+#define LAG_FIRST_USEC      (25 * USEC_PER_MSEC)
+#define LAG_MAX_USEC        (10 * USEC_PER_SEC)
 #define PERFORMANCE_STANDBY 473 /* Its status at sys/health. */
 #define JSON_ITEMS_MAX      500000
 #define SKEW_NOISE_USEC     (2 * USEC_PER_SEC) /* Date has whole seconds */
+
+/* An engine's error can quote a client, so a proxied error counts as one of these only if its whole text matches. */
+#define ERROR_INTERNAL      "internal error"
+#define ERROR_LAGS          "required index state not present"
+#define ERROR_NO_FORWARDING "forwarding via header X-Vault-Inconsistent=forward-active-node disabled in configuration"
 
 struct vault_link {
         struct loop *loop;
@@ -58,7 +65,7 @@ static void call_free(struct link_call *c)
 {
         if (!c->proxied)
                 vault_queue_remove(&c->link->queue, c);
-        loop_timer_free(c->again);
+        loop_timer_free(c->timer);
         if (c->refusal)
                 vault_reply_done(c->refusal);
         mem_free(c->refusal);
@@ -97,6 +104,22 @@ static const char *namespace_header_for(const struct vault_link *link, enum vaul
 
 static void on_reply(const struct http_client_reply *http, void *arg);
 static void read_reply(enum vault_op op, const struct http_client_reply *http, struct vault_reply *ret);
+static void doubt(struct vault_link *link);
+
+static void set_timer(struct link_call *c, uint64_t wait_usec, loop_fn fn)
+{
+        loop_timer_free(c->timer);
+        c->timer = loop_timer_new(c->link->loop, fn, c);
+        loop_timer_in(c->timer, wait_usec);
+}
+
+static void on_proxied_late(void *arg)
+{
+        const struct link_call *c = arg;
+
+        if (c->route.node == vault_nodes_used(c->link->nodes))
+                doubt(c->link);
+}
 
 static void send_now(struct vault_link *link, struct link_call *c)
 {
@@ -113,12 +136,10 @@ static void send_now(struct vault_link *link, struct link_call *c)
                 .once = c->request.once,
         };
 
-        c->route =
-                (struct vault_route){.namespace_header = namespace_header_for(link, c->request.op),
-                                     .names_last_write = c->token != NULL,
-                                     .by_leader = is_about_new(c->request.op) && vault_nodes_has_cluster(link->nodes)};
-        c->may_forward = vault_nodes_may_forward(link->nodes);
-        c->node = vault_nodes_used(link->nodes);
+        c->route.namespace_header = namespace_header_for(link, c->request.op);
+        c->route.by_leader = is_about_new(c->request.op) && vault_nodes_has_cluster(link->nodes);
+        if (c->proxied && vault_nodes_len(link->nodes) > 1) /* The queue watches the other calls. */
+                set_timer(c, QUEUE_LATE_USEC, on_proxied_late);
         c->http = vault_nodes_send(link->nodes, c->proxied ? c->proxied : &request, &c->route, on_reply, c);
 }
 
@@ -137,8 +158,6 @@ static struct http_call *ask_node(struct vault_link *link, enum vault_op op, uin
         vault_request_done(&simple);
         return call;
 }
-
-static void doubt(struct vault_link *link);
 
 static void pump(struct vault_link *link)
 {
@@ -352,6 +371,10 @@ static void send_again(void *arg)
 {
         struct link_call *c = arg;
 
+        if (c->proxied) {
+                send_now(c->link, c);
+                return;
+        }
         vault_queue_remove(&c->link->queue, c);
         vault_queue_add(&c->link->queue, c);
         loop_defer(c->link->loop, on_pump_soon, c->link);
@@ -384,8 +407,7 @@ static void on_role(const struct http_client_reply *http, void *arg)
         vault_nodes_set_cluster(link->nodes, health.cluster_id);
         /* HashiCorp Vault's ordinary standbys forward every request, so a repeat would only count towards the lockout. */
         if (health.is_standby && (vault_nodes_may_forward(link->nodes) || http->status == PERFORMANCE_STANDBY)) {
-                c->again = loop_timer_new(link->loop, send_again, c);
-                loop_timer_in(c->again, STANDBY_LAG_USEC);
+                set_timer(c, STANDBY_LAG_USEC, send_again);
         } else {
                 answer(c, NULL, &refusal);
         }
@@ -409,7 +431,7 @@ static bool follow(struct link_call *c, const struct http_client_reply *http)
         const char *path =
                 http->status >= 300 && http->status < 400 ? vault_nodes_path_of(c->link->nodes, http->location) : NULL;
 
-        if (!path || c->redirected || c->node != vault_nodes_used(c->link->nodes) ||
+        if (!path || c->redirected || c->route.node != vault_nodes_used(c->link->nodes) ||
             strcmp(c->request.method, "GET") != 0)
                 return false;
         c->redirected = true;
@@ -424,7 +446,9 @@ static bool resend_without_forwarding(struct link_call *c, const struct vault_re
 {
         struct vault_nodes *nodes = c->link->nodes;
 
-        if (c->may_forward && reply->status == 400 && strcasestr(reply->error, "X-Vault-Inconsistent")) {
+        if (c->route.sent_forward && reply->status == 400 &&
+            (c->proxied ? strcmp(reply->error, ERROR_NO_FORWARDING) == 0
+                        : strcasestr(reply->error, "X-Vault-Inconsistent") != NULL)) {
                 if (vault_nodes_may_forward(nodes))
                         log_info("Vault at %s does not forward requests by header; X-Vault-Inconsistent is no longer "
                                  "sent",
@@ -437,6 +461,22 @@ static bool resend_without_forwarding(struct link_call *c, const struct vault_re
                 return false;
         }
         send_again(c);
+        return true;
+}
+
+/* A standby checks the index before it looks at the request. The agent's own requests have a backoff of their own. */
+static bool wait_for_standby(struct link_call *c, const struct vault_reply *reply)
+{
+        bool lags =
+                reply->node_word == VAULT_NODE_LAGS || (reply->status == 412 && strcmp(reply->error, ERROR_LAGS) == 0);
+        uint64_t waited_usec;
+
+        if (!lags || !c->proxied || !c->route.sent_index || c->route.consistency == CONSISTENCY_FAIL)
+                return false;
+        waited_usec = clock_boottime_usec() - c->sent_usec;
+        if (waited_usec >= LAG_MAX_USEC)
+                return false;
+        set_timer(c, usec_min(LAG_FIRST_USEC + waited_usec, STANDBY_LAG_USEC), send_again);
         return true;
 }
 
@@ -471,6 +511,40 @@ static void read_reply(enum vault_op op, const struct http_client_reply *http, s
         vault_reply_read(op, &checked, ret);
 }
 
+static bool is_write(const struct link_call *c, const struct vault_reply *reply)
+{
+        if (c->proxied)
+                return c->proxied->once;
+        switch (c->request.op) {
+        case VAULT_LOGIN:
+        case VAULT_UNWRAP:
+        case VAULT_TOKEN_RENEW:
+        case VAULT_TOKEN_REVOKE:
+        case VAULT_WRITE:
+        case VAULT_WRITE_BARE:
+        case VAULT_PUT:
+        case VAULT_ISSUE:
+        case VAULT_LEASE_RENEW:
+        case VAULT_LEASE_REVOKE: return true;
+        case VAULT_READ: return reply->outcome != VAULT_OK || *reply->lease_id;
+        default: return false;
+        }
+}
+
+/* Counts a write's failure. A deposed leader has good health, but responds to writes with an internal error or a redirect. */
+static bool must_leave_node(const struct link_call *c, const struct vault_reply *reply)
+{
+        struct vault_nodes *nodes = c->link->nodes;
+        bool fails = reply->node_word == VAULT_NODE_FAILS, has_no_leader = reply->node_word == VAULT_NODE_NO_LEADER;
+
+        if (vault_nodes_len(nodes) == 1 || c->route.node != vault_nodes_used(nodes))
+                return false;
+        if (!c->proxied)
+                return has_no_leader || (fails && vault_nodes_write_failed(nodes, false));
+        return ((fails && strcmp(reply->error, ERROR_INTERNAL) == 0) || (has_no_leader && reply->status == 307)) &&
+               vault_nodes_write_failed(nodes, true);
+}
+
 /* Draws every conclusion about the cluster from a call's final response. */
 static void learn(struct vault_link *link, const struct link_call *c, const struct http_client_reply *http,
                   const struct vault_reply *reply)
@@ -479,9 +553,9 @@ static void learn(struct vault_link *link, const struct link_call *c, const stru
                 vault_nodes_set_cluster(link->nodes, NULL);
         if (reply->node_word == VAULT_NODE_NO_LEADER) /* The node's health would still be good. */
                 link->probe_op = VAULT_TOKEN_LOOKUP;
-        if (c->proxied && reply->outcome == VAULT_OK)
-                vault_nodes_keep_index(link->nodes, http);
-        if (!c->proxied && vault_nodes_learn(link->nodes, c->node, c->request.op, http, reply))
+        if (is_write(c, reply) && reply->outcome == VAULT_OK)
+                vault_nodes_wrote(link->nodes, &c->route, c->proxied != NULL, http->kept_header);
+        else if (is_write(c, reply) && must_leave_node(c, reply))
                 shut(link, reply->error);
         else if (reply->outcome == VAULT_UNREACHABLE || reply->outcome == VAULT_SEALED)
                 doubt(link);
@@ -504,7 +578,7 @@ static void on_reply(const struct http_client_reply *http, void *arg)
         if (is_own || http->status < 200 || http->status >= 300) /* The proxy parses its own successes. */
                 read_reply(c->request.op, http, &reply);
         reply.asked_usec = c->sent_usec;
-        if (is_own && resend_without_forwarding(c, &reply)) {
+        if (resend_without_forwarding(c, &reply) || wait_for_standby(c, &reply)) {
                 vault_reply_done(&reply);
         } else if (may_be_early(c, &reply)) {
                 ask_for_role(c, &reply);
@@ -630,12 +704,17 @@ void vault_link_cancel(struct link_call *call)
 }
 
 struct link_call *vault_link_forward(struct vault_link *link, const struct http_client_request *request,
-                                     http_reply_fn fn, void *arg)
+                                     enum consistency consistency, http_reply_fn fn, void *arg)
 {
         struct link_call *c = mem_new(sizeof(*c));
 
-        *c = (struct link_call){
-                .link = link, .request.op = VAULT_READ, .proxied = request, .proxied_fn = fn, .arg = arg};
+        *c = (struct link_call){.link = link,
+                                .request.op = VAULT_READ,
+                                .route.consistency = consistency,
+                                .sent_usec = clock_boottime_usec(),
+                                .proxied = request,
+                                .proxied_fn = fn,
+                                .arg = arg};
         send_now(link, c);
         return c;
 }

@@ -8,10 +8,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "agent/config/config.h"
 #include "agent/vault/vault_api.h"
 #include "common/http/http_client.h"
 
-struct config_vault;
 struct link_call;
 struct loop;
 struct metrics;
@@ -52,9 +52,11 @@ bool vault_link_is_queued(const struct link_call *call); /* it waits for its tur
 /*
  * For the API proxy, which does its own admission: sends a request at once, on one of VAULT_LINK_DIRECT_MAX connections that the queue
  * does not count on. The request has at most two headers, and is borrowed until the call ends. Cancel the call before freeing the link.
+ * It is sent again only if Vault has turned it away before any engine saw it.
  */
 #define VAULT_LINK_DIRECT_MAX 16
-struct link_call *vault_link_forward(struct vault_link *link, const struct http_client_request *request, http_reply_fn fn, void *arg);
+struct link_call *vault_link_forward(struct vault_link *link, const struct http_client_request *request, enum consistency consistency,
+                                     http_reply_fn fn, void *arg);
 
 /*
  * The gate (rule 4): an answer that says unreachable or sealed makes sys/health be asked, for it may be the fault of one path, or of

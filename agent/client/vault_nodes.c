@@ -2,15 +2,19 @@
 #include "agent/client/vault_nodes.h"
 
 #include <inttypes.h>
+#include <openssl/evp.h>
 #include <string.h>
 
 #include "agent/config/config.h"
 #include "agent/config/config_environment.h"
 #include "common/base64.h"
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
 #define FAILED_WRITES_MAX 3 /* of a node that was paused, and goes on as if it still led the others */
+#define PROXY_PAUSE_USEC  (30 * USEC_PER_SEC)
+#define INDEX_HEADER      "X-Vault-Index: "
 #define HEADERS_MAX       8
 #define INDEX_MAX         1024
 #define CLUSTER_ID        "0123456789abcdefABCDEF-"
@@ -24,12 +28,16 @@ struct vault_node {
 struct vault_nodes {
         struct vault_node *items;
         unsigned len, used;
-        unsigned failed;        /* nodes that failed since one answered */
-        unsigned failed_writes; /* at the one in use, in a row */
-        char *index;            /* header: what was written last; NULL: nothing yet */
-        char *last_index;       /* header: further on than any standby can be; NULL: the cluster's name is not known */
-        char *cluster_id;       /* The last one that was seen, or NULL. */
-        bool no_forwarding;     /* This cluster rejects X-Vault-Inconsistent. */
+        unsigned failed; /* nodes that failed since one answered */
+        /* Consecutive failed writes at the node in use. */
+        unsigned own_failures, proxied_failures;
+        /* A client's request may fail on every node, so after causing a failover, such failures do not count until this time. */
+        uint64_t proxy_counts_usec;
+        uint64_t index_serial;
+        char *index;        /* header: what was written last; NULL: nothing yet */
+        char *last_index;   /* header: further on than any standby can be; NULL: the cluster's name is not known */
+        char *cluster_id;   /* The last one that was seen, or NULL. */
+        bool no_forwarding; /* This cluster rejects X-Vault-Inconsistent. */
 };
 
 static struct http_client *client_new(struct loop *loop, const struct config_vault *config, const char *address,
@@ -108,7 +116,7 @@ const char *vault_nodes_address(const struct vault_nodes *n)
 bool vault_nodes_next(struct vault_nodes *n)
 {
         n->used = (n->used + 1) % n->len;
-        n->failed_writes = 0;
+        n->own_failures = n->proxied_failures = 0;
         if (n->failed < n->len)
                 n->failed++;
         return n->failed < n->len;
@@ -133,7 +141,7 @@ void vault_nodes_set_cluster(struct vault_nodes *n, const char *id)
         state = mem_printf("{\"cluster\":\"%.100s\",\"value\":\"%" PRIu64 "\"}", id, UINT64_MAX);
         encoded = mem_new(BASE64_LEN(strlen(state)) + 1);
         base64_write(state, strlen(state), encoded);
-        n->last_index = mem_printf("X-Vault-Index: %s", encoded);
+        n->last_index = mem_printf(INDEX_HEADER "%s", encoded);
 }
 
 bool vault_nodes_has_cluster(const struct vault_nodes *n)
@@ -154,38 +162,25 @@ void vault_nodes_stop_forwarding(struct vault_nodes *n)
 struct http_call *vault_nodes_send(struct vault_nodes *n, const struct http_client_request *request,
                                    struct vault_route *route, http_reply_fn fn, void *arg)
 {
-        const char *index = route->by_leader ? n->last_index : route->names_last_write ? n->index : NULL;
+        bool names_last_write = request->secret_value && route->consistency != CONSISTENCY_NONE;
+        const char *index = route->by_leader ? n->last_index : names_last_write ? n->index : NULL;
         const char *headers[HEADERS_MAX] = {"X-Vault-Request: true", route->namespace_header};
         struct http_client_request whole = *request;
         size_t len = route->namespace_header ? 2 : 1;
 
+        route->node = n->used;
+        route->index_serial = n->index_serial;
+        route->sent_index = index != NULL;
+        route->sent_forward = index && route->consistency == CONSISTENCY_FORWARD && !n->no_forwarding;
         if (index)
                 headers[len++] = index;
-        if (index && !n->no_forwarding)
+        if (route->sent_forward)
                 headers[len++] = "X-Vault-Inconsistent: forward-active-node";
         for (const char *const *h = request->headers; h && *h && len < HEADERS_MAX - 1; h++)
                 headers[len++] = *h;
         whole.headers = headers;
         whole.keep_header = "X-Vault-Index";
         return http_client_send(n->items[n->used].http, &whole, fn, arg);
-}
-
-static bool is_write(enum vault_op op, const struct vault_reply *reply)
-{
-        switch (op) {
-        case VAULT_LOGIN:
-        case VAULT_UNWRAP:
-        case VAULT_TOKEN_RENEW:
-        case VAULT_TOKEN_REVOKE:
-        case VAULT_WRITE:
-        case VAULT_WRITE_BARE:
-        case VAULT_PUT:
-        case VAULT_ISSUE:
-        case VAULT_LEASE_RENEW:
-        case VAULT_LEASE_REVOKE: return true;
-        case VAULT_READ: return reply->outcome != VAULT_OK || *reply->lease_id;
-        default: return false;
-        }
 }
 
 /* It goes into each request from now on: whatever stands there must not spoil them. */
@@ -196,28 +191,49 @@ static bool is_index(const char *text)
         return len > 0 && len <= INDEX_MAX && strspn(text, BASE64) == len;
 }
 
-void vault_nodes_keep_index(struct vault_nodes *n, const struct http_client_reply *http)
+/* Vault's index is v1:CLUSTER:LOCAL:REPLICATED:HMAC, and OpenBao's is {"cluster":ID,"value":NUMBER}. Both sort like versions. */
+static bool is_older(const char *index, const char *other)
 {
-        if (!is_index(http->kept_header))
-                return;
-        mem_free(n->index);
-        n->index = mem_printf("X-Vault-Index: %s", http->kept_header);
+        char a[INDEX_MAX] = "", b[INDEX_MAX] = "";
+
+        return EVP_DecodeBlock((unsigned char *)a, (const unsigned char *)index, (int)strlen(index)) > 0 &&
+               EVP_DecodeBlock((unsigned char *)b, (const unsigned char *)other, (int)strlen(other)) > 0 &&
+               (*a == 'v' || *a == '{') && strverscmp(a, b) < 0;
 }
 
-bool vault_nodes_learn(struct vault_nodes *n, unsigned from, enum vault_op op, const struct http_client_reply *http,
-                       const struct vault_reply *reply)
+/* Responses overtake each other. But a write that followed the current index replaces it even with a lower one, as after a restore. */
+static void keep_index(struct vault_nodes *n, const struct vault_route *route, const char *index)
 {
-        if (!is_write(op, reply))
+        const char *current = n->index ? n->index + strlen(INDEX_HEADER) : "";
+        bool followed = route->index_serial == n->index_serial && route->consistency != CONSISTENCY_NONE;
+
+        if (strcmp(index, current) == 0 || !is_index(index) || (!followed && is_older(index, current)))
+                return;
+        mem_free(n->index);
+        n->index = mem_printf(INDEX_HEADER "%s", index);
+        n->index_serial++;
+}
+
+void vault_nodes_wrote(struct vault_nodes *n, const struct vault_route *route, bool is_proxied, const char *index)
+{
+        keep_index(n, route, index);
+        if (route->node != n->used)
+                return;
+        n->proxied_failures = 0;
+        if (!is_proxied) /* A client's write may store nothing, like transit/encrypt, and must not hide failing renewals. */
+                n->own_failures = 0;
+}
+
+bool vault_nodes_write_failed(struct vault_nodes *n, bool is_proxied)
+{
+        if (is_proxied && clock_boottime_usec() < n->proxy_counts_usec)
                 return false;
-        if (reply->outcome == VAULT_OK)
-                vault_nodes_keep_index(n, http);
-        if (from != n->used)
+        *(is_proxied ? &n->proxied_failures : &n->own_failures) += 1;
+        if (n->own_failures + n->proxied_failures < FAILED_WRITES_MAX)
                 return false;
-        if (reply->outcome == VAULT_OK)
-                n->failed_writes = 0;
-        else if (reply->node_word == VAULT_NODE_FAILS)
-                n->failed_writes++;
-        return n->len > 1 && (reply->node_word == VAULT_NODE_NO_LEADER || n->failed_writes >= FAILED_WRITES_MAX);
+        if (is_proxied)
+                n->proxy_counts_usec = clock_boottime_usec() + PROXY_PAUSE_USEC;
+        return true;
 }
 
 const char *vault_nodes_path_of(const struct vault_nodes *n, const char *location)

@@ -5,10 +5,10 @@
 #ifndef AGENT_VAULT_NODES_H
 #define AGENT_VAULT_NODES_H
 
+#include "agent/config/config.h"
 #include "common/http/http_client.h"
 #include "agent/vault/vault_api.h"
 
-struct config_vault;
 struct vault_nodes;
 
 /* new; NULL: ret_error (new) says what is wrong. config->address: one, or several with commas between them */
@@ -24,8 +24,13 @@ void vault_nodes_answered(struct vault_nodes *n); /* the one in use is good: the
 
 struct vault_route {
         const char *namespace_header; /* or NULL */
-        bool names_last_write;        /* A standby must have replicated it. */
+        enum consistency consistency;
         bool by_leader;               /* A standby must forward the request. This requires vault_nodes_has_cluster(). */
+
+        /* vault_nodes_send() sets the rest. */
+        unsigned node;
+        uint64_t index_serial; /* Identifies the X-Vault-Index that was current. */
+        bool sent_index, sent_forward;
 };
 
 /* Every request to Vault is sent here, to the node in use. */
@@ -39,13 +44,12 @@ bool vault_nodes_has_cluster(const struct vault_nodes *n); /* It is known, and a
  */
 bool vault_nodes_may_forward(const struct vault_nodes *n);
 void vault_nodes_stop_forwarding(struct vault_nodes *n);
-/*
- * Learns from an answer of the node `from`: what was written last is to be seen by whatever is read after it, also at a standby that lags
- * behind. Return: the node in use can read and cannot write, and another one is to be asked.
- */
-bool vault_nodes_learn(struct vault_nodes *n, unsigned from, enum vault_op op, const struct http_client_reply *http,
-                       const struct vault_reply *reply);
-void vault_nodes_keep_index(struct vault_nodes *n, const struct http_client_reply *http); /* The part of that for a successful write. */
+
+/* Records a successful write, which later requests must see even on a standby. */
+void vault_nodes_wrote(struct vault_nodes *n, const struct vault_route *route, bool is_proxied, const char *index);
+/* Records a write that the node in use could not store. Return: true if it is time to leave that node. */
+bool vault_nodes_write_failed(struct vault_nodes *n, bool is_proxied);
+
 /* The path of a redirect that stays at the node in use; NULL: it leads elsewhere. Borrowed from location. */
 const char *vault_nodes_path_of(const struct vault_nodes *n, const char *location);
 

@@ -4,7 +4,6 @@
 #include "agent/rules/instant.h"
 #include "common/clock.h"
 
-#define LATE_USEC          (2 * USEC_PER_SEC)
 #define IN_FLIGHT_SLOW_MAX 6 /* mints and look-ups: they hang where a database behind Vault does */
 #define IN_FLIGHT_OF_ONE   4 /* of those, by class */
 
@@ -80,8 +79,8 @@ uint64_t vault_queue_pass_late(struct vault_queue *q)
         for (struct link_call *c = q->flying.head; c && q->late_len < QUEUE_LATE_MAX; c = c->next) {
                 if (c->late)
                         continue;
-                if (now < c->sent_usec + LATE_USEC)
-                        return c->sent_usec + LATE_USEC - now;
+                if (now < c->sent_usec + QUEUE_LATE_USEC)
+                        return c->sent_usec + QUEUE_LATE_USEC - now;
                 c->late = true;
                 q->late_len++;
                 q->flying_of[c->class]--;

@@ -15,6 +15,7 @@ struct loop_timer;
 
 #define QUEUE_IN_FLIGHT_MAX                                                                                            \
         8 /* a connection for each and one for the probe: a queue inside curl would forget the classes */
+#define QUEUE_LATE_USEC (2 * USEC_PER_SEC)
 #define QUEUE_LATE_MAX 32 /* calls that take long and have given their places away */
 
 struct link_call {
@@ -25,14 +26,12 @@ struct link_call {
         struct token *token;
         struct http_call *http; /* on its way; NULL otherwise */
         bool sent, late;
-        unsigned node; /* that it was sent to */
         uint64_t sent_usec, timeout_usec;
         struct vault_route route;
-        bool may_forward;         /* It may have been sent with X-Vault-Inconsistent. */
         bool redirected;          /* once is enough */
         bool doubted;             /* its refusal was a standby's, or it is being asked whether it was */
         struct vault_reply *refusal; /* meanwhile; NULL */
-        struct loop_timer *again; /* it is sent once more then; NULL */
+        struct loop_timer *timer; /* until it is sent again, or until a proxied call is late; or NULL */
         /* A proxied call has these two instead of class, request, token and fn. */
         const struct http_client_request *proxied;
         http_reply_fn proxied_fn;

@@ -31,6 +31,14 @@ struct config_findings {
         char *used, *ignored;  /* keys, each once: "vault, auto_auth"; of those that are used the top alone. NULL: none */
 };
 
+/* What happens to a request at a standby that has not yet replicated the last write. */
+enum consistency {
+        CONSISTENCY_FORWARD, /* The standby forwards it. If the cluster forbids that, it is retried. */
+        CONSISTENCY_RETRY,
+        CONSISTENCY_FAIL,
+        CONSISTENCY_NONE, /* The standby responds with old data. */
+};
+
 struct config_vault {
         char *address; /* the environment wins over the file, as in Vault Agent; default https://127.0.0.1:8200 */
         char *ca_cert, *ca_path, *client_cert, *client_key, *tls_server_name, *namespace_, *proxy; /* NULL: none */
@@ -172,6 +180,7 @@ struct config {
         size_t proxies_len;
         struct config_sink *sinks;
         size_t sinks_len;
+        enum consistency proxy_consistency;
         bool refuses_tokens;   /* use_auto_auth_token = true: the proxy refuses a request that has a token of its own */
         float lease_threshold; /* template_config.lease_renewal_threshold, for implicit secrets; 0: not set */
         bool has_operators_gid;

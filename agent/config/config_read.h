@@ -63,6 +63,7 @@ struct config_reader {
         bool is_state_in_volume;      /* state_dir was chosen among the volumes of a pod */
         const struct hcl_node *cache, *auto_token; /* the cache block, and a use_auto_auth_token that is on; or NULL */
         const struct hcl_node *static_cache;       /* cache_static_secrets, if it is true */
+        const struct hcl_node *enforce_consistency, *when_inconsistent; /* NULL unless the value is valid */
         const struct hcl_node *nested_proxies;     /* An api_proxy or cache block that contains proxy blocks, or NULL. */
         const struct hcl_node *sink;               /* the first sink block; NULL: none */
         char *persist_dir;            /* the path of cache.persist; NULL: none */

@@ -212,16 +212,40 @@ static void on_static_cache(struct config_reader *r, const struct hcl_node *valu
                 r->static_cache = value;
 }
 
+static bool is_word(const struct config_reader *r, const struct hcl_node *value, const char *word)
+{
+        return value && value->text && config_is_word(r, value->text, word);
+}
+
+static void on_enforce(struct config_reader *r, const struct hcl_node *value, void *unused)
+{
+        (void)unused;
+        if (is_word(r, value, "always") || is_word(r, value, "never"))
+                r->enforce_consistency = value;
+        else
+                config_ignore(r, value, "enforce_consistency",
+                              "\"enforce_consistency\" is ignored: it must be \"always\" or \"never\"");
+}
+
+static void on_inconsistent(struct config_reader *r, const struct hcl_node *value, void *unused)
+{
+        (void)unused;
+        if (is_word(r, value, "fail") || is_word(r, value, "retry") || is_word(r, value, "forward"))
+                r->when_inconsistent = value;
+        else
+                config_ignore(r, value, "when_inconsistent",
+                              "\"when_inconsistent\" is ignored: it must be \"fail\", \"retry\" or \"forward\"");
+}
+
 #define IGNORED(why) CONFIG_KEY_IGNORED, NULL, 0, why
-#define CONSISTENCY  IGNORED("the handling of stale reads is not configurable; remove it")
 #define ONE_TOKEN    IGNORED("the cache serves only requests that use the agent's token; remove it")
 /* The keys of cache. api_proxy has all but the first. */
 static const struct config_key cache_keys[] = {
         {"persist", CONFIG_KEY_REPEATS, on_persist, 0, NULL},
         {"use_auto_auth_token", CONFIG_KEY_REPEATS, on_auto_token, 0, NULL},
         {"cache_static_secrets", CONFIG_KEY_REPEATS, on_static_cache, 0, NULL},
-        {"enforce_consistency", CONSISTENCY},
-        {"when_inconsistent", CONSISTENCY},
+        {"enforce_consistency", CONFIG_KEY_REPEATS, on_enforce, 0, NULL},
+        {"when_inconsistent", CONFIG_KEY_REPEATS, on_inconsistent, 0, NULL},
         {"prepend_configured_namespace", IGNORED("requests always use the agent's namespace; remove it")},
         {"disable_caching_dynamic_secrets", IGNORED("use a proxy block with share = false")},
         {"static_secret_token_capability_refresh_interval", ONE_TOKEN},
@@ -348,10 +372,23 @@ static void apply_auto_token(struct config_reader *r)
                 add_open_proxy(r);
 }
 
+/* As in Vault Agent, when_inconsistent applies only with enforce_consistency = "always". */
+static enum consistency consistency_of(const struct config_reader *r)
+{
+        if (!r->enforce_consistency)
+                return CONSISTENCY_FORWARD;
+        if (is_word(r, r->enforce_consistency, "never"))
+                return CONSISTENCY_NONE;
+        if (is_word(r, r->when_inconsistent, "fail"))
+                return CONSISTENCY_FAIL;
+        return is_word(r, r->when_inconsistent, "retry") ? CONSISTENCY_RETRY : CONSISTENCY_FORWARD;
+}
+
 void config_check_token_users(struct config_reader *r)
 {
         struct config *c = r->config;
 
+        c->proxy_consistency = consistency_of(r);
         if (c->proxies_len > 0 && !r->has_socket)
                 config_error_at(r, c->proxies[0].where,
                                 "the proxy has no listener; add listener \"unix\", or listener \"tcp\" on 127.0.0.1");

@@ -19,7 +19,7 @@ TAILQ_HEAD(messages, proxy_message);
 struct proxy_queue {
         const struct proxy_context *ctx;
         struct messages waiting, flying;
-        unsigned waiting_len, flying_len;
+        unsigned waiting_len, flying_len, stranded_len;
         struct loop_timer *timer;
         bool is_closed;
 };
@@ -34,7 +34,7 @@ static void transmit(struct proxy_queue *q, struct proxy_message *m)
         m->request.response_max = PROXY_RESPONSE_MAX;
         m->request.idle_max_sec = IDLE_SEC;
         m->since_usec = clock_boottime_usec();
-        m->call = vault_link_forward(q->ctx->link, &m->request, on_response, m);
+        m->call = vault_link_forward(q->ctx->link, &m->request, q->ctx->config->proxy_consistency, on_response, m);
 }
 
 static bool has_room(const struct proxy_queue *q, uid_t uid)
@@ -43,7 +43,7 @@ static bool has_room(const struct proxy_queue *q, uid_t uid)
         unsigned len = 0;
 
         TAILQ_FOREACH (m, &q->flying, link)
-                len += m->uid == uid;
+                len += m->uid == uid && !m->is_stranded;
         return len < USER_MAX;
 }
 
@@ -53,7 +53,7 @@ static void pump(struct proxy_queue *q)
         struct token *token = may_send ? auth_token(q->ctx->auth) : NULL;
 
         for (struct proxy_message *m = TAILQ_FIRST(&q->waiting), *next;
-             token && m && q->flying_len < VAULT_LINK_DIRECT_MAX; m = next) {
+             token && m && q->flying_len - q->stranded_len < VAULT_LINK_DIRECT_MAX; m = next) {
                 next = TAILQ_NEXT(m, link);
                 if (!has_room(q, m->uid))
                         continue;
@@ -78,6 +78,8 @@ static struct token_claim take_out(struct proxy_message *m)
 
         TAILQ_REMOVE(claim.token ? &q->flying : &q->waiting, m, link);
         *(claim.token ? &q->flying_len : &q->waiting_len) -= 1;
+        q->stranded_len -= m->is_stranded;
+        m->is_stranded = false;
         m->queue = NULL;
         m->call = NULL;
         m->claim = token_claim(NULL);
@@ -169,6 +171,11 @@ void proxy_queue_cancel(struct proxy_message *m)
 
 void proxy_queue_wake(struct proxy_queue *q)
 {
+        if (!vault_link_is_open(q->ctx->link)) {
+                for (struct proxy_message *m = TAILQ_FIRST(&q->flying); m; m = TAILQ_NEXT(m, link))
+                        m->is_stranded = true;
+                q->stranded_len = q->flying_len;
+        }
         if (q->waiting_len > 0)
                 loop_timer_in(q->timer, 0);
 }

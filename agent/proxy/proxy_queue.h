@@ -33,6 +33,7 @@ struct proxy_message { /* The sender owns it, and everything that it points to, 
         struct link_call *call;    /* NULL while it waits */
         struct token_claim claim;
         uint64_t since_usec;
+        bool is_stranded; /* It was in flight when its node failed, so it no longer counts against the limits. */
 };
 
 struct proxy_queue *proxy_queue_new(const struct proxy_context *ctx); /* borrows ctx */

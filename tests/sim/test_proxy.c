@@ -746,6 +746,88 @@ static void read_outlives_the_denied_read_that_it_waits_for(void **state)
 
 #define T(test) cmocka_unit_test_setup_teardown(test, world_setup, world_teardown)
 
+static void start_on_two_nodes(void)
+{
+        world.address = "http://127.0.0.1:1,http://127.0.0.1:2";
+        start("");
+        assert_int_equal(get(ALICE, OWN).status, 200);
+}
+
+static void hung_node_is_left_and_its_requests_block_nobody(void **state)
+{
+        struct response hung[8], next;
+
+        (void)state;
+        start_on_two_nodes();
+        world.node[1].hangs = true;
+        for (size_t i = 0; i < array_len(hung); i++)
+                begin_get(&hung[i], ALICE, OWN);
+        world_run_for(5.5);
+        begin_get(&next, ALICE, OWN);
+        world_run_for(0.1);
+        assert_int_equal(next.status, 200);
+        for (size_t i = 0; i < array_len(hung); i++)
+                assert_int_equal(await(&hung[i]).status, 502);
+        assert_int_equal(world_asked(OWN), 2 + array_len(hung));
+}
+
+static void slow_engine_causes_no_failover(void **state)
+{
+        (void)state;
+        start_on_two_nodes();
+        world_at(OWN)->back_s = 9;
+        assert_int_equal(get(ALICE, OWN).status, 200);
+        assert_in_range(world.probes, 1, 4);
+        assert_int_equal(world.node[2].asked, 0);
+}
+
+static void fail_requests(unsigned count, int status, const char *error)
+{
+        world_at(OWN)->status = status;
+        world_at(OWN)->error = error;
+        while (count-- > 0)
+                assert_int_equal(get(ALICE, OWN).status, status);
+        world_at(OWN)->status = 0;
+}
+
+static void third_failed_write_causes_a_failover(void **state)
+{
+        (void)state;
+        start_on_two_nodes();
+        fail_requests(4, 500, "unknown role: internal error");
+        fail_requests(4, 500, "unknown role: local node not active");
+        fail_requests(2, 500, "internal error");
+        assert_int_equal(get(ALICE, OWN).status, 200);
+        fail_requests(2, 500, "internal error");
+        assert_int_equal(world.node[2].asked, 0);
+        fail_requests(1, 500, "1 error occurred:\n\t* internal error\n\n");
+        assert_int_equal(world.node[2].asked, 1);
+}
+
+static void client_cannot_keep_the_agent_moving(void **state)
+{
+        (void)state;
+        start_on_two_nodes();
+        fail_requests(30, 500, "internal error");
+        assert_int_equal(world.probes, 1);
+        world_run_for(30);
+        fail_requests(3, 500, "internal error");
+        assert_int_equal(world.probes, 2);
+}
+
+static void lagging_standby_is_given_ten_seconds(void **state)
+{
+        double began_s;
+
+        (void)state;
+        start("");
+        began_s = world.now_s;
+        fail_requests(1, 412, "required index state not present");
+        assert_in_range(world.now_s - began_s, 10, 11);
+        assert_in_range(world_asked(OWN), 10, 20);
+        assert_int_equal(get(ALICE, OWN).status, 200);
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -777,6 +859,11 @@ int main(void)
                 T(shared_lease_ends_when_any_of_its_callers_loses_access),
                 T(record_of_callers_is_bounded_and_misses_no_rule),
                 T(removed_rule_ends_queued_and_running_requests),
+                T(hung_node_is_left_and_its_requests_block_nobody),
+                T(slow_engine_causes_no_failover),
+                T(third_failed_write_causes_a_failover),
+                T(client_cannot_keep_the_agent_moving),
+                T(lagging_standby_is_given_ten_seconds),
                 T(read_outlives_the_denied_read_that_it_waits_for),
         };
 

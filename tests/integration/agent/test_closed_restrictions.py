@@ -127,7 +127,7 @@ def test_allow_block_switches_off_the_open_proxy(agent):
 
 
 def test_unused_keys_of_proxy_and_sink_are_reported(agent):
-    agent.configure(SOCKET + FORCE.replace("}", 'when_inconsistent = "retry" }') + "cache { size = 1 }")
+    agent.configure(SOCKET + FORCE.replace("}", 'when_inconsistent = "wait" }') + "cache { size = 1 }")
     result = agent.edit("auto_auth {", 'auto_auth { sinks { sink "file" { config { path = "@/t" colour = 1 } } }').check()
     assert result.returncode == 0 and "Ignored: colour, when_inconsistent, size." in result.stdout, result.stdout
 

@@ -1,15 +1,18 @@
 """The agent over three OpenBao or Vault nodes: one is killed, hangs, is sealed, or all are restarted, and nobody sees it."""
 
+import concurrent.futures
+import contextlib
 import http.client
 import re
 import signal
+import threading
 import time
 import types
 
 import pytest
 
 from openbao import HaProxy, Raft, Way
-from daemons import ask
+from daemons import Agent, ask
 from load import Load
 from servers import new_database, wait_until
 from stand import Stand, TOP
@@ -59,6 +62,56 @@ def way(request, scratch, raft):
         proxy.stop()
 
 
+class Proxied:
+    """A second agent, whose client writes secrets and reads each back. Only these requests can make it leave a node."""
+
+    def __init__(self, stand):
+        self.way, self.mount = stand.bao, f"{stand.tag}-proxied"
+        vault, role = self.way.vault(), f"auth/approle/role/{self.mount}"
+        vault.write(f"sys/mounts/{self.mount}", {"type": "kv", "options": {"version": "2"}})
+        rule = f'path "{self.mount}/data/*" {{ capabilities = ["create", "read", "update"] }}'
+        vault.write(f"sys/policies/acl/{self.mount}", {"policy": rule})
+        vault.write(role, {"token_policies": self.mount, "token_ttl": "2h"})
+        self.agent = Agent(stand.scratch, self.way.address, self.way.ca_file, vault.read(f"{role}/role-id")["data"]["role_id"],
+                           vault.write(f"{role}/secret-id", {})["data"]["secret_id"])
+        self.agent.configure(f'listener "unix" {{ address = "@/agent.sock" }}\nproxy "app" {{\nallow {{ user = "@UID" }}\n{rule}\n}}')
+        self.begun = self.completed = 0
+        self.ended = threading.Event()
+
+    def __enter__(self):
+        self.agent.start()
+        self.client = concurrent.futures.ThreadPoolExecutor(1).submit(self.run)
+        try:
+            self.wait_round()
+        except BaseException:
+            self.ended.set()
+            raise
+        return self
+
+    def __exit__(self, *error):
+        self.ended.set()
+        self.client.result()
+
+    def run(self):
+        while not self.ended.wait(0.2):
+            self.begun += 1
+            path = f"/v1/{self.mount}/data/{self.begun}"
+            with contextlib.suppress(TimeoutError):
+                written = self.agent.ask("POST", path, '{"data":{"a":1}}', timeout=2)
+                if written.status != 200:
+                    continue
+                assert written.json()["data"]["version"] == 1, "the write was executed twice"
+                status = self.agent.ask("GET", path, timeout=2).status
+                assert status != 404, "the read did not see the write"
+                if status == 200:
+                    self.completed = self.begun
+
+    def wait_round(self):
+        """A proxy that waited for a request to time out would need 60 s."""
+        begun = self.begun
+        self.agent.process.wait_for("a write and a read through the proxy", lambda: self.completed > begun or self.client.done(), 25)
+
+
 class Watched:
     """The whole chain under a small load. At its end nothing has failed, and nothing was made anew."""
 
@@ -70,12 +123,14 @@ class Watched:
 
     def __enter__(self):
         self.made = self.count()
+        self.proxied = Proxied(self.stand).__enter__()
         self.load.__enter__()
         self.wait_for_renewal()
         return self
 
     def __exit__(self, *error):
         self.load.__exit__(*error)
+        self.proxied.__exit__(*error)
         if not error[0]:
             assert self.count() == self.made, "logins, leases"
             self.load.check(self.stand)
@@ -108,6 +163,7 @@ class Watched:
         took = time.monotonic() - begun
         print(f"back after {took:.1f} s")
         assert took < BACK + SOON
+        self.proxied.wait_round()
 
 
 def first(node, nodes):
@@ -176,9 +232,11 @@ def test_leader_that_was_paused_goes_on(stand, raft):
     stand.bao.address = ",".join(node.address for node in first(leader, raft.nodes))
     stand.start_agent()
     before = stand.agent.versions()["db"]
-    leader.hang()
-    raft.leader(among=raft.others(leader))
-    time.sleep(10)
-    leader.go_on()
-    assert stand.agent.ask("POST", "/agent/v1/rotate").status in (200, 202)
-    stand.agent.process.wait_for("another version", lambda: stand.agent.versions()["db"] != before, 20)
+    with Proxied(stand) as proxied:
+        leader.hang()
+        raft.leader(among=raft.others(leader))
+        time.sleep(10)
+        leader.go_on()
+        assert stand.agent.ask("POST", "/agent/v1/rotate").status in (200, 202)
+        stand.agent.process.wait_for("another version", lambda: stand.agent.versions()["db"] != before, 20)
+        proxied.wait_round()
