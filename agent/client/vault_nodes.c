@@ -115,6 +115,7 @@ const char *vault_nodes_address(const struct vault_nodes *n)
 
 bool vault_nodes_next(struct vault_nodes *n)
 {
+        http_client_reconnect(n->items[n->used].http); /* Its name may lead to another node by the next attempt. */
         n->used = (n->used + 1) % n->len;
         n->own_failures = n->proxied_failures = 0;
         if (n->failed < n->len)

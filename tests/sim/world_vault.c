@@ -572,3 +572,13 @@ void http_call_cancel(struct http_call *call)
         if (call)
                 call_free(call);
 }
+
+void http_client_reconnect(struct http_client *c)
+{
+        (void)c;
+}
+
+bool http_client_is_idle(const struct http_client *c)
+{
+        return !c->calls;
+}
