@@ -55,7 +55,7 @@ static const struct option options[] = {
         {"log-format", required_argument, NULL, OPTION_LOG_FORMAT},
         {"self", optional_argument, NULL, OPTION_SELF},
         {"non-interactive", optional_argument, NULL, OPTION_ALWAYS_ON},
-        {"disable-redirects", optional_argument, NULL, OPTION_ALWAYS_ON},
+        {"disable-redirects", optional_argument, NULL, OPTION_FLAG + CONFIG_FLAG_DISABLE_REDIRECTS},
         {"combine-logs", optional_argument, NULL, OPTION_ALWAYS_ON},
         {"address", required_argument, NULL, OPTION_FLAG + CONFIG_FLAG_ADDRESS},
         {"ca-cert", required_argument, NULL, OPTION_FLAG + CONFIG_FLAG_CA_CERT},

@@ -69,6 +69,7 @@ static void call_free(struct link_call *c)
         if (c->refusal)
                 vault_reply_done(c->refusal);
         mem_free(c->refusal);
+        mem_free(c->active_address);
         vault_request_done(&c->request);
         token_unref(c->token);
         mem_free(c);
@@ -141,11 +142,12 @@ static void send_now(struct vault_link *link, struct link_call *c)
         if (c->proxied && vault_nodes_len(link->nodes) > 1) /* The queue watches the other calls. */
                 set_timer(c, QUEUE_LATE_USEC, on_proxied_late);
         c->http = vault_nodes_send(link->nodes, c->proxied ? c->proxied : &request, &c->route, on_reply, c);
+        c->route.active = NULL;
 }
 
 /* Asks about the node itself, without a token and past the queue. */
-static struct http_call *ask_node(struct vault_link *link, enum vault_op op, uint64_t timeout_usec, http_reply_fn fn,
-                                  void *arg)
+static struct http_call *ask_node(struct vault_link *link, struct http_client *active, enum vault_op op,
+                                  uint64_t timeout_usec, http_reply_fn fn, void *arg)
 {
         struct http_client_request request;
         struct vault_request simple;
@@ -154,7 +156,7 @@ static struct http_call *ask_node(struct vault_link *link, enum vault_op op, uin
         vault_request_simple(&simple, op);
         request = (struct http_client_request){
                 .method = simple.method, .path = simple.path, .timeout_usec = timeout_usec};
-        call = vault_nodes_send(link->nodes, &request, &(struct vault_route){0}, fn, arg);
+        call = vault_nodes_send(link->nodes, &request, &(struct vault_route){.active = active}, fn, arg);
         vault_request_done(&simple);
         return call;
 }
@@ -295,7 +297,7 @@ static void still_away(struct vault_link *link, const char *error, uint64_t took
         link->probe_wait_usec = OUTAGE_PROBE_USEC;
 }
 
-static void on_probe(const struct http_client_reply *http, void *arg)
+static void end_probe(const struct http_client_reply *http, void *arg)
 {
         struct vault_link *link = arg;
         struct vault_reply reply;
@@ -318,14 +320,27 @@ static void on_probe(const struct http_client_reply *http, void *arg)
         pump(link);
 }
 
+/* A standby that redirects is as available as its active node. */
+static void on_probe(const struct http_client_reply *http, void *arg)
+{
+        struct vault_link *link = arg;
+        cleanup_free char *address = vault_nodes_redirect_of(link->nodes, http);
+        struct http_client *active = address ? vault_nodes_active(link->nodes, address) : NULL;
+
+        if (active)
+                link->probe = ask_node(link, active, link->probe_op, PROBE_SHORT_USEC, end_probe, link);
+        else
+                end_probe(http, link);
+}
+
 static void on_probe_due(void *arg)
 {
         struct vault_link *link = arg;
         bool is_only_one = link->open && vault_nodes_len(link->nodes) == 1;
 
         if (!link->probe)
-                link->probe = ask_node(link, link->probe_op, is_only_one ? PROBE_LONG_USEC : PROBE_SHORT_USEC, on_probe,
-                                       link);
+                link->probe = ask_node(link, NULL, link->probe_op, is_only_one ? PROBE_LONG_USEC : PROBE_SHORT_USEC,
+                                       on_probe, link);
 }
 
 /* One call without an answer may be the fault of its path alone: then nobody else is to wait, and its own back-off is to count. */
@@ -371,6 +386,7 @@ static void send_again(void *arg)
 {
         struct link_call *c = arg;
 
+        c->active_address = mem_free(c->active_address);
         if (c->proxied) {
                 send_now(c->link, c);
                 return;
@@ -391,7 +407,8 @@ static bool is_refusal(const struct vault_reply *reply)
  */
 static bool may_be_early(const struct link_call *c, const struct vault_reply *reply)
 {
-        return is_about_new(c->request.op) && !c->doubted && !c->route.by_leader && is_refusal(reply);
+        return is_about_new(c->request.op) && !c->doubted && !c->active_address && !c->route.by_leader &&
+               is_refusal(reply);
 }
 
 static void on_role(const struct http_client_reply *http, void *arg)
@@ -422,7 +439,7 @@ static void ask_for_role(struct link_call *c, struct vault_reply *reply)
         c->doubted = true;
         c->refusal = mem_new(sizeof(*reply));
         *c->refusal = *reply;
-        c->http = ask_node(c->link, VAULT_HEALTH, PROBE_SHORT_USEC, on_role, c);
+        c->http = ask_node(c->link, NULL, VAULT_HEALTH, PROBE_SHORT_USEC, on_role, c);
 }
 
 /* A read that is sent on within the same node is sent there, once. */
@@ -431,7 +448,7 @@ static bool follow(struct link_call *c, const struct http_client_reply *http)
         const char *path =
                 http->status >= 300 && http->status < 400 ? vault_nodes_path_of(c->link->nodes, http->location) : NULL;
 
-        if (!path || c->redirected || c->route.node != vault_nodes_used(c->link->nodes) ||
+        if (!path || c->redirected || c->active_address || c->route.node != vault_nodes_used(c->link->nodes) ||
             strcmp(c->request.method, "GET") != 0)
                 return false;
         c->redirected = true;
@@ -439,6 +456,51 @@ static bool follow(struct link_call *c, const struct http_client_reply *http)
         c->request.path = mem_strdup(path);
         send_again(c);
         return true;
+}
+
+static void conclude(struct link_call *c, const struct http_client_reply *http);
+
+static void on_redirect_checked(const struct http_client_reply *http, void *arg)
+{
+        struct link_call *c = arg;
+        struct vault_nodes *nodes = c->link->nodes;
+        cleanup_free char *address = vault_nodes_redirect_of(nodes, http);
+
+        c->http = NULL;
+        count(c->link, VAULT_TOKEN_LOOKUP, http->status, http->took_usec);
+        if (address && strcmp(address, c->active_address) == 0 && c->route.node == vault_nodes_used(nodes))
+                c->route.active = vault_nodes_active(nodes, address);
+        if (c->route.active) {
+                send_now(c->link, c);
+        } else { /* The caller gets the original redirect, which must outlive the call. */
+                cleanup_free char *location = mem_strdup(c->active_address);
+                cleanup_secret struct secret *body = secret_new_from("", 0);
+
+                conclude(c, &(struct http_client_reply){.status = 307,
+                                                        .location = location,
+                                                        .body = body,
+                                                        .error_text = "",
+                                                        .content_type = "",
+                                                        .kept_header = ""});
+        }
+}
+
+/*
+ * A secrets engine can redirect too, after executing the request, and to an address that an application chose. So a redirect is
+ * followed only if the node also redirects a request that reaches no engine to the same address. The path is never taken from it.
+ */
+static bool follow_standby(struct link_call *c, const struct http_client_reply *http)
+{
+        static const struct http_client_request check = {
+                .method = "POST", .path = "/v1/auth/token/lookup-self", .timeout_usec = PROBE_LONG_USEC};
+        struct vault_nodes *nodes = c->link->nodes;
+
+        if (c->active_address || c->route.node != vault_nodes_used(nodes))
+                return false;
+        c->active_address = vault_nodes_redirect_of(nodes, http);
+        if (c->active_address)
+                c->http = vault_nodes_send(nodes, &check, &(struct vault_route){0}, on_redirect_checked, c);
+        return c->active_address != NULL;
 }
 
 /* Vault rejected our consistency headers before it looked at the request, so even a login can safely be sent again. */
@@ -551,7 +613,8 @@ static void learn(struct vault_link *link, const struct link_call *c, const stru
 {
         if (c->route.by_leader && is_refusal(reply)) /* The server may have refused the index that forces forwarding. */
                 vault_nodes_set_cluster(link->nodes, NULL);
-        if (reply->node_word == VAULT_NODE_NO_LEADER) /* The node's health would still be good. */
+        /* In both cases the standby's own health would be good. */
+        if (reply->node_word == VAULT_NODE_NO_LEADER || c->active_address)
                 link->probe_op = VAULT_TOKEN_LOOKUP;
         if (is_write(c, reply) && reply->outcome == VAULT_OK)
                 vault_nodes_wrote(link->nodes, &c->route, c->proxied != NULL, http->kept_header);
@@ -564,17 +627,24 @@ static void learn(struct vault_link *link, const struct link_call *c, const stru
 static void on_reply(const struct http_client_reply *http, void *arg)
 {
         struct link_call *c = arg;
+
+        c->http = NULL;
+        if (!c->proxied) {
+                count(c->link, c->request.op, http->status, http->took_usec);
+                learn_skew(c->link, http->date_usec);
+                if (follow(c, http))
+                        return;
+        }
+        if (!follow_standby(c, http))
+                conclude(c, http);
+}
+
+static void conclude(struct link_call *c, const struct http_client_reply *http)
+{
         struct vault_link *link = c->link;
         struct vault_reply reply = {.outcome = VAULT_OK};
         bool is_own = !c->proxied;
 
-        c->http = NULL;
-        if (is_own) {
-                count(link, c->request.op, http->status, http->took_usec);
-                learn_skew(link, http->date_usec);
-                if (follow(c, http))
-                        return;
-        }
         if (is_own || http->status < 200 || http->status >= 300) /* The proxy parses its own successes. */
                 read_reply(c->request.op, http, &reply);
         reply.asked_usec = c->sent_usec;

@@ -9,6 +9,7 @@
 #include "agent/config/config_environment.h"
 #include "common/base64.h"
 #include "common/clock.h"
+#include "common/log.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
@@ -25,7 +26,17 @@ struct vault_node {
         char *address;
 };
 
+struct active_node { /* The target of a standby's redirect. */
+        struct active_node *next;
+        struct http_client *http;
+        char *address;
+};
+
 struct vault_nodes {
+        struct loop *loop;
+        struct config_vault config; /* Only the connection settings, without the address. */
+        unsigned conns_max;
+        struct active_node *actives;
         struct vault_node *items;
         unsigned len, used;
         unsigned failed; /* nodes that failed since one answered */
@@ -40,9 +51,9 @@ struct vault_nodes {
         bool no_forwarding; /* This cluster rejects X-Vault-Inconsistent. */
 };
 
-static struct http_client *client_new(struct loop *loop, const struct config_vault *config, const char *address,
-                                      unsigned conns_max, char **ret_error)
+static struct http_client *client_new(const struct vault_nodes *n, const char *address, char **ret_error)
 {
+        const struct config_vault *config = &n->config;
         cleanup_secret struct secret *headers = config_environment_headers();
         struct http_client_config http = {
                 .headers = headers,
@@ -55,11 +66,11 @@ static struct http_client *client_new(struct loop *loop, const struct config_vau
                 .proxy = config->proxy,
                 .skip_verify = config->skip_verify,
                 .timeout_usec = config->timeout_usec,
-                .conns_max = conns_max,
+                .conns_max = n->conns_max,
         };
 
         config_environment_trust(&http);
-        return http_client_new(loop, &http, ret_error);
+        return http_client_new(n->loop, &http, ret_error);
 }
 
 struct vault_nodes *vault_nodes_new(struct loop *loop, const struct config_vault *config, unsigned conns_max,
@@ -70,17 +81,39 @@ struct vault_nodes *vault_nodes_new(struct loop *loop, const struct config_vault
         unsigned most = 1;
         char *rest = addresses, *address;
 
+        n->loop = loop;
+        n->conns_max = conns_max;
+        n->config = (struct config_vault){.ca_cert = mem_strdup(config->ca_cert),
+                                          .ca_path = mem_strdup(config->ca_path),
+                                          .client_cert = mem_strdup(config->client_cert),
+                                          .client_key = mem_strdup(config->client_key),
+                                          .tls_server_name = mem_strdup(config->tls_server_name),
+                                          .proxy = mem_strdup(config->proxy),
+                                          .skip_verify = config->skip_verify,
+                                          .follows_standby = config->follows_standby,
+                                          .timeout_usec = config->timeout_usec};
         for (const char *p = addresses; *p; p++)
                 most += *p == ',';
         n->items = mem_array(most, sizeof(*n->items));
         while ((address = strsep(&rest, ",")) != NULL) {
-                struct http_client *http = client_new(loop, config, address, conns_max, ret_error);
+                struct http_client *http = client_new(n, address, ret_error);
 
                 if (!http)
                         return vault_nodes_free(n);
                 n->items[n->len++] = (struct vault_node){.http = http, .address = mem_strdup(address)};
         }
         return n;
+}
+
+/* Return: the next one. */
+static struct active_node *active_free(struct active_node *a)
+{
+        struct active_node *next = a->next;
+
+        http_client_free(a->http);
+        mem_free(a->address);
+        mem_free(a);
+        return next;
 }
 
 struct vault_nodes *vault_nodes_free(struct vault_nodes *n)
@@ -90,6 +123,14 @@ struct vault_nodes *vault_nodes_free(struct vault_nodes *n)
                 mem_free(n->items[i].address);
         }
         if (n) {
+                while (n->actives)
+                        n->actives = active_free(n->actives);
+                mem_free(n->config.ca_cert);
+                mem_free(n->config.ca_path);
+                mem_free(n->config.client_cert);
+                mem_free(n->config.client_key);
+                mem_free(n->config.tls_server_name);
+                mem_free(n->config.proxy);
                 mem_free(n->items);
                 mem_free(n->index);
                 mem_free(n->last_index);
@@ -116,6 +157,8 @@ const char *vault_nodes_address(const struct vault_nodes *n)
 bool vault_nodes_next(struct vault_nodes *n)
 {
         http_client_reconnect(n->items[n->used].http); /* Its name may lead to another node by the next attempt. */
+        for (const struct active_node *a = n->actives; a; a = a->next)
+                http_client_reconnect(a->http);
         n->used = (n->used + 1) % n->len;
         n->own_failures = n->proxied_failures = 0;
         if (n->failed < n->len)
@@ -181,7 +224,7 @@ struct http_call *vault_nodes_send(struct vault_nodes *n, const struct http_clie
                 headers[len++] = *h;
         whole.headers = headers;
         whole.keep_header = "X-Vault-Index";
-        return http_client_send(n->items[n->used].http, &whole, fn, arg);
+        return http_client_send(route->active ? route->active : n->items[n->used].http, &whole, fn, arg);
 }
 
 /* It goes into each request from now on: whatever stands there must not spoil them. */
@@ -246,4 +289,48 @@ const char *vault_nodes_path_of(const struct vault_nodes *n, const char *locatio
         if (strncmp(location, base, strlen(base)) == 0)
                 location += strlen(base);
         return strncmp(location, "/v1/", strlen("/v1/")) == 0 ? location : NULL;
+}
+
+static bool has_scheme(const char *address, const char *scheme)
+{
+        return strncmp(address, scheme, strlen(scheme)) == 0;
+}
+
+char *vault_nodes_redirect_of(const struct vault_nodes *n, const struct http_client_reply *http)
+{
+        const char *from = vault_nodes_address(n), *to = http->location, *path;
+
+        if (http->status != 307 || !n->config.follows_standby || secret_len(http->body) > 0 ||
+            vault_nodes_path_of(n, to))
+                return NULL;
+        if (has_scheme(from, "unix://") ||
+            !(has_scheme(to, "https://") || (has_scheme(to, "http://") && has_scheme(from, "http://"))))
+                return NULL;
+        path = strstr(to + strcspn(to, ":") + strlen("://"), "/v1/");
+        return path ? mem_strndup(to, (size_t)(path - to)) : NULL;
+}
+
+struct http_client *vault_nodes_active(struct vault_nodes *n, const char *address)
+{
+        struct active_node **p = &n->actives;
+        cleanup_free char *error = NULL;
+        struct http_client *http;
+
+        while (*p && strcmp((*p)->address, address) != 0) {
+                if (http_client_is_idle((*p)->http))
+                        *p = active_free(*p);
+                else
+                        p = &(*p)->next;
+        }
+        if (*p)
+                return (*p)->http;
+        http = client_new(n, address, &error);
+        if (!http) {
+                log_warn("cannot follow the redirect of Vault at %s: %s", vault_nodes_address(n), error);
+                return NULL;
+        }
+        log_info("Vault at %s is a standby; following its redirects to %s", vault_nodes_address(n), address);
+        *p = mem_new(sizeof(**p));
+        **p = (struct active_node){.http = http, .address = mem_strdup(address)};
+        return http;
 }

@@ -25,6 +25,7 @@ void vault_nodes_answered(struct vault_nodes *n); /* the one in use is good: the
 struct vault_route {
         const char *namespace_header; /* or NULL */
         enum consistency consistency;
+        struct http_client *active;   /* From vault_nodes_active(). NULL means the node in use. */
         bool by_leader;               /* A standby must forward the request. This requires vault_nodes_has_cluster(). */
 
         /* vault_nodes_send() sets the rest. */
@@ -33,7 +34,7 @@ struct vault_route {
         bool sent_index, sent_forward;
 };
 
-/* Every request to Vault is sent here, to the node in use. */
+/* Every request to Vault is sent here. */
 struct http_call *vault_nodes_send(struct vault_nodes *n, const struct http_client_request *request, struct vault_route *route,
                                    http_reply_fn fn, void *arg);
 void vault_nodes_set_cluster(struct vault_nodes *n, const char *id); /* as its health tells it; NULL: unknown */
@@ -52,5 +53,9 @@ bool vault_nodes_write_failed(struct vault_nodes *n, bool is_proxied);
 
 /* The path of a redirect that stays at the node in use; NULL: it leads elsewhere. Borrowed from location. */
 const char *vault_nodes_path_of(const struct vault_nodes *n, const char *location);
+/* Return: new: the address that a standby's response redirects to; NULL if it is no such redirect, or must not be followed. */
+char *vault_nodes_redirect_of(const struct vault_nodes *n, const struct http_client_reply *http);
+/* Return: a client for that address, with the configured TLS settings, which must be used at once; NULL if the address is invalid. */
+struct http_client *vault_nodes_active(struct vault_nodes *n, const char *address);
 
 #endif

@@ -29,6 +29,7 @@ struct link_call {
         uint64_t sent_usec, timeout_usec;
         struct vault_route route;
         bool redirected;          /* once is enough */
+        char *active_address;     /* where a standby has redirected this attempt to, or NULL */
         bool doubted;             /* its refusal was a standby's, or it is being asked whether it was */
         struct vault_reply *refusal; /* meanwhile; NULL */
         struct loop_timer *timer; /* until it is sent again, or until a proxied call is late; or NULL */

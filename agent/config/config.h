@@ -44,6 +44,7 @@ struct config_vault {
         char *ca_cert, *ca_path, *client_cert, *client_key, *tls_server_name, *namespace_, *proxy; /* NULL: none */
         char *login_namespace; /* for the login and the token, if it is not namespace_; else NULL */
         bool skip_verify;
+        bool follows_standby; /* A standby's redirect to the active node is followed. */
         uint64_t timeout_usec; /* default 60 s */
         double rate_limit;     /* requests a second; 0: none. Default 100 */
         double rate_burst;     /* default twice that */

@@ -115,7 +115,6 @@ static const struct {
         {"AGENT_ADDR", "the agent connects to Vault directly; use VAULT_ADDR"},
         {"AGENT_DISABLE_IDLE_CONNECTIONS", "connections are always reused; unset it"},
         {"AGENT_DISABLE_KEEP_ALIVES", "connections are always reused; unset it"},
-        {"DISABLE_REDIRECTS", "redirects to another server are never followed; unset it"},
         {"LOG_FILE", "use log_file in the configuration"},
         {"MAX_RETRIES", "failed requests are retried with a backoff; see vault.retry"},
         {"MFA", "login MFA is not supported; unset it"},

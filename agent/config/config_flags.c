@@ -30,6 +30,7 @@ const char *config_flag_for_variable(const char *name, const char **ret_flag)
                 [CONFIG_FLAG_TLS_SERVER_NAME] = {"TLS_SERVER_NAME", "-tls-server-name"},
                 [CONFIG_FLAG_TLS_SKIP_VERIFY] = {"SKIP_VERIFY", "-tls-skip-verify"},
                 [CONFIG_FLAG_NAMESPACE] = {"NAMESPACE", "-namespace"},
+                [CONFIG_FLAG_DISABLE_REDIRECTS] = {"DISABLE_REDIRECTS", "-disable-redirects"},
         };
 
         for (size_t i = 0; i < array_len(names); i++) {

@@ -194,6 +194,18 @@ static void warn_of_ignored(struct config_reader *r)
                                          tokens[i]);
 }
 
+static void apply_redirects(struct config_reader *r)
+{
+        const char *full, *value = config_variable("DISABLE_REDIRECTS", &full);
+        bool is_disabled = false;
+
+        if (value && !config_parse_bool(value, &is_disabled))
+                config_warn_at(r, CONFIG_ENVIRONMENT, "%s is neither true nor false, so it counts as true; correct it",
+                               full);
+        else
+                r->config->vault.follows_standby = r->compat && !is_disabled;
+}
+
 /**
  * config_apply_environment() - lays the environment over the vault block
  * @r: the configuration, read; collects findings
@@ -220,6 +232,7 @@ void config_apply_environment(struct config_reader *r)
                 config_error_at(r, CONFIG_ENVIRONMENT, "%s is neither true nor false; correct it", full);
         apply_timeout(r);
         apply_rate(r);
+        apply_redirects(r);
         warn_of_ignored(r);
         config_check_environment(r);
 }

@@ -96,7 +96,7 @@ static const char *fault_of(const struct http_client_reply *http)
                 return http->unsent ? "Vault cannot be reached"
                                     : "the connection to Vault was lost before it had responded";
         if (http->status >= 300 && http->status < 400)
-                return "Vault redirected the request, and the proxy follows no redirect";
+                return "Vault redirected the request, and the proxy may not follow that redirect";
         return "the response is not from Vault; check the proxies between the agent and Vault";
 }
 

@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import scenario_cluster  # noqa: F401 (adds to CASES)
 import scenario_matrix
 import scenario_repairs  # noqa: F401 (adds to CASES)
 import scenario_settings  # noqa: F401 (adds to CASES)
