@@ -213,3 +213,21 @@ def test_connection_is_reused_but_its_session_is_not_resumed(site):
     site.context(leaf(WILDCARD), vault.tls)
     vault.model.kv["kv/app"] = {"password": "changed"}
     running.process.wait_for("the new value", lambda: running.read("out") == "changed")
+
+
+@pytest.mark.parametrize("agent", ["ours", "reference"])
+@pytest.mark.parametrize(("first", "second", "listed", "expected"), [
+    (HOST, "vault-1.vault-internal", WILDCARD, True),
+    ("vault.vault.svc", HOST, WILDCARD, True),
+    (HOST, "127.0.0.1", "127.0.0.1", True),
+    (HOST, "vault-1.vault-internal", HOST, False),
+    (HOST, "vault.other", WILDCARD, False),
+    (HOST, "a." + HOST, WILDCARD, False),
+    (HOST, "127.0.0.1", WILDCARD, False),
+])
+def test_redirect_is_verified_for_its_own_host(site, first, second, listed, expected, agent):
+    standby, active = site.vault(leaf(first)), site.vault(leaf(listed))
+    for path in ("auth/approle/login", "auth/token/lookup-self"):
+        standby.script(path, [{"status": 307, "headers": {"Location": f"https://{second}:{active.port}/v1/{path}"}, "forever": True}])
+    running = site.launch(agent, standby, Case(b"", host=first, proxy="http"))
+    assert is_accepted(running, active) == expected and active.connects > 0, running.log()
