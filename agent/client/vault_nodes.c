@@ -2,7 +2,6 @@
 #include "agent/client/vault_nodes.h"
 
 #include <inttypes.h>
-#include <openssl/evp.h>
 #include <string.h>
 
 #include "agent/config/config.h"
@@ -238,11 +237,10 @@ static bool is_index(const char *text)
 /* Vault's index is v1:CLUSTER:LOCAL:REPLICATED:HMAC, and OpenBao's is {"cluster":ID,"value":NUMBER}. Both sort like versions. */
 static bool is_older(const char *index, const char *other)
 {
-        char a[INDEX_MAX] = "", b[INDEX_MAX] = "";
+        char a[INDEX_MAX + 1], b[INDEX_MAX + 1];
 
-        return EVP_DecodeBlock((unsigned char *)a, (const unsigned char *)index, (int)strlen(index)) > 0 &&
-               EVP_DecodeBlock((unsigned char *)b, (const unsigned char *)other, (int)strlen(other)) > 0 &&
-               (*a == 'v' || *a == '{') && strverscmp(a, b) < 0;
+        return base64_read_string(index, a) && base64_read_string(other, b) && (*a == 'v' || *a == '{') &&
+               strverscmp(a, b) < 0;
 }
 
 /* Responses overtake each other. But a write that followed the current index replaces it even with a lower one, as after a restore. */

@@ -41,19 +41,19 @@ def write_then_read(f: Fixture, **settings: str) -> str | int:
                 block('listener "tcp"', address=f"127.0.0.1:{port}", tls_disable=True))
     f.started()
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
-    f.expect("write", ask(connection, "POST", path, '{"data":{"value":"new"}}').status, 200)
+    f.expect("write", ask(connection, "POST", path, '{"data":{"value":"new"}}').status == 200)
     response = ask(connection, "GET", path)
     return response.json()["data"]["data"]["value"] if response.status == 200 else response.status
 
 
 @case
 def standby_redirects(f: Fixture) -> None:
-    """With disable_clustering, a standby redirects every request to the active node."""
+    """With disable_clustering, a standby redirects every request. Vault Agent 2.0 follows, but its proxied write gets 400."""
     port = free_port()
     other_node(f, ("127.0.0.1", port))
     add_header(f, "Location", lambda path: f"http://127.0.0.1:{port}{path}")
     f.relay.intercept = lambda path, _: None if path.startswith("sys/health") else (307, "")
-    f.expect("read", write_then_read(f), "new")
+    f.expect("read", write_then_read(f) == "new")
 
 
 @case
