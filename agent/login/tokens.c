@@ -3,6 +3,7 @@
 
 #include "agent/client/vault_link.h"
 #include "agent/login/auth_scan.h"
+#include "agent/rules/retry.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -199,7 +200,7 @@ static void retry_later(struct tokens *all, struct entry *e, const struct vault_
 {
         uint64_t wait_usec = backoff_next(e->timer ? &e->token->backoff : &all->backoff, backoff_random());
 
-        wait_usec = usec_max(wait_usec, usec_min(reply->retry_after_usec, e->timer ? USEC_NEVER : 300 * USEC_PER_SEC));
+        wait_usec = retry_wait_usec(clock_boottime_usec(), wait_usec, reply->retry_after_usec, USEC_NEVER);
         if (e->timer) {
                 log_warn("revoking an unexpected token failed: %s (%ld); next try in %.1f s", reply->error,
                          reply->status, (double)wait_usec / 1e6);

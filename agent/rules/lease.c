@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "agent/rules/outage.h"
+#include "agent/rules/retry.h"
 #include "agent/rules/token.h"
 #include "common/mem.h"
 
@@ -234,7 +235,8 @@ void lease_renew_failed(struct lease *l, struct instant now, enum vault_outcome 
                 l->doubtful = true;
         if (l->doubtful)
                 l->verify_usec = now.boot_usec;
-        l->renew_usec = usec_add(now.boot_usec, usec_max(backoff_next(&l->backoff, now.random), retry_after_usec));
+        l->renew_usec = usec_add(now.boot_usec, retry_wait_usec(now.boot_usec, backoff_next(&l->backoff, now.random),
+                                                                retry_after_usec, lease_end_usec(l, now)));
         l->extend_usec = l->extend_usec > 0 && !l->doubtful ? l->renew_usec : 0;
 }
 
@@ -290,7 +292,8 @@ void lease_look_up_failed(struct lease *l, struct instant now, uint64_t retry_af
 {
         uint64_t wait = usec_max(backoff_next(&l->backoff, now.random), USEC_PER_SEC / 2);
 
-        l->verify_usec = usec_add(now.boot_usec, usec_max(wait, retry_after_usec));
+        l->verify_usec =
+                usec_add(now.boot_usec, retry_wait_usec(now.boot_usec, wait, retry_after_usec, lease_end_usec(l, now)));
 }
 
 void lease_replaced(struct lease *l, struct instant now, uint64_t grace_usec)
@@ -309,5 +312,6 @@ void lease_revoke_failed(struct lease *l, struct instant now, enum vault_outcome
                 return;
         }
         l->revoke_usec =
-                usec_add(now.boot_usec, usec_max(backoff_next(&l->revoke_backoff, now.random), retry_after_usec));
+                usec_add(now.boot_usec, retry_wait_usec(now.boot_usec, backoff_next(&l->revoke_backoff, now.random),
+                                                        retry_after_usec, USEC_NEVER));
 }

@@ -1,12 +1,12 @@
 /* agent/rules/life_events.c: what an answer, a consumer or an operator changes in one secret's life (docs/LEASES.md). */
 #include "agent/rules/life.h"
+#include "agent/rules/retry.h"
 #include "agent/rules/token.h"
 #include "common/mem.h"
 
 #define DENIED_APART_USEC  (3 * USEC_PER_SEC / 2) /* a second `denied` counts from here */
 #define DENIED_FORGET_USEC (60 * USEC_PER_SEC)
 #define KEEP_CHANCE_USEC   (15 * USEC_PER_SEC) /* for a consumer to ask to keep a rejected version */
-#define RETRY_AFTER_MAX    (300 * USEC_PER_SEC)
 #define TURNED_AWAY_USEC   (4 * USEC_PER_SEC)
 #define ROTATION_POLL_USEC                                                                                             \
         (20 * USEC_PER_SEC) /* Vault looks for due static roles every 5 s, and rotates them in turn */
@@ -267,6 +267,13 @@ static bool is_slow(enum vault_outcome outcome)
         return outcome == VAULT_FORBIDDEN || outcome == VAULT_REFUSED || outcome == VAULT_NOT_FOUND;
 }
 
+static uint64_t mint_wait_usec(const struct life *l, struct instant now, uint64_t backoff_usec,
+                               uint64_t retry_after_usec)
+{
+        return retry_wait_usec(now.boot_usec, backoff_usec, retry_after_usec,
+                               l->has_current ? lease_end_usec(&l->current, now) : USEC_NEVER);
+}
+
 static void mint_again(struct life *l, struct instant now, uint64_t base_usec, uint64_t cap_usec,
                        uint64_t retry_after_usec)
 {
@@ -282,7 +289,7 @@ static void mint_again(struct life *l, struct instant now, uint64_t base_usec, u
         if (l->has_current) /* The cause may end with the current version, as when it occupies the only account. */
                 wait = usec_min(wait,
                                 usec_add(usec_sub(lease_end_usec(&l->current, now), now.boot_usec), USEC_PER_SEC));
-        wait = usec_max(wait, usec_min(retry_after_usec, RETRY_AFTER_MAX));
+        wait = mint_wait_usec(l, now, wait, retry_after_usec);
         l->mint_retry_usec = usec_add(now.boot_usec, wait);
         if (l->kind == KIND_STATIC && l->has_current)
                 l->current.failing = true;
@@ -296,7 +303,7 @@ void life_on_mint_failed(struct life *l, struct instant now, enum vault_outcome 
                 mint_again(l, now, USEC_PER_SEC, 15 * USEC_PER_SEC, retry_after_usec);
         if (outcome == VAULT_THROTTLED && l->bucket)
                 bucket_empty_until(l->bucket, now.boot_usec,
-                                   usec_add(now.boot_usec, usec_min(retry_after_usec, RETRY_AFTER_MAX)));
+                                   usec_add(now.boot_usec, mint_wait_usec(l, now, 0, retry_after_usec)));
         else if (l->in_flight_drew && outcome != VAULT_UNREACHABLE && outcome != VAULT_MALFORMED)
                 bucket_give_back(l->bucket, now.boot_usec);
 }
@@ -376,7 +383,7 @@ void life_on_look_up_failed(struct life *l, struct instant now, uint64_t retry_a
         struct lease *lease = landed(l);
 
         if (lease)
-                lease_look_up_failed(lease, now, usec_min(retry_after_usec, RETRY_AFTER_MAX));
+                lease_look_up_failed(lease, now, retry_after_usec);
 }
 
 void life_on_look_up_forbidden(struct life *l, struct instant now)

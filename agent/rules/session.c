@@ -1,6 +1,8 @@
 /* agent/rules/session.c: the rules for logins, and for checks of the current token. */
 #include "agent/rules/session.h"
 
+#include "agent/rules/retry.h"
+
 #define VERIFY_APART_USEC      (10 * USEC_PER_SEC)
 #define CREDENTIALS_POLL_USEC  (2 * USEC_PER_SEC)
 #define HIDDEN_LOGIN_USEC      (900 * USEC_PER_SEC)
@@ -168,7 +170,8 @@ static uint64_t wait_after(struct session *s, struct instant now, const struct l
         wait_usec = backoff_next(&s->backoff, now.random);
         if (result->turned_away) /* Vault has counted nothing, and may be back at any moment. */
                 wait_usec = usec_min(wait_usec, TURNED_AWAY_USEC);
-        return usec_max(wait_usec, usec_min(result->retry_after_usec, 300 * USEC_PER_SEC));
+        return retry_wait_usec(now.boot_usec, wait_usec, result->retry_after_usec,
+                               s->token && !s->token->dead ? s->token->end_usec : USEC_NEVER);
 }
 
 /* A failed relogin is not repeated, but its wait applies to the next login, because Vault counts it towards a lockout. */

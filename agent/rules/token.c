@@ -2,6 +2,7 @@
 #include "agent/rules/token.h"
 
 #include "agent/rules/outage.h"
+#include "agent/rules/retry.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
@@ -154,7 +155,8 @@ uint64_t token_renew_failed(struct token *t, struct instant now, enum vault_outc
                 t->renewable = false;
                 return now.boot_usec;
         }
-        t->renew_usec = usec_add(now.boot_usec, usec_max(backoff_next(&t->backoff, now.random), retry_after_usec));
+        t->renew_usec = usec_add(now.boot_usec, retry_wait_usec(now.boot_usec, backoff_next(&t->backoff, now.random),
+                                                                retry_after_usec, t->end_usec));
         return t->renew_usec;
 }
 

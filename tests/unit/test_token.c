@@ -151,7 +151,7 @@ static void rule_6_failing_renewals_are_apart(void **state)
                 tries++;
         }
         assert_in_range(tries, 3, 12);
-        assert_true(token_renew_failed(t, at(899), VAULT_THROTTLED, 60 * S) >= at(899 + 60).boot_usec);
+        assert_true(token_renew_failed(t, at(899), VAULT_THROTTLED, 50 * S) >= at(899 + 50).boot_usec);
         token_unref(t);
         (void)state;
 }

@@ -113,6 +113,8 @@ class RelayHandler(http.server.BaseHTTPRequestHandler):
         self.send_response(status)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(text.encode())))
+        if status == 503 and self.server.retry_after:
+            self.send_header("Retry-After", self.server.retry_after)
         self.end_headers()
         self.wfile.write(text.encode())
 
@@ -126,6 +128,7 @@ class Relay(http.server.ThreadingHTTPServer):
     """One agent's address of Vault. `intercept` can respond in Vault's place, so an outage does not affect other scenarios."""
 
     request_queue_size = 64
+    retry_after = ""  # sent with each 503
 
     def __init__(self, vault: Any) -> None:
         super().__init__(("127.0.0.1", free_port()), RelayHandler)

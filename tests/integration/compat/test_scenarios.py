@@ -20,6 +20,7 @@ import scenario_cluster  # noqa: F401 (adds to CASES)
 import scenario_matrix
 import scenario_repairs  # noqa: F401 (adds to CASES)
 import scenario_settings  # noqa: F401 (adds to CASES)
+import scenario_token  # noqa: F401 (adds to CASES)
 from scenario_cases import CASES
 from scenario_fixture import TOP, Failed, Fixture, Missed, Observation, Servers, Skipped, interrupted
 

@@ -9,6 +9,7 @@
 #include "agent/rules/kind.h"
 #include "agent/rules/life.h"
 #include "agent/rules/outage.h"
+#include "agent/rules/retry.h"
 #include "agent/rules/session.h"
 #include "agent/rules/token.h"
 #include "common/mem.h"
@@ -514,6 +515,7 @@ static void use_times(void)
         usec_min(any_usec(), any_usec());
         usec_max(any_usec(), any_usec());
         instant_wall_to_boot(any_instant(), any_usec());
+        retry_wait_usec(any_usec(), any_usec(), any_usec(), any_usec());
         outage_urgent_usec(any_usec());
         outage_probe_wait_usec(any_instant(), any_usec(), any_usec());
         outage_resume_usec(any_instant(), any_usec(), any_usec());
