@@ -273,6 +273,8 @@ static int open_parts(struct agent *a)
                                                            .confirms_saved = confirms_saved});
         agent_configure_keepers(a);
         auth_load(a->auth);
+        if (a->options.exit_after_auth)
+                auth_set_one_shot(a->auth);
         keepers_load(a->keepers, a->config);
         a->proxy = proxy_new(&(struct proxy_context){.loop = a->loop,
                                                      .link = a->link,

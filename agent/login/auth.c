@@ -59,6 +59,7 @@ struct auth {
         bool is_other_login;      /* is configured since the last such look */
         struct relogin_waiter *waiters;
         enum auth_phase phase;
+        bool is_one_shot;
         char *error;
         struct metric *logins, *expiry;
 };
@@ -216,7 +217,7 @@ static void tell_refused_before(void *arg)
         struct auth *a = arg;
         uint64_t wait_usec = session_refusal_wait_usec(a->session, auth_now());
 
-        if (auth_token(a) || wait_usec == 0)
+        if (auth_record_token(&a->record) || wait_usec == 0)
                 return;
         set_error(
                 a,
@@ -271,6 +272,17 @@ static void end_moved(struct auth *a)
         report(a, EVENT_MOVED);
 }
 
+static void release_saved(struct auth *a)
+{
+        if (!auth_token(a))
+                return;
+        if (!token_is_extendable(current(a)))
+                log_warn("the saved Vault token cannot be extended, so the leases of this run expire within %.0f s; "
+                         "longer ones need a new token",
+                         (double)usec_sub(current(a)->end_usec, clock_boottime_usec()) / 1e6);
+        report(a, EVENT_NEW);
+}
+
 /* --- logging in --- */
 
 static void logged_in(struct auth *a)
@@ -287,7 +299,8 @@ static void logged_in(struct auth *a)
         update_facts(a);
         session_on_logged_in(a->session, t);
         if (current(a) && token_alive(current(a), now))
-                tokens_move(r->tokens, TOKEN_CURRENT, TOKEN_REPLACED);
+                tokens_move(r->tokens, TOKEN_CURRENT,
+                            a->is_one_shot && !t->is_new_identity ? TOKEN_ABANDONED : TOKEN_REPLACED);
         else
                 tokens_forget(r->tokens, TOKEN_CURRENT);
         tokens_move(r->tokens, TOKEN_CANDIDATE, TOKEN_CURRENT);
@@ -330,12 +343,15 @@ static void login_failed(struct auth *a, const struct login_result *result)
 static void on_login(const struct login_result *result, void *arg)
 {
         struct auth *a = arg;
+        bool was_withheld = a->session->refresh != REFRESH_NONE;
 
         a->login = NULL;
         if (result->end == LOGIN_OK)
                 logged_in(a);
         else
                 login_failed(a, result);
+        if (was_withheld && result->end != LOGIN_OK)
+                release_saved(a);
         step(a);
         if (result->end != LOGIN_NOT_WANTED) {
                 metric_inc(a->logins, 1, a->record.method->config.name, outcomes[result->end]);
@@ -380,6 +396,7 @@ static void on_renewed(const struct vault_reply *reply, void *arg)
         struct auth *a = arg;
         struct instant now = auth_now();
         enum session_relogin before = a->session->relogin;
+        bool was_withheld = a->session->refresh != REFRESH_NONE;
         enum session_step next = session_on_renewal(a->session, now, reply);
 
         a->token_call = NULL;
@@ -394,6 +411,8 @@ static void on_renewed(const struct vault_reply *reply, void *arg)
                          (double)usec_sub(current(a)->renew_usec, now.boot_usec) / 1e6);
         }
         log_relogin(a, before);
+        if (was_withheld)
+                release_saved(a);
         perform(a, next);
         step(a);
 }
@@ -602,7 +621,7 @@ void auth_start(struct auth *a)
         watch_files(a);
         if (auth_identity_update(&a->record)) /* A file may have changed before it was watched. */
                 session_on_new_credentials(a->session);
-        if (auth_token(a)) {
+        if (auth_record_token(&a->record)) {
                 log_info("using the saved Vault token (accessor %s)", current(a)->accessor);
                 if (session_may_look_up(a->session))
                         perform(a, SESSION_LOOK_UP);
@@ -621,6 +640,17 @@ void auth_load(struct auth *a)
         a->phase = AUTH_LOADED;
         if (auth_identity_load(&a->record))
                 session_on_new_credentials(a->session);
+}
+
+void auth_set_one_shot(struct auth *a)
+{
+        a->is_one_shot = true;
+        session_on_one_shot(a->session, auth_now());
+}
+
+bool auth_spares(const struct auth *a, const struct token *t)
+{
+        return t && (t == auth_record_token(&a->record) || !auth_find(a, t->generation));
 }
 
 void auth_set_config(struct auth *a, const struct config_auth *config)
@@ -656,7 +686,7 @@ bool auth_contains_credential(const struct auth *a, const void *bytes, size_t le
 
 struct token *auth_token(const struct auth *a)
 {
-        return auth_record_token(&a->record);
+        return a->session->refresh == REFRESH_NONE ? auth_record_token(&a->record) : NULL;
 }
 
 struct token *auth_find(const struct auth *a, uint64_t generation)

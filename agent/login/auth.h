@@ -32,6 +32,12 @@ struct auth *auth_new(struct loop *loop, struct vault_link *link, struct state *
 struct auth *auth_free(struct auth *a);
 void auth_load(struct auth *a);  /* what the state holds, before anything is asked */
 void auth_start(struct auth *a); /* the token of the state is used at once, and looked up; without one: logs in */
+/*
+ * Call it between auth_load() and auth_start(). An aged saved token is then renewed or replaced before auth_token() returns one.
+ * Unless the identity changes, a token that is replaced is left to expire, because the leases of earlier runs depend on it.
+ */
+void auth_set_one_shot(struct auth *a);
+bool auth_spares(const struct auth *a, const struct token *t); /* The token is current or is left to expire. Takes NULL. */
 void auth_set_config(struct auth *a, const struct config_auth *config); /* SIGHUP: credential files are read again */
 void auth_vault_back(struct auth *a);                                   /* the gate opened */
 /* Saves the tokens and credentials now. Returns 0 or -errno. Does nothing before auth_load() and after auth_revoke_all(). */

@@ -48,7 +48,8 @@ static enum session_step wanted_login(const struct session *s, enum token_step d
 {
         if (session_may_log_in(s) && (due == TOKEN_LOGIN || s->facts.is_outdated))
                 return SESSION_LOG_IN;
-        if (session_may_log_in(s) && s->relogin == RELOGIN_DUE && s->check == CHECK_IDLE)
+        if (session_may_log_in(s) && (s->relogin == RELOGIN_DUE || s->refresh == REFRESH_BY_LOGIN) &&
+            s->check == CHECK_IDLE)
                 return SESSION_RELOGIN;
         if (due != TOKEN_LOGIN && s->facts.has_wrapping && s->login == LOGIN_IDLE && !s->facts.is_vault_down)
                 return SESSION_UNWRAP;
@@ -80,6 +81,8 @@ struct session_action session_next(const struct session *s, struct instant now)
                 return (struct session_action){.step = session_may_look_up(s) ? SESSION_VERIFY : SESSION_SKIP_VERIFY};
         if (t && !s->facts.is_superseded)
                 due = token_next(t, now, &at_usec);
+        if (t && token_alive(t, now) && !s->facts.is_superseded && s->refresh == REFRESH_BY_RENEWAL)
+                due = TOKEN_RENEW;
         if (due == TOKEN_RENEW && s->check == CHECK_IDLE && !s->facts.is_vault_down)
                 return (struct session_action){.step = SESSION_RENEW};
         if (s->is_doubted)
@@ -131,6 +134,23 @@ uint64_t session_renew_timeout_usec(const struct session *s, struct instant now)
         return half_usec >= RENEW_TIMEOUT_MAX_USEC ? 0 : usec_max(half_usec, RENEW_TIMEOUT_MIN_USEC);
 }
 
+/* Nine tenths of the TTL count as all of it. Otherwise a role whose TTL equals its max_ttl would log in at every run. */
+static enum session_refresh plan_refresh(const struct session *s, struct instant now, bool may_renew)
+{
+        const struct token *t = s->token;
+
+        if (!t || usec_sub(t->end_usec, now.boot_usec) >= t->first_usec / 10 * 9)
+                return REFRESH_NONE;
+        if (may_renew && t->renewable)
+                return REFRESH_BY_RENEWAL;
+        return s->config.is_token_file || session_refusal_wait_usec(s, now) > 0 ? REFRESH_NONE : REFRESH_BY_LOGIN;
+}
+
+void session_on_one_shot(struct session *s, struct instant now)
+{
+        s->refresh = plan_refresh(s, now, true);
+}
+
 void session_on_logged_in(struct session *s, struct token *t)
 {
         t->is_new_identity = s->relogin == RELOGIN_DUE || s->facts.is_superseded;
@@ -138,6 +158,7 @@ void session_on_logged_in(struct session *s, struct token *t)
         s->login = LOGIN_IDLE;
         s->check = CHECK_IDLE;
         s->relogin = RELOGIN_NONE;
+        s->refresh = REFRESH_NONE;
         s->is_renewal_forbidden = false;
         backoff_reset(&s->backoff);
         session_on_new_credentials(s);
@@ -183,6 +204,8 @@ bool session_on_login_failed(struct session *s, struct instant now, const struct
         s->login = LOGIN_IDLE;
         if (result->end == LOGIN_NOT_WANTED)
                 return false;
+        if (result->end != LOGIN_NO_ANSWER) /* The saved token is the best that this run can get. */
+                s->refresh = REFRESH_NONE;
         if (!result->turned_away)
                 s->relogin = RELOGIN_NONE;
         else if (s->relogin == RELOGIN_DUE)
@@ -212,6 +235,8 @@ enum session_step session_on_renewal(struct session *s, struct instant now, cons
                 token_renewed(s->token, now, reply->asked_usec, reply->auth.ttl_usec, reply->auth.renewable);
         else
                 token_renew_failed(s->token, now, reply->outcome, reply->retry_after_usec);
+        if (s->refresh != REFRESH_NONE)
+                s->refresh = plan_refresh(s, now, false);
         if (s->is_renewal_forbidden && s->token->refused_lookup)
                 return replace_hidden(s, now);
         if (s->is_renewal_forbidden)

@@ -12,6 +12,8 @@ enum session_login { LOGIN_IDLE, LOGIN_REQUIRED, LOGIN_OPTIONAL, LOGIN_UNWRAPPIN
 enum session_check { CHECK_IDLE, CHECK_RENEWING, CHECK_LOOKING_UP };
 /* A relogin picks up changed policies. It stays due until the next login has ended, whatever the outcome. */
 enum session_relogin { RELOGIN_NONE, RELOGIN_ON_DENIAL, RELOGIN_DUE };
+/* A one-shot run cannot renew later, so it does not use an aged token until it has tried a renewal, and then a login. */
+enum session_refresh { REFRESH_NONE, REFRESH_BY_RENEWAL, REFRESH_BY_LOGIN };
 
 struct session_config {
         uint64_t min_backoff_usec, max_backoff_usec; /* 0 means no bound. */
@@ -37,6 +39,7 @@ struct session {
         enum session_login login;
         enum session_check check;
         enum session_relogin relogin;
+        enum session_refresh refresh;
         bool was_on_denial;         /* A due relogin that never reaches Vault returns to RELOGIN_ON_DENIAL. */
         bool is_doubted;            /* A 403 has not been verified yet. */
         bool is_renewal_forbidden;  /* The last renewal got a 403. */
@@ -95,6 +98,7 @@ bool session_is_too_short(const struct session *s, struct instant now, uint64_t 
 uint64_t session_refusal_wait_usec(const struct session *s, struct instant now); /* What is left of the wait after a refusal. */
 uint64_t session_renew_timeout_usec(const struct session *s, struct instant now); /* 0 means the configured timeout. */
 
+void session_on_one_shot(struct session *s, struct instant now); /* Call it after session_restore(). */
 void session_on_logged_in(struct session *s, struct token *t); /* The driver cancels a check that is in flight. */
 /* For any result but LOGIN_OK. Returns true if another attempt is unlikely to succeed, so that a one-shot run should give up. */
 bool session_on_login_failed(struct session *s, struct instant now, const struct login_result *result);

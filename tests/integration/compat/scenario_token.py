@@ -19,3 +19,18 @@ def retry_after_exceeds_the_token(f: Fixture) -> None:
     f.relay.recover()
     f.poll(lambda: is_renewed() or not secret.works(lease))
     f.expect("the lease survives", is_renewed() and secret.works(lease))
+
+
+@case
+def one_shot_late_in_the_life_of_its_token(f: Fixture) -> None:
+    """A job starts when the token of the previous job is about to reach its max_ttl."""
+    f.approle(token_ttl=45, token_max_ttl=45)
+    secret = Lease(f)
+    f.configure(template(secret.text()))
+    f.expect("first exit status", f.one_shot(), 0)
+    first = f.read()
+    f.require("half of the TTL", lambda: secret.lookup("auth/token/lookup", token=f.tokens()[0]).get("ttl", 0) < 23, needs_agent=False)
+    f.expect("second exit status", f.one_shot(), 0)
+    f.expect("the first lease is kept", secret.works(first))
+    f.require("the first lease to expire", lambda: not secret.works(first), needs_agent=False)
+    f.expect("the second lease outlives it", len(f.tokens()) == 2 and secret.works(f.read()))

@@ -202,6 +202,7 @@ static struct session any_session(struct token *t)
                 .login = any_int(LOGIN_IDLE, LOGIN_UNWRAPPING),
                 .check = any_int(CHECK_IDLE, CHECK_LOOKING_UP),
                 .relogin = any_int(RELOGIN_NONE, RELOGIN_DUE),
+                .refresh = any_int(REFRESH_NONE, REFRESH_BY_LOGIN),
                 .was_on_denial = any_flag(),
                 .is_doubted = any_flag(),
                 .is_renewal_forbidden = any_flag(),
@@ -220,7 +221,7 @@ static void call_session(struct token *t, struct token *next)
         struct login_result result = {any_int(LOGIN_REFUSED, LOGIN_NOT_WANTED), NULL, any_usec(), any_flag(),
                                       any_flag()};
 
-        switch (any_int(0, 11)) {
+        switch (any_int(0, 12)) {
         case 0: session_init(&s); break;
         case 1: session_restore(&s, t, any_usec(), any_usec(), any_usec()); break;
         case 2: session_begin(&s, now, session_next(&s, now).step); break;
@@ -232,6 +233,7 @@ static void call_session(struct token *t, struct token *next)
         case 8: session_on_denied(&s, any_flag()); break;
         case 9: session_on_new_credentials(&s); break;
         case 10: session_on_relogin_request(&s, now); break;
+        case 11: session_on_one_shot(&s, now); break;
         default: session_on_vault_back(&s, now, any_usec()); break;
         }
 }

@@ -1,0 +1,108 @@
+/* tests/sim/test_one_shot_token.c: a one-shot run does not hand out leases of a saved token that is about to expire. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "common/mem.h"
+#include "tests/sim/world.h"
+
+#define LOGIN "auth/approle/login"
+
+static void start_at(double seconds)
+{
+        cleanup_free char *block =
+                mem_printf("secret \"db\" { path = \"database/creds/notes\" file \"%s/db\" { } }", world.dir);
+
+        world.exit_after_auth = true;
+        world_config(block);
+        world_run_to(seconds);
+        world_start();
+        world_run_for(10);
+}
+
+static void run_at(double seconds)
+{
+        start_at(seconds);
+        assert_false(world.running);
+        assert_int_equal(world.exit_code, 0);
+}
+
+static void assert_newest_lease_lasts(void)
+{
+        world_run_for(3000);
+        assert_true(world_lease_lives(&world.lease[world.leases - 1]));
+}
+
+static void rule_6_recent_token_is_used_as_it_is(void **state)
+{
+        world.token_max_s = 3600;
+        run_at(0);
+        run_at(300);
+        assert_int_equal(world_asked(LOGIN) + world_asked("auth/token/renew-self"), 1);
+        (void)state;
+}
+
+static void rule_6_older_token_is_renewed(void **state)
+{
+        run_at(0);
+        run_at(1500);
+        assert_int_equal(world_asked(LOGIN), 1);
+        assert_newest_lease_lasts();
+        (void)state;
+}
+
+static void rule_6_token_at_max_ttl_is_replaced_but_not_revoked(void **state)
+{
+        world.token_max_s = 3600;
+        run_at(0);
+        run_at(1500);
+        world.exit_after_auth = false; /* A daemon would carry out any pending revocation. */
+        world_start();
+        world_run_for(100);
+        world_kill();
+        assert_int_equal(world_asked(LOGIN), 2);
+        assert_true(world_lease_lives(&world.lease[0]));
+        assert_newest_lease_lasts();
+        (void)state;
+}
+
+static void rule_6_batch_token_is_replaced_once_logins_work_again(void **state)
+{
+        world.token_batch = true;
+        run_at(0);
+        world_at(LOGIN)->status = 500;
+        start_at(1500);
+        assert_true(world.running);
+        world_at(LOGIN)->status = 0;
+        assert_newest_lease_lasts();
+        assert_false(world.running);
+        (void)state;
+}
+
+static void rule_6_saved_token_is_used_if_the_secret_id_is_spent(void **state)
+{
+        world.token_max_s = 3600;
+        run_at(0);
+        world.secret_id = "another";
+        run_at(1500);
+        run_at(1520);
+        assert_int_equal(world_asked(LOGIN), 2);
+        (void)state;
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup, world_teardown)
+
+int main(void)
+{
+        const struct CMUnitTest tests[] = {
+                TEST(rule_6_recent_token_is_used_as_it_is),
+                TEST(rule_6_older_token_is_renewed),
+                TEST(rule_6_token_at_max_ttl_is_replaced_but_not_revoked),
+                TEST(rule_6_batch_token_is_replaced_once_logins_work_again),
+                TEST(rule_6_saved_token_is_used_if_the_secret_id_is_spent),
+        };
+
+        return cmocka_run_group_tests(tests, NULL, NULL);
+}
