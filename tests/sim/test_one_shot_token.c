@@ -92,16 +92,17 @@ static void rule_6_saved_token_is_used_if_the_secret_id_is_spent(void **state)
         (void)state;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup, world_teardown)
-
 int main(void)
 {
         const struct CMUnitTest tests[] = {
-                TEST(rule_6_recent_token_is_used_as_it_is),
-                TEST(rule_6_older_token_is_renewed),
-                TEST(rule_6_token_at_max_ttl_is_replaced_but_not_revoked),
-                TEST(rule_6_batch_token_is_replaced_once_logins_work_again),
-                TEST(rule_6_saved_token_is_used_if_the_secret_id_is_spent),
+                cmocka_unit_test_setup_teardown(rule_6_recent_token_is_used_as_it_is, world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_6_older_token_is_renewed, world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_6_token_at_max_ttl_is_replaced_but_not_revoked, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_6_batch_token_is_replaced_once_logins_work_again, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_6_saved_token_is_used_if_the_secret_id_is_spent, world_setup,
+                                                world_teardown),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

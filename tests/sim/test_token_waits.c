@@ -77,17 +77,18 @@ static void rule_4_mint_is_repeated_before_the_lease_expires(void **state)
         (void)state;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup, world_teardown)
-
 int main(void)
 {
         const struct CMUnitTest tests[] = {
-                TEST(rule_4_token_renewal_honours_retry_after),
-                TEST(rule_4_token_renewal_waits_five_minutes_at_most),
-                TEST(rule_4_token_is_renewed_before_it_expires),
-                TEST(rule_4_login_is_repeated_before_the_token_expires),
-                TEST(rule_4_lease_is_renewed_before_it_expires),
-                TEST(rule_4_mint_is_repeated_before_the_lease_expires),
+                cmocka_unit_test_setup_teardown(rule_4_token_renewal_honours_retry_after, world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_4_token_renewal_waits_five_minutes_at_most, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_4_token_is_renewed_before_it_expires, world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_4_login_is_repeated_before_the_token_expires, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_4_lease_is_renewed_before_it_expires, world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_4_mint_is_repeated_before_the_lease_expires, world_setup,
+                                                world_teardown),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
