@@ -139,7 +139,9 @@ uint64_t lease_end_usec(const struct lease *l, struct instant now)
 
 uint64_t lease_boot_end_usec(const struct lease *l)
 {
-        return l->claim.token && *l->id != '\0' ? usec_min(l->end_usec, l->claim.token->end_usec) : l->end_usec;
+        const struct token *t = l->claim.token;
+
+        return t && *l->id != '\0' ? usec_min(l->end_usec, t->end_usec) : l->end_usec;
 }
 
 uint64_t lease_last_usec(const struct lease *l, struct instant now)
