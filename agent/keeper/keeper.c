@@ -543,7 +543,7 @@ static void assume_identity(struct keeper *k)
 static void give_up_saved(struct keeper *k, const char *why)
 {
         log_info("%s: the saved version is not used because %s; fetching a new one", k->name, why);
-        if (k->all->ctx.is_one_shot && has_lease(k) && k->life.current.claim.token == auth_token(k->all->ctx.auth))
+        if (k->all->ctx.is_one_shot && has_lease(k) && auth_spares(k->all->ctx.auth, k->life.current.claim.token))
                 life_on_abandoned(&k->life);
         else
                 life_on_retired(&k->life, keeper_now());
