@@ -1,0 +1,95 @@
+"""A restart replaces a saved certificate whose CA is gone, and keeps any other."""
+
+import uuid
+
+import pytest
+from daemons import Agent
+from servers import wait_until
+
+pytestmark = pytest.mark.vault
+
+
+@pytest.fixture
+def mount():
+    return f"ca{uuid.uuid4().hex[:8]}"
+
+
+def new_agent(scratch, vault, mount, argument, may_read):
+    policy = f'path "{mount}/issue/app" {{ capabilities = ["update"] }}\n'
+    if may_read:
+        policy += f'path "{mount}/{may_read}" {{ capabilities = ["read"] }}\n'
+    role = f"auth/approle/role/{mount}"
+    vault.write(f"sys/policies/acl/{mount}", {"policy": policy})
+    if "approle/" not in vault.read("sys/auth")["data"]:
+        vault.write("sys/auth/approle", {"type": "approle"})
+    vault.write(role, {"token_policies": mount})
+    agent = Agent(scratch, vault.address, vault.ca_file, vault.read(f"{role}/role-id")["data"]["role_id"],
+                  vault.write(f"{role}/secret-id", {})["data"]["secret_id"])
+    return agent.configure(f"""
+        listener "unix" {{ address = "@/agent.sock" }}
+        template {{
+          contents = "{{{{ (secret `{mount}/issue/app` `{argument}`).Data.serial_number }}}}"
+          destination = "@/out"
+        }}""")
+
+
+def one_shot(agent):
+    assert agent.run("-exit-after-auth") == 0, agent.log()
+    return agent.read("out")
+
+
+def long_running(agent):
+    """Return the version that is served once all checks are over, and nothing but the regular replacement is planned."""
+    def settled_version():
+        (secret,) = agent.ask("GET", "status").json()["secrets"]
+        return secret["next_action"] == "mint" and secret["state"] != "stale" and secret["version"]
+
+    agent.start()
+    version = wait_until("the checks to end", settled_version)
+    assert agent.stop() == 0
+    return version
+
+
+def new_default_issuer(vault, mount, is_root):
+    name = {"common_name": uuid.uuid4().hex, "key_type": "ec"}
+    if is_root:
+        issuer = vault.write(f"{mount}/root/generate/internal", name)["data"]["issuer_id"]
+    else:
+        csr = vault.write(f"{mount}/intermediate/generate/internal", name)["data"]["csr"]
+        pem = vault.write(f"{mount}-root/root/sign-intermediate", {"csr": csr, "ttl": "9h"})["data"]["certificate"]
+        (issuer,) = vault.write(f"{mount}/intermediate/set-signed", {"certificate": pem})["data"]["imported_issuers"]
+    vault.write(f"{mount}/config/issuers", {"default": issuer})
+    return issuer
+
+
+@pytest.mark.parametrize("run", [one_shot, long_running])
+@pytest.mark.parametrize(("is_root", "may_read"), [(True, ""), (False, "issuer/+"), (False, "")])
+def test_certificate_follows_its_issuer(scratch, bao, mount, run, is_root, may_read):
+    vault = bao.vault()
+    for path in (mount, f"{mount}-root"):
+        vault.write(f"sys/mounts/{path}", {"type": "pki"})
+    new_default_issuer(vault, f"{mount}-root", is_root=True)
+    old = new_default_issuer(vault, mount, is_root)
+    vault.write(f"{mount}/roles/app", {"allow_any_name": True, "key_type": "ec", "ttl": "1h"})
+    agent = new_agent(scratch, vault, mount, "common_name=a.test", may_read)
+    first = run(agent)
+    new_default_issuer(vault, mount, is_root)
+    assert run(agent) == first
+    vault.write(f"{mount}/issuer/{old}/revoke", {})
+    assert (run(agent) != first) == bool(is_root or may_read)
+    vault.call("DELETE", f"{mount}/issuer/{old}")
+    assert run(agent) != first
+
+
+@pytest.mark.parametrize("may_read", ["config/ca", ""])
+def test_ssh_certificate_follows_its_ca(scratch, bao, mount, may_read):
+    vault = bao.vault()
+    vault.write(f"sys/mounts/{mount}", {"type": "ssh"})
+    vault.write(f"{mount}/config/ca", {"key_type": "ed25519"})
+    vault.write(f"{mount}/roles/app", {"key_type": "ca", "allow_user_certificates": True, "allowed_users": "a", "default_user": "a"})
+    agent = new_agent(scratch, vault, mount, "key_type=ed25519", may_read)
+    first = long_running(agent)
+    assert long_running(agent) == first
+    vault.call("DELETE", f"{mount}/config/ca")
+    vault.write(f"{mount}/config/ca", {"key_type": "ed25519"})
+    assert (long_running(agent) != first) == bool(may_read)
