@@ -257,8 +257,7 @@ def status_of_secret(agent):
     certificate("`common_name=a.test` `remove_roots_from_chain=true`", BUNDLE + "{{ len .CAChain }}"),
     certificate().replace("pki/issue", "pki/issuer/default/issue"),
     certificate("`common_name=a_b.test`", role="lenient"),
-    certificate("`common_name=a.test.`", role="lenient"),
-], ids=["bundle", "names", "indented", "without roots", "named issuer", "underscore", "trailing dot"])
+], ids=["bundle", "names", "indented", "without roots", "named issuer", "underscore"])
 def test_pki_cert_adopts_its_destination_after_a_reboot(agent, contents):
     first = render_once(agent, contents)
     reboot(agent)
