@@ -13,7 +13,7 @@ BUILD   ?= build/$(VARIANT)
 WARN  := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wcast-qual -Wwrite-strings -Wformat=2 \
          -Wimplicit-fallthrough -Wvla -Wundef $(WERROR)
 # Branch protection by the processor has another name on each architecture, or none.
-BRANCH := $(or $(if $(findstring x86_64,$(shell $(CC) -dumpmachine)),-fcf-protection),$(if $(findstring aarch64,$(shell $(CC) -dumpmachine)),-mbranch-protection=standard))
+BRANCH := $(or $(if $(findstring x86_64,$(shell $(CC) -dumpmachine 2>/dev/null)),-fcf-protection),$(if $(findstring aarch64,$(shell $(CC) -dumpmachine 2>/dev/null)),-mbranch-protection=standard))
 # Level 3 needs gcc 12 or clang. With an older compiler glibc warns about it.
 FORTIFY := $(shell $(CC) -O2 -Werror -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -include features.h -E -x c /dev/null >/dev/null 2>&1 && echo 3 || echo 2)
 HARD  := -fstack-protector-strong -fstack-clash-protection $(BRANCH) -fPIE $(if $(SAN),,-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=$(FORTIFY))

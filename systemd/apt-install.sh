@@ -26,5 +26,6 @@ flock 9
 # shellcheck disable=SC2086  # a list of words
 if ! $install >/dev/null 2>&1; then
         apt-get update -qq
-        $install >/dev/null
+        # dpkg names the cause of a failure on the standard output.
+        output=$($install) || { printf '%s\n' "$output" | tail -n 30 >&2; exit 1; }
 fi

@@ -63,7 +63,11 @@ if [ "$level" != demo ]; then
 fi
 if [ "$level" = all ]; then
         # Tests read the agent's files with these programs, and activate its sockets.
-        command -v keytool >/dev/null || systemd/apt-install.sh default-jre-headless
+        if ! command -v keytool >/dev/null; then
+                # OpenJDK's package fails to install without this directory, which slim images lack.
+                [ "$(id -u)" -ne 0 ] || mkdir -p /usr/share/man/man1
+                systemd/apt-install.sh default-jre-headless
+        fi
         command -v systemd-socket-activate >/dev/null || systemd/apt-install.sh systemd
         command -v docker >/dev/null || unpack docker.io docker
         # These run only a few times, so compiling all of their modules would cost more than it saves.
