@@ -367,6 +367,18 @@ static void finish(struct http_call *call, int error, const char *detail)
         leave(c);
 }
 
+/* Returns a new message that adds the remedy to libcurl's reason for refusing a certificate, or NULL. */
+static char *explain_refusal(const char *detail)
+{
+        if (strstr(detail, "hostname mismatch") || strstr(detail, "subject name"))
+                return mem_printf("%s; use an address or tls_server_name that the certificate lists", detail);
+        if (strstr(detail, "issuer certificate") || strstr(detail, "in certificate chain"))
+                return mem_printf("%s; trust the issuing CA (for Vault, in ca_cert), or have the server send its "
+                                  "full chain, with trusted copies of cross-signed CAs first",
+                                  detail);
+        return NULL;
+}
+
 static void finish_curl(struct http_call *call, CURLcode code)
 {
         int error = call->too_long ? -EMSGSIZE : call->is_lost ? -ECONNRESET : error_of(code);
@@ -385,9 +397,8 @@ static void finish_curl(struct http_call *call, CURLcode code)
                                                    : "the response is larger than 32 MiB";
         if (code == CURLE_SSL_CACERT_BADFILE && http_trust_error(call->client->model.trust))
                 detail = http_trust_error(call->client->model.trust);
-        if (code == CURLE_PEER_FAILED_VERIFICATION &&
-            (strstr(detail, "hostname mismatch") || strstr(detail, "subject name")))
-                explained = mem_printf("%s; use an address or tls_server_name that the certificate lists", detail);
+        if (code == CURLE_PEER_FAILED_VERIFICATION)
+                explained = explain_refusal(detail);
         finish(call, error, explained ? explained : detail);
 }
 

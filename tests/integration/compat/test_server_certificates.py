@@ -21,6 +21,7 @@ from vault import FakeVault
 HOST, WILDCARD = "vault-0.vault-internal", "*.vault-internal"
 PEM = serialization.Encoding.PEM
 WRONG_NAME, NO_ISSUER = "tls_server_name that the certificate lists", "unable to get local issuer"
+CHAIN_REMEDY = "with trusted copies of cross-signed CAs first"
 TEMPLATE = """
 template_config { static_secret_render_interval = "1s" }
 template {
@@ -107,7 +108,9 @@ CASES = {
     "cross_signed_root_with_short_path": Case(FOREIGN_CHAIN + ca("foreign", "third") + ca("foreign", "root", length=0), NO_ISSUER),
     "two_cas_with_the_trusted_copy_second": Case(
         leaf(WILDCARD, "issuer") + ca("issuer", "third") + ca("issuer", "foreign") + ca("foreign", "third") + ca("foreign", "root"),
-        NO_ISSUER, differs=True),
+        CHAIN_REMEDY, differs=True),
+    "two_cas_with_the_trusted_copy_first": Case(FOREIGN_CHAIN + ca("foreign", "root") + ca("issuer", "third") + ca("foreign", "third")),
+    "foreign_chain_with_its_root": Case(FOREIGN_CHAIN + ca("foreign", "foreign"), CHAIN_REMEDY),
     "copy_is_untrusted": Case(FOREIGN_CHAIN + ca("issuer", "third") + ca("third", "third"), NO_ISSUER),
     "copy_is_expired": Case(FOREIGN_CHAIN + ca("issuer", "root", days=-1), NO_ISSUER),
     "copy_has_wrong_signature": Case(FOREIGN_CHAIN + ca("issuer", "root", signer="third"), NO_ISSUER),
@@ -201,6 +204,13 @@ def test_certificate(site, name, agent):
     expected = bool(case.error) if case.differs and agent == "reference" else not case.error
     assert is_accepted(running, vault) == expected, running.log()
     assert agent == "reference" or case.error in running.log()
+
+
+def test_two_cas_are_accepted_once_the_issuing_ca_is_trusted(site):
+    case = CASES["two_cas_with_the_trusted_copy_second"]
+    site.ca_file.write_bytes(ca("root", "root") + ca("issuer", "foreign"))
+    vault = site.vault(case.chain)
+    assert is_accepted(site.launch("ours", vault, case), vault)
 
 
 def test_connection_is_reused_but_its_session_is_not_resumed(site):
