@@ -9,6 +9,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "agent/config/credential.h"
 #include "agent/login/aws_endpoint.h"
@@ -350,12 +351,16 @@ static int read_profile(struct aws_keys *ret, char **ret_error)
         const char *profile = cloud_variable("AWS_PROFILE"), *file = cloud_variable("AWS_SHARED_CREDENTIALS_FILE");
         cleanup_free char *path = aws_profile_path(), *error = NULL;
         int r = path ? aws_profile_read(path, profile ? profile : "default", ret, &error) : -ENOENT;
+        struct stat st;
 
         if (r == 0)
                 return 1;
         *ret_error = path ? mem_printf("%.200s: %s", path, error)
                           : mem_strdup("neither HOME nor AWS_SHARED_CREDENTIALS_FILE is set");
-        return profile || (file && strcmp(file, "/dev/null") != 0) || r == -EBADMSG ? -EINVAL : 0;
+        if (profile || (file && strcmp(file, "/dev/null") != 0) || r == -EBADMSG)
+                return -EINVAL;
+        /* An unreadable file is a source that fails. An inaccessible home directory, as with ProtectHome=, is not. */
+        return path && r != -ENOKEY && stat(path, &st) == 0 && S_ISREG(st.st_mode) ? -EINVAL : 0;
 }
 
 static int read_environment(struct aws_keys *ret, char **ret_error)

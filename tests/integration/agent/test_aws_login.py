@@ -275,6 +275,15 @@ def test_file_without_credentials_is_not_a_source(agent, file):
     assert agent.logs_in_as() == "instance"
 
 
+@pytest.mark.slow
+def test_unreadable_default_file_ends_the_search(agent, aws):
+    (agent.dir / ".aws").mkdir()
+    (agent.dir / ".aws/credentials").write_text("\n" * (2 << 20))  # No file mode would keep root from reading it.
+    assert "/.aws/credentials: is larger than 1 MiB" in agent.failure() and aws.paths == []
+    agent.write_profile(".aws/credentials", "default")
+    assert agent.logs_in_as() == "profile"
+
+
 def test_container_does_not_fall_back_to_the_instance_role(agent, aws):
     agent.provide("container").env["AWS_CONTAINER_AUTHORIZATION_TOKEN"] = "wrong"
     assert f"container endpoint: {aws.url} responded with status 401)" in agent.failure()
