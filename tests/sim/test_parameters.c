@@ -178,9 +178,11 @@ static void rule_16_token_that_comes_during_the_end_is_revoked(void **state)
 static void rule_16_token_that_cannot_be_revoked_delays_the_end_by_3_s_at_most(void **state)
 {
         fail_to_revoke_a_token();
-        world_at("auth/token/revoke-self")->status = -1;
+        world_at("auth/token/revoke-self")->there_s = 30;
         world_signal(SIGTERM);
-        world_run_for(3.1);
+        world_run_for(2.9);
+        assert_true(world.running);
+        world_run_for(0.2);
         assert_false(world.running);
         (void)state;
 }
