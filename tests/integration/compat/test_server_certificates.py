@@ -109,7 +109,8 @@ CASES = {
     "two_cas_with_the_trusted_copy_second": Case(
         leaf(WILDCARD, "issuer") + ca("issuer", "third") + ca("issuer", "foreign") + ca("foreign", "third") + ca("foreign", "root"),
         CHAIN_REMEDY, differs=True),
-    "two_cas_with_the_trusted_copy_first": Case(FOREIGN_CHAIN + ca("foreign", "root") + ca("issuer", "third") + ca("foreign", "third")),
+    "two_cas_with_the_trusted_copy_first": Case(
+        FOREIGN_CHAIN + ca("foreign", "root") + ca("issuer", "third") + ca("foreign", "third")),
     "foreign_chain_with_its_root": Case(FOREIGN_CHAIN + ca("foreign", "foreign"), CHAIN_REMEDY),
     "copy_is_untrusted": Case(FOREIGN_CHAIN + ca("issuer", "third") + ca("third", "third"), NO_ISSUER),
     "copy_is_expired": Case(FOREIGN_CHAIN + ca("issuer", "root", days=-1), NO_ISSUER),
