@@ -225,6 +225,11 @@ void lease_renew_failed(struct lease *l, struct instant now, enum vault_outcome 
 
         if (outcome == VAULT_UNREACHABLE || outcome == VAULT_MALFORMED)
                 l->late_usec = usec_add(now.boot_usec, l->first_usec);
+        if (is_early && outcome == VAULT_REFUSED && word != VAULT_LEASE_UNKNOWN) {
+                l->doubtful = true; /* It stays unconfirmed until the lookup, which the policy may forbid. */
+                l->verify_usec = now.boot_usec;
+                return;
+        }
         /* A confirmation is repeated after an outage. After any other failure, the lookup that is still due takes its place. */
         l->unconfirmed =
                 is_early && (outcome == VAULT_UNREACHABLE || outcome == VAULT_SEALED || outcome == VAULT_THROTTLED);
@@ -268,6 +273,7 @@ void lease_looked_up(struct lease *l, struct instant now, uint64_t asked_usec, u
 void lease_fix_end(struct lease *l, struct instant now)
 {
         l->doubtful = false;
+        l->unconfirmed = false;
         l->movable = false;
         plan_replacement(l, now);
 }

@@ -191,7 +191,8 @@ static void offer_upkeep(const struct lease *lease, struct plan *p, bool is_need
                 offer(p, LIFE_RENEW, LIFE_WHY_DUE, lease->number, lease->renew_usec);
         else if (!lease->doubtful && is_needed && lease->extend_usec > 0)
                 offer(p, LIFE_RENEW, LIFE_WHY_DUE, lease->number, lease->extend_usec);
-        offer(p, lease->unconfirmed ? LIFE_RENEW : LIFE_LOOK_UP, LIFE_WHY_DUE, lease->number, lease->verify_usec);
+        offer(p, lease->unconfirmed && !lease->doubtful ? LIFE_RENEW : LIFE_LOOK_UP, LIFE_WHY_DUE, lease->number,
+              lease->verify_usec);
 }
 
 static void offer_replaced(const struct life *l, struct plan *p)

@@ -122,6 +122,20 @@ static void rule_10_any_other_failed_renewal_falls_back_to_a_lookup(void **state
         (void)state;
 }
 
+static void rule_10_revoked_lease_is_replaced_if_the_policy_forbids_lookups(void **state)
+{
+        world_at(LOOKUP)->status = 403;
+        configure(SECRET(FILE_BLOCK("out")));
+        refuse_renewals(400, NO_DATABASE);
+        restart();
+        assert_first_version_is_healthy();
+        refuse_renewals(400, "lease not found");
+        restart();
+        assert_file("out", "u2");
+        assert_int_equal(world.logins, 1);
+        (void)state;
+}
+
 static void rule_10_confirmation_waits_for_the_end_of_an_outage(void **state)
 {
         configure(SECRET(FILE_BLOCK("out")));
@@ -243,6 +257,7 @@ int main(void)
                 world_test(rule_10_one_shot_run_does_not_write_a_dropped_user),
                 world_test(rule_4_dropped_user_is_stale_until_it_can_be_replaced),
                 world_test(rule_10_any_other_failed_renewal_falls_back_to_a_lookup),
+                world_test(rule_10_revoked_lease_is_replaced_if_the_policy_forbids_lookups),
                 world_test(rule_10_confirmation_waits_for_the_end_of_an_outage),
                 world_test(rule_7_denied_revocation_or_lookup_causes_no_login),
                 world_test(rule_10_only_the_missing_destination_gets_a_new_lease),
