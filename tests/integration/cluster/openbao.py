@@ -92,6 +92,13 @@ listener "tcp" {{
         except OSError:
             return False
 
+    def is_serving(self):
+        """Only the leader can refuse a lookup, so a 403 shows that this node reaches it."""
+        try:
+            return provision.Vault(self.address, self.ca_file, timeout=2).raw("POST", "auth/token/lookup-self")[0] == 403
+        except OSError:
+            return False
+
     def hang(self):
         self.hung = True
         self.process.send(signal.SIGSTOP)

@@ -14,7 +14,7 @@ import pytest
 from openbao import HaProxy, Raft, Way
 from daemons import Agent, ask
 from load import Load
-from servers import new_database, wait_until
+from servers import is_vault, new_database, wait_until
 from stand import Stand, TOP
 import provision
 
@@ -115,10 +115,10 @@ class Proxied:
 class Watched:
     """The whole chain under a small load. At its end nothing has failed, and nothing was made anew."""
 
-    def __init__(self, stand, address):
+    def __init__(self, stand, address, **settings):
         self.stand = stand
         stand.bao.address = address
-        stand.start(settings={"default_ttl": "40s", "max_ttl": "1h", "token_ttl": "30s", "quota": False})
+        stand.start(settings={"default_ttl": "40s", "max_ttl": "1h", "token_ttl": "30s", "quota": False, **settings})
         self.load = Load(stand.app, each=1, pause=0.2)
 
     def __enter__(self):
@@ -148,9 +148,10 @@ class Watched:
     def wait_for_renewal(self):
         """Until it is about to come: so the fault falls into it."""
         def is_near():
-            at = time.strptime(self.db()["next_action_at"][:19], "%Y-%m-%dT%H:%M:%S")
-            return time.mktime(at) - time.timezone - time.time() < SOON
-        wait_until("a renewal to be near", is_near, 60, 0.2)
+            db = self.db()
+            at = time.strptime(db["next_action_at"][:19], "%Y-%m-%dT%H:%M:%S")
+            return db["next_action"] != "look-up" and time.mktime(at) - time.timezone - time.time() < SOON
+        wait_until("a renewal to be near", is_near, 100, 0.2)
 
     def renewed_until(self):
         return self.db()["expires_at"]
@@ -170,19 +171,27 @@ def first(node, nodes):
     return [node, *(other for other in nodes if other is not node)]
 
 
+@pytest.mark.vault
 @pytest.mark.parametrize("fault", ["killed", "stopped"])
 def test_leader_lost(stand, raft, way, fault):
+    """A Vault standby that forwards a request to the hung leader stalls for 30 s. The TTLs are those of docs/DEPLOYMENT.md."""
     leader = raft.leader()
-    with Watched(stand, way(first(leader, raft.nodes))) as watched:
+    address = way(first(leader, raft.nodes))
+    stalls = is_vault() and fault == "stopped" and "," not in address  # With a list, both agents use the leader directly.
+    ttls = {"default_ttl": "2m", "token_ttl": "2m"} if stalls else {}
+    with Watched(stand, address, **ttls) as watched:
         before = watched.renewed_until()
         if fault == "killed":
             leader.stop(signal.SIGKILL)
         else:
             leader.hang()
+        if stalls:
+            wait_until("both nodes to serve requests", lambda: all(node.is_serving() for node in raft.others(leader)), 60, 0.5)
         raft.leader(among=raft.others(leader))
         watched.wait_back(before)
 
 
+@pytest.mark.vault
 @pytest.mark.parametrize("wrapped", [True, False])
 def test_fresh_secret_id_at_a_follower(stand, raft, wrapped):
     """The follower has not heard of it when it is asked. A refusal that counts would take a minute."""
