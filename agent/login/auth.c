@@ -276,7 +276,7 @@ static void release_saved(struct auth *a)
 {
         if (!auth_token(a))
                 return;
-        if (!token_is_extendable(current(a)))
+        if (a->is_one_shot && session_is_aged(a->session, auth_now()))
                 log_warn("the saved Vault token cannot be extended, so the leases of this run expire within %.0f s; "
                          "longer ones need a new token",
                          (double)usec_sub(current(a)->end_usec, clock_boottime_usec()) / 1e6);
@@ -435,7 +435,7 @@ static void release_migrated(struct auth *a, const struct vault_reply *reply)
         if (auth_record_is_superseded(&a->record))
                 announce_superseded(a);
         else
-                report(a, EVENT_NEW);
+                release_saved(a);
 }
 
 static void on_looked_up(const struct vault_reply *reply, void *arg)
@@ -626,7 +626,7 @@ void auth_start(struct auth *a)
                 if (session_may_look_up(a->session))
                         perform(a, SESSION_LOOK_UP);
                 if (!a->token_call || current(a)->fingerprint[0] != '\0')
-                        report(a, EVENT_NEW);
+                        release_saved(a);
         } else if (auth_record_is_superseded(&a->record)) {
                 announce_superseded(a);
         }

@@ -135,11 +135,16 @@ uint64_t session_renew_timeout_usec(const struct session *s, struct instant now)
 }
 
 /* Nine tenths of the TTL count as all of it. Otherwise a role whose TTL equals its max_ttl would log in at every run. */
+bool session_is_aged(const struct session *s, struct instant now)
+{
+        return s->token && usec_sub(s->token->end_usec, now.boot_usec) < s->token->first_usec / 10 * 9;
+}
+
 static enum session_refresh plan_refresh(const struct session *s, struct instant now, bool may_renew)
 {
         const struct token *t = s->token;
 
-        if (!t || usec_sub(t->end_usec, now.boot_usec) >= t->first_usec / 10 * 9)
+        if (!t || !session_is_aged(s, now))
                 return REFRESH_NONE;
         if (may_renew && t->renewable)
                 return REFRESH_BY_RENEWAL;

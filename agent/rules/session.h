@@ -93,6 +93,7 @@ void session_begin(struct session *s, struct instant now, enum session_step step
 
 bool session_may_look_up(const struct session *s); /* If so, the driver may begin SESSION_LOOK_UP. */
 bool session_may_log_in(const struct session *s);
+bool session_is_aged(const struct session *s, struct instant now); /* Too little TTL is left for a one-shot run. */
 /* Whether to log in before requesting a lease of this TTL, because the token would cut it short. */
 bool session_is_too_short(const struct session *s, struct instant now, uint64_t ttl_usec);
 uint64_t session_refusal_wait_usec(const struct session *s, struct instant now); /* What is left of the wait after a refusal. */

@@ -2,9 +2,11 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <string.h>
 
 #include <cmocka.h>
 
+#include "common/log.h"
 #include "common/mem.h"
 #include "tests/sim/world.h"
 
@@ -92,6 +94,46 @@ static void rule_6_saved_token_is_used_if_the_secret_id_is_spent(void **state)
         (void)state;
 }
 
+static unsigned warnings;
+
+static int count_warning(const char *line, size_t len)
+{
+        warnings += memmem(line, len, "leases of this run", strlen("leases of this run")) != NULL;
+        return 0;
+}
+
+static unsigned warnings_of_run_at(double seconds)
+{
+        warnings = 0;
+        log_setup("sim", LOG_LEVEL_WARN, false);
+        log_set_copy(count_warning);
+        run_at(seconds);
+        log_set_copy(NULL);
+        return warnings;
+}
+
+static void rule_6_failed_renewal_causes_a_warning(void **state)
+{
+        run_at(0);
+        world.secret_id = "another";
+        world_at("auth/token/renew-self")->status = 500;
+        assert_int_equal(warnings_of_run_at(1500), 1);
+        world_at("auth/token/renew-self")->status = 0;
+        assert_int_equal(warnings_of_run_at(1520), 0);
+        (void)state;
+}
+
+static void rule_6_impossible_refresh_causes_a_warning(void **state)
+{
+        world.token_batch = true;
+        run_at(0);
+        world.secret_id = "another";
+        assert_int_equal(warnings_of_run_at(100), 0);
+        assert_int_equal(warnings_of_run_at(1500), 1);
+        assert_int_equal(warnings_of_run_at(1520), 1);
+        (void)state;
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -102,6 +144,9 @@ int main(void)
                 cmocka_unit_test_setup_teardown(rule_6_batch_token_is_replaced_once_logins_work_again, world_setup,
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(rule_6_saved_token_is_used_if_the_secret_id_is_spent, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_6_failed_renewal_causes_a_warning, world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_6_impossible_refresh_causes_a_warning, world_setup,
                                                 world_teardown),
         };
 
