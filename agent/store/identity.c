@@ -7,7 +7,7 @@
 #include "common/mem.h"
 #include "common/sys/unixsock.h"
 
-#define NO_GROUP ((gid_t)-1)
+#define NO_GROUP ((gid_t)(-1))
 
 struct identity {
         struct policy_view view;
