@@ -118,7 +118,8 @@ def run_unpatched(program: str, prefix: str) -> tuple[float, str]:
 
 
 def apply(patch: Path, *options: str) -> subprocess.CompletedProcess[bytes]:
-    command = ["patch", "--silent", "--force", "--no-backup-if-mismatch", "-p1", f"--input={patch.resolve()}", *options]
+    # With fuzz, a stale patch can change the wrong lines.
+    command = ["patch", "--silent", "--force", "--fuzz=0", "--no-backup-if-mismatch", "-p1", f"--input={patch.resolve()}", *options]
     return subprocess.run(command, capture_output=True, check=False)
 
 
@@ -130,7 +131,7 @@ def applied(patch: Path) -> Iterator[None]:
     try:
         yield
     finally:
-        apply(patch, f"--directory={COPY}", "--reverse").check_returncode()
+        copy_sources()
 
 
 def run_integration(tests: list[str]) -> dict[str, str]:
