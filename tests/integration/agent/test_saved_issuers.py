@@ -64,8 +64,8 @@ def new_default_issuer(vault, mount, is_root):
 
 @pytest.mark.parametrize("run", [one_shot, long_running])
 @pytest.mark.parametrize(("is_root", "may_read"), [(True, ""), (False, "issuer/+"), (False, "")])
-def test_certificate_follows_its_issuer(scratch, bao, mount, run, is_root, may_read):
-    vault = bao.vault()
+def test_certificate_follows_its_issuer(scratch, pair, mount, run, is_root, may_read):
+    vault = pair.bao.vault()
     for path in (mount, f"{mount}-root"):
         vault.write(f"sys/mounts/{path}", {"type": "pki"})
     new_default_issuer(vault, f"{mount}-root", is_root=True)
@@ -82,8 +82,8 @@ def test_certificate_follows_its_issuer(scratch, bao, mount, run, is_root, may_r
 
 
 @pytest.mark.parametrize("may_read", ["config/ca", ""])
-def test_ssh_certificate_follows_its_ca(scratch, bao, mount, may_read):
-    vault = bao.vault()
+def test_ssh_certificate_follows_its_ca(scratch, pair, mount, may_read):
+    vault = pair.bao.vault()
     vault.write(f"sys/mounts/{mount}", {"type": "ssh"})
     vault.write(f"{mount}/config/ca", {"key_type": "ed25519"})
     vault.write(f"{mount}/roles/app", {"key_type": "ca", "allow_user_certificates": True, "allowed_users": "a", "default_user": "a"})
