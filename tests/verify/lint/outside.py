@@ -32,7 +32,7 @@ NOT_PROVED = {
 }
 # Frama-C ignores the cleanup attribute, so the functions that it names need no contracts. Neither does unreachable code.
 PROOF_FLAGS = ("-I.", "-Itests/verify/proof/stubs", f"-I{HERE}/stubs", "-D_GNU_SOURCE", "-DREPLACED=0", "-Dcleanup(f)=unused",
-               "-pipe", "-ffunction-sections", "-Wl,--gc-sections")
+               "-pipe", "-ffunction-sections", "-fdata-sections", "-nostartfiles", "-Wl,--gc-sections")
 
 
 def files(*patterns: str) -> list[Path]:
@@ -73,10 +73,11 @@ def check_c_programs(flags: list[str]) -> Iterator[str]:
 
 
 def proofs() -> Iterator[tuple[list[Path], list[str]]]:
-    """Yield the sources of each `prove` command in the script, and the functions that its options name."""
+    """Yield the sources of each `prove` command in the script, and the functions that it names, beginning with its entry point."""
     for command in re.findall(r"^\s*prove .*", read(PROOF_SCRIPT).replace("\\\n", " "), re.MULTILINE):
         options = re.findall(r"-eva-(?:slevel|split-return)-function (\S+)", command)
-        functions = [item.split(":")[0] for option in options for item in option.split(",")]
+        functions = re.findall(r" -main (\w+)", command) or ["main"]
+        functions += [item.split(":")[0] for option in options for item in option.split(",")]
         functions += re.findall(r"-eva-domains-function \w+:(\w+)", command)
         yield [path for word in command.split() if word.endswith(".c") for path in files(word) or [Path(word)]], functions
 
@@ -87,7 +88,7 @@ def check_proof_builds(_flags: list[str]) -> Iterator[str]:
         yield f"{PROOF_SCRIPT} has no prove command"
     with tempfile.TemporaryDirectory() as scratch:
         for sources, functions in proofs():
-            errors = failure(["cc", *STRICT, *PROOF_FLAGS, "-o", f"{scratch}/proof", *map(str, sources)])
+            errors = failure(["cc", *STRICT, *PROOF_FLAGS, f"-Wl,-e,{functions[0]}", "-o", f"{scratch}/proof", *map(str, sources)])
             yield from errors
             if not errors:
                 words = {word for path in sources for word in re.findall(r"(\w+)\(", code(path))}

@@ -227,7 +227,7 @@ static void call_session(struct token *t, struct token *next)
         case 2: session_begin(&s, now, session_next(&s, now).step); break;
         case 3: session_begin(&s, now, session_may_look_up(&s) ? SESSION_LOOK_UP : SESSION_WAIT); break;
         case 4: (void)(session_is_too_short(&s, now, any_usec()) && session_may_log_in(&s)); break;
-        case 5: session_refusal_wait_usec(&s, now); break;
+        case 5: (void)(session_refusal_wait_usec(&s, now) && session_is_aged(&s, now)); break;
         case 6: session_on_logged_in(&s, next); break;
         case 7: session_on_login_failed(&s, now, &result); break;
         case 8: session_on_denied(&s, any_flag()); break;
