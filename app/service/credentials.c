@@ -51,7 +51,7 @@ static void dispatch(struct credentials *c, const struct lk_event *e)
         case LK_LOST: c->handler->on_lost(e->name, e->reason, c->arg); break;
         case LK_UP:
         case LK_DOWN: c->handler->on_connection(e->type == LK_UP, e->reason, c->arg); break;
-        case LK_SKIPPED: log_warn("agent: %s; skipped", e->reason); break;
+        case LK_SKIPPED: log_warn("agent: %s%s", e->reason, e->version ? "" : "; skipped"); break;
         }
 }
 

@@ -21,15 +21,15 @@ enum lk_event_type {
         LK_LOST,       /* a version has ended and none follows yet: keep what still works */
         LK_UP,         /* the agent is there, and shows the secrets */
         LK_DOWN,       /* it is not, or refuses; it is tried again for ever. What was told stays good to its end */
-        LK_SKIPPED,    /* something that cannot be understood came and was passed over: for the log */
+        LK_SKIPPED,    /* log the reason: a message could not be parsed or, if version is not 0, the agent refused lk_keep() */
 };
 
 struct lk_event { /* all pointers are borrowed until the next lk_next(), lk_wait() or lk_close() */
         enum lk_event_type type;
-        const char *name;   /* of the secret; "" with LK_UP, LK_DOWN, LK_SKIPPED */
+        const char *name;   /* of the secret; "" if the event is not about one secret */
         const char *kind;   /* LK_SECRET: "dynamic", "static", "certificate"; else "" */
         const char *reason; /* LK_LOST, LK_DOWN, LK_SKIPPED: for people; else "" */
-        uint64_t version;   /* LK_SECRET, LK_LEASE; else 0 */
+        uint64_t version;   /* LK_SECRET, LK_LEASE, a refused lk_keep(); else 0 */
         int64_t expires_at; /* Unix time in seconds, LK_NEVER without an end. Advice: the server that the secret is for decides */
         bool stale;         /* the agent cannot renew it at present */
         bool again;         /* LK_SECRET: the answer to lk_reread(), maybe the version that is in use already */
@@ -72,7 +72,8 @@ int lk_ack(struct lk *lk, const char *name, uint64_t version);
 int lk_reject(struct lk *lk, const char *name, uint64_t version, const char *reason);
 /*
  * Asks the agent not to revoke a version that is still in use. The request is repeated in the background until lk_ack() names a later
- * version or the agent refuses, so go on calling lk_next() or lk_wait(). Return: as lk_reject().
+ * version or the agent refuses, so go on calling lk_next() or lk_wait(). A refusal arrives as an LK_SKIPPED event with the name and
+ * the version. Return: as lk_reject().
  */
 int lk_keep(struct lk *lk, const char *name, uint64_t version);
 /* Has each secret told once more by an LK_SECRET event with again set, the same version too. Return: 0. */

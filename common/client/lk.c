@@ -171,7 +171,10 @@ int lk_next(struct lk *lk, struct lk_event *ret)
         int r = 0;
 
         lk_watch_forget_event(lk);
-        lk_call_step(lk, now);
+        if (lk_call_step(lk, now, ret)) {
+                arm(lk);
+                return 1;
+        }
         if (lk->watch.fd < 0 && now >= lk->open_usec)
                 lk_watch_open(lk, now);
         if (!lk->is_news && lk->watch.fd >= 0)

@@ -54,14 +54,42 @@ void lk_call_drop_keeps(struct watched *w, uint64_t first, uint64_t last)
                         w->keeps[i] = w->keeps[--w->keeps_len];
 }
 
-/* Only 409 is final. An agent that does not know the request (404) may be upgraded while the version is in use. */
-static void keep_answered(struct watched *w, uint64_t version, int status)
+/* The event has a type that existing programs know, and already log. */
+static void report_refusal(struct lk *lk, int status, struct lk_event *ret)
 {
+        const char *cause = status == 409   ? "keep_limit has passed, or this consumer does not hold that version"
+                            : status == 404 ? "the agent is too old for the request; upgrade it"
+                                            : "check the secret's allow rules";
+
+        (void)snprintf(lk->skipped, sizeof(lk->skipped),
+                       "%s: the agent refused to keep version %llu (HTTP status %d): %s", lk->about->name,
+                       (unsigned long long)lk->about_version, status, cause);
+        *ret = (struct lk_event){.type = LK_SKIPPED,
+                                 .name = lk->about->name,
+                                 .kind = "",
+                                 .reason = lk->skipped,
+                                 .version = lk->about_version,
+                                 .expires_at = LK_NEVER};
+}
+
+/*
+ * Only 409 is final. An agent that does not know the request (404) may be upgraded while the version is in use.
+ * Returns true for a new refusal of a version that the program still needs.
+ */
+static bool keep_answered(struct watched *w, uint64_t version, int status)
+{
+        bool is_new_refusal = false;
+
+        for (size_t i = 0; i < w->keeps_len; i++) {
+                if (w->keeps[i].version != version)
+                        continue;
+                is_new_refusal = status >= 300 && status != w->keeps[i].status;
+                w->keeps[i].status = status;
+                w->keeps[i].due_usec = lk_now_usec() + KEEP_USEC;
+        }
         if (status == 409)
                 lk_call_drop_keeps(w, version, version);
-        for (size_t i = 0; i < w->keeps_len; i++)
-                if (w->keeps[i].version == version)
-                        w->keeps[i].due_usec = lk_now_usec() + KEEP_USEC;
+        return is_new_refusal;
 }
 
 /* Nothing came of it: an ack is tried again until a newer one is due, a reject is left to the caller. */
@@ -75,15 +103,16 @@ static void call_failed(struct lk *lk)
         w->call_usec = lk_now_usec() + backoff_next(&w->backoff, backoff_random());
 }
 
-static void call_said(struct lk *lk)
+static bool call_said(struct lk *lk, struct lk_event *ret)
 {
         struct watched *w = lk->about;
         struct word *said = lk->about_kind == CALL_REJECT ? &w->reject : &w->ack;
         int status = lk->call.reply.status;
+        bool is_refused = false;
 
         lk_conn_close(&lk->call);
         if (lk->about_kind == CALL_KEEP)
-                keep_answered(w, lk->about_version, status);
+                is_refused = keep_answered(w, lk->about_version, status);
         else if (said->version == lk->about_version)
                 lk_call_drop(said);
         /* 409: not given to us in its present life; the watch will show it, and then it is said again. */
@@ -91,6 +120,9 @@ static void call_said(struct lk *lk)
                 w->acked = lk->about_version;
         backoff_reset(&w->backoff);
         w->call_usec = 0;
+        if (is_refused)
+                report_refusal(lk, status, ret);
+        return is_refused;
 }
 
 static int call_request(struct lk *lk, struct lk_bytes *b)
@@ -145,7 +177,7 @@ static void open_call(struct lk *lk, uint64_t now)
         }
 }
 
-static void go_on(struct lk *lk)
+static bool go_on(struct lk *lk, struct lk_event *ret)
 {
         int step;
 
@@ -155,15 +187,17 @@ static void go_on(struct lk *lk)
         if (step < 0 || (step == LK_REPLY_DONE && (lk->call.reply.status >= 500 || lk->call.reply.status == 429)))
                 call_failed(lk);
         else if (step == LK_REPLY_DONE)
-                call_said(lk);
+                return call_said(lk, ret);
+        return false;
 }
 
-void lk_call_step(struct lk *lk, uint64_t now)
+bool lk_call_step(struct lk *lk, uint64_t now, struct lk_event *ret)
 {
-        if (lk->call.fd >= 0)
-                go_on(lk);
+        bool has_event = lk->call.fd >= 0 && go_on(lk, ret);
+
         if (lk->call.fd >= 0 && now >= lk->call_end_usec)
                 call_failed(lk);
         if (lk->call.fd < 0)
                 open_call(lk, now);
+        return has_event;
 }

@@ -21,6 +21,7 @@ struct word {             /* an ack or a reject that is to be said of one secret
 struct keep { /* a version that the agent is asked to keep, again and again */
         uint64_t version;
         uint64_t due_usec;
+        int status; /* of the last response; 0: none yet */
 };
 
 enum call_kind { CALL_ACK, CALL_REJECT, CALL_KEEP };
@@ -73,7 +74,7 @@ void lk_watch_close(struct lk *lk);
 void lk_watch_forget_event(struct lk *lk); /* the texts of the last one */
 
 /* lk_call.c: what is still to be said of the secrets, in short connections, one at a time */
-void lk_call_step(struct lk *lk, uint64_t now);
+bool lk_call_step(struct lk *lk, uint64_t now, struct lk_event *ret); /* true: *ret reports a refused keep request */
 uint64_t lk_call_soonest_usec(const struct lk *lk); /* when the next word may be said; LK_NEVER_USEC: there is none */
 void lk_call_drop(struct word *w);
 void lk_call_drop_keeps(struct watched *w, uint64_t first, uint64_t last); /* of the versions in that range */

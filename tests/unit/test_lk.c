@@ -75,18 +75,25 @@ static void a_program_without_a_loop_waits_for_events(void **state)
         run_done(&r);
 }
 
-/* Keeps each version, and one that it was never given, until the secret is lost. */
+/* Keeps each version, and one that it was never given, until the secret is lost. Only that one is refused. */
 static int keep_all(struct world *w, const char *name)
 {
         struct lk *lk = lk_open(w->path, "job", (const char *const[]){name, NULL});
         struct lk_event e = {0};
+        unsigned refusals = 0;
         bool is_ok = lk && lk_keep(lk, "other", 1) == -ENOENT && lk_keep(lk, name, 0) == -EINVAL &&
                      lk_keep(lk, name, 999) == 0;
 
-        while (is_ok && e.type != LK_LOST)
+        while (is_ok && e.type != LK_LOST) {
                 is_ok = lk_wait(lk, &e, WAIT_MS) == 1 && (e.type != LK_SECRET || lk_keep(lk, name, e.version) == 0);
+                if (e.type == LK_SKIPPED) {
+                        refusals++;
+                        is_ok = is_ok && e.version == 999 && strcmp(e.name, name) == 0 &&
+                                strstr(e.reason, "refused to keep");
+                }
+        }
         lk_close(lk);
-        return is_ok ? 0 : 1;
+        return is_ok && refusals == 1 ? 0 : 1;
 }
 
 static void each_version_is_kept_and_the_requests_are_repeated_after_a_reconnect(void **state)
