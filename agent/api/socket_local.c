@@ -1,17 +1,17 @@
-/* agent/api/socket_local.c: answers what Vault clients ask about the server, their token and their leases, without asking Vault. */
+/* agent/api/socket_local.c: answers what Vault clients ask about the server, their token and their leases. */
 #include "agent/api/socket.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "agent/config/config.h"
+#include "agent/proxy/proxy_version.h"
 #include "agent/rules/instant.h"
 #include "agent/store/policy.h"
 #include "common/buf.h"
 #include "common/http/http_server.h"
 #include "common/mem.h"
-
-#define VERSION_MEMBER "\"version\":\"leasekeeper " LEASEKEEPER_VERSION "\""
 
 static void reply_text(const struct socket_call *call, const char *text)
 {
@@ -20,20 +20,58 @@ static void reply_text(const struct socket_call *call, const char *text)
 
 /* --- the server and the token --- */
 
+struct status_call {
+        struct socket_call call; /* without its name */
+        struct proxy_version_waiter waiter;
+        char fields[128];
+};
+
+static void on_version(const char *version, void *arg)
+{
+        cleanup_free struct status_call *status = arg;
+        cleanup_free char *body =
+                mem_printf("{\"initialized\":true,\"sealed\":false,%s,\"version\":\"%s\"}", status->fields, version);
+
+        reply_text(&status->call, body);
+}
+
+static void on_status_gone(struct http_request *req, void *arg)
+{
+        cleanup_free struct status_call *status = arg;
+
+        (void)req;
+        proxy_version_cancel(&status->waiter);
+}
+
+/* A caller that no rule admits cannot cause a request to Vault. */
+static void reply_status(const struct socket_call *call, const char *fields)
+{
+        struct status_call *status = mem_new(sizeof(*status));
+
+        *status = (struct status_call){.call = *call, .waiter = {.done = on_version, .arg = status}};
+        (void)snprintf(status->fields, sizeof(status->fields), "%s", fields);
+        status->call.name = NULL;
+        if (!call->o->ctx.proxy || !policy_has_rule(call->o->ctx.config, call->peer)) {
+                on_version(PROXY_VERSION_UNKNOWN, status);
+                return;
+        }
+        http_request_on_gone(call->req, on_status_gone, status);
+        proxy_version_get(call->o->ctx.proxy, &status->waiter);
+}
+
 static void reply_health(const struct socket_call *call)
 {
-        cleanup_free char *body =
-                mem_printf("{\"initialized\":true,\"sealed\":false,\"standby\":false,\"performance_standby\":false,"
-                           "\"server_time_utc\":%" PRIu64 "," VERSION_MEMBER "}",
+        cleanup_free char *fields =
+                mem_printf("\"standby\":false,\"performance_standby\":false,\"server_time_utc\":%" PRIu64,
                            clock_realtime_usec() / USEC_PER_SEC);
 
-        reply_text(call, body);
+        reply_status(call, fields);
 }
 
 static void reply_seal_status(const struct socket_call *call)
 {
-        reply_text(call, "{\"type\":\"shamir\",\"initialized\":true,\"sealed\":false,\"t\":1,\"n\":1,\"progress\":0,"
-                         "\"nonce\":\"\"," VERSION_MEMBER ",\"migration\":false,\"recovery_seal\":false}");
+        reply_status(call, "\"type\":\"shamir\",\"t\":1,\"n\":1,\"progress\":0,\"nonce\":\"\",\"migration\":false,"
+                           "\"recovery_seal\":false");
 }
 
 static void reply_leader(const struct socket_call *call)

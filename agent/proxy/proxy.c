@@ -8,6 +8,7 @@
 #include "agent/proxy/proxy_leases.h"
 #include "agent/proxy/proxy_queue.h"
 #include "agent/proxy/proxy_sinks.h"
+#include "agent/proxy/proxy_version.h"
 #include "agent/store/health.h"
 #include "agent/store/store.h"
 #include "common/mem.h"
@@ -50,6 +51,7 @@ struct proxy *proxy_new(const struct proxy_context *ctx)
         p->cache = proxy_cache_new(ctx->loop);
         p->leases = proxy_leases_new(&p->ctx);
         p->audit = proxy_audit_new(ctx->metrics);
+        p->version = proxy_version_new(ctx->link);
         p->sinks = proxy_sinks_new(&p->ctx);
         p->rate_due_usec = mem_array(ctx->config->proxies_len + 1, sizeof(*p->rate_due_usec));
         metrics_add_rows(ctx->metrics, METRIC_GAUGE, "leasekeeper_proxy_leases",
@@ -73,6 +75,7 @@ struct proxy *proxy_free(struct proxy *p)
         if (!p)
                 return NULL;
         proxy_jobs_cancel(p);
+        proxy_version_free(p->version);
         proxy_sinks_free(p->sinks);
         proxy_audit_free(p->audit);
         proxy_leases_free(p->leases);

@@ -1,4 +1,4 @@
-/* agent/proxy/proxy_parts.h: what the API proxy consists of. Only proxy.c, which owns it, and proxy_job.c include it. */
+/* agent/proxy/proxy_parts.h: what the API proxy consists of. proxy.c owns it, and only this directory includes it. */
 #ifndef AGENT_PROXY_PARTS_H
 #define AGENT_PROXY_PARTS_H
 
@@ -14,6 +14,7 @@ struct proxy {
         struct proxy_leases *leases;
         struct proxy_audit *audit;
         struct proxy_sinks *sinks;
+        struct proxy_version *version;
         struct metric *cache_bytes;
         struct mounts mounts;    /* only secrets engines */
         uint64_t *rate_due_usec; /* for each proxy block */
