@@ -219,6 +219,8 @@ static void serve_with_proxy(const struct socket_call *call, struct policy_view 
                 proxy_request_done(&request);
                 return;
         }
+        if (request.operation == PROXY_WRITE || request.operation == PROXY_PATCH)
+                request.content_header = proxy_content_header(http_request_header(call->req, "Content-Type"));
         if (status == 405)
                 http_reply_header(call->req, "Allow", "GET, LIST, POST, PUT, PATCH, DELETE");
         if (status == 403)

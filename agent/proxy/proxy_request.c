@@ -4,6 +4,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "agent/config/config_read.h"
 #include "common/buf.h"
@@ -164,23 +165,37 @@ static const char *path_fault(const char *path, size_t len)
         }
 }
 
+/* A read of sys/mounts/PATH is answered like the mount lookup, which needs no policy. Return: the length of that prefix, or 0. */
+static size_t mount_alias_len(const char *path, enum proxy_operation operation)
+{
+        static const char alias[] = "sys/mounts/";
+
+        if (operation != PROXY_READ || strncmp(path, alias, strlen(alias)) != 0 ||
+            strcmp(strrchr(path, '/'), "/tune") == 0)
+                return 0;
+        return strlen(alias);
+}
+
 static const char *read_path(const char *encoded, struct span namespace_, struct proxy_request *r)
 {
         cleanup_free char *decoded = NULL;
         struct buf path = BUF_INIT;
-        size_t len;
+        size_t len, skip;
 
         if (percent_decode(encoded, strlen(encoded), false, &decoded, &len) < 0)
                 return "the path is not correctly percent-encoded";
         if (len > 0 && decoded[len - 1] == '/' &&
             (r->operation == PROXY_LIST || strncmp(decoded, PROXY_MOUNTS_PATH, strlen(PROXY_MOUNTS_PATH)) == 0))
-                len--;
+                decoded[--len] = '\0';
         if (namespace_.len > 0) {
                 buf_add(&path, namespace_.text, namespace_.len);
                 buf_char(&path, '/');
         }
         r->namespace_len = path.len;
-        buf_add(&path, decoded, len);
+        skip = mount_alias_len(decoded, r->operation);
+        if (skip > 0)
+                buf_str(&path, PROXY_MOUNTS_PATH);
+        buf_add(&path, decoded + skip, len - skip);
         len = path.len;
         r->path = buf_take(&path);
         return path_fault(r->path, len);
@@ -203,6 +218,21 @@ int proxy_request_read(const struct proxy_spelling *sent, const char *base, stru
         if (!*ret_error)
                 *ret_error = read_path(sent->path, namespace_, ret);
         return *ret_error ? 400 : 0;
+}
+
+/* curl -d labels JSON as a form. Vault tells the two apart by the body's first character. */
+const char *proxy_content_header(const char *type)
+{
+        static const char *const headers[] = {"Content-Type: application/merge-patch+json",
+                                              "Content-Type: application/x-www-form-urlencoded"};
+
+        for (size_t i = 0; type && i < array_len(headers); i++) {
+                const char *known = headers[i] + strlen("Content-Type: ");
+
+                if (strncasecmp(type, known, strlen(known)) == 0)
+                        return headers[i];
+        }
+        return NULL;
 }
 
 void proxy_request_done(struct proxy_request *r)

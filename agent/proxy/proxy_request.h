@@ -24,6 +24,7 @@ struct proxy_request {
         char *path;           /* decoded, relative to the agent's namespace, and without a slash at either end */
         size_t namespace_len; /* So much of path, including a slash, came from the namespace header. */
         char *query;          /* encoded and sorted by key, without "list"; "" if there is none */
+        const char *content_header; /* static: the Content-Type line of the body; NULL for JSON */
 };
 
 /*
@@ -31,6 +32,8 @@ struct proxy_request {
  * Call proxy_request_done() in either case.
  */
 int proxy_request_read(const struct proxy_spelling *sent, const char *base, struct proxy_request *ret, const char **ret_error);
+/* Return: static: the content_header for a client's Content-Type, which may be NULL. Any unknown type counts as JSON. */
+const char *proxy_content_header(const char *type);
 void proxy_request_done(struct proxy_request *r);
 
 char *proxy_request_target(const struct proxy_request *r); /* new: "/v1/PATH?QUERY", for Vault */

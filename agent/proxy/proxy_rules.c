@@ -82,6 +82,22 @@ bool proxy_path_needs_lookup(const char *path)
         return false;
 }
 
+bool proxy_path_may_be_public(const char *path)
+{
+        static const char *const endings[] = {"ca",           "ca/pem",         "ca_chain",    "cert/+",
+                                              "cert/+/raw",   "cert/+/raw/pem", "crl",         "crl/pem",
+                                              "crl/der",      "crl/delta",      "crl/delta/+", "issuer/+/pem",
+                                              "issuer/+/der", "issuer/+/json",  "public_key"};
+
+        if (proxy_path_needs_lookup(path))
+                return false;
+        for (const char *at = strchr(path, '/'); at; at = strchr(at + 1, '/'))
+                for (size_t i = 0; i < array_len(endings); i++)
+                        if (pattern_matches(endings[i], at + 1))
+                                return true;
+        return false;
+}
+
 /* The current token's expiry does not count, because a new lease would end with it too. */
 bool proxy_lease_is_fresh(const struct proxy_lease_facts *lease)
 {

@@ -30,6 +30,8 @@ bool proxy_mount_is_engine(const char *type, const char *accessor);
  */
 bool proxy_path_needs_lookup(const char *path);
 bool proxy_path_is_closed(const char *path); /* Its first segment is one of the first four, which every server reserves. */
+/* Whether the path ends like one at which a PKI or SSH engine gives certificates, CRLs or its public key to anybody. */
+bool proxy_path_may_be_public(const char *path);
 
 struct proxy_lease_facts {
         uint64_t first_usec; /* the TTL that it was issued with */
