@@ -24,15 +24,12 @@
 #define PROBE_LONG_USEC     (5 * USEC_PER_SEC) /* while nobody else can be asked */
 #define PROBE_SHORT_USEC    (3 * USEC_PER_SEC) /* what waits goes on within 5 s */
 #define STANDBY_LAG_USEC    USEC_PER_SEC
-#define LAG_FIRST_USEC      (25 * USEC_PER_MSEC)
-#define LAG_MAX_USEC        (10 * USEC_PER_SEC)
 #define PERFORMANCE_STANDBY 473 /* Its status at sys/health. */
 #define JSON_ITEMS_MAX      500000
 #define SKEW_NOISE_USEC     (2 * USEC_PER_SEC) /* Date has whole seconds */
 
 /* An engine's error can quote a client, so a proxied error counts as one of these only if its whole text matches. */
 #define ERROR_INTERNAL      "internal error"
-#define ERROR_LAGS          "required index state not present"
 #define ERROR_NO_FORWARDING "forwarding via header X-Vault-Inconsistent=forward-active-node disabled in configuration"
 
 struct vault_link {
@@ -43,6 +40,7 @@ struct vault_link {
         struct loop_timer *pump_timer;
 
         bool open, hurry;
+        bool redirects; /* At the last check, the node was a standby that redirects instead of forwarding. */
         char *error;
         struct http_call *probe;
         /* VAULT_HEALTH; where somebody else answers that, or a standby without a leader: VAULT_TOKEN_LOOKUP, without a token */
@@ -382,13 +380,56 @@ static void on_pump_soon(void *arg)
                 answer_queue(link);
 }
 
+/* A standby that cannot forward redirects this request, which reaches no engine. */
+static void check_redirect(struct link_call *c, http_reply_fn fn)
+{
+        static const struct http_client_request check = {
+                .method = "POST", .path = "/v1/auth/token/lookup-self", .timeout_usec = PROBE_LONG_USEC};
+
+        c->route.node = vault_nodes_used(c->link->nodes);
+        c->http = vault_nodes_send(c->link->nodes, &check, &(struct vault_route){0}, fn, c);
+}
+
+/* Return: new: the address of the active node; NULL if the node does not redirect, or is no longer in use. */
+static char *end_redirect_check(struct link_call *c, const struct http_client_reply *http)
+{
+        struct vault_link *link = c->link;
+        char *address =
+                c->route.node == vault_nodes_used(link->nodes) ? vault_nodes_redirect_of(link->nodes, http) : NULL;
+
+        c->http = NULL;
+        count(link, VAULT_TOKEN_LOOKUP, http->status, http->took_usec);
+        if (http->status > 0 && http->status < 500)
+                link->redirects = address != NULL;
+        return address;
+}
+
+static void on_active_found(const struct http_client_reply *http, void *arg)
+{
+        struct link_call *c = arg;
+
+        c->active_address = end_redirect_check(c, http);
+        if (c->active_address)
+                c->route.active = vault_nodes_active(c->link->nodes, c->active_address);
+        send_now(c->link, c);
+}
+
+/* A standby also redirects a request whose forwarding broke off. So a write follows no redirect, and finds the active node first. */
+static void send_proxied(struct link_call *c)
+{
+        if (c->proxied->once && c->link->redirects)
+                check_redirect(c, on_active_found);
+        else
+                send_now(c->link, c);
+}
+
 static void send_again(void *arg)
 {
         struct link_call *c = arg;
 
         c->active_address = mem_free(c->active_address);
         if (c->proxied) {
-                send_now(c->link, c);
+                send_proxied(c);
                 return;
         }
         vault_queue_remove(&c->link->queue, c);
@@ -464,11 +505,9 @@ static void on_redirect_checked(const struct http_client_reply *http, void *arg)
 {
         struct link_call *c = arg;
         struct vault_nodes *nodes = c->link->nodes;
-        cleanup_free char *address = vault_nodes_redirect_of(nodes, http);
+        cleanup_free char *address = end_redirect_check(c, http);
 
-        c->http = NULL;
-        count(c->link, VAULT_TOKEN_LOOKUP, http->status, http->took_usec);
-        if (address && strcmp(address, c->active_address) == 0 && c->route.node == vault_nodes_used(nodes))
+        if (address && strcmp(address, c->active_address) == 0 && !(c->proxied && c->proxied->once))
                 c->route.active = vault_nodes_active(nodes, address);
         if (c->route.active) {
                 send_now(c->link, c);
@@ -491,15 +530,13 @@ static void on_redirect_checked(const struct http_client_reply *http, void *arg)
  */
 static bool follow_standby(struct link_call *c, const struct http_client_reply *http)
 {
-        static const struct http_client_request check = {
-                .method = "POST", .path = "/v1/auth/token/lookup-self", .timeout_usec = PROBE_LONG_USEC};
         struct vault_nodes *nodes = c->link->nodes;
 
         if (c->active_address || c->route.node != vault_nodes_used(nodes))
                 return false;
         c->active_address = vault_nodes_redirect_of(nodes, http);
         if (c->active_address)
-                c->http = vault_nodes_send(nodes, &check, &(struct vault_route){0}, on_redirect_checked, c);
+                check_redirect(c, on_redirect_checked);
         return c->active_address != NULL;
 }
 
@@ -523,22 +560,6 @@ static bool resend_without_forwarding(struct link_call *c, const struct vault_re
                 return false;
         }
         send_again(c);
-        return true;
-}
-
-/* A standby checks the index before it looks at the request. The agent's own requests have a backoff of their own. */
-static bool wait_for_standby(struct link_call *c, const struct vault_reply *reply)
-{
-        bool lags =
-                reply->node_word == VAULT_NODE_LAGS || (reply->status == 412 && strcmp(reply->error, ERROR_LAGS) == 0);
-        uint64_t waited_usec;
-
-        if (!lags || !c->proxied || !c->route.sent_index || c->route.consistency == CONSISTENCY_FAIL)
-                return false;
-        waited_usec = clock_boottime_usec() - c->sent_usec;
-        if (waited_usec >= LAG_MAX_USEC)
-                return false;
-        set_timer(c, usec_min(LAG_FIRST_USEC + waited_usec, STANDBY_LAG_USEC), send_again);
         return true;
 }
 
@@ -648,7 +669,7 @@ static void conclude(struct link_call *c, const struct http_client_reply *http)
         if (is_own || http->status < 200 || http->status >= 300) /* The proxy parses its own successes. */
                 read_reply(c->request.op, http, &reply);
         reply.asked_usec = c->sent_usec;
-        if (resend_without_forwarding(c, &reply) || wait_for_standby(c, &reply)) {
+        if (resend_without_forwarding(c, &reply)) {
                 vault_reply_done(&reply);
         } else if (may_be_early(c, &reply)) {
                 ask_for_role(c, &reply);
@@ -785,7 +806,7 @@ struct link_call *vault_link_forward(struct vault_link *link, const struct http_
                                 .proxied = request,
                                 .proxied_fn = fn,
                                 .arg = arg};
-        send_now(link, c);
+        send_proxied(c);
         return c;
 }
 

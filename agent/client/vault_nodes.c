@@ -213,7 +213,6 @@ struct http_call *vault_nodes_send(struct vault_nodes *n, const struct http_clie
 
         route->node = n->used;
         route->index_serial = n->index_serial;
-        route->sent_index = index != NULL;
         route->sent_forward = index && route->consistency == CONSISTENCY_FORWARD && !n->no_forwarding;
         if (index)
                 headers[len++] = index;

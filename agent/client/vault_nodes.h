@@ -31,7 +31,7 @@ struct vault_route {
         /* vault_nodes_send() sets the rest. */
         unsigned node;
         uint64_t index_serial; /* Identifies the X-Vault-Index that was current. */
-        bool sent_index, sent_forward;
+        bool sent_forward;
 };
 
 /* Every request to Vault is sent here. */

@@ -648,8 +648,10 @@ static void send_request(struct keeper *k, enum link_class class, struct vault_r
         struct token *t = auth_token(k->all->ctx.auth);
 
         token_unref(k->request.token);
-        k->request = (struct request){
-                .kind = kind, .token = token_ref(t), .claim = token_claim(kind == REQUEST_FETCH ? t : NULL)};
+        k->request = (struct request){.kind = kind,
+                                      .writes = k->all->writes,
+                                      .token = token_ref(t),
+                                      .claim = token_claim(kind == REQUEST_FETCH ? t : NULL)};
         k->request.call = vault_link_send(k->all->ctx.link, class, request, t, timeout_of(k), on_answer, k);
 }
 
@@ -1082,6 +1084,27 @@ static void on_fetch_failed(struct keeper *k, const struct vault_reply *reply, c
                 fetch_detour(&k->fetch, &k->life.mint_retry_usec);
 }
 
+bool keeper_invalidate(struct keeper *k)
+{
+        if (life_mints(&k->life) || k->life.config.writes)
+                return false;
+        k->unread_write = k->all->writes;
+        keeper_retry_now(k); /* The write may have created a missing secret. */
+        keepers_reread(k->secret, 0);
+        return true;
+}
+
+/* A read that was requested before a write may have returned the old value. */
+static void settle_invalidation(struct keeper *k, enum fetch_outcome outcome)
+{
+        if (k->secret && k->unread_write > k->request.writes)
+                (void)keeper_invalidate(k);
+        else if (outcome == FETCH_CONTENT || outcome == FETCH_SAME)
+                k->unread_write = 0;
+        if (outcome != FETCH_AGAIN)
+                keepers_invalidation_on_read(k);
+}
+
 static void on_fetched(struct keeper *k, const struct vault_reply *reply)
 {
         const struct fetch_secret subject = subject_of(k);
@@ -1106,6 +1129,7 @@ static void on_fetched(struct keeper *k, const struct vault_reply *reply)
                 break;
         }
         mem_free(r.error);
+        settle_invalidation(k, r.outcome);
         if (k->life.kind == KIND_STATIC && !k->fetch.tries_config) /* Otherwise the settings are read next. */
                 count_refusal(k, reply);
 }

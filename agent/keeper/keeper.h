@@ -31,6 +31,7 @@ struct request { /* A keeper has at most one request in flight. */
         struct link_call *call;   /* NULL once the response has arrived. */
         struct token *token;      /* Referenced until the response has been applied. */
         struct token_claim claim; /* Only a fetch has one, because it may create a lease. */
+        uint64_t writes;          /* The value of keepers.writes when the request was made. */
         enum request_kind kind;
 };
 
@@ -54,6 +55,7 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
         char *revoke_error;                /* why the last revocation failed, unless with a 403; NULL */
         uint64_t refreshed_usec;           /* wall clock of the last good response */
         uint64_t fetched_by;               /* the start of the fingerprint of the identity that fetched life.current; 0: unknown */
+        uint64_t unread_write;             /* The number of the last write to this secret; 0 once it has been read again. */
 
         enum keeper_state state;
         enum secret_origin origin;
@@ -84,6 +86,8 @@ struct keepers {
         const struct config *config; /* the one in use */
         json_t *blocks;              /* spec identity -> name of the block; NULL until a template asks */
         uint64_t implicit_refresh_usec;
+        uint64_t writes; /* The number of writes through the proxy so far. */
+        LIST_HEAD(, invalidation) invalidations;
         /* No secret was saved at the start, and there was no reload. Otherwise a file may hold a certificate for an earlier request. */
         bool is_cold;
         bool can_ask; /* Vault is reachable and there is a token */
@@ -114,6 +118,7 @@ void keeper_set_config(struct keeper *k, const struct config_secret *cfg); /* af
 void keeper_set_refresh(struct keeper *k, uint64_t refresh_usec);          /* of an implicit secret */
 /* Publishes a lease that the proxy has fetched. Steals the members of v. Return: its version. */
 uint64_t keeper_take_lease(struct keeper *k, const struct lease_grant *grant, const struct store_version *v);
+bool keeper_invalidate(struct keeper *k); /* Reads the secret again. Return: false if fetching it is more than a read. */
 void keeper_use_in_template(struct keeper *k);
 /* Bring life.retiring, `required` and each lease's `held` up to date with the store's dependents and holds. */
 void keeper_follow_outputs(struct keeper *k);
@@ -130,6 +135,8 @@ static inline bool keeper_is_withheld(const struct keeper *k)
 }
 
 bool keeper_is_outdated(const struct keeper *k); /* Was the current version made for other parameters than are configured? */
+
+void keepers_invalidation_on_read(const struct keeper *k); /* Its fetch has ended, successfully or not. */
 
 /* keepers_status.c */
 void keepers_metrics_add(struct keepers *all, struct metrics *m);

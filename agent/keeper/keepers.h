@@ -107,9 +107,26 @@ uint64_t keepers_take_lease(struct keepers *all, const char *name, const char *p
                             const struct store_version *v);
 const struct lease *keepers_find_lease(const struct keepers *all, const char *name, uint64_t version); /* borrowed; NULL */
 uint64_t keepers_mint_wait_usec(const struct keepers *all, const char *name); /* until its rate limit allows a new lease */
+void keepers_verify_lease(struct keepers *all, const char *name);             /* The secret must be in the store. */
 void keepers_discard(struct keepers *all, const struct lease_grant *grant);   /* revokes a lease that nobody has */
 /* Calls fn for each saved lease of the proxy that was not claimed. Between keepers_begin() and the loop. */
 void keepers_each_unclaimed(const struct keepers *all, void (*fn)(const char *name, const struct lease *lease, void *arg), void *arg);
+
+/* --- keepers_invalidation.c: writes through the API proxy --- */
+
+struct keepers_write {
+        const char *path;
+        size_t mount_len;    /* The length of the mount in path, with its slash. */
+        unsigned kv_version; /* 0 for other engines. */
+};
+
+/*
+ * Reads every copy of the written secret again. Return: new, or NULL if there is nothing to wait for. Unless the result is freed
+ * first, the loop calls done when those reads have ended, or after 2 s; done must free it.
+ */
+struct invalidation *keepers_invalidate(struct keepers *all, const struct keepers_write *write, void (*done)(void *arg), void *arg);
+struct invalidation *keepers_invalidation_free(struct invalidation *inv);
+bool keepers_is_invalidated(const struct store_secret *s); /* No read has succeeded since the last write. */
 
 /* --- what operators ask --- */
 

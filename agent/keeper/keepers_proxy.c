@@ -58,6 +58,14 @@ uint64_t keepers_mint_wait_usec(const struct keepers *all, const char *name)
         return k && k->life.bucket ? usec_sub(bucket_ready(k->life.bucket, now, BUCKET_NEED), now) : 0;
 }
 
+void keepers_verify_lease(struct keepers *all, const char *name)
+{
+        struct keeper *k = store_tag(store_find(all->ctx.store, name));
+
+        life_on_suspect(&k->life, keeper_now());
+        loop_timer_in(k->timer, 0);
+}
+
 void keepers_discard(struct keepers *all, const struct lease_grant *grant)
 {
         char hex[DIGEST_HEX_LEN + 1];

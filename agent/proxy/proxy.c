@@ -1,16 +1,20 @@
 /* agent/proxy/proxy.c: starts and stops the parts of the API proxy, and passes the agent's events to them. */
 #include "agent/proxy/proxy_parts.h"
 
+#include "agent/client/vault_link.h"
 #include "agent/config/config.h"
+#include "agent/keeper/keepers.h"
 #include "agent/login/auth.h"
 #include "agent/proxy/proxy_audit.h"
 #include "agent/proxy/proxy_cache.h"
 #include "agent/proxy/proxy_leases.h"
 #include "agent/proxy/proxy_queue.h"
+#include "agent/proxy/proxy_rules.h"
 #include "agent/proxy/proxy_sinks.h"
 #include "agent/proxy/proxy_version.h"
 #include "agent/store/health.h"
 #include "agent/store/store.h"
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
 
@@ -46,6 +50,7 @@ struct proxy *proxy_new(const struct proxy_context *ctx)
         struct proxy *p = mem_new(sizeof(*p));
 
         p->ctx = *ctx;
+        p->outage_usec = USEC_NEVER;
         TAILQ_INIT(&p->jobs);
         p->queue = proxy_queue_new(&p->ctx);
         p->cache = proxy_cache_new(ctx->loop);
@@ -125,8 +130,15 @@ void proxy_on_token(struct proxy *p, bool is_new_identity)
 
 void proxy_on_gate(struct proxy *p)
 {
+        p->outage_usec = vault_link_is_open(p->ctx.link) ? USEC_NEVER : usec_min(p->outage_usec, clock_boottime_usec());
+        proxy_jobs_resume(p);
         proxy_leases_check(p->leases);
         proxy_queue_wake(p->queue);
+}
+
+bool proxy_overrides(const struct proxy *p, struct policy_view *view, const struct store_secret *s, const char *path)
+{
+        return keepers_is_invalidated(s) && proxy_block_for(p->ctx.config, view, PROXY_READ, path);
 }
 
 bool proxy_is_ready(const struct proxy *p)
@@ -164,6 +176,7 @@ void proxy_drain(struct proxy *p, void (*wake)(void *arg), void *arg)
         proxy_queue_close(p->queue);
         p->wake = wake;
         p->wake_arg = arg;
+        proxy_jobs_resume(p);
 }
 
 bool proxy_is_busy(const struct proxy *p)

@@ -17,6 +17,7 @@ struct health;
 struct policy_view;
 struct proxy;
 struct proxy_job;
+struct store_secret;
 
 struct proxy_context { /* borrowed for the proxy's life; config only until proxy_reconfigure() */
         struct loop *loop;
@@ -73,6 +74,9 @@ struct proxy_call { /* borrowed until the call returns */
         void *arg;
         struct proxy_job **ret_job; /* set first; the job is borrowed until the reply */
 };
+
+/* True if a write has invalidated the configured secret at path, and the caller may read that path through the proxy instead. */
+bool proxy_overrides(const struct proxy *p, struct policy_view *view, const struct store_secret *s, const char *path);
 
 /* Each may reply before it returns. */
 void proxy_serve(struct proxy *p, const struct proxy_call *call, struct proxy_request *request); /* steals its members */

@@ -16,6 +16,7 @@
 #include "agent/proxy/proxy_cache.h"
 #include "agent/proxy/proxy_leases.h"
 #include "agent/proxy/proxy_queue.h"
+#include "agent/proxy/proxy_retry.h"
 #include "agent/proxy/proxy_rules.h"
 #include "agent/store/identity.h"
 #include "agent/store/store.h"
@@ -27,7 +28,7 @@
 #include "common/sys/unixsock.h"
 
 #define UNKNOWN_LEASE_USEC (86400 * USEC_PER_SEC) /* how long to try to revoke a lease of unknown duration */
-#define TOO_MANY_LEASES    "the caller's user already has 256 leases; revoke some, or let them expire"
+#define TOO_MANY_LEASES    "the proxy has reached max_leases; revoke some leases, let them expire, or raise the limit"
 #define NOT_AN_ENGINE      "permission denied: the proxy reaches only secrets engines"
 
 enum job_kind {
@@ -60,6 +61,12 @@ struct proxy_job { /* It copies what it needs of the configuration, which a relo
         char *subject;    /* the KV secret that it reads or changes; NULL on other mounts */
         bool is_outdated; /* That secret has changed since the read was sent. */
 
+        struct keepers_write write;        /* Its path is NULL unless the request changes something in a mount. */
+        struct invalidation *invalidation; /* While the agent's copies are read again, the response waits in `body`. */
+        int held_status;
+
+        uint64_t began_usec;
+        struct loop_timer *retry_timer; /* NULL before the first retry. */
         struct proxy_message message;
         char *lookup, *correlation_header;
         void (*reply)(const struct proxy_reply *reply, void *arg); /* NULL: the caller has gone */
@@ -116,6 +123,8 @@ static void job_free(struct proxy_job *job)
 
         TAILQ_REMOVE(&p->jobs, job, link);
         proxy_queue_cancel(&job->message);
+        loop_timer_free(job->retry_timer);
+        keepers_invalidation_free(job->invalidation);
         proxy_request_done(&job->request);
         secret_free(job->body);
         mem_free(job->target);
@@ -178,8 +187,23 @@ static void finish_with_text(struct proxy_job *job, enum proxy_source source, ch
         mem_free(text);
 }
 
+static void pass_on_held(void *arg)
+{
+        struct proxy_job *job = arg;
+
+        finish(job, PROXY_FROM_VAULT,
+               &(struct proxy_reply){
+                       .status = job->held_status, .type = PROXY_JSON, .before = "", .body = job->body, .after = ""});
+}
+
 static void pass_on(struct proxy_job *job, const struct http_client_reply *http)
 {
+        if (job->invalidation && job->reply && http->status < 300) {
+                secret_free(job->body);
+                job->body = secret_new_from(secret_bytes(http->body), secret_len(http->body));
+                job->held_status = (int)http->status;
+                return;
+        }
         finish(job, PROXY_FROM_VAULT,
                &(struct proxy_reply){.status = (int)http->status,
                                      .type = *http->content_type ? http->content_type : NULL,
@@ -264,6 +288,63 @@ static bool serve_in_outage(struct proxy_job *job)
         return mount || serve_cached(job, true) || serve_shared(job, true);
 }
 
+static bool can_serve_in_outage(const struct proxy_job *job)
+{
+        const struct proxy *p = job->proxy;
+        bool is_fresh;
+
+        return (job->kind == JOB_MOUNT && mounts_find(&p->mounts, job->request.path)) ||
+               (job->cache_usec > 0 &&
+                proxy_cache_get(p->cache, job->target, usec_add(job->cache_usec, PROXY_STALE_USEC))) ||
+               (job->name && proxy_leases_offer(p->leases, job->name, &is_fresh));
+}
+
+/* --- retries --- */
+
+/* Return: the time until the next attempt; 0 if there is none. */
+static uint64_t retry_pause_usec(const struct proxy_job *job, enum proxy_failure failure)
+{
+        const struct proxy *p = job->proxy;
+
+        if (failure == PROXY_FINAL || (failure == PROXY_UNCERTAIN && job->message.request.once) || p->wake ||
+            usec_sub(job->began_usec, p->outage_usec) >= PROXY_RETRY_MAX_USEC)
+                return 0;
+        if (failure == PROXY_LAGGING ? p->ctx.config->proxy_consistency == CONSISTENCY_FAIL : can_serve_in_outage(job))
+                return 0;
+        return proxy_retry_pause_usec(p->ctx.config->vault.tries - 1, clock_boottime_usec() - job->began_usec);
+}
+
+static void on_retry(void *arg)
+{
+        struct proxy_job *job = arg;
+
+        proxy_queue_send(job->proxy->queue, &job->message);
+}
+
+/* Return: true if the job waits for another attempt, or has been freed because its caller has gone. */
+static bool retry(struct proxy_job *job, enum proxy_failure failure)
+{
+        uint64_t pause_usec = retry_pause_usec(job, failure);
+
+        if (pause_usec == 0)
+                return false;
+        if (!job->retry_timer)
+                job->retry_timer = loop_timer_new(job->proxy->ctx.loop, on_retry, job);
+        loop_timer_in(job->retry_timer, pause_usec);
+        if (!job->reply)
+                proxy_abandon(job);
+        return true;
+}
+
+void proxy_jobs_resume(struct proxy *p)
+{
+        struct proxy_job *job;
+
+        TAILQ_FOREACH (job, &p->jobs, link)
+                if (job->retry_timer && loop_timer_due(job->retry_timer) != USEC_NEVER)
+                        loop_timer_in(job->retry_timer, 0);
+}
+
 /* --- Vault's response --- */
 
 static struct proxy_job *take_follower(const struct proxy_job *leader)
@@ -327,26 +408,48 @@ static void refuse_token(struct proxy_job *job, const struct http_client_reply *
  */
 static void doubt_token(const struct proxy *p, struct token *token)
 {
-        if (proxy_leases_count(p->leases, true) + proxy_leases_count(p->leases, false) > 0)
+        if (!proxy_leases_are_empty(p->leases))
                 auth_verify(p->ctx.auth, token);
         else
                 auth_doubt(p->ctx.auth, token);
 }
 
-/* Every response passes here, errors included. Return: false if it must not be used; the job has then ended. */
+/* A write may have happened even if it failed, and a failed check-and-set shows that the agent's copies are old. */
+static void invalidate_copies(struct proxy_job *job)
+{
+        struct proxy *p = job->proxy;
+
+        if (job->subject) {
+                proxy_cache_drop_subject(p->cache, job->subject);
+                proxy_jobs_outdate(p, job->subject);
+        }
+        job->invalidation = keepers_invalidate(p->ctx.keepers, &job->write, pass_on_held, job);
+}
+
+/* Every response passes here, errors included. Return: false if it must not be used; the job has then ended, or will be retried. */
 static bool accept_response(struct proxy_job *job, const struct proxy_result *result, struct proxy_response *ret)
 {
         const struct http_client_reply *http = result->http;
         struct proxy *p = job->proxy;
+        enum proxy_failure failure;
 
         *ret = (struct proxy_response){0};
         if (!http) {
-                fail_all(job, 503, result->refusal, NULL, !vault_link_is_open(p->ctx.link));
+                bool is_outage = !vault_link_is_open(p->ctx.link);
+
+                /* A request that has waited through an outage also waits for the login that follows it. */
+                if (!retry(job, is_outage || job->retry_timer ? PROXY_UNEXECUTED : PROXY_FINAL))
+                        fail_all(job, 503, result->refusal, NULL, is_outage);
                 return false;
         }
         if (http->status == 403)
                 doubt_token(p, result->token);
         proxy_response_read(http, ret);
+        failure = proxy_retry_classify(http, ret);
+        if (retry(job, failure))
+                return false;
+        if (job->write.path && failure != PROXY_UNEXECUTED && http->status != 403 && http->status != 429)
+                invalidate_copies(job);
         if (ret->verdict == PROXY_PASS && !reveals_token(p, http))
                 return true;
         if (ret->token && !entrance_refuses(p->ctx.auth, NULL, secret_bytes(ret->token), secret_len(ret->token)))
@@ -422,16 +525,6 @@ void proxy_jobs_outdate(struct proxy *p, const char *subject)
                         job->is_outdated = true;
 }
 
-/* A write may have happened even if its response was lost. */
-static void forget_changed(const struct proxy_job *job, const struct proxy_result *result)
-{
-        if (!job->subject || !result->http || job->request.operation == PROXY_READ ||
-            job->request.operation == PROXY_LIST)
-                return;
-        proxy_cache_drop_subject(job->proxy->cache, job->subject);
-        proxy_jobs_outdate(job->proxy, job->subject);
-}
-
 static void send_request(struct proxy_job *job);
 
 static void on_response(const struct proxy_result *result, void *arg)
@@ -440,7 +533,6 @@ static void on_response(const struct proxy_result *result, void *arg)
         struct proxy_job *job = arg;
         struct proxy_response response;
 
-        forget_changed(job, result);
         if (!accept_response(job, result, &response))
                 return;
         if (http->status == 403 || http->status == 404)
@@ -533,6 +625,9 @@ static void enter_mount(struct proxy_job *job, const struct mount *mount)
                 describe_mount(job, mount);
                 return;
         }
+        if (job->request.operation != PROXY_READ && job->request.operation != PROXY_LIST)
+                job->write = (struct keepers_write){job->request.path, strnlen(job->request.path, strlen(mount->path)),
+                                                    mount->kv_version};
         if (mount->kv_version > 0) {
                 job->subject = subject_of(mount, job->request.path);
                 job->name = mem_free(job->name);
@@ -656,12 +751,13 @@ static bool admit(struct proxy_job *job, const struct config_proxy *block)
         struct proxy *p = job->proxy;
         uint64_t wait_usec;
 
-        if (!vault_link_is_open(p->ctx.link)) {
+        job->began_usec = clock_boottime_usec();
+        if (!vault_link_is_open(p->ctx.link) && retry_pause_usec(job, PROXY_UNEXECUTED) == 0) {
                 fail_all(job, 503, "Vault is unreachable or sealed", NULL, true);
                 return false;
         }
         wait_usec = proxy_rate_wait_usec(&p->rate_due_usec[block - p->ctx.config->proxies], block->rate_limit,
-                                         clock_boottime_usec());
+                                         job->began_usec);
         if (wait_usec > 0)
                 fail(job, 429, wait_usec, "the proxy block's rate_limit has been reached");
         return wait_usec == 0;
@@ -749,8 +845,10 @@ void proxy_serve_lease(struct proxy *p, const struct proxy_call *call, enum prox
         job->lease_call = what;
         job->lease_path = lease ? mem_strdup(proxy_lease_path(lease)) : NULL;
         block = block_for(job, call->view);
-        if (block)
+        if (block) {
                 grant(job, call, block, paths[what]);
+                proxy_lease_verify(lease);
+        }
         if (what == PROXY_LEASE_REVOKE &&
             (!block || proxy_lease_is_shared(lease))) { /* Vault too accepts an unknown ID. */
                 if (block)
@@ -776,7 +874,7 @@ void proxy_serve_lease(struct proxy *p, const struct proxy_call *call, enum prox
 void proxy_abandon(struct proxy_job *job)
 {
         job->reply = NULL;
-        if (job->message.call)
+        if (job->message.call || job->invalidation)
                 return;
         job->is_leader = false;
         for (struct proxy_job *other = TAILQ_FIRST(&job->proxy->jobs); other; other = TAILQ_NEXT(other, link))
@@ -788,7 +886,7 @@ void proxy_abandon(struct proxy_job *job)
 /* A request in flight is not cancelled, because only its response names the lease that must be revoked. */
 static void withdraw(struct proxy_job *job)
 {
-        bool was_sent = job->message.call && job->message.request.path == job->target;
+        bool was_sent = job->invalidation || (job->message.call && job->message.request.path == job->target);
         cleanup_free char *error = mem_printf(
                 "%s: permission denied: a reload removed the caller's rule %s", job->request.path,
                 was_sent ? "after the request was sent; Vault may have carried it out" : "before the request was sent");
@@ -821,6 +919,9 @@ void proxy_jobs_cancel(struct proxy *p)
 {
         for (struct proxy_job *job = TAILQ_FIRST(&p->jobs), *next; job; job = next) {
                 next = TAILQ_NEXT(job, link);
-                fail(job, 503, 0, "the agent is shutting down");
+                if (job->invalidation)
+                        pass_on_held(job);
+                else
+                        fail(job, 503, 0, "the agent is shutting down");
         }
 }

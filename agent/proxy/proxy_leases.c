@@ -336,6 +336,11 @@ bool proxy_leases_are_full(struct proxy_leases *all, uid_t uid, const char *path
         return len >= PROXY_LEASES_MAX && has_path;
 }
 
+bool proxy_leases_are_empty(const struct proxy_leases *all)
+{
+        return TAILQ_EMPTY(&all->list);
+}
+
 unsigned proxy_leases_count(const struct proxy_leases *all, bool shared)
 {
         const struct proxy_lease *l;
@@ -421,6 +426,12 @@ void proxy_lease_revoked(struct proxy_lease *l)
 {
         l->readers -= l->readers > 0;
         proxy_lease_settle(l);
+}
+
+void proxy_lease_verify(const struct proxy_lease *l)
+{
+        if (l->name && content_of(l))
+                keepers_verify_lease(l->all->ctx->keepers, l->name);
 }
 
 void proxy_lease_renewed(struct proxy_lease *l, uint64_t end_usec)

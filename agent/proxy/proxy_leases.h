@@ -35,6 +35,7 @@ void proxy_leases_check(struct proxy_leases *all); /* Soon forgets what has expi
 char *proxy_leases_name(const struct proxy_holder *holder, const char *query); /* new: the secret that identical reads share */
 /* True if the user has PROXY_LEASES_MAX valid leases and, unless path is NULL, one of them came from that path. */
 bool proxy_leases_are_full(struct proxy_leases *all, uid_t uid, const char *path);
+bool proxy_leases_are_empty(const struct proxy_leases *all);
 unsigned proxy_leases_count(const struct proxy_leases *all, bool shared);
 
 /* --- Each struct proxy_lease is borrowed until the next call that changes the leases, or the next loop iteration. --- */
@@ -52,6 +53,7 @@ const struct store_version *proxy_lease_give(struct proxy_lease *l, struct ident
 void proxy_lease_settle(struct proxy_lease *l); /* releases a shared lease that has no reader */
 /* A reader has revoked a shared lease, or Vault has revoked another one at its caller's request. */
 void proxy_lease_revoked(struct proxy_lease *l);
+void proxy_lease_verify(const struct proxy_lease *l); /* Looks up a shared lease at Vault, at most once a second. */
 void proxy_lease_renewed(struct proxy_lease *l, uint64_t end_usec); /* by its caller */
 struct proxy_lease_view proxy_lease_view(const struct proxy_lease *l);
 bool proxy_lease_is_shared(const struct proxy_lease *l);

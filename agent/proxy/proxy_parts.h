@@ -18,6 +18,7 @@ struct proxy {
         struct metric *cache_bytes;
         struct mounts mounts;    /* only secrets engines */
         uint64_t *rate_due_usec; /* for each proxy block */
+        uint64_t outage_usec;    /* CLOCK_BOOTTIME: when Vault became unreachable; USEC_NEVER while it is reachable. */
         TAILQ_HEAD(, proxy_job) jobs;
         void (*wake)(void *arg); /* NULL before proxy_drain(). */
         void *wake_arg;
@@ -25,6 +26,7 @@ struct proxy {
 
 void proxy_jobs_cancel(struct proxy *p);  /* answers each with 503 */
 void proxy_jobs_recheck(struct proxy *p); /* answers those that the configuration no longer grants with 403 */
+void proxy_jobs_resume(struct proxy *p);  /* Those that wait for a retry make it now. */
 void proxy_jobs_outdate(struct proxy *p, const char *subject); /* The reads in flight must not be cached. NULL: of any KV secret. */
 
 #endif

@@ -100,6 +100,12 @@ static const char *fault_of(const struct http_client_reply *http)
         return "the response is not from Vault; check the proxies between the agent and Vault";
 }
 
+/* KV version 2 responds like this to a patch of a missing secret. A gateway without a route does not call its response JSON. */
+static bool is_empty_404(const struct http_client_reply *http)
+{
+        return http->status == 404 && secret_len(http->body) == 0 && strcmp(http->content_type, PROXY_JSON) == 0;
+}
+
 void proxy_response_read(const struct http_client_reply *http, struct proxy_response *ret)
 {
         const char *body = secret_bytes(http->body);
@@ -111,7 +117,8 @@ void proxy_response_read(const struct http_client_reply *http, struct proxy_resp
         if (!http->error && http->status >= 200 && is_object &&
             json_text_read(body, secret_len(http->body), &object, unused, 0) == 0) {
                 read_object(http->status, object, ret);
-        } else if (!http->error && is_success && !is_object) { /* an empty body, a certificate or a CRL */
+        } else if (!http->error &&
+                   (is_success ? !is_object : is_empty_404(http))) { /* an empty body, a certificate or a CRL */
                 ret->verdict = PROXY_PASS;
         } else if (http->error || is_success) {
                 ret->lease_id = vault_made_lease(http->body);

@@ -815,7 +815,7 @@ static void client_cannot_keep_the_agent_moving(void **state)
         assert_int_equal(world.probes, 2);
 }
 
-static void lagging_standby_is_given_ten_seconds(void **state)
+static void lagging_standby_is_given_thirty_seconds(void **state)
 {
         double began_s;
 
@@ -823,8 +823,8 @@ static void lagging_standby_is_given_ten_seconds(void **state)
         start("");
         began_s = world.now_s;
         fail_requests(1, 412, "required index state not present");
-        assert_in_range(world.now_s - began_s, 10, 11);
-        assert_in_range(world_asked(OWN), 10, 20);
+        assert_in_range(world.now_s - began_s, 30, 31);
+        assert_in_range(world_asked(OWN), 10, 25);
         assert_int_equal(get(ALICE, OWN).status, 200);
 }
 
@@ -863,7 +863,7 @@ int main(void)
                 T(slow_engine_causes_no_failover),
                 T(third_failed_write_causes_a_failover),
                 T(client_cannot_keep_the_agent_moving),
-                T(lagging_standby_is_given_ten_seconds),
+                T(lagging_standby_is_given_thirty_seconds),
                 T(read_outlives_the_denied_read_that_it_waits_for),
         };
 

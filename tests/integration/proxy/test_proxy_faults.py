@@ -70,6 +70,7 @@ def test_redirects_and_foreign_pages_are_not_passed_on(scene):
     token = own_token(scene)
     cases = [({"status": 307, "headers": {"Location": "/v1/auth/token/accessors"}}, 502, "redirect"),
              ({"status": 502, "body": f"<html>X-Vault-Token: {token[4:]}</html>"}, 502, "not from Vault"),
+             ({"status": 404, "headers": {"Content-Type": "text/plain"}, "body": ""}, 502, "not from Vault"),
              ({"status": 403, "body": {"message": "blocked"}}, 502, "not from Vault"),
              ({"status": 200, "body": f"<html>X-Vault-Token: {token}</html>"}, 403, "contains a Vault token"),
              ({"status": 400, "body": {"errors": [f"bad header {token}"]}}, 403, "contains a Vault token"),
@@ -78,8 +79,7 @@ def test_redirects_and_foreign_pages_are_not_passed_on(scene):
              ({"status": 429, "headers": {"Retry-After": "7"}, "body": {"errors": ["quota"]}}, 429, "quota")]
     for number, (reply, status, text) in enumerate(cases):
         scene.vault.script(f"kv/{number}", [reply])
-        # These responses start a health probe. While that is failing, requests get 503 without being sent.
-        answer = wait_until("a forwarded request", lambda n=number: (a := call(scene, "GET", f"kv/{n}")).status != 503 and a, 60)
+        answer = call(scene, "POST", f"kv/{number}", {})
         assert answer.status == status and text in answer.json()["errors"][0], answer.text
         assert token[4:] not in answer.text + str(answer.headers) and "location" not in answer.headers
     assert answer.headers["retry-after"] == "7"

@@ -65,7 +65,7 @@ def redirect(standby, address, paths=(LOGIN, LOOKUP, KV, f"sys/internal/ui/mount
     (ALWAYS + 'when_inconsistent = "retry"', True, False, 200),
     (ALWAYS + 'when_inconsistent = "fail"', True, False, 412),
     ('when_inconsistent = "fail"', True, True, 200),
-    ('enforce_consistency = "never"', False, False, 412),
+    ('enforce_consistency = "never"', False, False, 200),
 ], ids=["default", "forward", "retry", "fail", "fail-without-always", "never"])
 def test_read_names_the_last_write(scratch, node, settings, has_index, forwards, status):
     vault = node()
@@ -117,12 +117,30 @@ def test_standby_redirect_is_followed_to_each_new_active_node(scratch, node):
     agent = agent_of(scratch, standby).start()
     first.script(KV, [DONE])
     assert write(agent) == 204 and [r.body for r in first.requests(KV)] == ['{"a":1}']
+    redirect(standby, first.address, ["kv/missing"])
     first.down()
-    assert read(agent) == 502
-    agent.wait_log("polling Vault's health")
-    redirect(standby, second.address)
-    agent.wait_log("is available again")
+    second.script(KV, [DONE])
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        reading = pool.submit(agent.ask, "GET", "/v1/kv/missing")
+        agent.wait_log("polling Vault's health")
+        writing = pool.submit(write, agent)
+        redirect(standby, second.address, [LOOKUP, "kv/missing"])
+        assert (reading.result().status, writing.result()) == (404, 204)
+    assert not standby.requests(KV)
+
+
+def test_redirected_write_is_not_sent_again(scratch, node):
+    standby, active = node(), node()
+    active.model = standby.model
+    agent = agent_of(scratch, standby).start()
     assert read(agent) == 200
+    redirect(standby, active.address, [LOOKUP, KV])
+    active.script(KV, [DONE])
+    assert write(agent) == 502 and not active.requests(KV)
+    assert write(agent) == 204 and len(active.requests(KV)) == 1
+    standby.script(LOOKUP, [])
+    standby.script(KV, [DONE])
+    assert write(agent) == 204 and len(active.requests(KV)) == 1
 
 
 def test_redirect_of_an_engine_is_not_followed(scratch, node):
