@@ -15,6 +15,7 @@
 #include "agent/proxy/proxy_audit.h"
 #include "agent/proxy/proxy_cache.h"
 #include "agent/proxy/proxy_leases.h"
+#include "agent/proxy/proxy_mount_list.h"
 #include "agent/proxy/proxy_queue.h"
 #include "agent/proxy/proxy_retry.h"
 #include "agent/proxy/proxy_rules.h"
@@ -35,6 +36,7 @@ enum job_kind {
         JOB_REQUEST,
         JOB_MOUNT, /* The client asks which mount a path is in. */
         JOB_LEASE, /* It renews, looks up or revokes a lease of its own. */
+        JOB_MOUNT_LIST,
 };
 
 struct proxy_job { /* It copies what it needs of the configuration, which a reload may replace. */
@@ -44,7 +46,6 @@ struct proxy_job { /* It copies what it needs of the configuration, which a relo
         struct proxy_request request;
         char *target; /* as it is sent */
         struct secret *body;
-        bool is_merge_patch;
 
         uid_t uid;
         pid_t pid;
@@ -109,6 +110,8 @@ static const struct config_proxy *block_for(const struct proxy_job *job, struct 
 
         if (job->kind == JOB_REQUEST)
                 return proxy_block_for(c, caller, job->request.operation, path);
+        if (job->kind == JOB_MOUNT_LIST)
+                return proxy_mount_list_block(c, caller);
         if (job->kind == JOB_LEASE)
                 return job->lease_path ? block_for_lease(job, caller) : NULL;
         top = mem_printf("%.*s/", (int)strcspn(path, "/"), path); /* Only Vault knows where the mount's name ends. */
@@ -566,8 +569,7 @@ static void enqueue(struct proxy_job *job, const char *method, const char *targe
                             .path = target,
                             .body = is_own ? job->body : NULL,
                             .once = !is_repeatable},
-                .headers = {job->correlation_header,
-                            is_own && job->is_merge_patch ? "Content-Type: application/merge-patch+json" : NULL},
+                .headers = {job->correlation_header, is_own ? job->request.content_header : NULL},
                 .done = done,
                 .arg = job};
         proxy_queue_send(job->proxy->queue, &job->message);
@@ -727,7 +729,6 @@ static const struct config_proxy *grant_request(struct proxy_job *job, const str
                         job->name = proxy_leases_name(&(struct proxy_holder){block->name, job->uid, r->path}, r->query);
         } else if (r->operation == PROXY_WRITE || r->operation == PROXY_PATCH) {
                 job->body = secret_new_from(call->body, call->body_len);
-                job->is_merge_patch = call->is_merge_patch;
         }
         return block;
 }
@@ -763,6 +764,39 @@ static bool admit(struct proxy_job *job, const struct config_proxy *block)
         return wait_usec == 0;
 }
 
+static void on_mount_list(const struct proxy_result *result, void *arg)
+{
+        struct proxy_job *job = arg;
+        struct proxy_response response;
+        char *text;
+
+        if (!accept_response(job, result, &response))
+                return;
+        proxy_response_done(&response);
+        text = proxy_mount_list(job->proxy->ctx.config, identity_view(job->caller), &job->request, result->http->body);
+        if (text)
+                finish_with_text(job, PROXY_FROM_VAULT, text);
+        else if (result->http->status >= 400)
+                pass_on(job, result->http);
+        else
+                fail(job, 502, 0, "Vault's response has no list of mounts");
+}
+
+static void list_mounts(struct proxy_job *job, const struct proxy_call *call)
+{
+        const struct config_proxy *block;
+
+        job->kind = JOB_MOUNT_LIST;
+        block = block_for(job, call->view);
+        if (!block) {
+                fail(job, 403, 0, "permission denied: no proxy block allows the caller");
+                return;
+        }
+        grant(job, call, block, job->request.path);
+        if (admit(job, block))
+                enqueue(job, "GET", PROXY_MOUNT_LIST_TARGET, true, on_mount_list);
+}
+
 void proxy_serve(struct proxy *p, const struct proxy_call *call, struct proxy_request *request)
 {
         bool is_mount = request->operation == PROXY_READ && strncmp(request->path + request->namespace_len,
@@ -773,6 +807,10 @@ void proxy_serve(struct proxy *p, const struct proxy_call *call, struct proxy_re
         job->request = *request;
         *request = (struct proxy_request){0};
         job->target = proxy_request_target(&job->request);
+        if (proxy_is_mount_list(&job->request)) {
+                list_mounts(job, call);
+                return;
+        }
         block = is_mount ? grant_mount(job, call) : grant_request(job, call);
         if (proxy_path_is_closed(job->request.path)) {
                 fail(job, 403, 0, NOT_AN_ENGINE);
