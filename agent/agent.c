@@ -261,7 +261,9 @@ static int open_parts(struct agent *a)
         }
         vault_link_on_gate(a->link, on_gate, a);
         a->auth = auth_new(a->loop, a->link, a->state, &a->config->auth, a->metrics, &events, a);
+        config_limits_fit(&a->config->limits);
         a->store = store_new();
+        store_limit_consumers(a->store, a->config->limits.connections);
         agent_control_set(a);
         a->keepers = keepers_new(&(struct keepers_context){.loop = a->loop,
                                                            .link = a->link,

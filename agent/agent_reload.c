@@ -56,15 +56,25 @@ static char *pid_file_of(const struct config *c)
         return mem_strdup(c->process.pid_file ? c->process.pid_file : "");
 }
 
+/* Return: new. */
+static char *limits_of(const struct config *c)
+{
+        const struct config_limits *l = &c->limits;
+
+        return mem_printf("%u %u %u %u %u", l->connections, l->requests, l->leases, l->body_bytes, l->buffer_bytes);
+}
+
 /* Compared with the start, not with the last reload: a second one finds the restart as necessary as the first did. */
 static json_t *what_waits_for_a_restart(const struct agent *a, const struct config *next)
 {
+        cleanup_free char *limits = limits_of(a->config);
         json_t *warnings = json_array();
 
         warn_if_changed(warnings, a->reload.way_at_start, config_way_identity(next),
                         "the address, TLS, proxy, timeout or rate_limit setting of the vault block has changed");
         warn_if_changed(warnings, a->reload.listeners_at_start, listeners_identity(next), "the listeners have changed");
         warn_if_changed(warnings, a->reload.pid_file_at_start, pid_file_of(next), "pid_file has changed");
+        warn_if_changed(warnings, limits, limits_of(next), "the limits block has changed");
         return json_pack("{s:o}", "warnings", warnings);
 }
 
@@ -98,6 +108,7 @@ static void apply(struct agent *a, struct config *next)
 {
         struct config *old = a->config;
 
+        next->limits = old->limits;
         a->config = next;
         auth_set_config(a->auth, &next->auth);
         agent_configure_keepers(a);
@@ -126,6 +137,7 @@ int agent_reload(struct agent *a, json_t **ret_body)
         }
         set_error(a, NULL);
         json_decref(*ret_body);
+        config_limits_fit(&next->limits);
         *ret_body = what_waits_for_a_restart(a, next);
         json_decref(a->reload.restart_due);
         a->reload.restart_due = json_incref(json_object_get(*ret_body, "warnings"));

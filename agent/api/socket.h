@@ -28,7 +28,7 @@ struct socket_report;
 struct socket_watch;
 
 #define SOCKET_JSON          "application/json"
-#define SOCKET_BACKLOG       256
+#define SOCKET_BACKLOG       1024
 #define SOCKET_RETRY_AFTER_S 1 /* said with 503 while a secret has nothing valid: clients had better watch */
 
 struct output_socket {

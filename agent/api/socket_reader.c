@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "agent/store/consumers.h"
+#include "agent/config/config.h"
 #include "agent/store/policy.h"
 #include "common/clock.h"
 #include "common/http/http_server.h"
@@ -76,8 +76,8 @@ void socket_reply_crowded(const struct socket_call *call)
 {
         socket_reply_error(
                 call, 429,
-                "consumer: the limit of %d consumers for uid %u has been reached; reuse an existing consumer ID",
-                CONSUMERS_PER_UID, (unsigned)call->peer->uid);
+                "consumer: the limit of %u consumers for uid %u has been reached; reuse an existing consumer ID",
+                call->o->ctx.config->limits.connections, (unsigned)call->peer->uid);
 }
 
 static void set_etag(const struct socket_call *call, const struct store_version *v)

@@ -17,8 +17,8 @@ static const struct http_limits unix_limits = {
         .target_max = 8192,
         .head_max = 8192,
         .body_max = 8192,
-        .conns_max = 240,
-        .conns_kept = 16, /* for root, the agent's user and operators */
+        .conns_kept = LIMITS_OPERATOR_CONNS,
+        .closing_max = LIMITS_CLOSING_CONNS,
         .receive_usec = 10 * USEC_PER_SEC,
         .request_usec = 75 * USEC_PER_SEC,
         .idle_usec = 60 * USEC_PER_SEC,
@@ -265,8 +265,13 @@ static const struct http_handler metrics_handler = {
 
 static struct http_server *server_for_all(struct output_socket *o)
 {
+        const struct config_limits *configured = &o->ctx.config->limits;
+        struct http_limits limits = unix_limits;
+
+        limits.conns_reserve = config_limits_reserve(configured);
+        limits.conns_max = configured->connections + limits.conns_reserve;
         if (!o->server)
-                o->server = http_server_new(o->ctx.loop, &unix_limits, &unix_handler, o);
+                o->server = http_server_new(o->ctx.loop, &limits, &unix_handler, o);
         return o->server;
 }
 

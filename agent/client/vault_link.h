@@ -54,7 +54,7 @@ bool vault_link_is_queued(const struct link_call *call); /* it waits for its tur
  * does not count on. The request has at most two headers, and is borrowed until the call ends. Cancel the call before freeing the link.
  * It is sent again only if Vault has turned it away before any engine saw it.
  */
-#define VAULT_LINK_DIRECT_MAX 16
+#define VAULT_LINK_DIRECT_MAX 4096
 struct link_call *vault_link_forward(struct vault_link *link, const struct http_client_request *request, enum consistency consistency,
                                      http_reply_fn fn, void *arg);
 

@@ -86,6 +86,7 @@ static const struct config_key top_keys[] = {
         {"secret", CONFIG_KEY_REPEATS | CONFIG_KEY_OWN, config_read_secret, 0, NULL},
         {"certificate", CONFIG_KEY_REPEATS | CONFIG_KEY_OWN, config_read_certificate, 0, NULL},
         {"operators", CONFIG_KEY_BUILT | CONFIG_KEY_OWN, read_operators, 0, NULL},
+        {"limits", CONFIG_KEY_BUILT | CONFIG_KEY_OWN, config_read_limits, offsetof(struct config, limits), NULL},
         {"on_stop", CONFIG_KEY_BUILT, read_on_stop, 0, NULL},
         {"on_hup", CONFIG_KEY_BUILT, read_on_hup, 0, NULL},
         {"state_dir", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_STATE | CONFIG_KEY_MAY_BE_EMPTY, read_state_dir, 0, NULL},
@@ -257,6 +258,7 @@ static struct config *config_new(void)
         c->vault.rate_limit = 100;
         c->vault.rate_burst = 200;
         c->vault.tries = 1 + 12;
+        c->limits = config_default_limits;
         c->compat = config_flags()->compat;
         c->rotate_on_hup = !c->compat;
         if (c->compat)

@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "agent/config/config_limits.h"
 #include "agent/vault/spec.h"
 #include "common/log.h"
 
@@ -175,6 +176,7 @@ struct config {
         struct config_process process;
         struct config_vault vault;
         struct config_auth auth;
+        struct config_limits limits;
         struct config_secret *secrets; /* certificates too, in the order of the files */
         size_t secrets_len;
         struct config_proxy *proxies;

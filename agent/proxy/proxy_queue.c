@@ -1,6 +1,8 @@
 /* agent/proxy/proxy_queue.c: a request waits here for a token and for a connection. */
 #include "agent/proxy/proxy_queue.h"
 
+#include <string.h>
+
 #include "agent/client/vault_link.h"
 #include "agent/login/auth.h"
 #include "agent/proxy/proxy.h"
@@ -8,8 +10,12 @@
 #include "agent/rules/token.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
+#include "common/tally.h"
 
-#define USER_MAX  (VAULT_LINK_DIRECT_MAX / 2) /* requests of one user in flight */
+/* For so many places that a user or an engine has, one must stay free. Alone, they get 15/16 and 7/8 of max_requests. */
+#define USER_RATIO   15
+#define ENGINE_RATIO 7
+
 #define WAIT_USEC (30 * USEC_PER_SEC)
 #define IDLE_SEC  30                 /* Occasional writes should not each wait for a TLS handshake. */
 #define POLL_USEC (USEC_PER_SEC / 4) /* A failed login raises no event. */
@@ -19,7 +25,9 @@ TAILQ_HEAD(messages, proxy_message);
 struct proxy_queue {
         const struct proxy_context *ctx;
         struct messages waiting, flying;
-        unsigned waiting_len, flying_len, stranded_len;
+        unsigned waiting_len, flying_len;
+        unsigned places_used; /* Requests in flight, except for stranded ones. */
+        struct tallies users, engines, users_by_engine;
         struct loop_timer *timer;
         bool is_closed;
 };
@@ -29,22 +37,55 @@ static void on_response(const struct http_client_reply *http, void *arg);
 static void transmit(struct proxy_queue *q, struct proxy_message *m)
 {
         m->request.headers = m->headers;
-        m->request.secret_header = "X-Vault-Token";
-        m->request.secret_value = m->claim.token->value;
+        m->request.secret_header = m->is_anonymous ? NULL : "X-Vault-Token";
+        m->request.secret_value = m->is_anonymous ? NULL : m->claim.token->value;
         m->request.response_max = PROXY_RESPONSE_MAX;
         m->request.idle_max_sec = IDLE_SEC;
         m->since_usec = clock_boottime_usec();
         m->call = vault_link_forward(q->ctx->link, &m->request, q->ctx->config->proxy_consistency, on_response, m);
 }
 
-static bool has_room(const struct proxy_queue *q, uid_t uid)
+/* A user that has few requests to an engine is not held up by other users' requests to it. */
+static bool has_room(const struct proxy_message *m, size_t left_free)
 {
-        const struct proxy_message *m;
-        unsigned len = 0;
+        if (m->of_user->used > 0 && m->of_user->used >= USER_RATIO * left_free)
+                return false;
+        return m->of_both->used <= left_free / ENGINE_RATIO ||
+               (left_free > 1 && m->of_engine->used < ENGINE_RATIO * left_free);
+}
 
-        TAILQ_FOREACH (m, &q->flying, link)
-                len += m->uid == uid && !m->is_stranded;
-        return len < USER_MAX;
+/* Returns the oldest message that may be sent, of the user with the fewest in flight. */
+static struct proxy_message *pick(const struct proxy_queue *q)
+{
+        unsigned places = q->ctx->config->limits.requests;
+        struct proxy_message *m, *best = NULL;
+
+        if (q->places_used >= places)
+                return NULL;
+        TAILQ_FOREACH (m, &q->waiting, link)
+                if ((!best || m->of_user->used < best->of_user->used) && has_room(m, places - q->places_used - 1))
+                        best = m;
+        return best;
+}
+
+static void take_place(struct proxy_message *m)
+{
+        m->has_place = true;
+        m->queue->places_used++;
+        m->of_user->used++;
+        m->of_engine->used++;
+        m->of_both->used++;
+}
+
+static void leave_place(struct proxy_message *m)
+{
+        if (!m->has_place)
+                return;
+        m->has_place = false;
+        m->queue->places_used--;
+        m->of_user->used--;
+        m->of_engine->used--;
+        m->of_both->used--;
 }
 
 static void pump(struct proxy_queue *q)
@@ -52,11 +93,8 @@ static void pump(struct proxy_queue *q)
         bool may_send = !q->is_closed && vault_link_is_open(q->ctx->link);
         struct token *token = may_send ? auth_token(q->ctx->auth) : NULL;
 
-        for (struct proxy_message *m = TAILQ_FIRST(&q->waiting), *next;
-             token && m && q->flying_len - q->stranded_len < VAULT_LINK_DIRECT_MAX; m = next) {
-                next = TAILQ_NEXT(m, link);
-                if (!has_room(q, m->uid))
-                        continue;
+        for (struct proxy_message *m; token && (m = pick(q));) {
+                take_place(m);
                 TAILQ_REMOVE(&q->waiting, m, link);
                 TAILQ_INSERT_TAIL(&q->flying, m, link);
                 q->waiting_len--;
@@ -78,8 +116,10 @@ static struct token_claim take_out(struct proxy_message *m)
 
         TAILQ_REMOVE(claim.token ? &q->flying : &q->waiting, m, link);
         *(claim.token ? &q->flying_len : &q->waiting_len) -= 1;
-        q->stranded_len -= m->is_stranded;
-        m->is_stranded = false;
+        leave_place(m);
+        m->of_user = tally_unref(m->of_user);
+        m->of_engine = tally_unref(m->of_engine);
+        m->of_both = tally_unref(m->of_both);
         m->queue = NULL;
         m->call = NULL;
         m->claim = token_claim(NULL);
@@ -151,6 +191,12 @@ struct proxy_queue *proxy_queue_free(struct proxy_queue *q)
 
 void proxy_queue_send(struct proxy_queue *q, struct proxy_message *m)
 {
+        const char *path = m->request.path + strlen("/v1/");
+        cleanup_free char *top = m->engine ? NULL : mem_strndup(path, strcspn(path, "/"));
+
+        m->of_user = tally_ref(&q->users, m->uid, "");
+        m->of_engine = tally_ref(&q->engines, 0, top ? top : m->engine);
+        m->of_both = tally_ref(&q->users_by_engine, m->uid, m->of_engine->name);
         m->queue = q;
         m->since_usec = clock_boottime_usec();
         TAILQ_INSERT_TAIL(&q->waiting, m, link);
@@ -171,11 +217,9 @@ void proxy_queue_cancel(struct proxy_message *m)
 
 void proxy_queue_wake(struct proxy_queue *q)
 {
-        if (!vault_link_is_open(q->ctx->link)) {
+        if (!vault_link_is_open(q->ctx->link))
                 for (struct proxy_message *m = TAILQ_FIRST(&q->flying); m; m = TAILQ_NEXT(m, link))
-                        m->is_stranded = true;
-                q->stranded_len = q->flying_len;
-        }
+                        leave_place(m);
         if (q->waiting_len > 0)
                 loop_timer_in(q->timer, 0);
 }

@@ -22,6 +22,8 @@ struct proxy_result { /* borrowed while the callback runs */
 
 struct proxy_message { /* The sender owns it, and everything that it points to, until the callback. */
         uid_t uid;
+        const char *engine; /* The mount that does the work, which is copied. NULL: the first segment of the path. */
+        bool is_anonymous;  /* It is sent without the token. */
         struct http_client_request request; /* The sender sets method, path, body and once. */
         const char *headers[3];             /* NULL-terminated */
         void (*done)(const struct proxy_result *result, void *arg);
@@ -33,7 +35,8 @@ struct proxy_message { /* The sender owns it, and everything that it points to, 
         struct link_call *call;    /* NULL while it waits */
         struct token_claim claim;
         uint64_t since_usec;
-        bool is_stranded; /* It was in flight when its node failed, so it no longer counts against the limits. */
+        struct tally *of_user, *of_engine, *of_both; /* They count the requests in flight. */
+        bool has_place; /* It counts against the limits. One that is stranded on a failed node does not. */
 };
 
 struct proxy_queue *proxy_queue_new(const struct proxy_context *ctx); /* borrows ctx */

@@ -18,13 +18,14 @@ struct consumer {
 struct consumers_of_uid {
         uid_t uid;
         unsigned len;
-        struct consumer *items[CONSUMERS_PER_UID];
+        struct consumer **items;
 };
 
 struct consumers {
         struct consumers_of_uid **uids;
         size_t uids_len, len;
-        uint64_t turn; /* counts who came: an order, not a time */
+        unsigned per_user; /* 0: no limit */
+        uint64_t turn;     /* counts who came: an order, not a time */
 };
 
 struct consumers *consumers_new(void)
@@ -39,10 +40,16 @@ struct consumers *consumers_free(struct consumers *c)
         for (size_t i = 0; i < c->uids_len; i++) {
                 for (unsigned k = 0; k < c->uids[i]->len; k++)
                         mem_free(c->uids[i]->items[k]);
+                mem_free(c->uids[i]->items);
                 mem_free(c->uids[i]);
         }
         mem_free(c->uids);
         return mem_free(c);
+}
+
+void consumers_limit(struct consumers *c, unsigned per_user)
+{
+        c->per_user = per_user;
 }
 
 size_t consumers_len(const struct consumers *c)
@@ -93,13 +100,14 @@ int consumers_hold(struct consumers *c, uid_t uid, const char *id, struct consum
                 c->uids = mem_resize(c->uids, c->uids_len + 1, sizeof(*c->uids));
                 c->uids[c->uids_len++] = u;
         }
-        if (u->len == CONSUMERS_PER_UID)
+        if (c->per_user > 0 && u->len >= c->per_user)
                 return -ENOSPC;
         who = mem_new(sizeof(*who) + strlen(id) + 1);
         who->uid = uid;
         who->holds = 1;
         consumers_hear(c, who);
         memcpy(who->id, id, strlen(id) + 1);
+        u->items = mem_resize(u->items, u->len + 1, sizeof(struct consumer *));
         u->items[u->len++] = who;
         c->len++;
         *ret_consumer = who;
@@ -111,6 +119,7 @@ static void drop_uid(struct consumers *c, const struct consumers_of_uid *u)
         for (size_t i = 0; i < c->uids_len; i++) {
                 if (c->uids[i] != u)
                         continue;
+                mem_free(u->items);
                 mem_free(c->uids[i]);
                 c->uids[i] = c->uids[--c->uids_len];
                 return;

@@ -1,4 +1,4 @@
-/* agent/store/consumers.h: the named readers, (uid, id), whatever the number of secrets that each reads. Private to the store, but for the limit. */
+/* agent/store/consumers.h: the named readers, (uid, id), whatever the number of secrets that each reads. Private to the store. */
 #ifndef AGENT_CONSUMERS_H
 #define AGENT_CONSUMERS_H
 
@@ -6,17 +6,16 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-#define CONSUMERS_PER_UID 64
-
 struct consumer;
 struct consumers; /* all that are known */
 
 struct consumers *consumers_new(void);
 struct consumers *consumers_free(struct consumers *c); /* takes NULL; after every readers_done() and consumers_release() */
+void consumers_limit(struct consumers *c, unsigned per_user);
 size_t consumers_len(const struct consumers *c);
 struct consumer *consumers_find(const struct consumers *c, uid_t uid, const char *id); /* borrowed; NULL */
 
-/* Finds or makes one and keeps it known until consumers_release(). id: a parse_is_name(). -ENOSPC: that user has CONSUMERS_PER_UID others. */
+/* Finds or makes one and keeps it known until consumers_release(). id: a parse_is_name(). -ENOSPC: that user is at the limit. */
 int consumers_hold(struct consumers *c, uid_t uid, const char *id, struct consumer **ret_consumer);
 void consumers_release(struct consumers *c, struct consumer *who); /* takes NULL; the last one forgets it */
 /* The same for a stream: it is not silent until consumers_close(). */

@@ -224,10 +224,11 @@ const char *store_keep(struct store *st, struct store_secret *s, const struct pe
 struct store_dependents *store_dependents(struct store_secret *s);
 void store_wake(struct store *st, const char *name);  /* calls store_control.wake */
 void store_give_up(struct store *st, const char *why); /* calls store_control.give_up */
+void store_limit_consumers(struct store *st, unsigned per_user); /* There is no limit at first. */
 size_t store_consumers(const struct store *st); /* all that are known, for the metric */
 size_t store_watchers(const struct store *st);  /* open streams and long polls, named or not */
 void store_count_watcher(struct store *st, bool connected);
-/* An open stream's place among the 64; -ENOSPC. */
+/* An open stream's place among its user's consumers; -ENOSPC. */
 int store_hold_consumer(struct store *st, uid_t uid, const char *consumer, struct consumer **ret_holder);
 void store_release_consumer(struct store *st, struct consumer *holder);
 

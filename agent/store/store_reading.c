@@ -29,7 +29,7 @@ static bool make_room(struct store *st, uid_t uid)
  * @uid:      the reader's user
  * @consumer: its name; NULL: it gave none
  *
- * Return: 0; -ENOENT: there is no current version; -ENOSPC: that user has CONSUMERS_PER_UID consumers already, each with a
+ * Return: 0; -ENOENT: there is no current version; -ENOSPC: that user has all its consumers already, each with a
  * stream open. Where one has none, the longest silent is forgotten, and what it may hold counts as read without a name.
  */
 int store_give(struct store *st, struct store_secret *s, uid_t uid, const char *consumer)
@@ -133,6 +133,11 @@ void store_wake(struct store *st, const char *name)
 void store_give_up(struct store *st, const char *why)
 {
         st->control.give_up(why, st->control_arg);
+}
+
+void store_limit_consumers(struct store *st, unsigned per_user)
+{
+        consumers_limit(st->consumers, per_user);
 }
 
 size_t store_consumers(const struct store *st)

@@ -319,6 +319,7 @@ struct http_conn *conn_new(struct http_server *s, int fd, const struct http_tls 
         c->server = s;
         io_init(&c->io, fd, tls);
         c->peer = peer;
+        c->user = peer ? tally_ref(&s->users, peer->uid, "") : NULL;
         c->fresh = true;
         c->rank = rank;
         c->is_kept = is_kept;
@@ -351,6 +352,7 @@ void conn_free(struct http_conn *c)
         if (c->accepted && s->handler.on_close)
                 s->handler.on_close(c, s->arg);
         state_leave(c);
+        tally_unref(c->user);
         io_close(&c->io);
         loop_timer_free(c->timer);
         reset_request(&c->request);

@@ -17,6 +17,8 @@ struct http_limits {
         size_t body_max;       /* bytes: 413 */
         unsigned conns_max;    /* all listeners together */
         unsigned conns_kept;   /* places beside them: for vital requests, and for peers of rank KEPT */
+        unsigned conns_reserve; /* The part of conns_max that one user must leave to the others. */
+        unsigned closing_max;  /* Closing connections may use the free places and this many more. 0: 256 in all. */
         bool evict_idle;       /* at conns_max the connection goes from which nothing came for the longest; else the new one is refused */
         uint64_t receive_usec; /* head and body, from accept (TLS handshake included) or the request's first byte: 408 */
         uint64_t request_usec; /* the whole request, until its answer is handed to the kernel; streams are free of it */
@@ -25,8 +27,8 @@ struct http_limits {
         size_t held_max;       /* bytes that clients may have waiting here, all together; over that the slowest goes. 0: no bound */
 };
 
-/* Of a peer that was looked up. No user but those of rank KEPT has more than a quarter of all places; ENTITLED ones take the places
- * of STRANGERs, and of users who have more than themselves. */
+/* The rank of an identified peer. A STRANGER gets as many places as conns_reserve, an ENTITLED user all but those, and a KEPT one all.
+ * If none is free, an ENTITLED user takes the place of a STRANGER, or of a user that has more. */
 enum http_rank { HTTP_RANK_STRANGER, HTTP_RANK_ENTITLED, HTTP_RANK_KEPT };
 
 struct http_handler {

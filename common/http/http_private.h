@@ -24,6 +24,7 @@
 #include "common/http/http_handler.h"
 #include "common/http/http_io.h"
 #include "common/http/http_parse.h"
+#include "common/tally.h"
 
 struct loop_timer;
 
@@ -92,6 +93,7 @@ struct http_conn {
         int seen_left;
 
         struct peer *peer;
+        struct tally *user; /* Counts the connections of the peer's user; NULL without a peer. */
         const void *data; /* what its listener was given */
         char address[ADDRESS_LEN]; /* of the peer, numeric; "" on a UNIX socket */
         enum http_rank rank;
@@ -128,6 +130,7 @@ struct http_server {
         unsigned conns;          /* idle, receiving and busy */
         unsigned kept_len;       /* of these, those on kept places */
         unsigned lingering_len;
+        struct tallies users;
         struct loop_timer *look; /* progress_watch() */
         struct conn_list waiting, shaking; /* of the connections above, those of TURN_AWAITED and TURN_TAKEN */
         unsigned shaking_len;

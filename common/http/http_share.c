@@ -11,48 +11,36 @@
 #define SLOW_USEC USEC_PER_SEC         /* who sends a request for longer may be evicted */
 #define MUTE_USEC (50 * USEC_PER_MSEC) /* and who says nothing for so long: a request comes in one piece */
 #define CROWD     64                   /* so many are more than one turn accepts: the first of them had its chance */
-#define QUARTER   4
-
-/* Connections of one user, on UNIX sockets. */
-static unsigned count_of(const struct http_server *s, uid_t uid)
-{
-        const struct conn_list *lists[] = {&s->idle, &s->receiving, &s->busy};
-        const struct http_conn *c;
-        unsigned n = 0;
-
-        for (size_t i = 0; i < array_len(lists); i++)
-                TAILQ_FOREACH (c, lists[i], link)
-                        n += c->peer && c->peer->uid == uid;
-        return n;
-}
 
 static bool share_is_used_up(const struct http_server *s, const struct peer *peer, enum http_rank rank)
 {
-        if (!peer || !s->handler.rank || rank == HTTP_RANK_KEPT)
+        const struct http_limits *l = &s->limits;
+
+        if (!peer || l->conns_reserve == 0 || rank == HTTP_RANK_KEPT)
                 return false;
-        return count_of(s, peer->uid) >= (s->limits.conns_max + s->limits.conns_kept) / QUARTER;
+        return tally_used(&s->users, peer->uid, "") >=
+               (rank == HTTP_RANK_STRANGER ? l->conns_reserve : l->conns_max - l->conns_reserve);
 }
 
 /* May c be evicted for a new connection with a rule, whose user has `mine` already? */
-static bool yields(const struct http_server *s, const struct http_conn *c, unsigned mine)
+static bool yields(const struct http_conn *c, size_t mine)
 {
         if (!c->peer || c->is_kept || c->rank == HTTP_RANK_KEPT)
                 return false;
-        return c->rank == HTTP_RANK_STRANGER || count_of(s, c->peer->uid) > mine + 1;
+        return c->rank == HTTP_RANK_STRANGER || c->user->used > mine + 1;
 }
 
 /* First those without a rule, then those of the user with the most; idle ones before busy ones. */
 static struct http_conn *find_greedy(struct http_server *s, const struct peer *peer)
 {
         struct conn_list *lists[] = {&s->idle, &s->receiving, &s->busy};
-        unsigned mine = count_of(s, peer->uid);
+        size_t mine = tally_used(&s->users, peer->uid, "");
         struct http_conn *c, *found = NULL;
 
         for (size_t i = 0; i < array_len(lists); i++)
                 TAILQ_FOREACH (c, lists[i], link)
-                        if (yields(s, c, mine) &&
-                            (!found || c->rank < found->rank ||
-                             (c->rank == found->rank && count_of(s, c->peer->uid) > count_of(s, found->peer->uid))))
+                        if (yields(c, mine) && (!found || c->rank < found->rank ||
+                                                (c->rank == found->rank && c->user->used > found->user->used)))
                                 found = c;
         return found;
 }

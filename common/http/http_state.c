@@ -62,6 +62,15 @@ static bool counts(const struct http_conn *c, const struct conn_list *list)
         return list && list != &c->server->lingering && list != &c->server->doomed;
 }
 
+static bool too_many_linger(const struct http_server *s)
+{
+        const struct http_limits *l = &s->limits;
+
+        if (l->closing_max == 0)
+                return s->lingering_len > LINGERING_MAX;
+        return s->lingering_len > 0 && s->conns + s->lingering_len > l->conns_max + l->conns_kept + l->closing_max;
+}
+
 static void enter_list(struct http_conn *c, struct conn_list *list)
 {
         struct http_server *s = c->server;
@@ -72,6 +81,8 @@ static void enter_list(struct http_conn *c, struct conn_list *list)
         s->lingering_len += list == &s->lingering;
         s->conns += counts(c, list);
         s->conns -= counts(c, c->list);
+        if (c->user)
+                c->user->used = c->user->used + counts(c, list) - counts(c, c->list);
         s->kept_len += c->is_kept && counts(c, list);
         s->kept_len -= c->is_kept && counts(c, c->list);
         if (c->list)
@@ -81,7 +92,7 @@ static void enter_list(struct http_conn *c, struct conn_list *list)
         c->list = list;
         if (s->draining)
                 state_run_later(s); /* it may have been the last */
-        if (s->lingering_len > LINGERING_MAX)
+        if (too_many_linger(s))
                 state_doom(TAILQ_FIRST(&s->lingering), "too many connections are closing");
 }
 

@@ -23,6 +23,7 @@
 #define BOB    1002
 #define CAROL  1003
 #define REVOKE "sys/leases/revoke"
+#define LIMITS "limits { max_requests = 10 }\n" /* 9 for one user, and 8 for one engine */
 #define SHARED "path \"" DB "\" { capabilities = [\"read\"] }\n"
 #define OTHERS                                                                                                         \
         "path \"" OWN "\" { capabilities = [\"read\"]  share = false }\npath \"kv/*\" { capabilities = [\"read\", "    \
@@ -118,10 +119,10 @@ static struct response lease_call(uid_t uid, enum proxy_lease_call what, const c
 
 static void configure(const char *rules, const char *more)
 {
-        cleanup_free char *text =
-                mem_printf("listener \"unix\" { address = \"%s/sock\" }\n%s\nproxy \"p\" {\n"
-                           "allow { user = \"1001\" }\nallow { user = \"1002\" }\nallow { user = \"1003\" }\n%s}\n",
-                           world.dir, more, rules);
+        cleanup_free char *text = mem_printf(
+                LIMITS "listener \"unix\" { address = \"%s/sock\" }\n%s\nproxy \"p\" {\n"
+                       "allow { user = \"1001\" }\nallow { user = \"1002\" }\nallow { user = \"1003\" }\n%s}\n",
+                world.dir, more, rules);
 
         world_config(text);
 }
@@ -446,15 +447,39 @@ static void saturated_proxy_delays_no_renewal(void **state)
         for (size_t i = 0; i < array_len(r); i++)
                 begin_get(&r[i], users[i / 10], "kv/hangs");
         world_run_for(29);
-        assert_int_equal(world_asked("kv/hangs"), 16);
+        assert_int_equal(world_asked("kv/hangs"), 10);
         assert_in_range(world_asked("sys/leases/renew"), 2, 3);
         world_run_for(2);
         for (size_t i = 0; i < array_len(r); i++)
-                assert_int_equal(r[i].status, i < 20 && i % 10 < 8 ? 0 : 503);
+                assert_int_equal(r[i].status, i < 8 || i % 10 == 0 ? 0 : 503);
         assert_int_equal(await(&r[0]).status, 502);
         world_run_for(100);
         assert_true(lives(1));
         assert_int_equal(world.leases, 1);
+        (void)state;
+}
+
+static void hung_engine_leaves_places_for_other_engines_and_users(void **state)
+{
+        struct response hung[30], other;
+
+        start("");
+        get(ALICE, OWN);
+        world_at(OWN)->back_s = 20;
+        for (size_t i = 0; i < array_len(hung); i++) {
+                begin_get(&hung[i], i < 15 ? ALICE : BOB, OWN);
+                if (i % 15 < 14)
+                        continue;
+                begin_get(&other, i < 15 ? ALICE : CAROL, i < 15 ? "kv/a" : "kv/c");
+                world_run_for(1);
+                assert_int_equal(other.status, 200);
+        }
+        assert_int_equal(world_asked(OWN), 1 + 8 + 1);
+        world_at(OWN)->back_s = 1;
+        assert_int_equal(await(&hung[17]).status, 200);
+        assert_int_equal(hung[14].status, 0); /* Bob's later requests do not wait for all of Alice's. */
+        for (size_t i = 0; i < array_len(hung); i++)
+                assert_int_equal(await(&hung[i]).status, 200);
         (void)state;
 }
 
@@ -617,8 +642,8 @@ static void lease_that_vault_does_not_know_no_longer_counts(void **state)
 static void admit_only(const char *block, const char *allow)
 {
         cleanup_free char *text =
-                mem_printf("on_hup = \"reload\"\nlistener \"unix\" { address = \"%s/sock\" }\n"
-                           "proxy \"%s\" {\n%s" SHARED OTHERS "}\nproxy \"absent\" {\n%s" SHARED "}\n",
+                mem_printf(LIMITS "on_hup = \"reload\"\nlistener \"unix\" { address = \"%s/sock\" }\n"
+                                  "proxy \"%s\" {\n%s" SHARED OTHERS "}\nproxy \"absent\" {\n%s" SHARED "}\n",
                            world.dir, block, allow, ALLOW(unit, "absent.service") ALLOW(group, "9"));
 
         world_config(text);
@@ -694,14 +719,14 @@ static void record_of_callers_is_bounded_and_misses_no_rule(void **state)
 
 static void removed_rule_ends_queued_and_running_requests(void **state)
 {
-        struct response running[8], queued[3], other;
+        struct response running[9], queued[3], other;
 
         start_admitting(ALLOW(user, "1001") ALLOW(group, "2002"));
         get(BOB, OWN);
         get(BOB, KV);
-        world_at(OWN)->back_s = world_at(DB)->back_s = 5;
+        world_at(OWN)->back_s = world_at(DB)->back_s = world_at("kv/slow")->back_s = 5;
         for (size_t i = 0; i < array_len(running); i++)
-                begin_get(&running[i], ALICE, i == 0 ? DB : OWN);
+                begin_get(&running[i], ALICE, i == 0 ? DB : i == 8 ? "kv/slow" : OWN);
         begin(&queued[0], ALICE, "PUT", "kv/written", PROXY_LEASE_LOOKUP);
         begin_get(&queued[1], ALICE, DB);
         begin_get(&queued[2], ALICE, PROXY_MOUNTS_PATH "kv/sys");
@@ -721,7 +746,7 @@ static void removed_rule_ends_queued_and_running_requests(void **state)
 
 static void read_outlives_the_denied_read_that_it_waits_for(void **state)
 {
-        struct response running[8], denied[2], allowed, renewal;
+        struct response running[8], denied[2], allowed, renewal, ninth;
 
         start_admitting(WEB JOB);
         enter_unit("job.service");
@@ -731,6 +756,8 @@ static void read_outlives_the_denied_read_that_it_waits_for(void **state)
                 begin_get(&running[i], ALICE, OWN);
         for (size_t i = 0; i < array_len(denied); i++)
                 begin_get(&denied[i], ALICE, DB);
+        world_at("kv/slow")->back_s = 5;
+        begin_get(&ninth, ALICE, "kv/slow");
         begin(&renewal, ALICE, NULL, "lease/1", PROXY_LEASE_RENEW);
         enter_unit("web.service");
         begin_get(&allowed, ALICE, DB);
@@ -847,6 +874,7 @@ int main(void)
                 T(denial_absence_and_reload_drop_a_cached_value),
                 T(read_that_a_write_overtakes_is_not_cached),
                 T(saturated_proxy_delays_no_renewal),
+                T(hung_engine_leaves_places_for_other_engines_and_users),
                 T(request_waits_for_the_login_unless_that_fails),
                 T(rate_limit_counts_only_what_goes_to_vault),
                 T(denied_request_after_a_restart_shortens_no_lease),

@@ -167,6 +167,8 @@ int world_new(void **state)
         snprintf(w->path, sizeof(w->path), "%s/agent.sock", w->folder);
         w->loop = loop_new();
         w->store = store_new();
+        store_limit_consumers(w->store, 64);
+        w->config.limits = config_default_limits;
         store_set_control(w->store, &control, w);
         w->rotate_status = 202;
         w->reload_status = w->health_status = 200;

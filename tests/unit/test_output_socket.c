@@ -350,6 +350,13 @@ static void reject_needs_the_current_version_and_its_reader(void **state)
         assert_int_equal(w->rejected, 2);
 }
 
+static void limit_connections(struct world *w, unsigned connections)
+{
+        world_stop(w);
+        w->config.limits.connections = connections;
+        world_start(w);
+}
+
 static void a_user_has_64_consumers_at_most(void **state)
 {
         struct world *w = *state;
@@ -380,6 +387,7 @@ static void a_consumer_with_a_stream_keeps_its_place(void **state)
         cleanup_free char *one_more = NULL, *known = NULL;
         int fds[64];
 
+        limit_connections(w, 64);
         world_add(w, "db", "database/creds/notes", getuid());
         world_publish(w, "db", DB_DATA, 60);
         for (int i = 0; i < 64; i++) {
@@ -402,15 +410,17 @@ static void a_consumer_with_a_stream_keeps_its_place(void **state)
 
 /* --- limits --- */
 
-static void a_user_has_64_connections_at_most(void **state)
+static void user_at_max_connections_leaves_a_reserve(void **state)
 {
         struct world *w = *state;
         int fds[64], more;
         struct buf in = BUF_INIT;
-        cleanup_free char *operator= NULL;
+        cleanup_free char *operator= NULL, *other = NULL;
 
         if (!can_change_user())
                 skip();
+        limit_connections(w, 64);
+        world_add(w, "theirs", "kv/theirs", NOBODY);
         world_add(w, "db", "database/creds/notes", getuid());
         world_publish(w, "db", DB_DATA, 60);
         for (int i = 0; i < 64; i++)
@@ -418,6 +428,8 @@ static void a_user_has_64_connections_at_most(void **state)
         more = client_connect_as(w, NOBODY);
         client_receive(w, more, &in, NULL);
         assert_status(buf_text(&in), 503);
+        other = client_ask(w, client_connect_as(w, 60000), "GET", "/agent/v1/health?live", "", "");
+        assert_status(other, 200);
         operator= client_get(w, "/agent/v1/secrets/db");
         assert_status(operator, 200);
         close(fds[0]);
@@ -440,9 +452,10 @@ static void operators_keep_16_connections(void **state)
 
         if (!can_change_user())
                 skip();
+        limit_connections(w, 224); /* The reserve adds 16. */
         for (int i = 0; i < 240; i++)
-                fds[i] = client_connect_as(w, 60000 + (uid_t)i / 60);
-        more = client_connect_as(w, 60009); /* its first */
+                fds[i] = client_connect_as(w, 60000 + (uid_t)i / 15);
+        more = client_connect_as(w, 60099); /* its first */
         client_receive(w, more, &in, NULL);
         assert_status(buf_text(&in), 503);
         close(more);
@@ -460,7 +473,7 @@ static void operators_keep_16_connections(void **state)
         buf_done(&in);
 }
 
-/* Users without a rule have all places: one with a rule takes one of theirs, up to a quarter of all. */
+/* Users without a rule have all places: one with a rule takes one of theirs. */
 static void users_with_a_rule_go_before_those_without(void **state)
 {
         struct world *w = *state;
@@ -471,8 +484,9 @@ static void users_with_a_rule_go_before_those_without(void **state)
                 skip();
         world_add(w, "db", "database/creds/notes", 61000);
         world_publish(w, "db", DB_DATA, 60);
+        limit_connections(w, 224); /* The reserve adds 16. */
         for (int i = 0; i < 240; i++)
-                fds[i] = client_connect_as(w, 60000 + (uid_t)i / 60);
+                fds[i] = client_connect_as(w, 60000 + (uid_t)i / 15);
         for (int i = 0; i < 64; i++) {
                 mine[i] = client_connect_as(w, 61000);
                 world_turn(w);
@@ -483,7 +497,7 @@ static void users_with_a_rule_go_before_those_without(void **state)
                 assert_status(answer, 200);
                 mine[i] = -1;
         }
-        more = client_connect_as(w, 60009); /* they do not take it back */
+        more = client_connect_as(w, 60099); /* they do not take it back */
         world_turn(w);
         close(more);
         for (int i = 0; i < 240; i++)
@@ -734,7 +748,7 @@ int main(void)
                 T(reject_needs_the_current_version_and_its_reader),
                 T(a_user_has_64_consumers_at_most),
                 T(a_consumer_with_a_stream_keeps_its_place),
-                T(a_user_has_64_connections_at_most),
+                T(user_at_max_connections_leaves_a_reserve),
                 T(operators_keep_16_connections),
                 T(users_with_a_rule_go_before_those_without),
                 T(oversize_requests_are_refused),

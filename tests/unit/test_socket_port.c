@@ -36,6 +36,7 @@ static void open_ports(struct world *w)
         ports.listeners[2] = (struct listener){
                 .kind = &listener_tcp, .address = ports.strict, .where = ports.strict, .wants_header = true};
         w->listeners = (struct listeners){.items = ports.listeners, .len = 3};
+        w->config.limits.connections = 64;
         world_start(w);
 }
 

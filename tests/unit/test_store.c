@@ -57,6 +57,7 @@ static struct store *new_store(struct seen *seen)
         static const struct store_control control = {.given = on_given, .acked = on_acked, .rejected = on_rejected};
         struct store *st = store_new();
 
+        store_limit_consumers(st, 64);
         store_set_control(st, &control, seen);
         store_subscribe(st, on_change, seen);
         return st;

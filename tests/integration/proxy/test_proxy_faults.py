@@ -107,7 +107,7 @@ def test_body_may_have_one_mebibyte_only_for_the_proxy(scene):
 
 
 def test_hanging_proxy_delays_no_request_of_a_keeper(scene):
-    start(scene, secret("db"))
+    start(scene, secret("db"), "limits { max_requests = 10 }\n")
     assert call(scene, "GET", KV).status == 200
     scene.vault.script("kv/hangs", forever({"half_open": True}))
     connections = [send_raw(scene, "GET /v1/kv/hangs HTTP/1.1\r\nHost: a\r\n\r\n") for _ in range(20)]
