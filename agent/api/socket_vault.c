@@ -184,6 +184,9 @@ static bool reply_configured(const struct socket_call *call, struct policy_view 
         s = find_readable(call);
         if (!s || wants_list(call))
                 return false;
+        if (call->o->ctx.config->proxies_len > 0 && proxy_overrides(call->o->ctx.proxy, view, s, call->name) &&
+            !socket_has_own_token(call))
+                return false;
         reply_secret(call, s);
         return true;
 }
