@@ -7,17 +7,16 @@
 #include <string.h>
 #include <strings.h>
 #include <sys/queue.h>
-#include <sys/socket.h>
 
 #include "common/clock.h"
 #include "common/http/http_client_model.h"
 #include "common/http/http_client_options.h"
+#include "common/http/http_client_pool.h"
 #include "common/http/http_client_trust.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"
-#include "common/sys/thread.h"
 
 #define TIMEOUT_USEC        (60 * USEC_PER_SEC)
 #define CONNS_MAX           4
@@ -26,22 +25,16 @@
 #define STALL_BYTES_PER_SEC 100L
 #define STALL_SEC           15L
 #define RETRY_AFTER_MAX_SEC UINT64_C(86400)
+#define SPARES_MAX          64
+#define SPARE_USEC          (250 * USEC_PER_MSEC)
 
-/* A multi handle, with its kept connections and resolved names. */
-struct http_pool {
+/* The connections and resolved names between two reconnects. */
+struct generation {
         struct http_client *client;
-        struct http_pool *older;
-        CURLM *multi;
-        struct loop_timer *timer;
+        struct generation *older;
+        struct http_pool *pool;
         uint64_t created_usec;
         unsigned calls_len;
-        LIST_HEAD(, http_sock) socks;
-};
-
-struct http_sock {
-        struct http_pool *pool;
-        struct loop_watch *watch;
-        LIST_ENTRY(http_sock) entry;
 };
 
 /* The response header fields that are passed on to the caller. */
@@ -49,17 +42,21 @@ enum field { FIELD_LOCATION, FIELD_DATE, FIELD_RETRY_AFTER, FIELD_KEPT, FIELD_CO
 
 struct http_call {
         struct http_client *client;
-        struct http_pool *pool;
+        struct generation *generation;
         LIST_ENTRY(http_call) entry;
         CURL *easy;
+        struct http_transfer *transfer;
+        uint64_t spares_round; /* The client's round when the call began; 0 if its handle must not be reused. */
         struct curl_slist *headers;
         struct secret *request_body;
         struct secret *body;
         struct loop_timer *timer; /* the deadline; at once for a call that could not begin */
         uint64_t start_usec, timeout_usec;
-        size_t head_len;
+        size_t head_len, body_max;
         bool too_long;
-        bool is_paused; /* It waits for its turn to receive a large body. */
+        bool (*may_receive)(size_t len, void *arg);
+        void *may_receive_arg;
+        struct loop_timer *resume_timer; /* It exists while the call is paused. */
         bool is_sent,
                 is_lost; /* of what is to be sent once: handed to a connection; that one died, and curl would take another */
         bool is_resolving; /* Its DNS lookup is running, and libcurl cannot drop it; see abandon_lookup(). */
@@ -75,7 +72,7 @@ struct http_call {
 
 struct http_client {
         struct loop *loop;
-        struct http_pool *pool; /* New calls use this one. Older pools last until their calls have ended. */
+        struct generation *generation; /* New calls use this one. Older ones last until their calls have ended. */
         struct http_client_model model;
         uint64_t timeout_usec;
         unsigned conns_max;
@@ -85,6 +82,10 @@ struct http_client {
         bool is_dead;
         struct http_call *large; /* The one call whose body may exceed HTTP_CLIENT_BODY_LARGE, or NULL. */
         LIST_HEAD(, http_call) calls;
+        CURL *spares[SPARES_MAX]; /* The handles of finished calls. */
+        unsigned spares_len;
+        uint64_t spares_round;
+        struct loop_timer *spares_timer;
 };
 
 static int error_of(CURLcode code)
@@ -186,6 +187,42 @@ static uint64_t retry_after_of(const char *text, uint64_t date_usec)
         return at_usec < RETRY_AFTER_MAX_SEC * USEC_PER_SEC ? at_usec : RETRY_AFTER_MAX_SEC * USEC_PER_SEC;
 }
 
+/*
+ * A used handle keeps its last URL and response header, and some releases of libcurl may keep more. Freeing it wipes all that.
+ * The handles that are in use now are freed when their calls end.
+ */
+static void drop_spares(void *arg)
+{
+        struct http_client *c = arg;
+
+        while (c->spares_len > 0)
+                curl_easy_cleanup(c->spares[--c->spares_len]);
+        c->spares_round++;
+}
+
+/* This must reset every option that only some calls set. */
+static void keep_as_spare(struct http_call *call)
+{
+        struct http_client *c = call->client;
+
+        if (call->spares_round != c->spares_round || c->spares_len == SPARES_MAX)
+                return;
+        curl_easy_setopt(call->easy, CURLOPT_ERRORBUFFER, NULL);
+        curl_easy_setopt(call->easy, CURLOPT_POSTFIELDS, NULL);
+        curl_easy_setopt(call->easy, CURLOPT_POSTFIELDSIZE, -1L);
+        curl_easy_setopt(call->easy, CURLOPT_HTTPGET, 1L);
+        curl_easy_setopt(call->easy, CURLOPT_CUSTOMREQUEST, NULL);
+        curl_easy_setopt(call->easy, CURLOPT_LOW_SPEED_LIMIT, 0L);
+        curl_easy_setopt(call->easy, CURLOPT_LOW_SPEED_TIME, 0L);
+        curl_easy_setopt(call->easy, CURLOPT_PREREQFUNCTION, NULL);
+        curl_easy_setopt(call->easy, CURLOPT_FRESH_CONNECT, 0L);
+        curl_easy_setopt(call->easy, CURLOPT_MAXAGE_CONN, HTTP_CONN_IDLE_SEC);
+        c->spares[c->spares_len++] = call->easy;
+        call->easy = NULL;
+        if (loop_timer_due(c->spares_timer) == USEC_NEVER)
+                loop_timer_in(c->spares_timer, SPARE_USEC);
+}
+
 static struct http_call *call_free(struct http_call *call)
 {
         if (!call)
@@ -206,12 +243,9 @@ static void resume_next_large(struct http_client *c)
 
         c->large = NULL;
         LIST_FOREACH (call, &c->calls, entry)
-                if (call->is_paused)
+                if (call->resume_timer && !call->may_receive)
                         c->large = call; /* The oldest call is the last. */
-        if (!c->large || c->is_dead)
-                return;
-        c->large->is_paused = false;
-        curl_easy_pause(c->large->easy, CURLPAUSE_CONT);
+        http_call_resume(c->large);
 }
 
 /* The connect timeout is suspended during the lookup, because libcurl would wait for the lookup when it expires. */
@@ -221,7 +255,9 @@ static int on_curl_lookup(void *resolver, void *reserved, void *arg)
 
         (void)resolver;
         (void)reserved;
-        if (call->has_socket) /* A lookup for a SOCKS proxy is not followed by on_curl_open(). */
+        http_pool_before_lookup(call->generation->pool);
+        /* A lookup for a SOCKS proxy is not followed by on_curl_open(). */
+        if (call->client->model.drops_lookups || call->has_socket)
                 return 0;
         call->is_resolving = true;
         curl_easy_setopt(call->easy, CURLOPT_CONNECTTIMEOUT_MS, 0L);
@@ -238,7 +274,7 @@ static curl_socket_t on_curl_open(void *arg, curlsocktype purpose, struct curl_s
         curl_easy_setopt(call->easy, CURLOPT_CONNECTTIMEOUT_MS, HTTP_CONNECT_TIMEOUT_MSEC);
         if (call->is_abandoned)
                 return CURL_SOCKET_BAD;
-        return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+        return http_pool_open_socket(call->generation->pool, address);
 }
 
 static bool watch_lookup(struct http_call *call)
@@ -259,36 +295,30 @@ static void abandon_lookup(struct http_call *call)
         struct http_call *rest = mem_new(sizeof(*rest));
 
         *rest = (struct http_call){.client = c,
-                                   .pool = call->pool,
+                                   .generation = call->generation,
+                                   .transfer = call->transfer,
                                    .easy = call->easy,
                                    .headers = call->headers,
                                    .request_body = call->request_body,
                                    .is_abandoned = true};
         call->easy = NULL;
+        call->transfer = NULL;
         call->headers = NULL;
         call->request_body = NULL;
         curl_easy_setopt(rest->easy, CURLOPT_PRIVATE, rest);
         curl_easy_setopt(rest->easy, CURLOPT_ERRORBUFFER, rest->detail);
         (void)watch_lookup(rest);
         LIST_INSERT_HEAD(&c->calls, rest, entry);
-        rest->pool->calls_len++;
+        rest->generation->calls_len++;
 }
 
-/* Return: the next older pool. */
-static struct http_pool *pool_free(struct http_pool *pool)
+/* Return: the next older generation. */
+static struct generation *generation_free(struct generation *g)
 {
-        struct http_pool *older = pool->older;
+        struct generation *older = g->older;
 
-        curl_multi_cleanup(pool->multi);
-        while (!LIST_EMPTY(&pool->socks)) {
-                struct http_sock *s = LIST_FIRST(&pool->socks);
-
-                LIST_REMOVE(s, entry);
-                loop_watch_free(s->watch);
-                mem_free(s);
-        }
-        loop_timer_free(pool->timer);
-        mem_free(pool);
+        http_pool_free(g->pool);
+        mem_free(g);
         return older;
 }
 
@@ -297,9 +327,9 @@ static void free_drained_pools(void *arg)
 {
         const struct http_client *c = arg;
 
-        for (struct http_pool **p = &c->pool->older; *p;) {
+        for (struct generation **p = &c->generation->older; *p;) {
                 if ((*p)->calls_len == 0)
-                        *p = pool_free(*p);
+                        *p = generation_free(*p);
                 else
                         p = &(*p)->older;
         }
@@ -311,9 +341,9 @@ static void call_detach(struct http_call *call)
         LIST_REMOVE(call, entry);
         if (call->is_resolving && !call->is_abandoned && !call->client->is_dead)
                 abandon_lookup(call);
-        if (call->easy)
-                curl_multi_remove_handle(call->pool->multi, call->easy);
-        if (--call->pool->calls_len == 0 && call->pool != call->client->pool)
+        call->transfer = http_transfer_free(call->transfer);
+        call->resume_timer = loop_timer_free(call->resume_timer);
+        if (--call->generation->calls_len == 0 && call->generation != call->client->generation)
                 loop_defer(call->client->loop, free_drained_pools, call->client);
         if (call->timer)
                 loop_timer_cancel(call->timer);
@@ -335,10 +365,8 @@ static void finish(struct http_call *call, int error, const char *detail)
         struct http_client_reply reply = {
                 .error = error, .error_text = "", .content_type = "", .location = "", .kept_header = ""};
         cleanup_free char *text = NULL;
-        long sent = 0;
 
-        if (error)
-                reply.unsent = curl_easy_getinfo(call->easy, CURLINFO_REQUEST_SIZE, &sent) != CURLE_OK || sent == 0;
+        reply.unsent = error && !http_transfer_has_sent(call->transfer);
         call_detach(call);
         if (error) {
                 text = mem_printf("%s: %s", c->model.address, detail);
@@ -363,6 +391,8 @@ static void finish(struct http_call *call, int error, const char *detail)
 
         c->busy++;
         call->on_reply(&reply, call->arg);
+        if (!error)
+                keep_as_spare(call);
         call_free(call);
         leave(c);
 }
@@ -403,47 +433,21 @@ static void finish_curl(struct http_call *call, CURLcode code)
 }
 
 /* What curl has brought to an end. */
-static void collect(const struct http_pool *pool)
+static void collect(void *arg)
 {
-        struct http_client *c = pool->client;
-        CURLMsg *msg;
-        int left;
+        const struct generation *g = arg;
+        struct http_client *c = g->client;
+        CURLcode code;
+        CURL *easy;
 
         c->busy++;
-        while (!c->is_dead && (msg = curl_multi_info_read(pool->multi, &left))) {
-                CURLcode code = msg->data.result;
+        while (!c->is_dead && (easy = http_pool_next_done(g->pool, &code))) {
                 char *call = NULL;
 
-                if (msg->msg != CURLMSG_DONE)
-                        continue;
-                curl_easy_getinfo(msg->easy_handle, CURLINFO_PRIVATE, &call);
+                curl_easy_getinfo(easy, CURLINFO_PRIVATE, &call);
                 finish_curl((struct http_call *)(void *)call, code);
         }
         leave(c);
-}
-
-/* Names are looked up in threads that libcurl makes here. */
-static void act(const struct http_pool *pool, curl_socket_t fd, int mask)
-{
-        sigset_t before;
-        int running;
-
-        thread_block_signals(&before);
-        curl_multi_socket_action(pool->multi, fd, mask, &running);
-        thread_unblock_signals(&before);
-        collect(pool);
-}
-
-static void on_timer(void *arg)
-{
-        act(arg, CURL_SOCKET_TIMEOUT, 0);
-}
-
-static void on_socket(int fd, unsigned what, void *arg)
-{
-        struct http_sock *s = arg;
-
-        act(s->pool, fd, (what & LOOP_READ ? CURL_CSELECT_IN : 0) | (what & LOOP_WRITE ? CURL_CSELECT_OUT : 0));
 }
 
 static void on_deadline(void *arg)
@@ -459,56 +463,44 @@ static void on_deadline(void *arg)
         finish(call, -ETIMEDOUT, text);
 }
 
-static int on_curl_timer(CURLM *multi, long timeout_msec, void *arg)
+static void on_resume(void *arg)
 {
-        const struct http_pool *pool = arg;
+        struct http_call *call = arg;
+        CURLcode code;
 
-        (void)multi;
-        if (timeout_msec < 0)
-                loop_timer_cancel(pool->timer);
-        else
-                loop_timer_in(pool->timer, (uint64_t)timeout_msec * USEC_PER_MSEC);
-        return 0;
+        call->resume_timer = loop_timer_free(call->resume_timer);
+        code = curl_easy_pause(call->easy, CURLPAUSE_CONT);
+        if (code != CURLE_OK)
+                finish_curl(call, code);
 }
 
-static int on_curl_socket(CURL *easy, curl_socket_t fd, int what, void *arg, void *sock_arg)
+void http_call_resume(struct http_call *call)
 {
-        struct http_pool *pool = arg;
-        struct http_sock *s = sock_arg;
-        unsigned mask = (what & CURL_POLL_IN ? LOOP_READ : 0U) | (what & CURL_POLL_OUT ? LOOP_WRITE : 0U);
+        if (call && call->resume_timer)
+                loop_timer_in(call->resume_timer, 0);
+}
 
-        (void)easy;
-        if (what == CURL_POLL_REMOVE) {
-                if (s) {
-                        LIST_REMOVE(s, entry);
-                        loop_watch_free(s->watch);
-                        mem_free(s);
-                        curl_multi_assign(pool->multi, fd, NULL);
-                }
-                return 0;
-        }
-        if (s) {
-                loop_watch_set(s->watch, mask);
-                return 0;
-        }
-        s = mem_new(sizeof(*s));
-        s->pool = pool;
-        s->watch = loop_watch_new(pool->client->loop, fd, mask, on_socket, s);
-        LIST_INSERT_HEAD(&pool->socks, s, entry);
-        curl_multi_assign(pool->multi, fd, s);
-        return 0;
+static bool may_grow_to(struct http_call *call, size_t len)
+{
+        struct http_client *c = call->client;
+
+        if (call->may_receive) /* The first piece may name a lease, which the caller must revoke after a timeout. */
+                return secret_len(call->body) == 0 || call->may_receive(len, call->may_receive_arg);
+        /* Otherwise a few concurrent responses could take all the memory. */
+        if (len > HTTP_CLIENT_BODY_LARGE && !c->large)
+                c->large = call;
+        return len <= HTTP_CLIENT_BODY_LARGE || c->large == call;
 }
 
 static size_t on_curl_body(char *bytes, size_t size, size_t count, void *arg)
 {
         struct http_call *call = arg;
+        size_t len = secret_len(call->body) + size * count;
 
-        /* Otherwise a few concurrent responses could take all the memory. */
-        if (secret_len(call->body) + size * count > HTTP_CLIENT_BODY_LARGE) {
-                call->is_paused = call->client->large && call->client->large != call;
-                if (call->is_paused)
-                        return CURL_WRITEFUNC_PAUSE;
-                call->client->large = call;
+        if (len <= call->body_max && !may_grow_to(call, len)) {
+                if (!call->resume_timer)
+                        call->resume_timer = loop_timer_new(call->client->loop, on_resume, call);
+                return CURL_WRITEFUNC_PAUSE;
         }
         if (secret_append(call->body, bytes, size * count) < 0) {
                 call->too_long = true;
@@ -542,25 +534,17 @@ static size_t on_curl_head(char *bytes, size_t size, size_t count, void *arg)
 
 static bool add_pool(struct http_client *c)
 {
-        CURLM *multi = curl_multi_init();
-        struct http_pool *pool;
+        struct generation *g = mem_new(sizeof(*g));
 
-        if (!multi)
+        *g = (struct generation){.client = c,
+                                 .older = c->generation,
+                                 .pool = http_pool_new(c->loop, c->conns_max, collect, g),
+                                 .created_usec = clock_boottime_usec()};
+        if (!g->pool) {
+                mem_free(g);
                 return false;
-        pool = mem_new(sizeof(*pool));
-        *pool = (struct http_pool){.client = c,
-                                   .older = c->pool,
-                                   .multi = multi,
-                                   .timer = loop_timer_new(c->loop, on_timer, pool),
-                                   .created_usec = clock_boottime_usec()};
-        c->pool = pool;
-        curl_multi_setopt(multi, CURLMOPT_SOCKETFUNCTION, on_curl_socket);
-        curl_multi_setopt(multi, CURLMOPT_SOCKETDATA, pool);
-        curl_multi_setopt(multi, CURLMOPT_TIMERFUNCTION, on_curl_timer);
-        curl_multi_setopt(multi, CURLMOPT_TIMERDATA, pool);
-        curl_multi_setopt(multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, (long)c->conns_max);
-        curl_multi_setopt(multi, CURLMOPT_MAXCONNECTS, (long)c->conns_max);
-        curl_multi_setopt(multi, CURLMOPT_PIPELINING, CURLPIPE_NOTHING);
+        }
+        c->generation = g;
         return true;
 }
 
@@ -579,7 +563,7 @@ bool http_client_is_idle(const struct http_client *c)
 static void expire_connections(struct http_client *c)
 {
         if (!c->model.limits_conn_life &&
-            clock_boottime_usec() - c->pool->created_usec >= HTTP_CONN_LIFE_SEC * USEC_PER_SEC)
+            clock_boottime_usec() - c->generation->created_usec >= HTTP_CONN_LIFE_SEC * USEC_PER_SEC)
                 http_client_reconnect(c);
 }
 
@@ -591,6 +575,8 @@ struct http_client *http_client_new(struct loop *loop, const struct http_client_
         c->loop = loop;
         c->timeout_usec = config->timeout_usec ? config->timeout_usec : TIMEOUT_USEC;
         c->conns_max = config->conns_max ? config->conns_max : CONNS_MAX;
+        c->spares_round = 1;
+        c->spares_timer = loop_timer_new(loop, drop_spares, c);
         LIST_INIT(&c->calls);
 
         error = http_client_model_make(&c->model, config);
@@ -611,9 +597,11 @@ struct http_client *http_client_free(struct http_client *c)
         c->is_dead = true;
         while (!LIST_EMPTY(&c->calls))
                 http_call_cancel(LIST_FIRST(&c->calls));
+        drop_spares(c);
+        loop_timer_free(c->spares_timer);
         loop_defer_cancel(c->loop, free_drained_pools, c);
-        while (c->pool)
-                c->pool = pool_free(c->pool);
+        while (c->generation)
+                c->generation = generation_free(c->generation);
         http_client_model_done(&c->model);
         leave(c);
         return NULL;
@@ -674,6 +662,7 @@ static const char *set_headers(struct http_call *call, const struct http_client_
 static CURLcode set_method(struct http_call *call, const struct http_client_request *request)
 {
         const char *method = request->method;
+        const struct secret *body = request->body;
         CURLcode code;
 
         if (strcmp(method, "HEAD") == 0)
@@ -681,13 +670,13 @@ static CURLcode set_method(struct http_call *call, const struct http_client_requ
         if (!request->body && strcmp(method, "POST") != 0 && strcmp(method, "PUT") != 0)
                 return curl_easy_setopt(call->easy, CURLOPT_CUSTOMREQUEST, method);
 
-        call->request_body =
-                secret_new_from(request->body ? secret_bytes(request->body) : "", secret_len(request->body));
+        if (body && !request->borrows_body)
+                body = call->request_body = secret_new_from(secret_bytes(body), secret_len(body));
         code = curl_easy_setopt(call->easy, CURLOPT_POST, 1L);
         if (code == CURLE_OK)
-                code = curl_easy_setopt(call->easy, CURLOPT_POSTFIELDSIZE, (long)secret_len(call->request_body));
+                code = curl_easy_setopt(call->easy, CURLOPT_POSTFIELDSIZE, (long)secret_len(body));
         if (code == CURLE_OK)
-                code = curl_easy_setopt(call->easy, CURLOPT_POSTFIELDS, secret_bytes(call->request_body));
+                code = curl_easy_setopt(call->easy, CURLOPT_POSTFIELDS, body ? secret_bytes(body) : "");
         if (code == CURLE_OK)
                 code = curl_easy_setopt(call->easy, CURLOPT_CUSTOMREQUEST, method);
         return code;
@@ -741,7 +730,8 @@ static const char *begin(struct http_call *call, const struct http_client_reques
         if (request->path[0] != '/' || !is_field_text(request->path, strlen(request->path)) ||
             strpbrk(request->path, " #"))
                 return "the path of the request is not percent-encoded";
-        call->easy = curl_easy_duphandle(c->model.easy);
+        call->easy = c->spares_len > 0 ? c->spares[--c->spares_len] : curl_easy_duphandle(c->model.easy);
+        call->spares_round = request->identity ? 0 : c->spares_round;
         if (!call->easy)
                 return "libcurl cannot allocate a handle";
         if (curl_easy_setopt(call->easy, CURLOPT_URL, url) != CURLE_OK || set_method(call, request) != CURLE_OK ||
@@ -750,8 +740,7 @@ static const char *begin(struct http_call *call, const struct http_client_reques
             curl_easy_setopt(call->easy, CURLOPT_WRITEDATA, call) != CURLE_OK ||
             curl_easy_setopt(call->easy, CURLOPT_HEADERFUNCTION, on_curl_head) != CURLE_OK ||
             curl_easy_setopt(call->easy, CURLOPT_HEADERDATA, call) != CURLE_OK ||
-            curl_easy_setopt(call->easy, CURLOPT_ERRORBUFFER, call->detail) != CURLE_OK ||
-            (!c->model.drops_lookups && !watch_lookup(call)))
+            curl_easy_setopt(call->easy, CURLOPT_ERRORBUFFER, call->detail) != CURLE_OK || !watch_lookup(call))
                 return "libcurl refuses the request";
         if (request->identity && !set_identity(call, request->identity))
                 return "libcurl refuses the client certificate";
@@ -761,10 +750,9 @@ static const char *begin(struct http_call *call, const struct http_client_reques
                                   curl_easy_setopt(call->easy, CURLOPT_FORBID_REUSE, 1L) != CURLE_OK))
                 return "libcurl refuses the options for a dedicated connection";
         refused = set_headers(call, request);
-        if (refused)
-                return refused;
-        return curl_multi_add_handle(call->pool->multi, call->easy) == CURLM_OK ? NULL
-                                                                                : "libcurl cannot start the request";
+        if (!refused)
+                call->transfer = http_transfer_new(call->generation->pool, call->easy, request->is_bulk);
+        return refused;
 }
 
 struct http_call *http_client_send(struct http_client *c, const struct http_client_request *request,
@@ -774,8 +762,8 @@ struct http_call *http_client_send(struct http_client *c, const struct http_clie
 
         expire_connections(c);
         call->client = c;
-        call->pool = c->pool;
-        call->pool->calls_len++;
+        call->generation = c->generation;
+        call->generation->calls_len++;
         call->on_reply = on_reply;
         call->arg = arg;
         call->start_usec = clock_monotonic_usec();
@@ -783,7 +771,10 @@ struct http_call *http_client_send(struct http_client *c, const struct http_clie
         if (request->timeout_usec && request->timeout_usec < c->timeout_usec)
                 call->timeout_usec = request->timeout_usec;
         call->keep_header = request->keep_header ? mem_strdup(request->keep_header) : NULL;
-        call->body = secret_new(request->response_max ? request->response_max : HTTP_CLIENT_BODY_MAX);
+        call->body_max = request->response_max ? request->response_max : HTTP_CLIENT_BODY_MAX;
+        call->body = secret_new(call->body_max);
+        call->may_receive = request->may_receive;
+        call->may_receive_arg = request->may_receive_arg;
         call->timer = loop_timer_new(c->loop, on_deadline, call);
         LIST_INSERT_HEAD(&c->calls, call, entry);
 

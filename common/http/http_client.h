@@ -39,6 +39,14 @@ struct http_client_request { /* borrowed until http_client_send() returns */
         size_t response_max;                /* bytes of the response's body; 0: HTTP_CLIENT_BODY_MAX */
         unsigned idle_max_sec;              /* with `once`: a connection that was idle for longer is not used; 0: a second */
         bool once;                          /* it makes something: on a kept connection that dies it is not sent again */
+        bool borrows_body;                  /* The body is not copied, so it must not change until the call ends. */
+        bool is_bulk;                       /* It starts after other calls, and within HTTP_CLIENT_HANDSHAKES. */
+        /*
+         * If set, this is asked before the response's body grows to len, except for its first piece. Returning false
+         * pauses the call until http_call_resume(), but not its timeout. It must not send or cancel a call.
+         */
+        bool (*may_receive)(size_t len, void *arg);
+        void *may_receive_arg;
 };
 
 struct http_client_reply { /* borrowed while on_reply runs */
@@ -59,7 +67,14 @@ struct http_client_reply { /* borrowed while on_reply runs */
 typedef void (*http_reply_fn)(const struct http_client_reply *reply, void *arg);
 
 #define HTTP_CLIENT_BODY_MAX   ((size_t)32 << 20) /* Vault's own request limit. A longer response is -EMSGSIZE. */
-#define HTTP_CLIENT_BODY_LARGE ((size_t)1 << 20)  /* A client receives only one longer response at a time. */
+#define HTTP_CLIENT_BODY_LARGE ((size_t)1 << 20)  /* Without may_receive, only one longer response is received at a time. */
+
+/*
+ * A TLS handshake blocks the loop for milliseconds, so bulk calls open only this many connections at a time. An attempt counts
+ * only for so long, because one that hangs must not hold up the rest.
+ */
+#define HTTP_CLIENT_HANDSHAKES     4
+#define HTTP_CLIENT_HANDSHAKE_USEC UINT64_C(250000)
 
 /* Gives curl and OpenSSL allocators that wipe: without them three copies of a fetched password stay in freed memory. Once, first in main(),
  * before any other call into either. 0; -EALREADY: OpenSSL was used before; -EIO: curl cannot start */
@@ -73,6 +88,7 @@ struct http_client *http_client_free(struct http_client *c); /* takes NULL; call
  * be sent (a control character in a field) is told through on_reply as well. */
 struct http_call *http_client_send(struct http_client *c, const struct http_client_request *request, http_reply_fn on_reply, void *arg);
 void http_call_cancel(struct http_call *call); /* no callback any more, but the server may still do it; not in its own on_reply; takes NULL */
+void http_call_resume(struct http_call *call); /* A paused call asks may_receive again, from the loop. Takes NULL. */
 /* Later calls resolve the server's name again and use new connections. Calls in progress finish on the old ones. Allowed in on_reply. */
 void http_client_reconnect(struct http_client *c);
 bool http_client_is_idle(const struct http_client *c); /* No call is in progress. */

@@ -16,6 +16,7 @@
 #include "common/sys/harden.h"
 #include "common/http/http_client.h"
 #include "common/http/http_client_options.h"
+#include "common/http/http_client_tls.h"
 #include "common/http/http_client_trust.h"
 #include "common/http/http_client_verify.h"
 #include "common/http/http_proxy.h"
@@ -24,7 +25,6 @@
 #include "common/sys/standalone.h"
 #include "common/text_encoding.h"
 
-#define CONN_IDLE_SEC   90L
 #define SYSTEM_CA_SEC   300L   /* loading the system's bundle costs 19 ms: kept that long */
 #define READ_BUFFER     4096L  /* an answer has some hundred bytes; each call's buffers are wiped */
 #define WRITE_BUFFER    16384L /* curl's least */
@@ -253,6 +253,7 @@ static CURLcode on_curl_tls(CURL *easy, void *ssl_ctx, void *trust)
                 return CURLE_SSL_CACERT_BADFILE;
         http_trust_add_to(trust, SSL_CTX_get_cert_store(ssl_ctx));
         http_verify_install(ssl_ctx, false);
+        http_client_tls_tune(ssl_ctx);
         return CURLE_OK;
 }
 
@@ -362,7 +363,7 @@ static CURLcode set_model(struct http_client_model *m, const struct http_client_
                 {CURLOPT_TCP_KEEPALIVE, 1},
                 {CURLOPT_TCP_KEEPIDLE, 30},
                 {CURLOPT_TCP_KEEPINTVL, 10},
-                {CURLOPT_MAXAGE_CONN, CONN_IDLE_SEC},
+                {CURLOPT_MAXAGE_CONN, HTTP_CONN_IDLE_SEC},
                 {CURLOPT_SSL_SESSIONID_CACHE,
                  0}, /* a resumed session is not verified again: a replaced CA must count */
                 {CURLOPT_SSLVERSION, CURL_SSLVERSION_TLSv1_2},

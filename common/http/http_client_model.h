@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #define HTTP_CONNECT_TIMEOUT_MSEC 10000L
+#define HTTP_CONN_IDLE_SEC        90L
 #define HTTP_CONN_LIFE_SEC        300L /* so that a moved name or a changed CA is seen without a restart */
 
 struct http_client_config;

@@ -573,6 +573,11 @@ void http_call_cancel(struct http_call *call)
                 call_free(call);
 }
 
+void http_call_resume(struct http_call *call)
+{
+        (void)call;
+}
+
 void http_client_reconnect(struct http_client *c)
 {
         (void)c;

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+#include <openssl/crypto.h>
 
 #include "common/clock.h"
 #include "common/http/http_client.h"
@@ -18,6 +19,7 @@
 #include "common/mem.h"
 #include "common/secret.h"
 #include "tests/unit/support_fake_vault.h"
+#include "tests/unit/support_memscan.h"
 
 static void answer_comes_whole(void **state)
 {
@@ -500,6 +502,15 @@ static size_t copies_in_memory(const unsigned char *masked, size_t len)
         return found;
 }
 
+/* The connection stays open meanwhile. Some releases of libcurl keep a copy until the client drops its spare handles. */
+static void assert_no_copy_and_free(struct http_client *c, const unsigned char *masked, size_t len)
+{
+        fake_run_loop_for(300 * USEC_PER_MSEC);
+        assert_int_equal(copies_in_memory(masked, len), 0);
+        http_client_free(c);
+        assert_int_equal(copies_in_memory(masked, len), 0);
+}
+
 static void on_remember_masked(const struct http_client_reply *reply, void *arg)
 {
         unsigned char *masked = arg;
@@ -526,8 +537,7 @@ static void no_secret_stays_in_memory(void **state)
                 on_remember_masked, masked);
         fake_run_loop();
         secret_free(body);
-        http_client_free(c);
-        assert_int_equal(copies_in_memory(masked, sizeof(masked)), 0);
+        assert_no_copy_and_free(c, masked, sizeof(masked));
 }
 
 /* curl copies the field twice before it is sent. The long name is a head: free(3) itself writes over the first bytes of a block. */
@@ -553,8 +563,19 @@ static void no_token_of_a_request_stays_in_memory(void **state)
         assert_int_equal(a.status, 200);
         secret_free(a.body);
         secret_free(token);
-        http_client_free(c);
-        assert_int_equal(copies_in_memory(masked, sizeof(masked)), 0);
+        assert_no_copy_and_free(c, masked, sizeof(masked));
+}
+
+/* OpenSSL wipes a record that was read to its end, but not one that was cut short. */
+static void memory_that_openssl_frees_is_wiped(void **state)
+{
+        char *block = OPENSSL_malloc(700);
+
+        (void)state;
+        memscan_fill(1, block + 600);
+        assert_int_equal(memscan_count(1), 1);
+        OPENSSL_free(block);
+        assert_int_equal(memscan_count(1), 0);
 }
 
 int main(void)
@@ -579,6 +600,7 @@ int main(void)
                 cmocka_unit_test_setup(calls_may_be_made_and_cancelled_in_on_reply, fake_before_each),
                 cmocka_unit_test_setup(no_secret_stays_in_memory, fake_before_each),
                 cmocka_unit_test_setup(no_token_of_a_request_stays_in_memory, fake_before_each),
+                cmocka_unit_test(memory_that_openssl_frees_is_wiped),
         };
 
         if (http_client_setup() != 0)
