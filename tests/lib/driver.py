@@ -6,7 +6,7 @@ A driver reads one command a line from stdin, with tabs between the fields. It r
 `error TEXT`, logs to stderr at debug level, never retries a statement, and exits with 0 at the end of its input.
 
     open POOL KEY=VALUE...         Create a managed pool. The keys are server, host, port, database, db_socket, socket, secret,
-                                   consumer and size, and at times url_user and url_password, which go into the URL.
+                                   consumer and size, and at times lockout_limit, or url_user and url_password, which go into the URL.
     query POOL SQL                 Run a statement, commit, and reply with the first column of the first row.
     begin POOL TX                  Take a connection and open a transaction, in a thread or event loop of its own.
     run POOL TX SQL                Like query, in that transaction.
@@ -37,6 +37,7 @@ class Driver:
     has_get: bool = False
     overrides_url: bool = False  # It ignores credentials in the URL with a warning, instead of failing.
     closes_idle: bool = True  # False: an idle connection closes only when its thread next uses it.
+    parallel_logins: bool = True  # False: the pool opens one connection at a time, even without the library.
 
 
 class DriverError(Exception):

@@ -19,7 +19,7 @@ CRASH = re.compile(r"^Traceback|Exception in thread|^panic:|DATA RACE", re.M)
 
 
 def pytest_addoption(parser):
-    parser.addoption("--ci", action="store_true", help="run only the drivers that are registered for CI")
+    parser.addoption("--ci", action="store_true", help="run only the drivers that are registered for CI, and no slow tests")
     parser.addoption("--server", choices=("postgresql", "mysql"), help="run only the tests on this server")
     parser.addoption("--time-limits", action="store_true", help="check the time limits too; this needs an idle machine")
 
@@ -33,7 +33,9 @@ def pytest_generate_tests(metafunc):
         if metafunc.config.getoption("server") in (None, server) and (not only or only.kwargs["condition"](driver, server))])
 
 
-def pytest_collection_modifyitems(items):
+def pytest_collection_modifyitems(config, items):
+    if config.getoption("ci"):
+        items[:] = [item for item in items if not item.get_closest_marker("slow")]
     items[:] = sorted((item for item in items if item.get_closest_marker("xdist_group")),
                       key=lambda item: item.get_closest_marker("xdist_group").args)
 

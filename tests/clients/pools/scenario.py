@@ -183,9 +183,36 @@ class Scenario(PoolFixture):
         self.sql(f"CREATE USER {user} IDENTIFIED BY '{password}' {limit}; GRANT ALL ON {self.database}.* TO {user}")
         return user, password
 
+    def set_password(self, user: str, password: str) -> None:
+        self.sql(f"ALTER USER {user} {'PASSWORD' if self.is_postgresql else 'IDENTIFIED BY'} '{password}'")
+
     def failed_logins(self, user: str) -> int:
         log = self._read_log(self._server_log)
         return log.count(f'authentication failed for user "{user}"' if self.is_postgresql else f"Access denied for user '{user}'")
+
+
+@contextlib.contextmanager
+def relay(target: str | tuple[str, int], admit: Callable[[], bool] = lambda: True,
+          rewrite: Callable[[bytes], bytes] = lambda data: data) -> Iterator[Any]:
+    """Yield the address of a relay to a UNIX socket or a TCP port. It closes a new connection unless admit() returns True."""
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            if not admit():
+                return
+            with socket.socket(self.request.family) as upstream, contextlib.suppress(OSError):
+                upstream.connect(target)
+                peers = {upstream: self.request, self.request: upstream}
+                while data := (source := select.select(list(peers), [], [])[0][0]).recv(65536):
+                    peers[source].sendall(rewrite(data))
+
+    with (socketserver.ThreadingUnixStreamServer(f"{target}.{next(_numbers)}", Handler) if isinstance(target, str)
+          else socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler)) as server:
+        server.daemon_threads = True
+        threading.Thread(target=server.serve_forever, args=[0.1], daemon=True).start()
+        try:
+            yield server.server_address
+        finally:
+            server.shutdown()
 
 
 @contextlib.contextmanager
@@ -193,21 +220,30 @@ def agent_without_keep(scenario: Scenario) -> Iterator[tuple[str, threading.Even
     """Yield the socket of a relay that turns the keep request into an unknown one, and an event that is set when it does."""
     was_asked = threading.Event()
 
-    class Relay(socketserver.BaseRequestHandler):
-        def handle(self) -> None:
-            with socket.socket(socket.AF_UNIX) as agent, contextlib.suppress(OSError):
-                agent.connect(scenario.socket)
-                peers = {agent: self.request, self.request: agent}
-                while data := (source := select.select(list(peers), [], [])[0][0]).recv(65536):
-                    peers[source].sendall(data.replace(b"/keep HTTP/", b"/none HTTP/"))
-                    if b"/keep HTTP/" in data:
-                        was_asked.set()
+    def rewrite(data: bytes) -> bytes:
+        if b"/keep HTTP/" in data:
+            was_asked.set()
+        return data.replace(b"/keep HTTP/", b"/none HTTP/")
 
-    path = f"{scenario.socket}.old"
-    with socketserver.ThreadingUnixStreamServer(path, Relay) as relay:
-        relay.daemon_threads = True
-        threading.Thread(target=relay.serve_forever, args=[0.1], daemon=True).start()
-        try:
-            yield path, was_asked
-        finally:
-            relay.shutdown()
+    with relay(scenario.socket, rewrite=rewrite) as path:
+        yield path, was_asked
+
+
+@contextlib.contextmanager
+def pool_behind_relay(scenario: Scenario) -> Iterator[tuple[Pool, Callable[[], None], threading.Event]]:
+    """Yield a pool, a function that leaves its next login without a response, and an event that is set when that login hangs."""
+    to_hang, hangs, finished = threading.Semaphore(0), threading.Event(), threading.Event()
+
+    def admit() -> bool:
+        if not to_hang.acquire(blocking=False):
+            return True
+        hangs.set()
+        finished.wait()
+        return False
+
+    with contextlib.ExitStack() as stack:
+        _, port = stack.enter_context(relay((scenario.host, scenario.port), admit))
+        path = "" if scenario.is_postgresql else stack.enter_context(relay(str(scenario.server.socket), admit))
+        stack.callback(scenario.close_pools)
+        stack.callback(finished.set)
+        yield scenario.open(port=port, db_socket=path), to_hang.release, hangs

@@ -9,10 +9,11 @@ import time
 import pytest
 
 from driver import DriverError
-from scenario import UNLISTED, agent_without_keep, new_password, wait_until
+from scenario import UNLISTED, agent_without_keep, new_password, pool_behind_relay, wait_until
 from programs import Failed
 
 on_postgresql = pytest.mark.only(condition=lambda driver, server: server == "postgresql")
+on_mysql = pytest.mark.only(condition=lambda driver, server: server == "mysql")
 
 
 # Rotation
@@ -278,6 +279,11 @@ def start_with_kv(scenario, data):
     return scenario.path
 
 
+def outlast_proof():
+    """A password is proven for 1 s after a login, and nothing outside the pool shows when that has passed."""
+    time.sleep(1.1)
+
+
 def test_outdated_password_does_not_lock_a_static_role(scenario):
     user, _ = scenario.create_account()
     scenario.vault.write(f"{scenario.mount}/static-roles/fixed", {"db_name": "db", "username": user, "rotation_period": "24h"})
@@ -286,17 +292,20 @@ def test_outdated_password_does_not_lock_a_static_role(scenario):
     assert pool.user() == user
     assert scenario.agent.stop() == 0
     scenario.vault.write(f"{scenario.mount}/rotate-role/fixed")
+    outlast_proof()
     scenario.end_sessions(user)
     pool.start_load(workers=8)
     wait_until("a failed login", lambda: scenario.failed_logins(user))
-    deadline = time.monotonic() + 5  # A stall can only make this check weaker.
-    wait_until("5 s of retries", lambda: scenario.failed_logins(user) > 4 or time.monotonic() > deadline)
-    assert scenario.failed_logins(user) <= 4
+    if not scenario.is_postgresql:
+        deadline = time.monotonic() + 5  # A stall can only make this check weaker.
+        wait_until("5 s of retries", lambda: scenario.failed_logins(user) > 4 or time.monotonic() > deadline)
+        assert scenario.failed_logins(user) <= 4
     scenario.agent.start()
     assert scenario.wait_for_commit() == user
     # Now only the pool's reject can tell the agent about the change.
     version = scenario.status()["version"]
     scenario.vault.write(f"{scenario.mount}/rotate-role/fixed")
+    outlast_proof()
     wait_until("the agent to reread the role", lambda: scenario.end_sessions(user) or scenario.status()["version"] != version)
     assert scenario.wait_for_commit() == user
 
@@ -313,9 +322,78 @@ def test_password_that_reaches_kv_first_does_not_lock_the_account(scenario):
     pool.start_load()
     assert scenario.wait_for_commit() == user
     acknowledgements = scenario.requests("ack")
-    scenario.sql(f"ALTER USER {user} {'PASSWORD' if scenario.is_postgresql else 'IDENTIFIED BY'} '{later}'")
+    scenario.set_password(user, later)
     scenario.wait_for_release("the acknowledgement", lambda: scenario.requests("ack") > acknowledgements)
     assert scenario.wait_for_commit() == user
+
+
+def heal_after_three_wrong_passwords(scenario):
+    """Return the seconds from the database's repair to the first commit."""
+    (user, _), password = scenario.create_account(), new_password()
+    start_with_kv(scenario, {"username": user, "password": password})
+    version = scenario.status()["version"]
+    scenario.open().start_load()
+    wait_until("three failed logins", lambda: scenario.failed_logins(user) >= 3)
+    scenario.set_password(user, password)
+    start = time.monotonic()
+    assert scenario.wait_for_commit() == user
+    assert scenario.status()["version"] == version
+    return time.monotonic() - start
+
+
+@on_postgresql
+def test_pool_recovers_promptly_when_the_database_heals_and_the_secret_does_not_change(scenario):
+    assert heal_after_three_wrong_passwords(scenario) < 30  # The retry is due after 2 s; MySQL's pause would be 60 s.
+
+
+@on_mysql
+@pytest.mark.slow
+def test_pool_recovers_when_the_database_heals_and_the_secret_does_not_change(scenario, time_limit):
+    time_limit("the recovery", heal_after_three_wrong_passwords(scenario), 66)
+
+
+@on_mysql
+@pytest.mark.slow
+def test_pool_stops_before_the_lockout_limit_until_the_secret_changes(scenario):
+    user, password = scenario.create_account()
+    path = start_with_kv(scenario, {"username": user, "password": new_password()})
+    scenario.open(lockout_limit=2).start_load()
+    wait_until("the error", lambda: "waiting for a new version" in scenario.driver_log())
+    wait_until("rejects beyond the first pause", lambda: scenario.requests("reject") >= 7)
+    assert scenario.failed_logins(user) == 1
+    scenario.vault.write(path, {"username": user, "password": password})
+    assert scenario.wait_for_commit() == user
+
+
+def check_pool_passes_a_hung_login(scenario, time_limit, is_test):
+    user, password = scenario.create_account()
+    path = start_with_kv(scenario, {"username": user, "password": password})
+    with pool_behind_relay(scenario) as (pool, hang_next_login, hangs):
+        pool.fill(3)  # A full pool has no reason to log in.
+        outlast_proof()
+        hang_next_login()
+        if is_test:
+            scenario.vault.write(path, {"username": user, "password": password, "comment": "new"})
+            scenario.publish()
+            wait_until("the test login", hangs.is_set)
+        scenario.end_sessions(user)
+        pool.start_load()
+        wait_until("a login to hang", hangs.is_set)
+        start = time.monotonic()
+        assert scenario.wait_for_commit() == user
+        seconds = time.monotonic() - start
+    assert seconds < 20  # The libraries abandon the hung login after 30 s at the earliest.
+    time_limit("the delay", seconds, 3)
+
+
+@pytest.mark.only(condition=lambda driver, server: driver.parallel_logins)
+def test_other_logins_proceed_while_one_login_hangs(scenario, time_limit):
+    check_pool_passes_a_hung_login(scenario, time_limit, is_test=False)
+
+
+@pytest.mark.slow
+def test_other_logins_proceed_while_a_test_login_hangs(scenario, time_limit):
+    check_pool_passes_a_hung_login(scenario, time_limit, is_test=True)
 
 
 def test_pool_withdraws_its_reject_and_ignores_an_incomplete_version(scenario):

@@ -34,54 +34,125 @@ def test_login_errors_are_classified():
         assert [classify(error) for error in errors] == [failure] * len(errors)
 
 
-@pytest.mark.parametrize(("error", "grace_ms", "logins"), [
-    pytest.param(Exception(1045, ""), None, [0, 10, 70], id="mysql"),
-    pytest.param(postgresql("28P01"), None, [0, 10, 70, 130, 190], id="postgresql"),
-    pytest.param(Exception(1045, ""), 30000, list(range(0, 200, 5)), id="leased"),
+class Simulation:
+    """A rotation on a simulated clock. Its database accepts the password `accepted`, and otherwise raises `error`."""
+
+    def __init__(self, monkeypatch, error=None, grace_ms=None, lockout_limit=0):
+        self.now, self.logins, self.threads = 0.0, [], []
+        self.accepted, self.error, self.grace_ms = None, error or Exception(1045, ""), grace_ms
+        monkeypatch.setattr(_rotation, "time", types.SimpleNamespace(monotonic=lambda: self.now, sleep=self.sleep))
+        monkeypatch.setattr(_rotation, "start_thread", lambda name, function: self.threads.append(function))
+        client = Client("/nonexistent/agent.sock", lockout_limit=lockout_limit)
+        self.stream = types.SimpleNamespace(stopped=False, client=client, name="db", connects=1, post=lambda *args, **fields: None)
+        self.rotation = _rotation.Rotation("db", client)
+        self.rotation.test, self.rotation.subscription.acknowledge = self.connect, lambda version: None
+        self.publish(1)
+
+    def sleep(self, seconds):
+        self.now += seconds
+
+    def publish(self, version):
+        self.stream.current = Secret("db", version, None, {"username": "app", "password": str(version)}, self.grace_ms)
+
+    def connect(self, credentials):
+        self.logins.append(self.now)
+        if credentials["password"] != self.accepted:
+            raise self.error
+
+    def run(self, seconds):
+        """Run the background work, and return the number of the working version."""
+        for _ in range(seconds * 2):
+            self.rotation.step(self.stream)
+            while self.threads:
+                self.threads.pop()()
+            self.sleep(0.5)
+        return self.rotation.working and self.rotation.working.secret.version
+
+    def attempt(self, connect=lambda credentials: None):
+        """Log in as the application does, and return how many seconds that took."""
+        start, rotation = self.now, self.rotation
+        _rotation.run_blocking(rotation.attempt(self.stream, _rotation.Session(), lambda: rotation.working or rotation.current,
+                                                _rotation.awaitable(connect), _rotation.awaitable(self.sleep)))
+        return self.now - start
+
+    def delay_behind_a_hung_login(self):
+        return round(self.attempt(lambda credentials: self.attempt()), 1)
+
+
+@pytest.mark.parametrize(("options", "logins"), [
+    pytest.param({}, [0, 10, 25, 85, 145, 205], id="mysql"),
+    pytest.param({"error": postgresql("28P01"), "lockout_limit": 2}, [0, 1, 2, 4, 8, 13], id="postgresql"),
+    pytest.param({"grace_ms": 30000, "lockout_limit": 2}, [0, 1, 2, 4, 8, 13], id="leased"),
 ])
-def test_wrong_password_is_retried_rarely_unless_the_version_has_a_lease(monkeypatch, error, grace_ms, logins):
-    now, tried = 0, []
-    monkeypatch.setattr(_rotation, "time", types.SimpleNamespace(monotonic=lambda: now))
-    rotation = _rotation.Rotation("db", Client("/nonexistent/agent.sock"))
-    version = rotation.current = _rotation.Version(Secret("db", 1, None, {"username": "app", "password": "old"}, grace_ms))
-    for now in range(0, 200, 5):
-        if rotation.may_test(version):
-            tried.append(now)
-            rotation.on_failure(version, error)
-    assert tried == logins
-    assert rotation.may_test(_rotation.Version(Secret("db", 2, None, {"username": "app", "password": "new"})))
+def test_wrong_password_is_retried_until_the_database_heals(monkeypatch, options, logins):
+    sim = Simulation(monkeypatch, **options)
+    assert not sim.run(600)
+    assert sim.logins[:6] == logins
+    sim.accepted = "1"
+    assert sim.run(60) == 1
 
 
-def static_rotation():
-    """Return a rotation whose stream has a version without a lease, and a function that logs in through it."""
-    client = Client("/nonexistent/agent.sock")
-    rotation = _rotation.Rotation("db", client)
-    stream = types.SimpleNamespace(current=Secret("db", 1, None, {"username": "app", "password": "secret"}), stopped=False,
-                                   client=client, name="db")
-
-    def attempt(connect, sleep=None):
-        return _rotation.run_blocking(rotation.attempt(stream, _rotation.Session(), lambda: rotation.current,
-                                                       _rotation.awaitable(connect), _rotation.awaitable(sleep)))
-    return rotation, attempt
+def test_lockout_limit_stops_retries_until_a_new_version(monkeypatch, caplog):
+    sim = Simulation(monkeypatch, lockout_limit=4)
+    sim.accepted = "2"
+    sim.run(600)
+    assert sim.logins == [0, 10, 25]
+    assert caplog.text.count("waiting for a new version") == 1
+    sim.publish(2)
+    assert sim.run(1) == 2
 
 
-@pytest.mark.parametrize("is_test", [True, False])
-def test_login_passes_a_hanging_test_but_not_a_hanging_login(monkeypatch, is_test):
-    slept = []
-    monkeypatch.setattr(_rotation, "time", types.SimpleNamespace(monotonic=lambda: len(slept)))
-    rotation, attempt = static_rotation()
-    rotation.queue.append(_rotation.Session())
-    rotation.queue[0].is_test = is_test
-    if is_test:
-        assert attempt(lambda credentials: "connection", slept.append) == "connection"
-    else:
-        with pytest.raises(_rotation.Error, match="timed out waiting for another login"):
-            attempt(lambda credentials: "connection", slept.append)
-    assert len(slept) >= 10
+@pytest.mark.parametrize("limit", [-1, "5", True, None])
+def test_lockout_limit_must_be_a_count(limit):
+    with pytest.raises(ValueError, match="lockout_limit"):
+        Client(lockout_limit=limit)
+
+
+def test_previous_password_is_retried_while_the_current_one_is_wrong(monkeypatch):
+    sim = Simulation(monkeypatch)
+    sim.attempt()
+    sim.publish(2)
+    assert not sim.run(600)
+    sim.accepted = "1"
+    assert sim.run(60) == 1
+
+
+def test_hung_test_is_repeated_after_its_timeout(monkeypatch):
+    def hang(credentials):
+        sim.rotation.test, sim.accepted = sim.connect, "1"
+        sim.run(100)
+
+    sim = Simulation(monkeypatch)
+    sim.rotation.test = hang
+    sim.run(1)
+    assert sim.logins == [30]
+
+
+@pytest.mark.parametrize(("options", "unproven", "proven"), [({}, 1, 0), ({"lockout_limit": 5}, 1, 1), ({"grace_ms": 30000}, 0, 0)])
+def test_hung_login_delays_only_unproven_passwords_and_only_for_a_second(monkeypatch, options, unproven, proven):
+    sim = Simulation(monkeypatch, **options)
+    assert sim.delay_behind_a_hung_login() == unproven
+    assert sim.delay_behind_a_hung_login() == proven
+    sim.sleep(1)
+    assert sim.delay_behind_a_hung_login() == unproven
+    sim.publish(2)
+    assert sim.delay_behind_a_hung_login() == unproven
+
+
+def test_login_that_began_before_a_refusal_proves_nothing(monkeypatch):
+    def succeed_late(credentials):
+        with pytest.raises(Exception, match="1045"):
+            sim.attempt(sim.connect)
+
+    sim = Simulation(monkeypatch)
+    sim.attempt()
+    sim.attempt(succeed_late)
+    assert sim.delay_behind_a_hung_login() == 1
 
 
 def test_refusal_is_logged_while_other_threads_can_log_in(monkeypatch):
-    rotation, attempt = static_rotation()
+    sim = Simulation(monkeypatch)
+    rotation = sim.rotation
     lock_was_free = []
 
     def try_lock():
@@ -100,5 +171,5 @@ def test_refusal_is_logged_while_other_threads_can_log_in(monkeypatch):
 
     monkeypatch.setattr(_rotation.log, "handlers", [Handler()])
     with pytest.raises(Exception, match="refused"):
-        attempt(refuse)
+        sim.attempt(refuse)
     assert lock_was_free == [True]

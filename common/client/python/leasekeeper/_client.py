@@ -37,13 +37,18 @@ class Client:
 
     socket defaults to $LEASEKEEPER_SOCKET, then /run/leasekeeper/agent.sock. consumer is the name that the agent shows; further
     processes with the same name get a suffix. timeout is how many seconds to wait for the agent or for a valid version.
+    lockout_limit is the number of failed logins that locks a MySQL account. Pools stop one short of it; with 0 they never stop.
     """
 
-    def __init__(self, socket: str | os.PathLike[str] | None = None, consumer: str | None = None, timeout: float = 10.0) -> None:
+    def __init__(self, socket: str | os.PathLike[str] | None = None, consumer: str | None = None, timeout: float = 10.0, *,
+                 lockout_limit: int = 0) -> None:
+        if type(lockout_limit) is not int or lockout_limit < 0:
+            raise ValueError(f"lockout_limit is {lockout_limit!r}; use the number of failed logins that locks the account, or 0")
         if consumer is not None:
             _check_name("consumer ID", consumer)
         self.socket = os.fspath(socket or os.environ.get("LEASEKEEPER_SOCKET") or "/run/leasekeeper/agent.sock")
         self.timeout = timeout
+        self.lockout_limit = lockout_limit
         self._prefix = consumer
         self._claim: tuple[str, sockets.socket] | None = None
         self._mutex = threading.RLock()

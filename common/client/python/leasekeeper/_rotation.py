@@ -35,7 +35,10 @@ POLL_INTERVAL = 0.1
 MIN_REFUSED_WAIT = 5.0
 TEST_DELAYS = (1.0, 1.0, 2.0, 4.0, 5.0)
 KEEP_INTERVAL = 15.0
-MAX_WRONG_PASSWORDS = 3
+TEST_TIMEOUT = 30.0
+WRONG_PASSWORD_PAUSES = (10.0, 15.0, 60.0)
+PROOF_DURATION = 1.0
+TURN_DURATION = 1.0
 # A connect hook of the application raises these if it needs the pool's record, thread or event loop, which a test does not have.
 PROGRAM_ERRORS = (AttributeError, LookupError, RuntimeError, TypeError)
 
@@ -43,7 +46,7 @@ PROGRAM_ERRORS = (AttributeError, LookupError, RuntimeError, TypeError)
 def default_client(**options: Any) -> Client:
     """Return the client that all pools with these options share."""
     client = Client(**options)
-    return _default_clients.setdefault((client.socket, options.get("consumer"), client.timeout), client)
+    return _default_clients.setdefault((client.socket, options.get("consumer"), client.timeout, client.lockout_limit), client)
 
 
 def awaitable(function: Callable[..., T]) -> Callable[..., Awaitable[T]]:
@@ -78,8 +81,10 @@ class Version:
         self.untestable = False  # A test cannot log in, but the application may.
         self.suspect = False  # An error suggests that the version was revoked.
         self.reject_reason: str | None = None  # Not yet sent to the agent.
-        self.testing, self.failed_tests, self.next_test = False, 0, 0.0
-        self.wrong_passwords, self.wrong_password_time, self.can_lock = 0, 0.0, False
+        self.failed_tests, self.next_test = 0, 0.0
+        self.test_deadline = 0.0  # When the running test is abandoned; 0 if there is none.
+        self.was_wrong = False  # Its password has counted towards a lockout since the user's last successful login.
+        self.paused_until, self.proven_until, self.refused_at = 0.0, 0.0, -math.inf
         self.next_keep, self.keep_connects = 0.0, 0  # The latter is Stream.connects at the last request to keep it.
 
     def __str__(self) -> str:
@@ -92,7 +97,10 @@ class Version:
         return {"user": self.user, "password": self.secret.data["password"]}
 
     def postpone_test(self) -> None:
-        self.next_test = time.monotonic() + TEST_DELAYS[min(self.failed_tests, len(TEST_DELAYS) - 1)]
+        now = time.monotonic()
+        self.next_test = now + TEST_DELAYS[min(self.failed_tests, len(TEST_DELAYS) - 1)]
+        if now < self.paused_until:
+            self.next_test = min(self.next_test, self.paused_until)
         self.failed_tests += 1
 
 
@@ -102,6 +110,7 @@ class Session:
     version: Version | None = None
     is_open = False
     is_test = False
+    started = 0.0  # When its last login began.
     retired = False  # The connection must be closed as soon as it is not in use.
     idle = False  # The connection is not in use, and will be replaced before its next use if it is retired.
 
@@ -125,8 +134,10 @@ class Rotation:
         self.sessions: weakref.WeakSet[Session] = weakref.WeakSet()
         self.current: Version | None = None
         self.working: Version | None = None  # The newest version that has logged in, unless it has been refused since.
+        self.fallback: Version | None = None  # The working version that was refused last.
         self.test: Callable[[Credentials], None] | None = None  # None until the pool tries to log in.
-        self.queue: list[Session] = []  # Logins without a lease take turns, so that an outdated password fails only once.
+        self.queue: list[Session] = []  # The login that has the turn, and then those that wait for it.
+        self.turn_ends = 0.0
         self.wrong_passwords: dict[str, int] = {}  # By user, since the last successful login.
         self.messages: collections.deque[tuple[int, str]] = collections.deque()  # They are not yet logged.
         self.keep_unsupported: int | None = None  # Stream.connects when the agent did not know the request.
@@ -237,6 +248,7 @@ class Rotation:
         if not (secret := stream.current) or (self.current and self.current.secret.version == secret.version):
             return
         if old := self.current:
+            old.proven_until = 0.0
             # Most rotations finish within this delay, and so need no request to keep the old version.
             old.next_keep, old.keep_connects = time.monotonic() + min(0.5, (old.secret.grace_ms or 0) / 8000), stream.connects
         self.current = Version(secret)
@@ -261,15 +273,15 @@ class Rotation:
                 self.subscription.wake()
                 raise
             with self.lock:
-                self.on_success(version)
+                self.on_success(version, session.started)
             return connection
         finally:
-            with self.lock, contextlib.suppress(ValueError):
-                self.queue.remove(session)
+            with self.lock:
+                self.leave_queue(session)
             self.log_messages()
 
     async def take_turn(self, stream: Stream, session: Session, choose: Callable[[], Version | None], sleep: Sleep) -> Version | None:
-        last_place, deadline = 0, 0.0
+        deadline = time.monotonic() + max(stream.client.timeout, MIN_REFUSED_WAIT)
         while True:
             with self.lock:  # A version counts as in use from the moment it is chosen.
                 if stream.stopped:
@@ -277,27 +289,45 @@ class Rotation:
                 self.refresh(stream)
                 if not (version := choose()):
                     return None
-                if version.secret.grace_ms is None and session not in self.queue:
-                    self.queue.append(session)
-                if not (place := self.queue.index(session) if session in self.queue else 0):
-                    session.version, session.is_open, session.retired = version, True, False
+                if not (place := self.place_in_queue(session, version)):
+                    session.version, session.is_open, session.retired, session.started = version, True, False, time.monotonic()
                     self.sessions.add(session)
                     return version
-                if place != last_place:
-                    last_place, deadline = place, time.monotonic() + max(stream.client.timeout, MIN_REFUSED_WAIT)
-                elif time.monotonic() >= deadline:
-                    if not self.queue[0].is_test:
-                        raise Error(f"timed out waiting for another login with secret {stream.name}; the database does not respond")
-                    del self.queue[0]  # A test that hangs must not keep the application from logging in.
+            if time.monotonic() >= deadline:
+                raise Error(f"timed out waiting for other logins with secret {stream.name}; the database does not respond")
             await sleep(min(0.002 * place, POLL_INTERVAL))
 
-    def on_success(self, version: Version) -> None:
+    def place_in_queue(self, session: Session, version: Version) -> int:
+        """Return the number of logins to wait for. Unproven passwords take turns, so that an outdated one fails only once."""
+        now = time.monotonic()
+        if version.secret.grace_ms is not None or now < version.proven_until:
+            self.leave_queue(session)
+            return 0
+        if self.queue and now >= self.turn_ends:
+            self.leave_queue(self.queue[0])
+        if session not in self.queue:
+            self.queue.append(session)
+        if session is self.queue[0]:
+            self.turn_ends = now + TURN_DURATION
+        return self.queue.index(session)
+
+    def leave_queue(self, session: Session) -> None:
+        if session in self.queue:
+            if session is self.queue[0]:
+                self.turn_ends = time.monotonic() + TURN_DURATION
+            self.queue.remove(session)
+
+    def on_success(self, version: Version, started: float) -> None:
         version.refusal, version.untestable, version.failed_tests = None, False, 0
+        # A login that began before the last refusal may have been accepted just before the password changed.
+        if started > version.refused_at and not self.subscription.client.lockout_limit:
+            version.proven_until = time.monotonic() + PROOF_DURATION
         self.wrong_passwords.pop(version.user, None)
-        if self.current and self.current.user == version.user:
-            self.current.wrong_passwords = 0
+        for other in version, self.current:
+            if other and other.user == version.user:
+                other.was_wrong, other.paused_until = False, 0.0
         if not self.working or version.number > self.working.number:
-            self.working, version.reject_reason = version, None
+            self.working, self.fallback, version.reject_reason = version, None, None
             self.subscription.wake()
 
     def on_failure(self, version: Version, error: Exception) -> None:
@@ -309,20 +339,33 @@ class Rotation:
             return
         if not version.refusal:
             self.messages.append((logging.WARNING, f"the database refused {version}: {_describe(error, version)}"))
-            if not version.testing:
+            if not version.test_deadline:
                 version.postpone_test()
         version.refusal, version.reject_reason = error, "denied"
-        if failure is Failure.WRONG_PASSWORD and version.secret.grace_ms is None:
-            count = self.wrong_passwords[version.user] = self.wrong_passwords.get(version.user, 0) + 1
-            version.wrong_passwords += 1
-            version.wrong_password_time, version.can_lock = time.monotonic(), is_mysql(error)
-            if count == MAX_WRONG_PASSWORDS and version.can_lock:
-                self.messages.append((logging.ERROR, f"secret {version.secret.name} had a wrong password in {count} logins; "
-                                                     "waiting for a new version, because more logins could lock the account"))
+        version.proven_until, version.refused_at = 0.0, time.monotonic()
         if version is self.working:
-            self.working = None
+            self.working, self.fallback = None, version
             if self.current and self.current is not version:  # The database has probably just switched to the new password.
-                self.current.next_test, self.current.wrong_password_time = 0.0, -math.inf
+                self.current.next_test = self.current.paused_until = 0.0
+        if failure is Failure.WRONG_PASSWORD and version.secret.grace_ms is None and is_mysql(error):
+            self.count_wrong_password(version)
+
+    def count_wrong_password(self, version: Version) -> None:
+        count = self.wrong_passwords[version.user] = self.wrong_passwords.get(version.user, 0) + 1
+        version.was_wrong = True
+        version.paused_until = time.monotonic() + WRONG_PASSWORD_PAUSES[min(count, len(WRONG_PASSWORD_PAUSES)) - 1]
+        if self.is_at_limit(version) and not self.resetting_version(version):
+            self.messages.append((logging.ERROR, f"another failed login with {version} would reach lockout_limit; waiting for a new "
+                                                 "version; correct the secret, or repair the account and restart the program"))
+
+    def is_at_limit(self, version: Version) -> bool:
+        limit = self.subscription.client.lockout_limit
+        may_be_wrong = version.was_wrong or version is not self.current
+        return may_be_wrong and 0 < limit <= self.wrong_passwords.get(version.user, 0) + 1
+
+    def resetting_version(self, version: Version) -> Version | None:
+        """Return the version whose login would reset the server's count of this version's wrong passwords."""
+        return self.working if version.was_wrong and self.working and self.working.user == version.user else None
 
     # These methods run in the background.
 
@@ -346,8 +389,9 @@ class Rotation:
             if not (current := self.current):
                 return True
             if is_closed := self.is_closed():
-                self.test = self.working = None
-            sessions = [session for session in self.sessions if session.is_open]
+                self.test = self.working = self.fallback = None
+            sessions = [session for session in self.sessions
+                        if session.is_open and not (session.is_test and time.monotonic() >= session.started + TEST_TIMEOUT)]
             for session in sessions:
                 if is_closed or (self.working and session.version and session.version.number < self.working.number):
                     session.retired = True
@@ -356,10 +400,12 @@ class Rotation:
             # A login of the application that is under way tests the version by itself.
             if self.test and current.is_complete and (current.suspect or not (passed or current in versions and not current.refusal)):
                 self.start_test(stream, current)
+            if fallback := self.needed_fallback():
+                self.start_test(stream, fallback)
             if not passed:
                 self.subscription.acknowledged = None
             reason, current.reject_reason = current.reject_reason, None
-            in_use = {self.working, *(session.version for session in sessions if not session.idle)}
+            in_use = {self.working, fallback, *(session.version for session in sessions if not session.idle)}
         self.log_messages()
         for version in in_use:
             if version and version is not current:
@@ -372,6 +418,15 @@ class Rotation:
             return False
         self.subscription.acknowledge(current.secret.version)
         return not (current.suspect and self.test)
+
+    def needed_fallback(self) -> Version | None:
+        """Return the refused version that worked last, if it must be retried because its replacement is unusable too."""
+        old, current = self.fallback, self.current
+        if not old or not current or old is current or (current.is_complete and not current.refusal):
+            return None
+        # If the attempts are limited, the newer password of an account gets them all.
+        is_superseded = old.was_wrong and current.is_complete and current.user == old.user
+        return None if is_superseded and self.subscription.client.lockout_limit else old
 
     def keep(self, stream: Stream, version: Version) -> None:
         connects = stream.connects
@@ -395,21 +450,24 @@ class Rotation:
             except Exception:
                 log.exception("cannot test %s", version)
                 version.postpone_test()
-            version.testing = False
+            if version.test_deadline == deadline:
+                version.test_deadline = 0.0
             self.subscription.wake()
 
-        if not version.testing and time.monotonic() >= version.next_test:
-            version.testing = True
+        if time.monotonic() >= max(version.next_test, version.test_deadline):
+            if version.test_deadline:  # A blocking login cannot be cancelled, so its thread is left behind.
+                self.messages.append((logging.WARNING, f"the test of {version} timed out after {TEST_TIMEOUT:g}s, retrying"))
+            deadline = version.test_deadline = time.monotonic() + TEST_TIMEOUT
             try:
                 start_thread(f"test-{stream.name}", run)
             except RuntimeError:  # The process has too many threads.
-                version.testing = False
+                version.test_deadline = 0.0
                 raise
 
     def run_test(self, stream: Stream, version: Version) -> None:
         with self.lock:
             suspect, version.suspect = version.suspect, False
-        tried, error = self.test_login(stream, lambda: version if version is self.current and self.may_test(version) else None)
+        tried, error = self.test_login(stream, lambda: version if self.may_test(version) else None)
         with self.lock:
             if error or not tried:
                 version.postpone_test()
@@ -425,21 +483,14 @@ class Rotation:
                 self.messages.append((level, f"cannot test {version}, retrying: {_describe(error, version)}"))
             if isinstance(error, PROGRAM_ERRORS) and version is not self.working:
                 version.untestable = True
-            if error and version.untestable:
+            if error and version.untestable and version is self.current:
                 for session in self.sessions:
                     session.retired = session.retired or session.version is not version
-        # A successful login resets the server's count of failed ones, so the tests can go on without locking the account.
-        self.test_login(stream, lambda: self.working if version.wrong_passwords and self.working
-                        and self.working.user == version.user else None)
+        self.test_login(stream, lambda: self.resetting_version(version))
 
     def may_test(self, version: Version) -> bool:
-        """Return False if a login with this version could lock the account."""
-        waited = time.monotonic() - version.wrong_password_time
-        if not version.wrong_passwords:
-            return True
-        if self.wrong_passwords.get(version.user, 0) >= MAX_WRONG_PASSWORDS:
-            return not version.can_lock and waited >= 60
-        return waited >= (10 if version.wrong_passwords == 1 else 60)
+        is_needed = version in (self.current, self.needed_fallback())
+        return is_needed and time.monotonic() >= version.paused_until and not self.is_at_limit(version)
 
     def test_login(self, stream: Stream, choose: Callable[[], Version | None]) -> tuple[bool, Exception | None]:
         """Return whether there was a login, and its error."""

@@ -40,7 +40,8 @@ public final class PoolDriver {
         config.setMaximumPoolSize(Integer.parseInt(keys.get("size")));
         config.setConnectionTimeout(60_000);
         config.setAutoCommit(false);
-        pool = Leasekeeper.manage(config, keys.get("secret"), Path.of(keys.get("socket")), keys.get("consumer"));
+        pool = Leasekeeper.manage(config, keys.get("secret"), Path.of(keys.get("socket")), keys.get("consumer"),
+                Integer.parseInt(keys.getOrDefault("lockout_limit", "0")));
     }
 
     public static void main(String[] args) throws IOException {

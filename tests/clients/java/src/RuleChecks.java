@@ -11,7 +11,7 @@ import leasekeeper.Versions.Version;
 public final class RuleChecks {
     private static final long HOUR_MS = 3_600_000;
 
-    private final Versions versions = new Versions("db");
+    private final Versions versions;
     /** The second of each failed login and of each reject. */
     private final List<Long> failures = new ArrayList<>();
     private final List<Long> rejects = new ArrayList<>();
@@ -20,12 +20,21 @@ public final class RuleChecks {
     private long now;
 
     private RuleChecks() {
+        this(0);
+    }
+
+    private RuleChecks(int lockoutLimit) {
+        versions = new Versions("db", lockoutLimit);
     }
 
     public static void main(String[] args) {
         new RuleChecks().leasedVersionIsRetriedOnTheSchedule();
-        new RuleChecks().outdatedPasswordIsTriedThreeTimesOnMysql();
-        new RuleChecks().outdatedPasswordIsTriedEveryMinuteOnPostgresql();
+        new RuleChecks().wrongPasswordIsRetriedSlowlyUntilMysqlHeals();
+        new RuleChecks().previousPasswordIsRetriedWhileTheCurrentOneIsWrong();
+        new RuleChecks().onlyUnprovenPasswordsTakeTurns();
+        new RuleChecks(4).lockoutLimitStopsRetriesUntilANewVersion();
+        new RuleChecks(2).earlyPasswordIsRetriedWithoutLockingTheAccount();
+        new RuleChecks().wrongPasswordCausesNoPauseOnPostgresql();
         new RuleChecks().earlyPasswordIsRetriedWithoutLockingTheAccount();
         new RuleChecks().workingVersionIsRetriedWhileItsSuccessorIsRefused();
         errorsAreClassified();
@@ -40,20 +49,55 @@ public final class RuleChecks {
         expect(failures, rejects);
     }
 
-    private void outdatedPasswordIsTriedThreeTimesOnMysql() {
+    private void wrongPasswordIsRetriedSlowlyUntilMysqlHeals() {
         receive(1, "one");
-        run(HOUR_MS, Failure.WRONG_PASSWORD_MAY_LOCK, "two"::equals);
-        expect(List.of(0L, 10L, 70L), failures);
-        expect(true, rejects.size() >= HOUR_MS / 5000);
-        receive(2, "two");
-        run(1000, Failure.WRONG_PASSWORD_MAY_LOCK, "two"::equals);
+        run(HOUR_MS, Failure.WRONG_PASSWORD_MAY_LOCK, password -> false);
+        expect(List.of(0L, 10L, 25L, 85L, 145L, 205L), failures.subList(0, 6));
+        run(60_000, Failure.WRONG_PASSWORD_MAY_LOCK, "one"::equals);
         expect(true, versions.takeAcknowledgement());
     }
 
-    private void outdatedPasswordIsTriedEveryMinuteOnPostgresql() {
+    private void previousPasswordIsRetriedWhileTheCurrentOneIsWrong() {
         receive(1, "one");
-        run(200_000, Failure.WRONG_PASSWORD, password -> false);
-        expect(List.of(0L, 10L, 70L, 130L, 190L), failures);
+        run(1000, Failure.WRONG_PASSWORD_MAY_LOCK, "one"::equals);
+        Version first = versions.working();
+        receive(2, "two");
+        run(HOUR_MS, Failure.WRONG_PASSWORD_MAY_LOCK, password -> false);
+        run(60_000, Failure.WRONG_PASSWORD_MAY_LOCK, "one"::equals);
+        expect(first, versions.choose(true));
+    }
+
+    private void onlyUnprovenPasswordsTakeTurns() {
+        receive(1, "one");
+        Version version = versions.current();
+        expect(true, version.needsTurn(0));
+        versions.recordSuccess(version, 0, 0);
+        expect(List.of(false, true), List.of(version.needsTurn(999), version.needsTurn(1000)));
+        versions.recordFailure(version, Failure.WRONG_PASSWORD_MAY_LOCK, new SQLException("refused"), 20);
+        versions.recordSuccess(version, 10, 30);
+        expect(true, version.needsTurn(30));
+        now = 50;
+        versions.recordSuccess(version, 40, now);
+        expect(false, version.needsTurn(now));
+        receive(2, "two");
+        expect(true, version.needsTurn(now));
+    }
+
+    private void lockoutLimitStopsRetriesUntilANewVersion() {
+        receive(1, "one");
+        run(HOUR_MS, Failure.WRONG_PASSWORD_MAY_LOCK, "two"::equals);
+        expect(List.of(0L, 10L, 25L), failures);
+        expect(true, rejects.size() >= HOUR_MS / 5000);
+        receive(2, "two");
+        run(100, Failure.WRONG_PASSWORD_MAY_LOCK, "two"::equals);
+        expect(true, versions.working().needsTurn(now));
+        expect(true, versions.takeAcknowledgement());
+    }
+
+    private void wrongPasswordCausesNoPauseOnPostgresql() {
+        receive(1, "one");
+        run(20_000, Failure.WRONG_PASSWORD, password -> false);
+        expect(List.of(0L, 1L, 2L, 4L, 8L, 13L, 18L), failures);
     }
 
     private void earlyPasswordIsRetriedWithoutLockingTheAccount() {
@@ -127,7 +171,7 @@ public final class RuleChecks {
     private void logIn(Version version, Failure failure, Predicate<String> accepts) {
         if (accepts.test(version.credentials().password())) {
             failuresInARow = 0;
-            versions.recordSuccess(version, now);
+            versions.recordSuccess(version, now, now);
         } else {
             failures.add(now / 1000);
             mostFailuresInARow = Math.max(mostFailuresInARow, ++failuresInARow);

@@ -39,6 +39,8 @@ class Pool:
     def __init__(self, settings):
         self.secret, self.size = settings["secret"], int(settings["size"])
         self.options = {"socket": settings["socket"], "consumer": settings["consumer"], "timeout": TIMEOUT}
+        if "lockout_limit" in settings:
+            self.options["lockout_limit"] = int(settings["lockout_limit"])
         self.client = leasekeeper.Client(**self.options)
 
     def end_thread(self):

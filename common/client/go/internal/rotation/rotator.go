@@ -13,7 +13,7 @@ import (
 	"leasekeeper/internal/agent"
 )
 
-// loginTimeout limits the logins that others wait for: tests, and logins that take turns.
+// loginTimeout limits tests, and logins with a version that has no lease.
 const loginTimeout = 30 * time.Second
 
 var (
@@ -43,6 +43,7 @@ type Rotator struct {
 type Session struct {
 	rotator      *Rotator
 	version      *version
+	startedAt    time.Time
 	retired      context.Context
 	retire       context.CancelFunc
 	isTest       bool
@@ -57,7 +58,7 @@ func Start(ctx context.Context, client agent.Client, name string, test Login) (*
 		return nil, err
 	}
 	r := &Rotator{
-		stream: stream, timeout: client.Timeout, test: test, state: newState(stream.Log),
+		stream: stream, timeout: client.Timeout, test: test, state: newState(stream.Log, client.LockoutLimit),
 		tested: make(chan struct{}), reported: make(chan struct{}), changed: make(chan struct{}), cancelTest: func() {},
 	}
 	r.state.update(time.Now(), stream.State())
@@ -125,8 +126,10 @@ func (r *Rotator) begin(ctx context.Context, deadline time.Time, isFallback bool
 		r.mu.Lock()
 		closed, changed, v := r.closed, r.changed, r.state.choose(isFallback)
 		isFinal, cause := r.state.failure()
-		if !closed && v != nil && !r.state.mustWaitForTurn(v) {
-			session = r.state.begin(v)
+		now := time.Now()
+		turnEnds := r.state.blockedUntil(now, v)
+		if !closed && v != nil && turnEnds.IsZero() {
+			session = r.state.begin(now, v)
 		}
 		r.mu.Unlock()
 
@@ -137,7 +140,7 @@ func (r *Rotator) begin(ctx context.Context, deadline time.Time, isFallback bool
 		case session != nil:
 			return session, nil
 		case v != nil:
-			cause = nil
+			cause, timeout = nil, timer(turnEnds)
 		case isFinal || time.Now().After(deadline):
 			return nil, cmp.Or(cause, fmt.Errorf("leasekeeper: timed out waiting for secret %s", r.stream.Name))
 		default:

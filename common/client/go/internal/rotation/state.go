@@ -11,13 +11,16 @@ import (
 )
 
 const (
-	keepInterval = 15 * time.Second
-	// Servers commonly lock an account at five failed logins.
-	wrongPasswordLimit = 3
+	keepInterval  = 15 * time.Second
+	proofDuration = time.Second
+	turnDuration  = time.Second
 )
 
 // retryDelays is the schedule for testing a version that has failed. The last delay repeats.
 var retryDelays = []time.Duration{time.Second, time.Second, 2 * time.Second, 4 * time.Second, 5 * time.Second}
+
+// wrongPasswordPauses is the schedule for a password that could lock the account. The last pause repeats.
+var wrongPasswordPauses = []time.Duration{10 * time.Second, 15 * time.Second, time.Minute}
 
 // version is one version of the secret, and what the pool has learned about it.
 type version struct {
@@ -35,8 +38,10 @@ type version struct {
 	testAt   time.Time
 	testedAt time.Time
 
-	wrongPasswords int       // Counted only without a lease.
-	noLoginBefore  time.Time // Protects the account from being locked.
+	wasWrong      bool      // The password has counted towards a lockout since the user's last successful login.
+	noLoginBefore time.Time // Protects the account from being locked.
+	provenUntil   time.Time
+	refusedAt     time.Time
 
 	rejectReason string // The reject that is to be sent.
 	acknowledged bool
@@ -52,7 +57,8 @@ type request struct {
 
 // state implements the pool rules of docs/PROTOCOL.md. It does no I/O except logging, and reads no clock.
 type state struct {
-	log *slog.Logger
+	log          *slog.Logger
+	lockoutLimit uint
 
 	current  *version // The last version that the agent sent.
 	working  *version // The newest version with which a login has succeeded.
@@ -61,16 +67,15 @@ type state struct {
 
 	sessions       map[*Session]struct{}
 	hasTried       bool           // The pool has tried to log in.
-	turn           *Session       // The login without a lease that is in progress.
+	turn           *Session       // The latest login with an unproven password, while it is in progress.
 	wrongPasswords map[string]int // By user name, as the server counts them.
-	locksAccounts  bool           // The server is MySQL or MariaDB.
 
 	noKeep     bool // The agent does not know the request.
 	retryAfter time.Time
 }
 
-func newState(log *slog.Logger) state {
-	return state{log: log, sessions: map[*Session]struct{}{}, wrongPasswords: map[string]int{}}
+func newState(log *slog.Logger, lockoutLimit uint) state {
+	return state{log: log, lockoutLimit: lockoutLimit, sessions: map[*Session]struct{}{}, wrongPasswords: map[string]int{}}
 }
 
 func newVersion(secret *agent.Secret) *version {
@@ -96,6 +101,7 @@ func (s *state) update(now time.Time, stream agent.State) (isNew bool) {
 		v := newVersion(stream.Secret)
 		if old := s.current; old != nil {
 			v.order = old.order + 1
+			old.provenUntil = time.Time{}
 			// Most rotations are complete before this time, and then need no keep request.
 			old.keepAt = now.Add(min(time.Second, old.grace/4) / 2)
 			if old.refusal == nil {
@@ -153,18 +159,26 @@ func (s *state) failure() (isFinal bool, err error) {
 	return false, s.current.refusal
 }
 
-// mustWaitForTurn keeps a burst of logins with an outdated password from locking the account.
-func (s *state) mustWaitForTurn(v *version) bool {
-	return !v.leased && s.turn != nil
+// needsTurn keeps a burst of logins with an outdated password from locking the account.
+func (v *version) needsTurn(now time.Time) bool {
+	return !v.leased && !now.Before(v.provenUntil)
+}
+
+// blockedUntil returns the end of the turn that a login with v must wait for, or zero if the login may begin.
+func (s *state) blockedUntil(now time.Time, v *version) time.Time {
+	if v == nil || !v.needsTurn(now) || s.turn == nil || now.Sub(s.turn.startedAt) >= turnDuration {
+		return time.Time{}
+	}
+	return s.turn.startedAt.Add(turnDuration)
 }
 
 // begin registers a login with v.
-func (s *state) begin(v *version) *Session {
-	session := &Session{version: v}
+func (s *state) begin(now time.Time, v *version) *Session {
+	session := &Session{version: v, startedAt: now}
 	session.retired, session.retire = context.WithCancel(context.Background())
 	s.sessions[session] = struct{}{}
 	s.hasTried = true
-	if !v.leased {
+	if v.needsTurn(now) {
 		s.turn = session
 	}
 	return session
@@ -183,10 +197,13 @@ func (s *state) finish(now time.Time, session *Session, err error) {
 	switch {
 	case err == nil:
 		s.succeed(v)
+		// A login that began before the last refusal may have been accepted just before the password changed.
+		if session.startedAt.After(v.refusedAt) && s.lockoutLimit == 0 {
+			v.provenUntil = now.Add(proofDuration)
+		}
 	case isRefusal(err):
 		s.refuse(now, v, err)
-		if class == wrongPassword && !v.leased {
-			s.locksAccounts = isMySQL
+		if class == wrongPassword && !v.leased && isMySQL {
 			s.countWrongPassword(now, v)
 		}
 	case v == s.working && v.refusal == nil:
@@ -204,6 +221,9 @@ func (s *state) finish(now time.Time, session *Session, err error) {
 
 func (v *version) scheduleRetry(now time.Time) {
 	v.testAt = now.Add(retryDelays[min(v.failures, len(retryDelays)-1)])
+	if now.Before(v.noLoginBefore) {
+		v.testAt = earliest(v.testAt, v.noLoginBefore)
+	}
 	v.failures++
 }
 
@@ -211,13 +231,13 @@ func (s *state) succeed(v *version) {
 	if v.refusal != nil {
 		v.refusal, v.rejectReason = nil, ""
 	}
-	v.failures, v.wrongPasswords, v.noLoginBefore = 0, 0, time.Time{}
+	v.failures, v.wasWrong, v.noLoginBefore = 0, false, time.Time{}
 	if !v.suspect {
 		v.testAt = time.Time{}
 	}
 	delete(s.wrongPasswords, v.user)
 	if s.current.user == v.user {
-		s.current.noLoginBefore = time.Time{}
+		s.current.wasWrong, s.current.noLoginBefore = false, time.Time{}
 	}
 	if s.working == nil || s.working.order < v.order {
 		s.log.Debug("leasekeeper: a new version works", "version", v.id)
@@ -238,31 +258,30 @@ func (s *state) refuse(now time.Time, v *version, err error) {
 	if v.refusal == nil {
 		s.log.Warn("leasekeeper: the database refused a version", "version", v.id, "error", err)
 		if v == s.working && v != s.current && s.current.invalid == nil {
-			// The database may just have been given the current password. The count must allow for v and for the new try.
-			s.current.testAt = now
-			if s.wrongPasswords[s.current.user]+1 < wrongPasswordLimit {
-				s.current.noLoginBefore = time.Time{}
-			}
+			// The database may just have been given the current password.
+			s.current.testAt, s.current.noLoginBefore = now, time.Time{}
 		}
 	}
+	v.provenUntil, v.refusedAt = time.Time{}, now
 	// Acknowledging again withdraws the reject, if the version works later.
 	v.refusal, v.rejectReason, v.acknowledged = err, "denied", false
 }
 
 func (s *state) countWrongPassword(now time.Time, v *version) {
-	v.wrongPasswords++
 	s.wrongPasswords[v.user]++
-	count := s.wrongPasswords[v.user]
-	if v.wrongPasswords == 1 && count < wrongPasswordLimit {
-		v.noLoginBefore = now.Add(10 * time.Second)
-	} else {
-		v.noLoginBefore = now.Add(time.Minute)
-	}
+	v.wasWrong = true
+	v.noLoginBefore = now.Add(wrongPasswordPauses[min(s.wrongPasswords[v.user], len(wrongPasswordPauses))-1])
 	if v == s.current && s.working.isUsable() && s.working.user == v.user {
 		s.working.testAt = now // A successful login resets the server's count.
-	} else if count == wrongPasswordLimit && s.locksAccounts {
-		s.log.Error("leasekeeper: waiting for a new version, because more failed logins could lock the account", "user", v.user)
+	} else if s.isAtLimit(v) {
+		s.log.Error("leasekeeper: another failed login would reach LockoutLimit; waiting for a new version; "+
+			"correct the secret, or repair the account and restart the program", "version", v.id)
 	}
+}
+
+func (s *state) isAtLimit(v *version) bool {
+	mayBeWrong := v.wasWrong || (v != s.current && v.refusal != nil)
+	return mayBeWrong && s.lockoutLimit > 0 && uint(s.wrongPasswords[v.user])+1 >= s.lockoutLimit
 }
 
 // suspectRevocation has the current version tested, at most once a second.
@@ -276,33 +295,31 @@ func (s *state) suspectRevocation(now time.Time) {
 }
 
 // isAbandoned reports whether v is a refused, replaced version that the pool does not need to retry at present. That is so if
-// the current version is usable, or has a newer password for the same account and so gets the few attempts before a lockout.
+// the current version is usable, or has a newer password for the same account and so gets the attempts that a lockout limit allows.
 func (s *state) isAbandoned(v *version) bool {
 	if v == s.current || v.refusal == nil {
 		return false
 	}
-	return s.current.isUsable() || (v.wrongPasswords > 0 && s.current.invalid == nil && s.current.user == v.user)
+	return s.current.isUsable() || (s.lockoutLimit > 0 && v.wasWrong && s.current.invalid == nil && s.current.user == v.user)
 }
 
 // nextTest begins the test that is due. If there is none, it returns when to ask again, or zero to wait for a change.
 func (s *state) nextTest(now time.Time) (test *Session, wakeAt time.Time) {
 	for _, v := range []*version{s.working, s.current} {
-		if v == nil || v.testAt.IsZero() || s.isAbandoned(v) || s.mustWaitForTurn(v) {
+		if v == nil || v.testAt.IsZero() || s.isAbandoned(v) {
 			continue
 		}
-		if v.testAt.After(now) {
-			wakeAt = earliest(wakeAt, v.testAt)
+		if at := latest(v.testAt, s.blockedUntil(now, v)); at.After(now) {
+			wakeAt = earliest(wakeAt, at)
 			continue
 		}
-		mayBeWrong := v.wrongPasswords > 0 || (v != s.current && v.refusal != nil)
-		atLimit := mayBeWrong && s.locksAccounts && s.wrongPasswords[v.user] >= wrongPasswordLimit
-		if atLimit || now.Before(v.noLoginBefore) {
+		if s.isAtLimit(v) || now.Before(v.noLoginBefore) {
 			v.rejectReason = "denied"
 			v.scheduleRetry(now)
 			wakeAt = earliest(wakeAt, v.testAt)
 			continue
 		}
-		test = s.begin(v)
+		test = s.begin(now, v)
 		test.isTest, test.isSuspicious = true, v.suspect
 		v.testAt, v.testedAt, v.suspect = time.Time{}, now, false
 		return test, time.Time{}

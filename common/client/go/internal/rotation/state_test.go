@@ -38,7 +38,7 @@ var start = time.Unix(1e9, 0)
 
 func newSimulation(t *testing.T) *simulation {
 	s := &simulation{t: t, now: start, stream: agent.State{Connects: 1}}
-	s.state = newState(slog.New(slog.NewTextHandler(&s.output, nil)))
+	s.state = newState(slog.New(slog.NewTextHandler(&s.output, nil)), 0)
 	s.database = func(*version) error { return nil }
 	s.agent = func(*request) error { return nil }
 	return s
@@ -68,7 +68,7 @@ func (s *simulation) login(session *Session) *Session {
 }
 
 func (s *simulation) connect() *Session {
-	return s.login(s.begin(s.choose(false)))
+	return s.login(s.begin(s.now, s.choose(false)))
 }
 
 // runUntil follows the wake-up times that the rules return, so a missing one shows as a missing event.
@@ -156,7 +156,7 @@ func TestOldVersionsAreKeptUntilTheirConnectionsClose(t *testing.T) {
 func TestLoginInProgressDelaysTheAcknowledgement(t *testing.T) {
 	s, first := connected(t, true)
 	delete(s.sessions, first)
-	slow := s.begin(s.choose(false))
+	slow := s.begin(s.now, s.choose(false))
 	s.publish(2, true)
 	s.runUntil(5)
 	s.login(slow)
@@ -219,31 +219,34 @@ func TestRefusedWorkingVersionIsRetriedAndKeptWithoutAReplacement(t *testing.T) 
 	}
 }
 
-func TestRetriesOfTheWorkingVersionDoNotLockTheAccount(t *testing.T) {
+func TestRetriesOfTheWorkingVersionStayBelowTheLockoutLimit(t *testing.T) {
 	t.Run("incomplete replacement", func(t *testing.T) {
 		s, _ := connected(t, false)
+		s.lockoutLimit = 4
 		s.publishIncomplete(2)
 		s.database = acceptOnly(0, &MySQLError{1045})
 		s.connect()
 		s.runUntil(3600)
-		s.expect("login", "0 login 1", "13 login 1", "73 login 1")
+		s.expect("login", "0 login 1", "10 login 1", "25 login 1")
 	})
 	t.Run("the newer password gets the attempts", func(t *testing.T) {
 		s, _ := connected(t, false)
+		s.lockoutLimit = 4
 		s.database = acceptOnly(0, &MySQLError{1045})
 		s.connect()
 		s.publish(2, false)
 		s.runUntil(3600)
-		s.expect("login", "0 login 1", "0 login 2", "13 login 2")
+		s.expect("login", "0 login 1", "0 login 2", "15 login 2")
 	})
 	t.Run("the newer password has used up the attempts", func(t *testing.T) {
 		s, _ := connected(t, false)
+		s.lockoutLimit = 4
 		s.database = acceptOnly(0, &MySQLError{1044})
 		s.connect()
 		s.database = func(v *version) error { return &MySQLError{map[int64]uint16{1: 1044, 2: 1045}[v.id]} }
 		s.publish(2, false)
 		s.runUntil(100)
-		s.expect("login 2", "0 login 2", "13 login 2", "73 login 2")
+		s.expect("login 2", "0 login 2", "10 login 2", "25 login 2")
 		s.runUntil(3600)
 		s.expect("login")
 	})
@@ -270,31 +273,56 @@ func TestMissingPrivilegeIsTestedOnceASecond(t *testing.T) {
 	s.expect("", "0 login 1", "0 reject suspect 1", "1 login 1", "1 reject suspect 1")
 }
 
-func TestOutdatedPasswordIsTriedThreeTimesOnMySQL(t *testing.T) {
+func TestWrongPasswordIsRetriedSlowlyUntilMySQLHeals(t *testing.T) {
 	s, _ := connected(t, false)
+	s.database = acceptOnly(0, &MySQLError{1045})
+	s.connect()
+	s.runUntil(210)
+	s.expect("login", "0 login 1", "10 login 1", "25 login 1", "85 login 1", "145 login 1", "205 login 1")
+	s.runUntil(3600)
+	s.database = acceptOnly(1, nil)
+	s.runUntil(3700)
+	s.expect("ack", "3625 ack 1")
+}
+
+func TestPreviousPasswordIsRetriedWhileTheCurrentOneIsWrong(t *testing.T) {
+	s, _ := connected(t, false)
+	s.database = acceptOnly(0, &MySQLError{1045})
+	s.publish(2, false)
+	s.runUntil(3600)
+	s.database = acceptOnly(1, &MySQLError{1045})
+	s.runUntil(3660)
+	if v := s.choose(false); v == nil || v.id != 1 {
+		t.Fatal("new connections must use version 1 again")
+	}
+}
+
+func TestLockoutLimitStopsRetriesUntilANewVersion(t *testing.T) {
+	s, _ := connected(t, false)
+	s.lockoutLimit = 4
 	s.database = acceptOnly(3, &MySQLError{1045})
 	s.connect()
 	s.runUntil(3600)
-	s.expect("login", "0 login 1", "13 login 1", "73 login 1")
+	s.expect("login", "0 login 1", "10 login 1", "25 login 1")
 	s.runUntil(3610)
-	s.expect("", "3603 reject denied 1", "3608 reject denied 1")
+	s.expect("", "3605 reject denied 1", "3610 reject denied 1")
 
 	s.publish(2, false)
 	s.runUntil(7200)
 	s.publish(3, false)
 	s.runUntil(7300)
 	s.expect("login", "3610 login 2", "7200 login 3")
-	if count := strings.Count(s.output.String(), "could lock the account"); count != 1 {
-		t.Fatalf("the error was logged %d times", count)
+	if count := strings.Count(s.output.String(), "waiting for a new version"); count != 2 {
+		t.Fatalf("the error was logged %d times for two versions", count)
 	}
 }
 
-func TestOutdatedPasswordIsTriedOnceAMinuteOnPostgreSQL(t *testing.T) {
+func TestWrongPasswordCausesNoPauseOnPostgreSQL(t *testing.T) {
 	s, _ := connected(t, false)
 	s.database = acceptOnly(0, pgError{state: "28P01"})
 	s.connect()
-	s.runUntil(200)
-	s.expect("login", "0 login 1", "13 login 1", "73 login 1", "133 login 1", "193 login 1")
+	s.runUntil(20)
+	s.expect("login", "0 login 1", "1 login 1", "2 login 1", "4 login 1", "8 login 1", "13 login 1", "18 login 1")
 }
 
 func TestWorkingPasswordResetsTheCountUntilTheDatabaseChanges(t *testing.T) {
@@ -309,17 +337,41 @@ func TestWorkingPasswordResetsTheCountUntilTheDatabaseChanges(t *testing.T) {
 	s.expect("login", "5 login 1", "5 login 2")
 }
 
-func TestOnlyLoginsWithoutLeaseTakeTurns(t *testing.T) {
-	for _, leased := range []bool{true, false} {
-		s, _ := connected(t, leased)
-		first := s.begin(s.current)
-		if s.mustWaitForTurn(s.current) == leased {
-			t.Fatalf("wrong decision with leased = %v", leased)
+func TestOnlyUnprovenPasswordsTakeTurns(t *testing.T) {
+	for name, test := range map[string]struct {
+		leased, waits bool
+		prepare       func(*simulation)
+	}{
+		"leased":    {leased: true, prepare: func(s *simulation) { s.runUntil(1) }},
+		"proven":    {prepare: func(*simulation) {}},
+		"old proof": {waits: true, prepare: func(s *simulation) { s.runUntil(1) }},
+		"replaced":  {waits: true, prepare: func(s *simulation) { s.publish(2, false) }},
+		"limit":     {waits: true, prepare: func(s *simulation) { s.lockoutLimit = 5; s.runUntil(1); s.connect() }},
+		"late success": {waits: true, prepare: func(s *simulation) {
+			late := s.begin(s.now, s.working)
+			s.finish(s.now, s.begin(s.now, s.working), &MySQLError{1045})
+			s.login(late)
+		}},
+	} {
+		s, _ := connected(t, test.leased)
+		test.prepare(s)
+		first := s.begin(s.now, s.working)
+		if s.blockedUntil(s.now, s.working).IsZero() == test.waits {
+			t.Errorf("%s: want waiting = %v", name, test.waits)
 		}
-		if s.login(first); s.mustWaitForTurn(s.current) {
-			t.Fatal("the turn was not given back")
+		if s.finish(s.now, first, errors.New("unreachable")); !s.blockedUntil(s.now, s.working).IsZero() {
+			t.Errorf("%s: the turn was not given back", name)
 		}
 	}
+}
+
+func TestHungLoginLosesItsTurnAfterASecond(t *testing.T) {
+	s, _ := connected(t, false)
+	s.runUntil(5)
+	s.begin(s.now, s.working)
+	s.publish(2, false)
+	s.runUntil(100)
+	s.expect("login", "6 login 2")
 }
 
 func TestErrorsAreClassified(t *testing.T) {

@@ -34,6 +34,25 @@ public final class Leasekeeper {
      * @return the pool
      */
     public static HikariDataSource manage(HikariConfig config, String secret, Path socket, String consumer) {
+        return manage(config, secret, socket, consumer, 0);
+    }
+
+    /**
+     * Like {@link #manage(HikariConfig, String, Path, String)}, for a MySQL account that locks after failed logins.
+     *
+     * @param config a configuration, or a {@code HikariDataSource} that has not started
+     * @param secret the name of a {@code secret} block in the agent's configuration
+     * @param socket the agent's socket, or null for the default
+     * @param consumer a consumer ID, or null for a random one
+     * @param lockoutLimit the number of failed logins that locks the account; if the secret has no lease, the pool stops one short
+     *     of it and waits for a new version; with 0 the pool never stops retrying
+     * @return the pool
+     */
+    public static HikariDataSource manage(HikariConfig config, String secret, Path socket, String consumer, int lockoutLimit) {
+        if (lockoutLimit < 0) {
+            throw new IllegalArgumentException(
+                    "lockoutLimit is negative; use the number of failed logins that locks the account, or 0");
+        }
         Agent agent = new Agent(socket != null ? socket : defaultSocket(), secret,
                 consumer != null ? consumer : "java-" + UUID.randomUUID());
         HikariSupport.check();
@@ -50,7 +69,7 @@ public final class Leasekeeper {
         if (pool.getDataSource() instanceof RotatingDataSource) {
             throw new IllegalStateException("the pool is already bound to a secret");
         }
-        RotatingDataSource source = new RotatingDataSource(pool, agent);
+        RotatingDataSource source = new RotatingDataSource(pool, agent, lockoutLimit);
         pool.setDataSource(source);
         pool.setExceptionOverride(source.exceptionHook());
         return pool;

@@ -20,14 +20,16 @@ final class RotatingDataSource implements DataSource {
 
     private final HikariDataSource pool;
     private final Agent agent;
+    private final int lockoutLimit;
     private final DataSource givenSource;
     private final SQLExceptionOverride hook;
     private volatile Rotation rotation;
     private DataSource driver;
 
-    RotatingDataSource(HikariDataSource pool, Agent agent) {
+    RotatingDataSource(HikariDataSource pool, Agent agent, int lockoutLimit) {
         this.pool = pool;
         this.agent = agent;
+        this.lockoutLimit = lockoutLimit;
         givenSource = pool.getDataSource();
         hook = hookBefore(pool.getExceptionOverride());
         // Checked before the pool starts as well, because HikariCP then writes the URL to its debug log.
@@ -68,7 +70,7 @@ final class RotatingDataSource implements DataSource {
                 SQLExceptionOverride configured = pool.getExceptionOverride();
                 Consumer<HikariPoolMXBean> onStart = configured == hook ? started -> { }
                         : HikariSupport.hookInstaller(hookBefore(configured));
-                rotation = new Rotation(pool, driver(), ConsumerIds.claim(agent, pool), onStart);
+                rotation = new Rotation(pool, driver(), ConsumerIds.claim(agent, pool), lockoutLimit, onStart);
                 rotation.start();
             }
         }

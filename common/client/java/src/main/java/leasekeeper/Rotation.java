@@ -35,6 +35,7 @@ final class Rotation {
     private static final long RETRY_MS = 1000;
     private static final long RECONNECT_MS = 250;
     private static final long POLL_MS = 50;
+    private static final long TURN_MS = 1000;
     private static final long KEEP_MS = 15_000;
     private static final long TEST_TIMEOUT_MS = 30_000;
 
@@ -76,12 +77,12 @@ final class Rotation {
     /** Runs once, on the reporting thread, after the pool has started. */
     private Consumer<HikariPoolMXBean> onStart;
 
-    Rotation(HikariDataSource pool, DataSource driver, Agent agent, Consumer<HikariPoolMXBean> onStart) {
+    Rotation(HikariDataSource pool, DataSource driver, Agent agent, int lockoutLimit, Consumer<HikariPoolMXBean> onStart) {
         this.pool = pool;
         this.driver = driver;
         this.agent = agent;
         this.onStart = onStart;
-        versions = new Versions(agent.secret());
+        versions = new Versions(agent.secret(), lockoutLimit);
     }
 
     void start() {
@@ -149,13 +150,10 @@ final class Rotation {
         return new SQLException("cannot get the secret " + agent.secret() + " from " + agent.socket() + ": " + cause, "08001");
     }
 
-    /**
-     * Versions without a lease log in one at a time, so that an outdated password costs their account one failure. A login that
-     * hangs loses its turn while the callers behind it still have time.
-     */
+    /** A login that hangs loses its turn while the callers behind it still have time. */
     private boolean hasTurn(Version version) {
-        long turnMs = Math.min(pool.getConnectionTimeout() / 4, TEST_TIMEOUT_MS);
-        return version.credentials().leased()
+        long turnMs = Math.min(pool.getConnectionTimeout() / 4, TURN_MS);
+        return !version.needsTurn(now())
                 || sessions.stream().allMatch(session -> session.connection != null || now() - session.startedAt >= turnMs);
     }
 
@@ -230,7 +228,7 @@ final class Rotation {
         Version before = versions.working();
         session.connection = connection;
         session.openedAt = now();
-        versions.recordSuccess(session.version, now());
+        versions.recordSuccess(session.version, session.startedAt, now());
         if (versions.working() != before) {
             switchedAt = now();
             evictedAt = null;
@@ -294,7 +292,7 @@ final class Rotation {
                 return;
             }
             if (!hasTurn(version) || pool.isClosed()) {
-                wait(RETRY_MS);
+                wait(POLL_MS);
                 return;
             }
             session = addSession(version);

@@ -34,12 +34,8 @@ final class SqlErrors {
         SUSPECT,
         OTHER;
 
-        boolean isWrongPassword() {
-            return this == WRONG_PASSWORD_MAY_LOCK || this == WRONG_PASSWORD;
-        }
-
         boolean isRefusal() {
-            return isWrongPassword() || this == REFUSED;
+            return this == WRONG_PASSWORD_MAY_LOCK || this == WRONG_PASSWORD || this == REFUSED;
         }
     }
 

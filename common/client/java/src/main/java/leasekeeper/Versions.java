@@ -17,9 +17,8 @@ final class Versions {
     private static final Logger LOG = LoggerFactory.getLogger(Leasekeeper.class);
     private static final long[] RETRY_MS = {1000, 1000, 2000, 4000, 5000};
     private static final long VERIFY_MS = 1000;
-    private static final long FIRST_PASSWORD_RETRY_MS = 10_000;
-    private static final long LATER_PASSWORD_RETRY_MS = 60_000;
-    private static final int MAX_WRONG_PASSWORDS = 3;
+    private static final long[] WRONG_PASSWORD_PAUSE_MS = {10_000, 15_000, 60_000};
+    private static final long PROOF_MS = 1000;
 
     /** A version, and what its logins have shown. */
     static final class Version {
@@ -32,10 +31,11 @@ final class Versions {
         private boolean needsVerification;
         private int retries;
         private long nextTest;
-        /** Only for a version without a lease: its wrong passwords since the user last logged in, and the resulting pause. */
-        private int wrongPasswords;
-        private boolean mayLock;
+        /** Whether the password has counted towards a lockout since the user last logged in, and the end of the resulting pause. */
+        private boolean wasWrong;
         private long nextLogin;
+        private long provenUntil = Long.MIN_VALUE;
+        private long refusedAt = Long.MIN_VALUE;
 
         private Version(Credentials credentials, long sequence, long now) {
             this.credentials = credentials;
@@ -48,12 +48,18 @@ final class Versions {
             return credentials;
         }
 
+        /** Unproven passwords log in one at a time, so that an outdated one costs its account only one failure. */
+        boolean needsTurn(long now) {
+            return !credentials.leased() && now >= provenUntil;
+        }
+
         boolean isOlderThan(Version other) {
             return other != null && sequence < other.sequence;
         }
     }
 
     private final String secret;
+    private final int lockoutLimit;
     /** The wrong passwords of each user name since its last login, as the server counts them. */
     private final Map<String, Integer> wrongPasswords = new HashMap<>();
     /** The last version that the agent sent, and the newest version that has logged in. */
@@ -63,8 +69,9 @@ final class Versions {
     private String pendingReject;
     private boolean needsRoom;
 
-    Versions(String secret) {
+    Versions(String secret, int lockoutLimit) {
         this.secret = secret;
+        this.lockoutLimit = lockoutLimit;
     }
 
     Version current() {
@@ -79,6 +86,9 @@ final class Versions {
         acknowledged = false; // A restarted agent repeats the version, and may have lost the acknowledgement.
         if (current != null && current.credentials.equals(credentials)) {
             return;
+        }
+        if (current != null) {
+            current.provenUntil = now;
         }
         current = new Version(credentials, current == null ? 0 : current.sequence + 1, now);
         pendingReject = null;
@@ -122,7 +132,7 @@ final class Versions {
             if (now < version.nextTest) {
                 continue;
             }
-            boolean stopped = version.mayLock && isAtLimit(version);
+            boolean stopped = isAtLimit(version);
             if (!stopped && now >= version.nextLogin) {
                 return version;
             }
@@ -143,8 +153,8 @@ final class Versions {
     private List<Version> awaitingTest() {
         List<Version> result = new ArrayList<>();
         if (working != null && working != current) {
-            // The same account with a newer password gets the few attempts that there are.
-            boolean superseded = working.wrongPasswords > 0 && isSameUser(working, current) && current.credentials.isComplete();
+            // If the attempts are limited, the newer password of an account gets them all.
+            boolean superseded = lockoutLimit > 0 && working.wasWrong && isSameUser(working, current) && current.credentials.isComplete();
             if (working.needsVerification || working.refusal != null && !isUsable(current) && !superseded) {
                 result.add(working);
             }
@@ -156,7 +166,11 @@ final class Versions {
         return result;
     }
 
-    void recordSuccess(Version version, long now) {
+    void recordSuccess(Version version, long startedAt, long now) {
+        // A login that began before the last refusal may have been accepted just before the password changed.
+        if (startedAt > version.refusedAt && lockoutLimit == 0) {
+            version.provenUntil = now + PROOF_MS;
+        }
         if (version.needsVerification) {
             reject(version, "suspect");
             version.nextTest = now + VERIFY_MS;
@@ -173,7 +187,7 @@ final class Versions {
         wrongPasswords.remove(version.credentials.username());
         for (Version other : new Version[] {version, working, current}) {
             if (isSameUser(version, other)) {
-                other.wrongPasswords = 0;
+                other.wasWrong = false;
                 other.nextLogin = now;
             }
         }
@@ -208,33 +222,33 @@ final class Versions {
             LOG.warn("{}: the database refused {}: {}", secret, version.credentials, error.getMessage());
         }
         version.refusal = error;
+        version.refusedAt = now;
+        version.provenUntil = now;
         version.needsVerification = false;
         reject(version, "denied");
         if (version == current) {
             acknowledged = false; // If the version works later, another acknowledgement withdraws the reject.
         }
-        if (failure.isWrongPassword() && !version.credentials.leased()) {
-            countWrongPassword(version, failure == Failure.WRONG_PASSWORD_MAY_LOCK, now);
+        if (failure == Failure.WRONG_PASSWORD_MAY_LOCK && !version.credentials.leased()) {
+            countWrongPassword(version, now);
         }
-        if (isFirst && version == working && version != current && !isAtLimit(current)) {
+        if (isFirst && version == working && version != current) {
             current.nextTest = now;
             current.nextLogin = now;
         }
     }
 
-    private void countWrongPassword(Version version, boolean mayLock, long now) {
-        wrongPasswords.merge(version.credentials.username(), 1, Integer::sum);
-        version.wrongPasswords++;
-        version.mayLock = mayLock;
-        boolean atLimit = isAtLimit(version);
-        version.nextLogin = now + (version.wrongPasswords > 1 || atLimit ? LATER_PASSWORD_RETRY_MS : FIRST_PASSWORD_RETRY_MS);
+    private void countWrongPassword(Version version, long now) {
+        int count = wrongPasswords.merge(version.credentials.username(), 1, Integer::sum);
+        version.wasWrong = true;
+        version.nextLogin = now + WRONG_PASSWORD_PAUSE_MS[Math.min(count, WRONG_PASSWORD_PAUSE_MS.length) - 1];
         if (isUsable(working) && isSameUser(version, working)) {
             // A login with the previous password resets the server's count.
             working.needsVerification = true;
             working.nextTest = now;
-        } else if (mayLock && atLimit) {
-            LOG.error("{}: {} is not tried again, because more wrong passwords could lock the account; "
-                    + "correct the secret, or correct the database's password and restart the program", secret, version.credentials);
+        } else if (isAtLimit(version)) {
+            LOG.error("{}: another failed login with {} would reach lockoutLimit; waiting for a new version; "
+                    + "correct the secret, or repair the account and restart the program", secret, version.credentials);
         }
     }
 
@@ -270,7 +284,8 @@ final class Versions {
     }
 
     private boolean isAtLimit(Version version) {
-        return version.wrongPasswords > 0 && wrongPasswords.getOrDefault(version.credentials.username(), 0) >= MAX_WRONG_PASSWORDS;
+        boolean mayBeWrong = version.wasWrong || version != current && version.refusal != null;
+        return mayBeWrong && lockoutLimit > 0 && wrongPasswords.getOrDefault(version.credentials.username(), 0) + 1 >= lockoutLimit;
     }
 
     private static void scheduleRetry(Version version, long now) {
