@@ -26,7 +26,8 @@ static struct store_secret *secret_of(const struct target *t)
         return NULL;
 }
 
-static int write_content(const struct config_output *cfg, const struct store_version *v, char **ret_error)
+static int write_content(const struct config_output *cfg, const struct store_version *v,
+                         struct place_receipt *ret_receipt, char **ret_error)
 {
         const struct format_settings settings = {cfg->field, cfg->password_file};
         const struct place place = {cfg->path, {cfg->uid, cfg->gid, cfg->mode}, cfg->allow_disk, cfg->in_place};
@@ -39,7 +40,7 @@ static int write_content(const struct config_output *cfg, const struct store_ver
         for (size_t i = 0; i < text.len; i++)
                 files[i] = (struct fs_file){text.files[i].name, secret_bytes(text.files[i].text),
                                             secret_len(text.files[i].text)};
-        err = place_write(&place, files, text.len, ret_error);
+        err = place_write(&place, files, text.len, ret_receipt, ret_error);
         formatted_done(&text);
         return err;
 }
@@ -51,6 +52,7 @@ static void write_block(struct target *t)
         const struct store_version *v = s ? store_current(s) : NULL;
         cleanup_json json_t *snapshot = NULL;
         cleanup_free char *error = NULL;
+        struct place_receipt receipt;
         int err;
 
         /* A version made for other parameters goes to no new file, and to none that more users can read than before. */
@@ -62,12 +64,12 @@ static void write_block(struct target *t)
         if (v->lease_id)
                 snapshot_add(&snapshot, store_name(s), v->number);
         target_save_ahead(t, snapshot);
-        err = write_content(b->cfg, v, &error);
+        err = write_content(b->cfg, v, &receipt, &error);
         if (err >= 0) {
                 if (t->error)
                         log_info("%s: %s written after an earlier failure", store_name(s), b->cfg->path);
                 b->owns_file = true;
-                target_written(t, snapshot, err != PLACE_SAME);
+                target_placed(t, snapshot, err != PLACE_SAME, &receipt);
         } else if (target_failed(t, mem_printf("writing %s for version %" PRIu64 " failed: %s", b->cfg->path, v->number,
                                                error ? error : fs_strerror(err)))) {
                 log_error("%s: %s: %s; the previous file is kept; retrying at least once a minute", b->cfg->where,

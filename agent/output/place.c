@@ -13,31 +13,72 @@
 #include "common/mem.h"
 
 #define STAMP_PRIME UINT64_C(0x100000001b3) /* of FNV-1a */
+#define STAMP_HEAD  4096
 
-static int check_memory(const struct place *p, char **ret_error)
+static uint64_t stamp_attributes(const struct stat *st, unsigned attributes)
 {
-        bool memory;
+        uint64_t stamp = STAMP_PRIME + (attributes & PLACE_USER ? st->st_uid : 0);
+
+        stamp = stamp * STAMP_PRIME + (attributes & PLACE_GROUP ? st->st_gid : 0);
+        return stamp * STAMP_PRIME + (attributes & PLACE_MODE ? st->st_mode : 0);
+}
+
+/* Timestamps are coarser than a quick overwrite, so the start of the content counts too, if the agent may read it. */
+static uint64_t stamp_from(const struct stat *st, unsigned attributes, const unsigned char *bytes, size_t len)
+{
+        uint64_t stamp = stamp_attributes(st, attributes);
+
+        if (!S_ISREG(st->st_mode))
+                return stamp;
+        stamp ^= ((st->st_ino * STAMP_PRIME + st->st_size) * STAMP_PRIME + st->st_mtim.tv_sec) * STAMP_PRIME +
+                 st->st_mtim.tv_nsec;
+        for (size_t i = 0; i < len && i < STAMP_HEAD; i++)
+                stamp = (stamp ^ bytes[i]) * STAMP_PRIME;
+        return stamp;
+}
+
+/* If the directory is not open, the nearest one that exists is checked by name. */
+static int check_memory(const struct place *p, struct fs_place *at, char **ret_error)
+{
         int err;
 
         if (p->allow_disk)
                 return 0;
-        err = fs_is_memory(p->path, &memory);
-        if (err < 0 || memory)
+        err = at->folder_fd >= 0 ? fs_place_check_memory(at) : fs_is_memory(p->path, &at->is_memory);
+        if (err < 0 || at->is_memory)
                 return err;
         *ret_error = mem_strdup("it is on a disk; put it on a tmpfs, or set allow_disk = true");
         return -EXDEV;
 }
 
-static int write_file(const struct place *p, const struct fs_file *file)
+/* On a disk, closing the file may still change its timestamp. The agent may be unable to read a file that it gave away. */
+static int replace_file(const struct place *p, const struct fs_place *at, const struct fs_file *file,
+                        struct place_receipt *ret_receipt)
 {
-        bool same;
-        int r;
+        struct stat st;
+        int r = fs_place_write(at, file->bytes, file->len, &p->owner, &st);
 
-        if (fs_same_content(p->path, file->bytes, file->len, &p->owner, &same) == 0 && same)
+        if (r == 0 && at->is_memory && p->owner.uid == (uid_t)-1 && (st.st_mode & S_IRUSR))
+                *ret_receipt = (struct place_receipt){stamp_from(&st, PLACE_ALL, file->bytes, file->len),
+                                                      {st.st_uid, st.st_gid, st.st_mode & 0777}};
+        return r;
+}
+
+/* The link rule may refuse the directory and still allow the file, so a failure to open it only rules out a replacement. */
+static int write_file(const struct place *p, const struct fs_file *file, struct place_receipt *ret_receipt,
+                      char **ret_error)
+{
+        __attribute__((cleanup(fs_place_close))) struct fs_place at = FS_PLACE_NONE;
+        int opened = fs_place_open(p->path, &at), r = check_memory(p, &at, ret_error);
+        bool same = opened < 0 || fs_place_has_size(&at, file->len);
+
+        if (r < 0)
+                return r;
+        if (same && fs_same_content(p->path, file->bytes, file->len, &p->owner, &same) == 0 && same)
                 return PLACE_SAME;
         r = p->in_place ? fs_overwrite(p->path, file->bytes, file->len, &p->owner) : FS_NOT_OVERWRITTEN;
         if (r == FS_NOT_OVERWRITTEN)
-                r = fs_write_whole(p->path, file->bytes, file->len, &p->owner);
+                r = opened < 0 ? opened : replace_file(p, &at, file, ret_receipt);
         return !p->in_place && fs_forbids_rename(r) && fs_overwrite(p->path, file->bytes, file->len, &p->owner) == 0
                        ? 0
                        : r;
@@ -60,9 +101,16 @@ static int write_directory(const struct place *p, const struct fs_file *files, s
         return same ? PLACE_SAME : fs_swap_directory(p->path, files, len, &p->owner);
 }
 
-static int write_content(const struct place *p, const struct fs_file *files, size_t len)
+static int write_content(const struct place *p, const struct fs_file *files, size_t len,
+                         struct place_receipt *ret_receipt, char **ret_error)
 {
-        return files[0].name ? write_directory(p, files, len) : write_file(p, files);
+        int r;
+
+        *ret_receipt = (struct place_receipt){0};
+        if (!files[0].name)
+                return write_file(p, files, ret_receipt, ret_error);
+        r = check_memory(p, &FS_PLACE_NONE, ret_error);
+        return r < 0 ? r : write_directory(p, files, len);
 }
 
 /* Return: new, or NULL if the agent may give a file to this owner. */
@@ -80,18 +128,17 @@ static char *explain_owner(const struct fs_owner *owner)
         return NULL;
 }
 
-int place_write(const struct place *p, const struct fs_file *files, size_t len, char **ret_error)
+int place_write(const struct place *p, const struct fs_file *files, size_t len, struct place_receipt *ret_receipt,
+                char **ret_error)
 {
-        int err = check_memory(p, ret_error);
+        int err = write_content(p, files, len, ret_receipt, ret_error);
 
-        if (err == 0)
-                err = write_content(p, files, len);
         if (err == -ENOENT) { /* a tmpfs is empty after each boot: the folders above are made again */
                 cleanup_free char *copy = mem_strdup(p->path);
 
                 err = fs_mkdir_parents(dirname(copy), 0755);
                 if (err == 0)
-                        err = write_content(p, files, len);
+                        err = write_content(p, files, len, ret_receipt, ret_error);
         }
         if (err == -EPERM)
                 *ret_error = explain_owner(&p->owner);
@@ -103,19 +150,10 @@ int place_remove(const char *path, bool is_directory)
         return is_directory ? fs_remove_directory(path) : fs_remove_file(path);
 }
 
-static uint64_t stamp_attributes(const struct stat *st, unsigned attributes)
-{
-        uint64_t stamp = STAMP_PRIME + (attributes & PLACE_USER ? st->st_uid : 0);
-
-        stamp = stamp * STAMP_PRIME + (attributes & PLACE_GROUP ? st->st_gid : 0);
-        return stamp * STAMP_PRIME + (attributes & PLACE_MODE ? st->st_mode : 0);
-}
-
-/* Timestamps are coarser than a quick overwrite, so the start of the content counts too, if the agent may read it. */
 static uint64_t stamp_of(const char *path, unsigned attributes, struct stat *ret_st)
 {
         int fd = fs_open(path, O_RDONLY, FS_FOLLOW, ret_st);
-        unsigned char head[4096];
+        unsigned char head[STAMP_HEAD];
         uint64_t stamp;
         ssize_t len;
 
@@ -123,18 +161,11 @@ static uint64_t stamp_of(const char *path, unsigned attributes, struct stat *ret
                 ret_st->st_mode = 0;
                 return 0;
         }
-        stamp = stamp_attributes(ret_st, attributes);
-        if (!S_ISREG(ret_st->st_mode))
-                return stamp;
-        stamp ^= ((ret_st->st_ino * STAMP_PRIME + ret_st->st_size) * STAMP_PRIME + ret_st->st_mtim.tv_sec) *
-                         STAMP_PRIME +
-                 ret_st->st_mtim.tv_nsec;
         if (fd < 0)
-                return stamp;
+                return stamp_from(ret_st, attributes, NULL, 0);
         len = read(fd, head, sizeof(head));
         close(fd);
-        for (ssize_t i = 0; i < len; i++)
-                stamp = (stamp ^ head[i]) * STAMP_PRIME;
+        stamp = stamp_from(ret_st, attributes, head, len < 0 ? 0 : (size_t)len);
         explicit_bzero(head, sizeof(head));
         return stamp;
 }

@@ -20,11 +20,16 @@ struct place {
         bool in_place;         /* an existing file is overwritten, not replaced */
 };
 
+struct place_receipt { /* What place_stamp() with PLACE_ALL would return just after a write. */
+        uint64_t stamp; /* 0: it is not known without reading the file. */
+        struct fs_owner owner;
+};
+
 /*
  * files: one without a name is the file itself; those with a name stand in a directory. Folders above are made where they are missing.
  * Return: 0; PLACE_SAME; -errno, with more about it in ret_error (new) or NULL there.
  */
-int place_write(const struct place *p, const struct fs_file *files, size_t len, char **ret_error);
+int place_write(const struct place *p, const struct fs_file *files, size_t len, struct place_receipt *ret_receipt, char **ret_error);
 int place_remove(const char *path, bool is_directory); /* 0 also where there is nothing */
 /*
  * Return: a number that changes when the file, or a file in the directory, is replaced or modified, or when one of the given

@@ -50,11 +50,16 @@ bool restore_is_intact(const struct target *t)
 }
 
 /* New content does not reset the back-off. Only a file that stays intact does. */
-void restore_on_written(struct target *t, bool is_changed)
+void restore_on_written(struct target *t, bool is_changed, const struct place_receipt *receipt)
 {
         bool runs_actions = is_changed && t->delivery.actions_len > 0;
 
-        accept_file(t);
+        if (receipt && receipt->stamp != 0) {
+                t->stamp = receipt->stamp;
+                remember_owner(t, &receipt->owner);
+        } else {
+                accept_file(t);
+        }
         if (t->restore == RESTORE_DUE || t->restore == RESTORE_WAITING)
                 t->restore = runs_actions ? RESTORE_DONE : RESTORE_NONE;
 }

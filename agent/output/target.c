@@ -91,12 +91,13 @@ void target_changed(struct target *t, uint64_t quiet_usec, uint64_t most_usec)
         schedule(t);
 }
 
-static void end_attempt(struct target *t, char *error)
+static void end_attempt(struct target *t, char *error, bool is_saved)
 {
         mem_free(t->error);
         t->error = error;
         dependencies_end(t, t->delivery.state == DELIVERY_WRITTEN);
-        target_save(t);
+        if (!is_saved)
+                target_save(t);
         schedule(t);
         actions_wake(t);
 }
@@ -104,7 +105,7 @@ static void end_attempt(struct target *t, char *error)
 void target_missing(struct target *t)
 {
         delivery_on_missing(&t->delivery);
-        end_attempt(t, NULL);
+        end_attempt(t, NULL, false);
 }
 
 void target_delay(struct target *t)
@@ -121,7 +122,7 @@ bool target_failed(struct target *t, char *error)
         delivery_on_failed(&t->delivery,
                            (struct instant){.boot_usec = clock_boottime_usec(), .random = backoff_random()});
         target_delay(t);
-        end_attempt(t, error);
+        end_attempt(t, error, false);
         if (is_first)
                 alerts_raise(t);
         return is_first;
@@ -146,23 +147,31 @@ static void tell_hooks_of_first_file(const struct target *t)
         }
 }
 
-void target_written(struct target *t, json_t *snapshot, bool is_changed)
+void target_placed(struct target *t, json_t *snapshot, bool is_changed, const struct place_receipt *receipt)
 {
+        /* Without leases and actions, nothing is held, and the record that was saved ahead is final. */
+        bool is_saved = receipt && !snapshot && !t->delivery.written && t->delivery.actions_len == 0;
+
         if (is_changed) {
                 tell_hooks_of_first_file(t);
                 t->round = t->group->all->round;
         }
         t->is_delayed = false;
-        restore_on_written(t, is_changed);
+        restore_on_written(t, is_changed, receipt);
         delivery_on_written(&t->delivery, snapshot, is_changed);
-        end_attempt(t, NULL);
+        end_attempt(t, NULL, is_saved);
+}
+
+void target_written(struct target *t, json_t *snapshot, bool is_changed)
+{
+        target_placed(t, snapshot, is_changed, NULL);
 }
 
 void target_reset(struct target *t)
 {
         delivery_done(&t->delivery);
         alerts_set(t, NULL, false);
-        end_attempt(t, NULL);
+        end_attempt(t, NULL, false);
 }
 
 /* --- which targets there are --- */

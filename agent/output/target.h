@@ -17,6 +17,7 @@ struct alerts;
 struct config_hook;
 struct config_hooks;
 struct metric_rows;
+struct place_receipt;
 struct target;
 struct target_group;
 
@@ -146,6 +147,8 @@ void target_delay(struct target *t); /* An attempt lacks a secret. target_failed
 void target_missing(struct target *t);
 bool target_failed(struct target *t, char *error); /* steals error. Return: is it the first failure of a series? */
 void target_written(struct target *t, json_t *snapshot, bool is_changed);
+/* The same after target_save_ahead() and place_write(), whose work it does not repeat. */
+void target_placed(struct target *t, json_t *snapshot, bool is_changed, const struct place_receipt *receipt);
 void target_reset(struct target *t); /* Its file is gone: it has no actions, holds or record any more. */
 
 /* --- target_record.c --- */
@@ -159,7 +162,7 @@ void target_put_record(struct targets *all, const char *key, json_t *record, uin
 void target_unpack(const json_t *record, const char *name, struct delivery *d); /* d: DELIVERY_INIT before */
 
 /* --- restore.c: files that somebody deletes or overwrites --- */
-void restore_on_written(struct target *t, bool is_changed);
+void restore_on_written(struct target *t, bool is_changed, const struct place_receipt *receipt);
 void restore_check(struct target *t); /* plans a write if the file is damaged and is to be restored */
 bool restore_is_intact(const struct target *t);
 /* Return: true if a retried action must wait, because its file is being written again. */

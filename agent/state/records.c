@@ -109,7 +109,7 @@ int records_put(struct records *r, const char *key, json_t *record, uint64_t *di
 {
         cleanup_free char *line = r->path && (record || *digest) ? line_of(key, record) : NULL;
         uint64_t next = line && record ? digest_of(line) : 0;
-        off_t err;
+        int err;
 
         if (!line || next == *digest)
                 return 0;
@@ -118,7 +118,7 @@ int records_put(struct records *r, const char *key, json_t *record, uint64_t *di
                 err = erase(r, line);
         if (err < 0) {
                 (void)fs_append(r->marker, "", 0);
-                r->error = (int)err;
+                r->error = err;
                 return r->error;
         }
         r->obsolete += (size_t)(*digest != 0) + !record;

@@ -49,6 +49,11 @@ static void to_parent(char *path)
         slash[slash == path ? 1 : 0] = '\0';
 }
 
+static bool is_memory(const struct statfs *fs)
+{
+        return fs->f_type == TMPFS_MAGIC || fs->f_type == RAMFS_MAGIC;
+}
+
 int fs_is_memory(const char *path, bool *ret_memory)
 {
         cleanup_free char *at = NULL;
@@ -70,7 +75,7 @@ int fs_is_memory(const char *path, bool *ret_memory)
         }
         if (statfs(at, &fs) < 0)
                 return -errno;
-        *ret_memory = fs.f_type == TMPFS_MAGIC || fs.f_type == RAMFS_MAGIC;
+        *ret_memory = is_memory(&fs);
         return 0;
 }
 
@@ -134,6 +139,23 @@ void fs_place_close(struct fs_place *place)
         place->folder_fd = -1;
 }
 
+int fs_place_check_memory(struct fs_place *place)
+{
+        struct statfs fs;
+
+        if (fstatfs(place->folder_fd, &fs) < 0)
+                return -errno;
+        place->is_memory = is_memory(&fs);
+        return 0;
+}
+
+bool fs_place_has_size(const struct fs_place *place, size_t len)
+{
+        struct stat st;
+
+        return fstatat(place->folder_fd, place->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && (uint64_t)st.st_size == len;
+}
+
 int fs_temporary_name(const char *name, char ret_temporary[NAME_MAX + 1])
 {
         uint64_t bits;
@@ -181,9 +203,10 @@ static int set_owner(int fd, const struct fs_owner *owner)
         return fchmod(fd, owner->mode & 0777) < 0 ? -errno : 0;
 }
 
-int fs_write_new(int folder_fd, const char *name, const void *bytes, size_t len, const struct fs_owner *owner)
+static int write_new(const struct fs_place *place, const char *name, const void *bytes, size_t len,
+                     const struct fs_owner *owner, struct stat *ret_st)
 {
-        int fd = openat(folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+        int fd = openat(place->folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
         int r;
 
         if (fd < 0)
@@ -191,31 +214,46 @@ int fs_write_new(int folder_fd, const char *name, const void *bytes, size_t len,
         r = write_all(fd, bytes, len);
         if (r == 0)
                 r = set_owner(fd, owner);
-        if (r == 0 && fsync(fd) < 0)
+        if (r == 0 && !place->is_memory && fsync(fd) < 0)
+                r = -errno;
+        if (r == 0 && ret_st && fstat(fd, ret_st) < 0)
                 r = -errno;
         /* NFS and quotas report a full disk as late as here. */
         if (close(fd) < 0 && r == 0)
                 r = -errno;
         if (r < 0)
-                unlinkat(folder_fd, name, 0);
+                unlinkat(place->folder_fd, name, 0);
+        return r;
+}
+
+int fs_write_new(int folder_fd, const char *name, const void *bytes, size_t len, const struct fs_owner *owner)
+{
+        return write_new(&(struct fs_place){.folder_fd = folder_fd}, name, bytes, len, owner, NULL);
+}
+
+int fs_place_write(const struct fs_place *place, const void *bytes, size_t len, const struct fs_owner *owner,
+                   struct stat *ret_st)
+{
+        char temporary[NAME_MAX + 1];
+        int r = fs_temporary_name(place->name, temporary);
+
+        if (r == 0)
+                r = write_new(place, temporary, bytes, len, owner, ret_st);
+        if (r == 0 && renameat(place->folder_fd, temporary, place->folder_fd, place->name) < 0) {
+                r = -errno;
+                unlinkat(place->folder_fd, temporary, 0);
+        }
+        /* Every reader has the new file by now: a folder that cannot be synced only matters to a disk that loses power. */
+        if (r == 0 && !place->is_memory)
+                (void)fsync(place->folder_fd);
         return r;
 }
 
 /* Closes place. */
 static int replace(struct fs_place place, const void *bytes, size_t len, const struct fs_owner *owner)
 {
-        char temporary[NAME_MAX + 1];
-        int r = fs_temporary_name(place.name, temporary);
+        int r = fs_place_write(&place, bytes, len, owner, NULL);
 
-        if (r == 0)
-                r = fs_write_new(place.folder_fd, temporary, bytes, len, owner);
-        if (r == 0 && renameat(place.folder_fd, temporary, place.folder_fd, place.name) < 0) {
-                r = -errno;
-                unlinkat(place.folder_fd, temporary, 0);
-        }
-        /* Every reader has the new file by now: a folder that cannot be synced only matters to a disk that loses power. */
-        if (r == 0)
-                (void)fsync(place.folder_fd);
         fs_place_close(&place);
         return r;
 }
@@ -238,6 +276,7 @@ int fs_write_reserved(const char *path, const void *bytes, size_t len)
         struct fs_place place = FS_PLACE_NONE;
         int r = open_any_place(path, &place);
 
+        place.is_memory = true;
         return r < 0 ? r : replace(place, bytes, len, &(struct fs_owner){(uid_t)-1, (gid_t)-1, 0600});
 }
 
@@ -303,25 +342,28 @@ int fs_remove_file(const char *path)
         return r == -ENOENT ? 0 : r;
 }
 
-static off_t append(int fd, const void *bytes, size_t len)
+/* After a short write, the next one usually fails and gives the reason. */
+static int append(int fd, const char *bytes, size_t len)
 {
-        off_t before = lseek(fd, 0, SEEK_END);
+        ssize_t done = TEMP_FAILURE_RETRY(write(fd, bytes, len));
+        off_t end;
         int r;
 
-        if (before < 0)
+        if (done < 0)
                 return -errno;
-        r = write_all(fd, bytes, len);
-        if (r == 0 && fsync(fd) < 0)
-                r = -errno;
+        if ((size_t)done == len)
+                return 0;
+        end = lseek(fd, 0, SEEK_END);
+        r = write_all(fd, bytes + done, len - (size_t)done);
         if (r < 0)
-                (void)!ftruncate(fd, before);
-        return r < 0 ? r : before;
+                (void)!ftruncate(fd, end - done);
+        return r;
 }
 
-off_t fs_append(const char *path, const void *bytes, size_t len)
+int fs_append(const char *path, const void *bytes, size_t len)
 {
-        int fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, 0600);
-        off_t r;
+        int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, 0600);
+        int r;
 
         if (fd < 0)
                 return -errno;

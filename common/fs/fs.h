@@ -4,6 +4,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <sys/stat.h>
@@ -58,7 +59,8 @@ void fs_keep_umask(void); /* The present umask applies to all later calls of fs_
  * fchmod, fsync, rename. On failure what was there stands, and no temporary is left. -ELOOP: its folder lies behind a symlink of another
  * user. */
 int fs_write_whole(const char *path, const void *bytes, size_t len, const struct fs_owner *owner);
-int fs_write_reserved(const char *path, const void *bytes, size_t len); /* the same with mode 0600, in the reserved directory */
+/* The same with mode 0600, in the reserved directory. That is in memory, so nothing is synced. */
+int fs_write_reserved(const char *path, const void *bytes, size_t len);
 /*
  * Writes into an existing regular file of root, this user or owner->uid, so that a bind mount of it sees the change. A reader can
  * see a mix of old and new. Return: 0; FS_NOT_OVERWRITTEN if there is no such file, or it cannot be opened or given its owner; -errno.
@@ -67,8 +69,8 @@ int fs_write_reserved(const char *path, const void *bytes, size_t len); /* the s
 int fs_overwrite(const char *path, const void *bytes, size_t len, const struct fs_owner *owner);
 bool fs_forbids_rename(int error); /* Might fs_overwrite() work after this result of fs_write_whole()? */
 int fs_remove_file(const char *path); /* which need not be there; -ELOOP: its folder is behind a link of somebody else */
-/* Adds all of it or nothing to a file with one writer, in a private folder; a new one is 0600. Return: its length before; -errno. */
-off_t fs_append(const char *path, const void *bytes, size_t len);
+/* Adds all of it or nothing to a file with one writer, in the reserved directory. A new file has mode 0600. */
+int fs_append(const char *path, const void *bytes, size_t len);
 /* New: where a path leads that is a symlink of root or of this user; else the path itself. */
 char *fs_follow_links(const char *path);
 /* Removes the temporaries that a killed process left in a folder, which need not be there. Before the first writing: it would take
@@ -85,6 +87,22 @@ char **fs_list_names(const char *folder, const char *prefix, const char *suffix)
 /* Of a regular file, links are followed: new, NUL added. -EMSGSIZE past max; -EISDIR; -EINVAL for a FIFO, a socket, a device.
  * Not for secrets (secret_read_file). */
 int fs_read_whole(const char *path, size_t max, char **ret_bytes, size_t *ret_len);
+
+/* A file's directory, resolved once for several operations. The file need not exist. */
+struct fs_place {
+        int folder_fd;
+        bool is_memory; /* fs_place_check_memory() has found tmpfs or ramfs, where fsync(2) does nothing. */
+        char name[NAME_MAX + 1];
+};
+
+#define FS_PLACE_NONE ((struct fs_place){.folder_fd = -1})
+
+int fs_place_open(const char *path, struct fs_place *ret_place); /* -EINVAL for "/" or ".."; -FS_RESERVED */
+void fs_place_close(struct fs_place *place);
+int fs_place_check_memory(struct fs_place *place);
+bool fs_place_has_size(const struct fs_place *place, size_t len);
+/* As fs_write_whole(). ret_st, which may be NULL, describes the new file before it was closed and renamed. */
+int fs_place_write(const struct fs_place *place, const void *bytes, size_t len, const struct fs_owner *owner, struct stat *ret_st);
 
 struct fs_file {
         const char *name; /* borrowed: no slash */

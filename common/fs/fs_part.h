@@ -7,13 +7,6 @@
 #include <limits.h>
 #include <stdbool.h>
 
-struct fs_place {
-        int folder_fd;
-        char name[NAME_MAX + 1]; /* last part of the path */
-};
-
-#define FS_PLACE_NONE ((struct fs_place){.folder_fd = -1})
-
 int fs_folder_open(const char *path); /* Return: the descriptor, with O_PATH if the directory cannot be listed; -errno. */
 int fs_place_follow(const char *path, struct fs_place *ret_place); /* as fs_place_open(), but follows a link at the end */
 /* Does user own the open file, or does its mode or ACL give user this access? access consists of S_IROTH, S_IWOTH and S_IXOTH. */
@@ -23,8 +16,6 @@ gid_t fs_implied_group(int fd, const struct stat *directory, uid_t user);
 bool fs_may_be_unmapped(uid_t owner); /* In a user namespace, all unmapped users appear under one ID. */
 bool fs_is_reserved(const struct stat *folder);
 bool fs_is_trusted(uid_t owner);
-int fs_place_open(const char *path, struct fs_place *ret_place); /* the folder of a path that may not exist; -EINVAL for "/" or ".."; -FS_RESERVED */
-void fs_place_close(struct fs_place *place);
 int fs_temporary_name(const char *name, char ret_temporary[NAME_MAX + 1]); /* ".NAME.RANDOM"; -ENAMETOOLONG */
 bool fs_is_temporary_of(const char *entry, const char *name);              /* name NULL: of any */
 

@@ -5,12 +5,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -150,13 +152,23 @@ static void a_file_is_the_old_or_the_new_one(void **state)
 
 static void all_is_appended_or_nothing(void **state)
 {
+        struct rlimit before;
+        int r;
+
         assert_int_equal(fs_append(path, "old", 3), 0);
-        for (int step = 0; step < 2; step++) { /* to write and to sync */
-                fail_at(step);
-                assert_int_equal(fs_append(path, "new", 3), -EIO);
-                assert_content(path, "old", step);
-        }
-        assert_int_equal(fs_append(path, "new", 3), 3);
+        fail_at(0);
+        assert_int_equal(fs_append(path, "new", 3), -EIO);
+        assert_content(path, "old", 0);
+
+        signal(SIGXFSZ, SIG_IGN);
+        assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
+        assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){5, before.rlim_max}), 0);
+        r = fs_append(path, "new", 3);
+        assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
+        assert_int_equal(r, -EFBIG);
+        assert_content(path, "old", 1);
+
+        assert_int_equal(fs_append(path, "new", 3), 0);
         assert_content(path, "oldnew", -1);
         (void)state;
 }
