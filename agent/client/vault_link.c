@@ -172,6 +172,8 @@ static void pump(struct vault_link *link)
                 vault_queue_sent(&link->queue, c);
                 send_now(link, c);
         }
+        if (vault_queue_take_drained(&link->queue))
+                mem_trim();
         if (has_others) /* a node that hangs is to be left before all that it was asked has timed out */
                 wait = usec_min(wait, vault_queue_pass_late(&link->queue));
         if (wait != USEC_NEVER)
@@ -634,6 +636,8 @@ static void learn(struct vault_link *link, const struct link_call *c, const stru
 {
         if (c->route.by_leader && is_refusal(reply)) /* The server may have refused the index that forces forwarding. */
                 vault_nodes_set_cluster(link->nodes, NULL);
+        if (http->status == 429)
+                vault_queue_on_throttled(&link->queue);
         /* In both cases the standby's own health would be good. */
         if (reply->node_word == VAULT_NODE_NO_LEADER || c->active_address)
                 link->probe_op = VAULT_TOKEN_LOOKUP;
@@ -725,7 +729,7 @@ struct vault_link *vault_link_new(struct loop *loop, const struct config_vault *
                 link->namespace_header = mem_printf("X-Vault-Namespace: %s", config->namespace_);
         if (config->login_namespace)
                 link->login_namespace_header = mem_printf("X-Vault-Namespace: %s", config->login_namespace);
-        vault_queue_init(&link->queue, config->rate_limit, config->rate_burst);
+        vault_queue_init(&link->queue, config->rate_limit, config->rate_burst, config->is_rate_set);
         link->pump_timer = loop_timer_new(loop, on_pump, link);
         link->probe_timer = loop_timer_new(loop, on_probe_due, link);
         link->open = true;

@@ -26,6 +26,7 @@ struct vault_link;
 enum link_class {
         LINK_TOKEN,
         LINK_URGENT,
+        LINK_FIRST_READ, /* The first attempt to read a KV secret. The default rate limit applies to it only after a 429. */
         LINK_RENEW,
         LINK_DOUBT,
         LINK_MINT,

@@ -6,6 +6,8 @@
 
 #define IN_FLIGHT_SLOW_MAX 6 /* mints and look-ups: they hang where a database behind Vault does */
 #define IN_FLIGHT_OF_ONE   4 /* of those, by class */
+#define LONG_LEN           256
+#define THROTTLED_USEC     (600 * USEC_PER_SEC)
 
 static void list_add(struct call_list *l, struct link_call *c)
 {
@@ -23,23 +25,51 @@ static void list_remove(struct call_list *l, struct link_call *c)
         l->len--;
 }
 
-void vault_queue_init(struct vault_queue *q, double rate, double burst)
+void vault_queue_init(struct vault_queue *q, double rate, double burst, bool paces_first_reads)
 {
         *q = (struct vault_queue){.rate = rate, .burst = burst < 1 ? 1 : burst};
         q->tokens = q->burst;
         q->look_up_tokens = q->burst / 4 + 1;
         q->refilled_usec = clock_boottime_usec();
+        q->paced_until_usec = paces_first_reads ? USEC_NEVER : 0;
+}
+
+void vault_queue_on_throttled(struct vault_queue *q)
+{
+        uint64_t now_usec = clock_boottime_usec();
+
+        if (now_usec >= q->paced_until_usec && q->waiting[LINK_FIRST_READ].len > 0)
+                q->tokens = 0; /* The unpaced reads were the burst. */
+        q->paced_until_usec = usec_max(q->paced_until_usec, now_usec + THROTTLED_USEC);
+}
+
+static bool is_paced(const struct vault_queue *q, enum link_class k)
+{
+        return q->rate > 0 && (k != LINK_FIRST_READ || q->refilled_usec < q->paced_until_usec);
+}
+
+bool vault_queue_take_drained(struct vault_queue *q)
+{
+        if (!q->was_long || q->flying.len > q->late_len)
+                return false;
+        for (enum link_class k = 0; k < LINK_CLASSES; k++)
+                if (q->waiting[k].len > 0)
+                        return false;
+        q->was_long = false;
+        return true;
 }
 
 void vault_queue_add(struct vault_queue *q, struct link_call *c)
 {
         list_add(&q->waiting[c->class], c);
+        q->was_long = q->was_long || q->waiting[c->class].len >= LONG_LEN;
 }
 
 void vault_queue_sent(struct vault_queue *q, struct link_call *c)
 {
         list_remove(&q->waiting[c->class], c);
-        q->tokens -= 1;
+        if (is_paced(q, c->class))
+                q->tokens -= 1;
         if (c->class == LINK_LOOK_UP)
                 q->look_up_tokens -= 1;
         list_add(&q->flying, c);
@@ -106,23 +136,23 @@ static uint64_t usec_for(double tokens, double rate)
 
 struct link_call *vault_queue_pick(struct vault_queue *q, uint64_t *ret_wait_usec)
 {
-        bool limited = q->rate > 0;
         uint64_t late_usec = vault_queue_pass_late(q);
 
         refill(q);
         *ret_wait_usec = USEC_NEVER;
         for (enum link_class k = 0; k < LINK_CLASSES; k++) {
                 struct link_call *c = q->waiting[k].head;
+                bool limited = is_paced(q, k);
 
                 if (!c)
                         continue;
                 if (!has_place(q, k)) {
-                        *ret_wait_usec = late_usec;
+                        *ret_wait_usec = usec_min(*ret_wait_usec, late_usec);
                         continue;
                 }
                 if (limited && q->tokens < 1) {
                         *ret_wait_usec = usec_min(*ret_wait_usec, usec_for(q->tokens, q->rate));
-                        return NULL;
+                        continue;
                 }
                 if (limited && k == LINK_LOOK_UP && q->look_up_tokens < 1) {
                         *ret_wait_usec = usec_min(*ret_wait_usec, usec_for(q->look_up_tokens, q->rate / 4));

@@ -52,9 +52,13 @@ struct vault_queue {
         unsigned late_len;
         double rate, burst, tokens, look_up_tokens;
         uint64_t refilled_usec;
+        uint64_t paced_until_usec; /* Until then, the rate limit applies to LINK_FIRST_READ too. */
+        bool was_long;
 };
 
-void vault_queue_init(struct vault_queue *q, double rate, double burst); /* rate 0: without limit */
+void vault_queue_init(struct vault_queue *q, double rate, double burst, bool paces_first_reads); /* rate 0: without limit */
+void vault_queue_on_throttled(struct vault_queue *q);                    /* Vault has responded with 429. */
+bool vault_queue_take_drained(struct vault_queue *q);                    /* True once, when a long queue has emptied. */
 void vault_queue_add(struct vault_queue *q, struct link_call *c);        /* waits from now on */
 void vault_queue_sent(struct vault_queue *q, struct link_call *c);       /* waited, and is on its way from now on */
 void vault_queue_remove(struct vault_queue *q, struct link_call *c);     /* wherever it is */

@@ -47,6 +47,7 @@ struct config_vault {
         bool skip_verify;
         bool follows_standby; /* A standby's redirect to the active node is followed. */
         uint64_t timeout_usec; /* default 60 s */
+        bool is_rate_set;      /* The configuration or the environment gives rate_limit. */
         double rate_limit;     /* requests a second; 0: none. Default 100 */
         double rate_burst;     /* default twice that */
         unsigned tries;        /* 1 + num_retries: the failed reads after which a template has failed. */

@@ -24,6 +24,7 @@ static void read_rate_limit(struct config_reader *r, const struct hcl_node *valu
 
         config_read_rate(r, value, &v->rate_limit);
         v->rate_burst = 2 * v->rate_limit;
+        v->is_rate_set = true;
 }
 
 /* As in Vault Agent, the first attempt is not a retry, 0 means the default, and -1 means no retry. */
@@ -159,6 +160,7 @@ static void apply_rate(struct config_reader *r)
         }
         v->rate_limit = rate;
         v->rate_burst = colon ? burst : 2 * rate;
+        v->is_rate_set = true;
 }
 
 /* As in Vault's client, 0 means the default. */

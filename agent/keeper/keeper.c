@@ -1188,6 +1188,9 @@ static bool may_mint(struct keeper *k, struct instant now)
 
 static enum link_class class_of(const struct keeper *k)
 {
+        if (subject_of(k).is_new && !k->life.mint_failing && !life_mints(&k->life) &&
+            mount_is_static(fetch_mount(&k->fetch, &k->all->mounts, k->cfg)))
+                return LINK_FIRST_READ;
         if (!k->life.has_current)
                 return LINK_URGENT;
         return life_mints(&k->life) ? LINK_MINT : LINK_READ;
