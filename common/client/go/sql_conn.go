@@ -33,6 +33,8 @@ type conn struct {
 	inner   driverConn
 	session *rotation.Session // Nil if inner is closed.
 	inUse   bool              // Set from the first use until the return to the pool. A new connection may go there unused.
+
+	cancelled bool // A transaction was rolled back after its context had ended.
 }
 
 func (c *conn) open(ctx context.Context) error {
@@ -114,8 +116,11 @@ func (c *conn) IsValid() bool {
 		return false
 	}
 	c.inUse = false
-	validator, ok := c.inner.(driver.Validator)
-	return !ok || validator.IsValid()
+	if validator, ok := c.inner.(driver.Validator); ok {
+		return validator.IsValid()
+	}
+	// After a cancelled transaction, database/sql discards a connection that lacks this method. Drivers such as pgx rely on that.
+	return !c.cancelled
 }
 
 // call runs f on the driver's connection, and reports its error, which may reveal a revocation.
@@ -140,7 +145,28 @@ func (c *conn) Begin() (driver.Tx, error) {
 }
 
 func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
-	return call(ctx, c, func(inner driverConn) (driver.Tx, error) { return inner.BeginTx(ctx, options) })
+	return call(ctx, c, func(inner driverConn) (driver.Tx, error) {
+		begun, err := inner.BeginTx(ctx, options)
+		if err != nil {
+			return nil, err
+		}
+		return &tx{begun, c, ctx}, nil
+	})
+}
+
+// tx is a transaction that records its cancellation for IsValid.
+type tx struct {
+	driver.Tx
+	conn *conn
+	ctx  context.Context
+}
+
+func (t *tx) Rollback() error {
+	err := t.Tx.Rollback()
+	if t.ctx.Err() != nil {
+		t.conn.cancelled = true
+	}
+	return err
 }
 
 func (c *conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {

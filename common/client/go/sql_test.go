@@ -258,3 +258,29 @@ func TestSecretWithoutCredentialsIsRefusedAtOnce(t *testing.T) {
 	}
 	expectError(t, err, "needs the string fields username (or user) and password")
 }
+
+func (c *fakeConn) BeginTx(context.Context, driver.TxOptions) (driver.Tx, error) { return c, nil }
+
+func (c *fakeConn) Commit() error   { return nil }
+func (c *fakeConn) Rollback() error { return nil }
+
+func TestOnlyACancelledTransactionDiscardsAConnectionWithoutIsValid(t *testing.T) {
+	wrapped, _ := openFake(t, newAgent(t).Client)
+	bare := sql.OpenDB(fakeConnector{new(fakeDatabase), "user1"})
+	defer bare.Close()
+	for name, db := range map[string]*sql.DB{"bare": bare, "wrapped": wrapped} {
+		for _, isCancelled := range []bool{true, false} {
+			ctx, cancel := context.WithCancel(context.Background())
+			transaction, err := db.BeginTx(ctx, nil)
+			check(t, err)
+			if !isCancelled {
+				check(t, transaction.Rollback())
+			}
+			cancel()
+			waitUntil(t, "the rollback", func() bool { return db.Stats().InUse == 0 })
+			if idle := db.Stats().Idle; (idle == 0) != isCancelled {
+				t.Errorf("the %s pool has %d connections (cancelled: %t)", name, idle, isCancelled)
+			}
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -208,4 +209,43 @@ func TestMutualTLSFollowsTheCertificate(t *testing.T) {
 		}
 		rotate(t, "tls")
 	}
+}
+
+// survivors ends a transaction in each possible way, and returns how many connections the pool has afterwards.
+func survivors(t *testing.T, db *sql.DB) map[string]int {
+	defer db.Close()
+	counts := map[string]int{}
+	for _, end := range []string{"commit", "cancel", "rollback"} {
+		request, cancel := context.WithCancel(ctx)
+		tx := must(db.BeginTx(request, nil))
+		must(tx.Exec("SELECT 1"))
+		switch end {
+		case "commit":
+			check(tx.Commit())
+		case "rollback":
+			check(tx.Rollback())
+		}
+		cancel()
+		waitUntil(t, "the transaction to end", func() bool { return db.Stats().InUse == 0 })
+		counts[end] = db.Stats().OpenConnections
+	}
+	return counts
+}
+
+// bareDSN has placeholders for the user and password.
+func compareWithBareDriver(t *testing.T, driverName, dsn, bareDSN string) {
+	data := must(client.Get(ctx, "db")).Data
+	bare := survivors(t, must(sql.Open(driverName, fmt.Sprintf(bareDSN, data["username"], data["password"]))))
+	wrapped := survivors(t, must(client.OpenDB(ctx, "db", driverName, dsn)))
+	if !maps.Equal(bare, wrapped) {
+		t.Fatalf("the bare driver's pool keeps %v, but the wrapped one keeps %v", bare, wrapped)
+	}
+}
+
+func TestPostgreSQLCancelledTransactionIsHandledAsByTheBareDriver(t *testing.T) {
+	compareWithBareDriver(t, "pgx", url, url+"&user=%s&password=%s")
+}
+
+func TestMySQLCancelledTransactionIsHandledAsByTheBareDriver(t *testing.T) {
+	compareWithBareDriver(t, "mysql", mysqlDSN, "%s:%s@"+mysqlDSN)
 }
