@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import threading
 import time
+import weakref
 from collections.abc import Iterator
 from typing import Any
 
@@ -22,6 +23,8 @@ from .._protocol import Error
 from .._rotation import Credentials, Rotation, Session, Version, awaitable, default_client, run_blocking, try_statement
 
 _rotations: dict[str, Rotation] = {}  # By alias. Django has a wrapper for each alias and thread.
+# By driver connection, because those of psycopg2 take no attributes.
+_sessions: weakref.WeakKeyDictionary[Any, _Session] = weakref.WeakKeyDictionary()
 
 
 def _read_settings(settings: dict[str, Any]) -> tuple[str, Client]:
@@ -29,8 +32,8 @@ def _read_settings(settings: dict[str, Any]) -> tuple[str, Client]:
     options = dict(settings["LEASEKEEPER"]) if isinstance(settings.get("LEASEKEEPER"), dict) else {}
     if not isinstance(name := options.pop("secret", None), str):
         raise ImproperlyConfigured(f'{settings["ENGINE"]} needs the name of a secret; add "LEASEKEEPER": {{"secret": "NAME"}}')
-    if unknown := options.keys() - {"socket", "consumer", "timeout"}:
-        raise ImproperlyConfigured(f"unknown key {unknown.pop()!r} in LEASEKEEPER; use secret, socket, consumer or timeout")
+    if unknown := options.keys() - {"socket", "consumer", "timeout", "lockout_limit"}:
+        raise ImproperlyConfigured(f"unknown key {unknown.pop()!r} in LEASEKEEPER; use secret, socket, consumer, timeout or lockout_limit")
     if settings["USER"] or settings["PASSWORD"] or settings["OPTIONS"].keys() & {"user", "password", "passwd"}:
         raise ImproperlyConfigured(f"the database logs in with secret {name}; remove its user and password from DATABASES")
     return name, default_client(**options)
@@ -52,19 +55,48 @@ def as_operational_error() -> Iterator[None]:
 
 
 class _Session(Session):
-    """The wrapper owns the session."""
+    """The driver's connection owns the session."""
 
-    def __init__(self) -> None:
-        self.thread = threading.current_thread()
+    connection: weakref.ref[Any] | None = None
+    thread: threading.Thread | None = None  # Set only for Django's own connection. Any other may be passed between threads.
+
+
+def _is_closed(connection: Any) -> bool:
+    return bool(not connection.open if hasattr(connection, "open") else getattr(connection, "closed", True))
 
 
 class ThreadRotation(Rotation):
     def retire(self, sessions: list[Any]) -> None:
-        # The connection of a thread that has ended stays open until the garbage collector finds it.
         threads = threading.enumerate()
         for session in sessions:
-            if isinstance(session, _Session) and session.thread not in threads:
-                session.idle = True
+            if not isinstance(session, _Session) or not session.connection:
+                continue
+            if _is_closed(session.connection()):
+                session.is_open = False
+            elif session.thread and session.thread not in threads:
+                session.idle = True  # The connection stays open until the garbage collector finds it.
+
+
+class _ProgramSettings(dict[str, Any]):
+    """A copy of an entry of DATABASES with credentials, from which Django builds a client program's arguments."""
+
+    def __init__(self, settings: dict[str, Any], credentials: Credentials) -> None:
+        super().__init__(settings, USER=credentials["user"], PASSWORD=credentials["password"])
+
+
+@contextlib.contextmanager
+def credentials_in_settings(wrapper: Any) -> Iterator[None]:
+    """Put credentials in a wrapper's settings while Django runs a client program, and keep their version for that long."""
+    settings, session = wrapper.settings_dict, Session()
+    # The result of the program's login is unknown, so it must not count in the rotation of Django's connections.
+    rotation = ThreadRotation(*_read_settings(settings), owner=session)
+    try:
+        with as_operational_error():
+            complete = awaitable(lambda credentials: _ProgramSettings(settings, credentials))
+            wrapper.settings_dict = run_blocking(rotation.login(session, complete, lambda _: None, awaitable(time.sleep)))
+        yield
+    finally:
+        wrapper.settings_dict, session.is_open = settings, False
 
 
 class ManagedClient(BaseDatabaseClient):  # type: ignore[misc]
@@ -72,8 +104,13 @@ class ManagedClient(BaseDatabaseClient):  # type: ignore[misc]
 
     @classmethod
     def settings_to_cmd_args_env(cls, settings_dict: dict[str, Any], parameters: list[str]) -> Any:
-        credentials = {key.upper(): value for key, value in _read_credentials(settings_dict).items()}
-        return super().settings_to_cmd_args_env({**settings_dict, **credentials}, parameters)
+        if not isinstance(settings_dict, _ProgramSettings):
+            settings_dict = _ProgramSettings(settings_dict, _read_credentials(settings_dict))
+        return super().settings_to_cmd_args_env(settings_dict, parameters)
+
+    def runshell(self, parameters: list[str]) -> None:
+        with credentials_in_settings(self.connection):
+            super().runshell(parameters)
 
 
 class ManagedWrapper(BaseDatabaseWrapper):  # type: ignore[misc]
@@ -81,10 +118,13 @@ class ManagedWrapper(BaseDatabaseWrapper):  # type: ignore[misc]
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self._session: _Session | None = None
-        self._between_requests = False
+        self._between_requests = self._omit_credentials = False
         if not self.settings_dict["OPTIONS"].get("pool"):  # A pool's cursors report errors by themselves.
             self.execute_wrappers.append(self._report_errors)
+
+    @property
+    def _session(self) -> _Session | None:
+        return None if self.connection is None or self.closed_in_transaction else _sessions.get(self.connection)
 
     def _rotation(self, kind: type[Rotation] = ThreadRotation) -> Any:
         if self.alias not in _rotations:
@@ -99,39 +139,59 @@ class ManagedWrapper(BaseDatabaseWrapper):  # type: ignore[misc]
                 self._rotation().on_statement_error(error.__cause__ or error)
             raise
 
+    @contextlib.contextmanager
+    def _managed_login(self) -> Iterator[None]:
+        """Make the next get_connection_params() omit the credentials. Reading them would rule out an early revocation."""
+        self._omit_credentials = True
+        try:
+            yield
+        finally:
+            self._omit_credentials = False
+
+    def get_connection_params(self) -> dict[str, Any]:
+        omit, self._omit_credentials = self._omit_credentials, False  # Receivers of connection_created run within connect().
+        params: dict[str, Any] = super().get_connection_params()
+        if omit:
+            return params
+        rotation = _rotations.get(self.alias)
+        if rotation and rotation.current and rotation.current.refusal and (working := rotation.working):
+            return {**params, **working.credentials()}
+        with as_operational_error():
+            return {**params, **_read_credentials(self.settings_dict)}
+
+    def connect(self) -> None:
+        self._between_requests = False
+        with self._managed_login():
+            super().connect()
+        if session := self._session:
+            session.thread = threading.current_thread()
+
     def get_new_connection(self, conn_params: dict[str, Any]) -> Any:
         connect, driver = super().get_new_connection, self.Database
 
         def test(credentials: Credentials) -> None:
-            try_statement(driver.connect(**conn_params, **credentials))
+            try_statement(driver.connect(**{**conn_params, **credentials}))
 
         with as_operational_error():
             if self.alias == NO_DB_ALIAS:  # The test runner creates its database through this alias.
                 return connect({**conn_params, **_read_credentials(self.settings_dict)})
             session, open_connection = _Session(), awaitable(lambda credentials: connect({**conn_params, **credentials}))
             connection = run_blocking(self._rotation().login(session, open_connection, test, awaitable(time.sleep)))
-        self._session, self._between_requests = session, False
+        _sessions[connection], session.connection = session, weakref.ref(connection)
         return connection
-
-    def close(self) -> None:
-        try:
-            super().close()
-        finally:
-            if self._session and (self.connection is None or self.closed_in_transaction):
-                self._session.is_open, self._session = False, None
 
     def close_if_unusable_or_obsolete(self) -> None:
         super().close_if_unusable_or_obsolete()
-        if self._session and not self.in_atomic_block:
-            self._between_requests = self._session.idle = True
-            if self._session.retired:
+        if (session := self._session) and not self.in_atomic_block:
+            self._between_requests = session.idle = True
+            if session.retired:
                 self.close()
 
     def close_if_health_check_failed(self) -> None:
         """Django calls this before each cursor and transaction. The first call ends the pause between two requests."""
-        if self._between_requests and self._session:
-            self._between_requests = self._session.idle = False
-            if self._session.retired and not self.in_atomic_block:
+        if self._between_requests and (session := self._session):
+            self._between_requests = session.idle = False
+            if session.retired and not self.in_atomic_block:
                 self.close()
         if self.health_check_enabled:
             super().close_if_health_check_failed()

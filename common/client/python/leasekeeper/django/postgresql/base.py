@@ -24,7 +24,9 @@ class DatabaseWrapper(ManagedWrapper, base.DatabaseWrapper):  # type: ignore[mis
         # Django reads this a dozen times in each request. It replaces a pool only after closing it.
         if (pool := self._pool) is None or not pool.closed:
             return pool
-        if pool := getattr(super(), "pool", None):  # Django has pools since 5.1, and opens them at their first use.
+        with self._managed_login():
+            pool = getattr(super(), "pool", None)  # Django has pools since 5.1, and opens them at their first use.
+        if pool:
             from ...psycopg import PoolRotation, is_managed
 
             with _pool_lock:
