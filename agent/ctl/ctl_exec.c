@@ -20,6 +20,7 @@
 #include "common/secret.h"
 
 #define DEBOUNCE_USEC (2 * USEC_PER_SEC) /* what changes together leads to one restart */
+#define EXPLAIN_USEC  (5 * USEC_PER_SEC)
 #define GOES_ON       (-1)
 
 struct exec {
@@ -37,6 +38,10 @@ struct exec {
         uint64_t wait_usec;   /* how long further changes are waited for */
         uint64_t kill_usec;   /* when a child that was told to end is killed */
         int code;             /* ours; GOES_ON until it is known */
+
+        enum { AGENT_SILENT, AGENT_UP, AGENT_DOWN } agent;
+        uint64_t explain_usec; /* when to check why the program cannot start yet */
+        json_t *reasons;       /* the agent's health reasons that were printed last */
 };
 
 /* --- the child --- */
@@ -54,12 +59,18 @@ static void start_child(struct exec *x)
                 x->code = err == -ENOENT ? 127 : 126;
                 return;
         }
+        json_decref(x->reasons);
+        x->reasons = NULL;
         x->has_started = true;
         x->restarts = false;
         exec_env_told(x->env);
         /* Nothing uses an older version from here on: the child before has ended. */
-        for (size_t i = 0; (name = exec_env_secret(x->env, i, &version)); i++)
+        for (size_t i = 0; (name = exec_env_secret(x->env, i, &version)); i++) {
                 (void)lk_ack(x->lk, name, version);
+                err = x->options->keeps ? lk_keep(x->lk, name, version) : 0;
+                if (err < 0)
+                        ctl_note("%s: cannot ask the agent to keep the version: %s", name, strerror(-err));
+        }
         sdnotify_ready(NULL);
 }
 
@@ -150,22 +161,48 @@ static void check_rights(struct exec *x, const json_t *secrets)
         }
 }
 
-/* An agent that cannot be asked is waited for; one that refuses, not. */
-static void on_down(struct exec *x, const char *reason)
+/* Return: new: an array in the agent's response; NULL if the request fails or the response has no such field. */
+static json_t *fetch_list(const struct exec *x, const char *path, const char *field)
 {
+        cleanup_json json_t *body = NULL;
         struct ctl_reply r = {0};
         char error[128];
 
-        if (!x->has_started && ctl_call(x->socket, "GET", "/agent/v1/secrets", &r) == 0) {
-                cleanup_json json_t *body =
-                        r.status == 200 && secret_len(r.body)
-                                ? json_read(secret_bytes(r.body), secret_len(r.body), error, sizeof(error))
-                                : NULL;
-
-                if (body)
-                        check_rights(x, json_object_get(body, "secrets"));
-        }
+        if (ctl_call(x->socket, "GET", path, &r) == 0 && secret_len(r.body))
+                body = json_read(secret_bytes(r.body), secret_len(r.body), error, sizeof(error));
         ctl_reply_done(&r);
+        return json_incref(json_object_get(body, field));
+}
+
+/* The stream only reports that a secret is missing. The cause, such as a failed login, is in the agent's health. */
+static void explain_wait(struct exec *x)
+{
+        json_t *reasons = x->agent == AGENT_UP ? fetch_list(x, "/agent/v1/health", "reasons") : NULL, *item;
+        size_t i;
+
+        if (x->agent == AGENT_SILENT) {
+                ctl_note("%s: no response yet; waiting for the agent", x->socket);
+                x->agent = AGENT_DOWN;
+        }
+        if (!json_equal(reasons, x->reasons)) {
+                json_array_foreach (reasons, i, item) {
+                        if (json_is_string(item))
+                                ctl_note("waiting to start %s: %s", x->program, json_string_value(item));
+                }
+        }
+        json_decref(x->reasons);
+        x->reasons = reasons;
+        x->explain_usec = clock_boottime_usec() + EXPLAIN_USEC;
+}
+
+/* An agent that cannot be asked is waited for; one that refuses, not. */
+static void on_down(struct exec *x, const char *reason)
+{
+        cleanup_json json_t *secrets = x->has_started ? NULL : fetch_list(x, "/agent/v1/secrets", "secrets");
+
+        x->agent = AGENT_DOWN;
+        if (secrets)
+                check_rights(x, secrets);
         if (x->code == GOES_ON)
                 ctl_note("%s; waiting for the agent", reason);
 }
@@ -177,11 +214,12 @@ static void on_event(struct exec *x, const struct lk_event *e)
         case LK_LOST:
                 exec_env_lose(x->env, e->name);
                 ctl_note("%s: %s; waiting for the next version", e->name, e->reason);
+                x->explain_usec = 0;
                 break;
         case LK_DOWN: on_down(x, e->reason); break;
         case LK_SKIPPED: ctl_note("%s", e->reason); break;
-        case LK_LEASE:
-        case LK_UP: break;
+        case LK_UP: x->agent = AGENT_UP; break;
+        case LK_LEASE: break;
         }
 }
 
@@ -240,6 +278,8 @@ static void do_what_is_due(struct exec *x)
         if (x->pid == 0) {
                 if (exec_env_is_whole(x->env))
                         start_child(x);
+                else if (now >= x->explain_usec)
+                        explain_wait(x);
                 return;
         }
         if (now >= x->kill_usec) {
@@ -261,6 +301,8 @@ static int timeout_ms(const struct exec *x)
 {
         uint64_t due = x->change_usec < x->kill_usec ? x->change_usec : x->kill_usec, now = clock_boottime_usec();
 
+        if (x->pid == 0)
+                due = x->explain_usec;
         if (due == USEC_NEVER)
                 return -1;
         return due <= now ? 0 : (int)((due - now) / USEC_PER_MSEC % INT32_MAX) + 1;
@@ -320,6 +362,7 @@ static int run_program(const char *socket, const struct exec_options *options)
                          .change_usec = USEC_NEVER,
                          .wait_usec = DEBOUNCE_USEC,
                          .kill_usec = USEC_NEVER,
+                         .explain_usec = clock_boottime_usec() + EXPLAIN_USEC,
                          .code = GOES_ON};
         int err = open_watch(&x);
 
@@ -328,6 +371,7 @@ static int run_program(const char *socket, const struct exec_options *options)
         else
                 run(&x);
         lk_close(x.lk);
+        json_decref(x.reasons);
         exec_env_free(x.env);
         if (x.signal_fd >= 0)
                 close(x.signal_fd);

@@ -12,7 +12,7 @@ struct secret;
 
 /* --- ctl_exec_options.c --- */
 
-enum exec_on_change { EXEC_RESTART, EXEC_SIGNAL, EXEC_IGNORE };
+enum exec_on_change { EXEC_UNSET, EXEC_RESTART, EXEC_SIGNAL, EXEC_IGNORE };
 
 struct exec_want { /* one -env or -env-all */
         char *variable, *field; /* both NULL: all fields, named as format = "env" does */
@@ -24,6 +24,7 @@ struct exec_options {
         int signo; /* with EXEC_SIGNAL */
         uint64_t kill_after_usec;
         bool is_pristine;
+        bool keeps; /* the program's versions are kept while it runs */
         struct exec_want *wants;
         size_t wants_len;
         char *const *command; /* borrowed, NULL-terminated */

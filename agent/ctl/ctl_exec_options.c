@@ -13,7 +13,7 @@
 
 #define KILL_AFTER_USEC (30 * USEC_PER_SEC)
 
-enum { ON_CHANGE = 1, KILL_AFTER, ENV, ENV_ALL, PRISTINE };
+enum { ON_CHANGE = 1, KILL_AFTER, ENV, ENV_ALL, PRISTINE, KEEP };
 
 static const struct option options[] = {
         {"on-change", required_argument, NULL, ON_CHANGE},
@@ -21,6 +21,7 @@ static const struct option options[] = {
         {"env", required_argument, NULL, ENV},
         {"env-all", required_argument, NULL, ENV_ALL},
         {"pristine", no_argument, NULL, PRISTINE},
+        {"keep", no_argument, NULL, KEEP},
         {0},
 };
 
@@ -77,6 +78,7 @@ static int read_value(struct exec_options *o, int which, const char *value, char
                         return refuse(ret_error, mem_printf("-kill-after takes a duration such as 30s, not %s", value));
                 return 0;
         case PRISTINE: o->is_pristine = true; return 0;
+        case KEEP: o->keeps = true; return 0;
         case ENV: return read_env(o, value, ret_error);
         default:
                 if (!parse_is_name(value, strlen(value)))
@@ -88,7 +90,7 @@ static int read_value(struct exec_options *o, int which, const char *value, char
 
 int exec_options_read(char *const *args, struct exec_options *ret, char **ret_error)
 {
-        *ret = (struct exec_options){.on_change = EXEC_RESTART, .kill_after_usec = KILL_AFTER_USEC};
+        *ret = (struct exec_options){.kill_after_usec = KILL_AFTER_USEC};
         while (*args && strcmp(*args, "--") != 0) {
                 const char *value = NULL;
                 int option = ctl_take_option(&args, options, &value);
@@ -104,6 +106,8 @@ int exec_options_read(char *const *args, struct exec_options *ret, char **ret_er
                 return refuse(ret_error, mem_strdup("exec requires -- followed by a program"));
         if (ret->wants_len == 0)
                 return refuse(ret_error, mem_strdup("exec requires at least one -env or -env-all"));
+        if (ret->on_change == EXEC_UNSET)
+                ret->on_change = ret->keeps ? EXEC_IGNORE : EXEC_RESTART;
         ret->command = args + 1;
         return 0;
 }

@@ -32,6 +32,8 @@ static const char usage[] =
         "    -env-all SECRET         set one variable per field, named in upper case; repeatable\n"
         "    -pristine               do not inherit any other environment variables\n"
         "    -on-change WHAT         restart (default), signal:NAME or ignore\n"
+        "    -keep                   keep the secrets valid until PROGRAM exits, within their keep_limit;\n"
+        "                            -on-change then defaults to ignore\n"
         "    -kill-after DURATION    time between SIGTERM and SIGKILL on a restart (default 30s)\n"
         "\n"
         "  -socket PATH   the agent's socket; default: LEASEKEEPER_SOCKET, or " DEFAULT_SOCKET "\n"

@@ -418,6 +418,94 @@ static void agent_and_secret_are_waited_for(void **state)
         run_done(&r);
 }
 
+static void cause_of_the_wait_is_printed_once(void **state)
+{
+        static const char cause[] = "waiting to start true: db: ";
+        struct world *w = *state;
+        struct run r;
+
+        world_add(w, "db", "database/creds/notes", getuid());
+        BEGIN(w, &r, "-env", "U=db.username", "--", "true");
+        wait_for_note(w, &r, "waiting for the next version");
+        wait_until_idle(w);
+        w->health_status = 503;
+        expire_timer(w);
+        wait_for_note(w, &r, "Vault is sealed");
+        expire_timer(w);
+        wait_until_idle(w);
+        world_publish(w, "db", "{\"username\":\"u1\"}", 60);
+        finish(w, &r);
+        assert_int_equal(r.code, 0);
+        assert_int_equal(count(buf_text(&r.text[1]), cause), 1);
+        run_done(&r);
+}
+
+/* The agent responds only while the test turns its loop. */
+static void silent_agent_is_reported(void **state)
+{
+        struct world *w = *state;
+        uint64_t end = give_up_time();
+        struct run r;
+
+        add_db(w);
+        BEGIN(w, &r, "-env", "U=db.username", "--", "true");
+        for (read_some(&r); !strstr(buf_text(&r.text[1]), "no response yet; waiting for the agent"); read_some(&r)) {
+                assert_false(has_given_up(end));
+                command_clock->now_usec += USEC_PER_SEC;
+                poll(NULL, 0, 5);
+        }
+        finish(w, &r);
+        assert_int_equal(r.code, 0);
+        run_done(&r);
+}
+
+static void wait_until_current_is_kept(struct world *w)
+{
+        const struct store_secret *s = store_find(w->store, "db");
+
+        for (uint64_t end = give_up_time(); store_kept_until(s, store_last_number(s)) == 0; world_turn(w))
+                assert_false(has_given_up(end));
+}
+
+static void keep_holds_the_version_and_does_not_restart(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+
+        add_db(w);
+        BEGIN(w, &r, "-keep", "-env", "U=db.username", "--", "sh", "-c", SERVICE);
+        wait_for_text(w, &r, "user u1\n");
+        wait_until_current_is_kept(w);
+        world_publish(w, "db", "{\"username\":\"u2\"}", 60);
+        expire_timer(w);
+        assert_no_timer(w);
+        kill(r.pid, SIGTERM);
+        finish(w, &r);
+        assert_string_equal(buf_text(&r.text[0]), "user u1\nbye\n");
+        assert_string_equal(buf_text(&r.text[1]), "");
+        run_done(&r);
+}
+
+static void keep_moves_to_the_new_version_after_a_restart(void **state)
+{
+        struct world *w = *state;
+        uint64_t old;
+        struct run r;
+
+        add_db(w);
+        old = store_last_number(store_find(w->store, "db"));
+        BEGIN(w, &r, "-on-change", "restart", "-keep", "-env", "U=db.username", "--", "sh", "-c", SERVICE);
+        wait_until_current_is_kept(w);
+        world_publish(w, "db", "{\"username\":\"u2\"}", 60);
+        expire_timer(w);
+        wait_for_text(w, &r, "user u2\n");
+        wait_until_current_is_kept(w);
+        assert_int_equal(store_kept_until(store_find(w->store, "db"), old), 0);
+        kill(r.pid, SIGTERM);
+        finish(w, &r);
+        run_done(&r);
+}
+
 static void a_signal_ends_the_wait(void **state)
 {
         struct world *w = *state;
@@ -674,6 +762,10 @@ int main(void)
                 on_a_world(the_exit_code_is_the_programs),
                 on_a_world(without_its_right_or_its_field_nothing_is_started),
                 on_a_world(agent_and_secret_are_waited_for),
+                on_a_world(cause_of_the_wait_is_printed_once),
+                on_a_world(silent_agent_is_reported),
+                on_a_world(keep_holds_the_version_and_does_not_restart),
+                on_a_world(keep_moves_to_the_new_version_after_a_restart),
                 on_a_world(a_signal_ends_the_wait),
                 on_a_world(changes_that_come_together_are_one_restart),
                 on_a_world(short_grace_period_shortens_the_wait_for_further_changes),
