@@ -2,10 +2,12 @@
 
 import contextlib
 import subprocess
+import textwrap
 
 import pytest
 
 from python_support import PINNED, Program, ProgramError, environment, start_rotation, wait_for_users, wait_until, wait_until_kept
+import postgresql
 import servers
 
 # The fixture, and the variables for the project's settings.
@@ -118,6 +120,81 @@ def test_dbshell_gets_the_credentials(pool, app):
     password = app("CLIENT.get('db').data['password']")
     assert user in " ".join(arguments) and password not in " ".join(arguments)
     assert list(variables.values()) == [password]
+
+
+@on_each_server
+def test_dbshell_keeps_its_user_through_a_rotation(pool, env):
+    (old,) = pool.start_agent().users()
+    env["PATH"] = f"{postgresql.program('psql').parent}:{env['PATH']}"
+    with subprocess.Popen([PINNED, "-m", "django", "dbshell"], env=env, stdin=subprocess.PIPE, text=True) as shell:
+        wait_until("the shell to log in", lambda: old in pool.connected_users())
+        start_rotation(pool)
+        wait_until_kept(pool)
+        shell.communicate(f"{pool.insert};\n", timeout=60)
+    assert (shell.returncode, pool.sql("SELECT login FROM ledger")) == (0, [[old]])
+
+
+@on_each_server
+def test_each_connection_keeps_its_own_user(pool, app):
+    (old,) = pool.start_agent().users()
+    app("""
+        with connection._managed_login():  # With credentials, only the end of the grace period would drop a user.
+            params = connection.get_connection_params()
+        django_user()
+        extra = connection.get_new_connection(params)
+        connection.close()""")
+    new = start_rotation(pool)
+    wait_until_kept(pool)
+    assert app("cursor = extra.cursor(); cursor.execute(USER); cursor.fetchone()[0]") == old
+    app("extra.close()")
+    wait_for_users(pool, new)
+
+    # Closing a second connection does not release the user of Django's own.
+    assert app("django_user()") == new
+    app("connection.get_new_connection(params).close()")
+    newest = start_rotation(pool)
+    wait_until_kept(pool)
+    assert app("django_user()") == new
+    app("connection.close()")
+    wait_for_users(pool, newest)
+
+
+@on_each_setup
+def test_connection_params_have_the_current_credentials(pool, setup, app):
+    (old,) = pool.start_agent().users()
+    if setup[1]:
+        app("connection.settings_dict.update(CONN_MAX_AGE=0, OPTIONS={'pool': {'min_size': 1}})")
+    assert app("""
+        from contextlib import closing
+        def direct_user():
+            with closing(connection.Database.connect(**connection.get_connection_params())) as direct, direct.cursor() as cursor:
+                cursor.execute(USER)
+                return cursor.fetchone()[0]
+        users = [direct_user()]
+        from django.db.backends.signals import connection_created
+        connection_created.connect(lambda **_: users.append(direct_user()), weak=False)
+        [django_user(), *users]""") == [old] * 3
+    new = start_rotation(pool)
+    assert app("direct_user()") == new
+
+
+@pytest.mark.parametrize("setup", ["mysql"], indirect=True)
+def test_parallel_test_runner_clones_its_database(pool, env, tmp_path):
+    (user,) = pool.start_agent().users()
+    pool.sql(f"GRANT ALL ON `test_{pool.database}%`.* TO {user}")
+    (tmp_path / "test_clones.py").write_text(textwrap.dedent("""
+        import django.db, django.test, notes
+        notes.pause = lambda *_: None
+        class First(django.test.TestCase):
+            def test_table_was_copied(self):
+                django.db.connection.cursor().execute("SELECT title FROM notes_note")
+        class Second(First):
+            pass"""))
+    # Without credentials, mysqldump could log in as root through the socket, but not through TCP.
+    env["DATABASE_URL"] = f"mysql://{pool.host}:{pool.port}/{pool.database}"
+    run = subprocess.run([PINNED, "-m", "django", "test", "--parallel=2"], env=env, cwd=tmp_path, capture_output=True, text=True,
+                         timeout=120, check=False)
+    assert run.returncode == 0 and "Cloning" in run.stderr and "Ran 2 tests" in run.stderr, run.stderr
 
 
 def test_test_runner_creates_and_drops_its_database(pool, app):
