@@ -1,13 +1,13 @@
 """make bench: notesd beside what others would write, and leasekeeperd beside the reference agent, on this machine, in one run.
 
-bench.py [app] [agent] [templates] [delivery] [proxy] [python] [java] [go] [image]     all if none is named
+bench.py [app] [agent] [templates] [fetch] [delivery] [proxy] [python] [java] [go] [image]     all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
 BENCH_ROUNDS=5 BENCH_SECONDS=3 BENCH_ONLY=go,axum    what they say
 VAULT=vault|PATH           runs Vault, with `vault agent` as the reference
 DB=mysql|PATH              runs MySQL; without the app part, whose peers use MariaDB's INSERT ... RETURNING
 
-Prints the tables and writes them to build/bench: app.md, app.json, app.svg, agent.md, agent.json,
-and PART.md and PART.json for the other parts.
+Each part appends its measurements to build/bench/PART.jsonl as it takes them. When it ends, it prints its tables and writes
+PART.md and PART.json. A part that fails does not stop the others. goals.md has the goals of all parts of the run.
 With VAULT=vault, it finally names each goal that got worse by more than a tenth since the last release
 (tests/bench/release.json; release.json of this run takes its place at a release). Timings are ratios within one run on a
 machine that others may use as well; nothing here fails because of one.
@@ -21,15 +21,18 @@ import re
 import resource
 import sys
 import time
+import traceback
 
 from servers import TOP, Failed
 from programs import is_mysql, is_vault
 import agent_bench
 import app_bench
 import delivery_bench
+import fetch_bench
 import go_bench
 import image_bench
 import java_bench
+import measure
 import peers
 import proxy_bench
 import python_bench
@@ -83,7 +86,7 @@ def compare(a_plan, goals):
 
 
 def app(a_plan):
-    """Return: the text for people, and what got worse."""
+    """Return: the text for people, and the goals."""
     done = app_bench.bench(a_plan, FOLDER)
     made = report.AppReport(done)
     text = f"{machine()}. {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}.\n\n{made.text()}"
@@ -91,7 +94,7 @@ def app(a_plan):
     report.write(FOLDER, "app.svg", report.svg(made))
     report.write_json(FOLDER, "app.json", machine=machine(), versions=done.versions, skipped=done.skipped,
                       results=done.results.as_list())
-    return text, compare(a_plan, made.targets())
+    return text, made.targets()
 
 
 def measure_part(name, module, a_plan):
@@ -99,12 +102,33 @@ def measure_part(name, module, a_plan):
     text = f"{machine()}. {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}.\n\n{done.text()}"
     report.write(FOLDER, f"{name}.md", text)
     report.write_json(FOLDER, f"{name}.json", machine=machine(), versions=done.versions, results=done.results.as_list())
-    return text, compare(a_plan, done.targets())
+    return text, done.targets()
 
 
-MODULES = {"agent": agent_bench, "templates": template_bench, "delivery": delivery_bench, "proxy": proxy_bench,
+MODULES = {"agent": agent_bench, "templates": template_bench, "fetch": fetch_bench, "delivery": delivery_bench, "proxy": proxy_bench,
            "python": python_bench, "java": java_bench, "go": go_bench, "image": image_bench}
 PARTS = {"app": app, **{name: functools.partial(measure_part, name, module) for name, module in MODULES.items()}}
+
+
+def run_parts(names: list[str]) -> int:
+    goals, worse, failures = [], [], []
+    for name in names:
+        began = time.monotonic()
+        try:
+            with open(os.path.join(FOLDER, f"{name}.jsonl"), "w", encoding="utf-8") as measure.Results.journal:
+                text, targets = PARTS[name](plan())
+        except Exception as error:
+            if not isinstance(error, (Failed, peers.Missing)):
+                traceback.print_exc()
+            failures.append(f"bench: the {name} part failed: {error}")
+            print(failures[-1], file=sys.stderr)
+            continue
+        print(f"\n{text}\nThe {name} part took {time.monotonic() - began:.0f} s.\n", flush=True)
+        worse += compare(plan(), targets)
+        goals += [goal for goal in targets if goal.wanted]
+        report.write(FOLDER, "goals.md", report.goals_table(goals) + "\n")
+    print("\n".join([report.goals_table(goals), "", *worse, *failures, f"written to {os.path.relpath(FOLDER)}"]))
+    return 1 if failures else 0
 
 
 def main():
@@ -120,19 +144,10 @@ def main():
     os.makedirs(FOLDER, exist_ok=True)
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    worse = []
     try:
-        for name in wanted:
-            text, lines = PARTS[name](plan())
-            print(f"\n{text}")
-            worse += lines
-    except (Failed, peers.Missing) as e:
-        print(f"bench: {e}", file=sys.stderr)
-        return 1
+        return run_parts(wanted)
     except KeyboardInterrupt:
         return 130
-    print("\n".join([*worse, f"written to {os.path.relpath(FOLDER)}"]))
-    return 0
 
 
 if __name__ == "__main__":

@@ -7,7 +7,7 @@ import subprocess
 
 from measure import HERE, TEXT
 from peers import Missing, run
-from servers import Process, free_port, write_private
+from servers import TOP, Process, free_port, write_private
 
 
 class Tools:
@@ -16,13 +16,14 @@ class Tools:
     def __init__(self, folder):
         self.folder = folder
         self.load, self.static, self.rawdb = (os.path.join(folder, name) for name in ("load", "static", "rawdb"))
-        self.floor = os.path.join(folder, "floor")
+        self.floor, self.bare_proxy, self.delay = (os.path.join(folder, name) for name in ("floor", "bare_proxy", "delay"))
 
     def build(self):
         os.makedirs(self.folder, exist_ok=True)
-        for name, package in (("load", "openssl"), ("static", "libevent"), ("rawdb", "mysqlclient"), ("floor", "libcurl")):
-            flags = run("pkg-config", "--cflags", "--libs", package).split()
-            run(os.environ.get("CC", "cc"), "-std=gnu17", "-D_GNU_SOURCE", "-O2", "-Wall", "-o",
+        for name, package in (("load", "openssl"), ("static", "libevent"), ("rawdb", "mysqlclient"), ("floor", "libcurl"),
+                              ("bare_proxy", "libcurl"), ("delay", "")):
+            flags = run("pkg-config", "--cflags", "--libs", package).split() if package else []
+            run(os.environ.get("CC", "cc"), "-std=gnu17", "-D_GNU_SOURCE", "-O2", "-Wall", f"-I{TOP}", "-o",
                 os.path.join(self.folder, name), os.path.join(HERE, name + ".c"), *flags, "-pthread")
 
     def nginx(self):

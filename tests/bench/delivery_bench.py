@@ -4,7 +4,6 @@ import contextlib
 import os
 import re
 import shutil
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -21,11 +20,6 @@ from servers import Failed, OpenBao, Scratch, wait_until
 POLICY = 'path "kvs/*" { capabilities = ["read"] } path "flat/*" { capabilities = ["read", "list"] }'
 LISTED_VALUE = "A" * 4000
 TIMEOUT_SECONDS = 300
-
-
-def cpu_seconds(pid: int) -> float:
-    """Read the process's CPU clock (see clock_getcpuclockid(3)), because the ticks in /proc are too coarse for a small job."""
-    return time.clock_gettime(~pid << 3 | 2)
 
 
 class MemoryServer(OpenBao):
@@ -58,7 +52,6 @@ class Ground(agent_bench.Ground):
         vault.call("PUT", "sys/policies/acl/bench", {"policy": POLICY})
         vault.write("auth/approle/role/bench", {"token_policies": "bench", "token_ttl": "12h"})
         self.role_id = vault.read("auth/approle/role/bench/role-id")["data"]["role_id"]
-        self.secret_id = vault.write("auth/approle/role/bench/secret-id")["data"]["secret_id"]
 
     def stop(self) -> None:
         self.bao.stop()
@@ -95,6 +88,7 @@ class TheirList(ListTemplate, template_bench.Theirs):
 
 
 class Templates(template_bench.Ours):
+    mode = ""
     out: str
 
     def head(self) -> str:
@@ -107,22 +101,18 @@ class Templates(template_bench.Ours):
         self.agent.ids.give(self.out, self.agent.uid, 0o755)
         for path in self.agent.dir.glob("secrets-*.hcl"):
             path.write_text(path.read_text().replace(old, self.out))
-        before = cpu_seconds(self.process.pid)
+        before = measure.cpu_seconds([self.process.pid])
         response = ask(UnixConnection(self.socket, TIMEOUT_SECONDS), "POST", "/agent/v1/reload")
         if response.status != 200:
             raise Failed(f"the reload was refused with status {response.status}: {response.text[:200]}")
         wait_until_idle(self)
-        return cpu_seconds(self.process.pid) - before
+        return measure.cpu_seconds([self.process.pid]) - before
 
 
 def wait_until_idle(agent: Any) -> None:
     """Wait until the files are written, and then until the agent has finished whatever follows."""
     agent.process.wait_for("the agent's files", agent.published, TIMEOUT_SECONDS)
-    for _ in range(20):
-        before = cpu_seconds(agent.process.pid)
-        time.sleep(0.1)
-        if cpu_seconds(agent.process.pid) - before < 0.001:
-            return
+    measure.wait_until_idle([agent.process.pid])
 
 
 class Bench:
@@ -151,7 +141,7 @@ class Bench:
 
     def measure(self, who: str, kind: Any, job: Job) -> None:
         with self.started(kind, job) as agent:
-            values = {"cpu_s": cpu_seconds(agent.process.pid)}
+            values = {"cpu_s": measure.cpu_seconds([agent.process.pid])}
             if kind is Templates:
                 values["move_cpu_s"] = agent.move_all()
         self.results.add(job.label, who, **values)

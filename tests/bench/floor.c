@@ -11,6 +11,8 @@
 
 #include <curl/curl.h>
 
+#include "tests/bench/need.h"
+
 #define AT_ONCE 4 /* as the agent */
 #define EVENTS  64
 
@@ -19,14 +21,6 @@ struct fetch {
         char body[4096];
         size_t len;
 };
-
-static void need(int condition, const char *what)
-{
-        if (condition)
-                return;
-        fprintf(stderr, "floor: %s failed\n", what);
-        exit(1);
-}
 
 /* Answers whatever arrives, unread, with a body of that length. */
 static void serve(const char *path, int body_len)

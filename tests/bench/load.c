@@ -60,6 +60,7 @@ static struct {
 static struct {
         uint64_t histogram[BUCKETS], max_nsec;
         uint64_t done, bad_status, errors, unsent;
+        uint64_t good; /* successful responses that arrived between the warm-up and the end */
 } stat;
 
 static struct conn conns[CONNS_MAX], *free_conns;
@@ -336,6 +337,8 @@ static void answered(struct conn *c, unsigned status)
         }
         if (status < 200 || status >= 300)
                 stat.bad_status++;
+        else if (now >= start_nsec + opt.warm_nsec && now < end_nsec)
+                stat.good++;
         if (opt.close)
                 conn_close(c);
         else
@@ -630,10 +633,12 @@ int main(int argc, char **argv)
                 run();
         seconds = opt.seconds - (double)opt.warm_nsec / (double)NSEC;
         printf("{\"requests\": %llu, \"per_second\": %.1f, \"bad_status\": %llu, \"errors\": %llu, \"unsent\": %llu, "
-               "\"p50_us\": %llu, \"p90_us\": %llu, \"p99_us\": %llu, \"p999_us\": %llu, \"max_us\": %llu}\n",
+               "\"p50_us\": %llu, \"p90_us\": %llu, \"p99_us\": %llu, \"p999_us\": %llu, \"max_us\": %llu, "
+               "\"good_per_second\": %.1f}\n",
                (unsigned long long)stat.done, (double)stat.done / seconds, (unsigned long long)stat.bad_status,
                (unsigned long long)stat.errors, (unsigned long long)stat.unsent, (unsigned long long)percentile(0.5),
                (unsigned long long)percentile(0.9), (unsigned long long)percentile(0.99),
-               (unsigned long long)percentile(0.999), (unsigned long long)(stat.max_nsec / 1000));
+               (unsigned long long)percentile(0.999), (unsigned long long)(stat.max_nsec / 1000),
+               (double)stat.good / seconds);
         return 0;
 }

@@ -1,13 +1,16 @@
 """What is measured and how: CPU and memory of a process and its children, runs of wrk and of our own generator, medians."""
 
+import contextlib
 import json
 import os
+import re
+import shutil
 import statistics
 import subprocess
 import time
+from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-TICK = os.sysconf("SC_CLK_TCK")
 TEXT = "A note of sixty characters, as most of them are: short ones."
 
 
@@ -31,12 +34,32 @@ def family(pid):
 
 
 def cpu_seconds(pids):
-    total = 0
-    for pid in pids:
-        with open(f"/proc/{pid}/stat", encoding="utf-8") as f:
-            words = f.read().rpartition(")")[2].split()
-        total += int(words[11]) + int(words[12])
-    return total / TICK
+    """Read the processes' CPU clocks (see clock_getcpuclockid(3)), because the ticks in /proc are too coarse for a small job."""
+    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
+
+
+def wait_until_idle(pids: list[int]) -> None:
+    """Give up after two seconds, because a large `vault agent` is never idle."""
+    for _ in range(20):
+        before = cpu_seconds(pids)
+        time.sleep(0.1)
+        if cpu_seconds(pids) - before < 0.001:
+            return
+
+
+def status_kib(pids: list[int], key: str) -> int:
+    """Add up a field of /proc/PID/status. Unlike memory_kib(), this does not slow the process down."""
+    return sum(int(kib) for pid in pids for kib in re.findall(rf"^{key}:\s+(\d+)", Path(f"/proc/{pid}/status").read_text(), re.M))
+
+
+def footprint(pid: int, state_directory: str) -> dict[str, float]:
+    """Return the memory of a process and its helpers. Each figure includes the tmpfs pages of the saved state."""
+    pids, state = family(pid), 0
+    for path in Path(state_directory).rglob("*"):
+        with contextlib.suppress(FileNotFoundError):  # a temporary file
+            state += path.lstat().st_blocks // 2
+    fields = {"memory_mb": "VmRSS", "anonymous_mb": "RssAnon", "peak_mb": "VmHWM"}
+    return {"state_mb": mb(state), **{name: mb(status_kib(pids, key) + state) for name, key in fields.items()}}
 
 
 def memory_kib(pids):
@@ -93,10 +116,30 @@ def wrk(url, mode, connections, seconds):
     return json.loads(line[5:])
 
 
-def load(program, *words):
+def load(program, *words, before=()):
     """Our own generator. Return: what it prints."""
-    run = subprocess.run([program, *map(str, words)], capture_output=True, text=True, check=True)
+    run = subprocess.run([*before, program, *map(str, words)], capture_output=True, text=True, check=True)
     return json.loads(run.stdout)
+
+
+class SystemCalls:
+    """Counts system calls with perf. strace would slow a program down so much that it handles more events per call."""
+
+    EVENT = "raw_syscalls:sys_enter"
+
+    def __init__(self, folder: str) -> None:
+        self.file = Path(folder, "perf.csv")
+        self.are_countable = bool(shutil.which("perf")) and subprocess.run([*self.command(), "true"], check=False).returncode == 0
+        self.remark = "" if self.are_countable else " System calls were not counted; install perf and run as root."
+
+    def command(self, pids: list[int] | None = None) -> list[str]:
+        """Return the prefix of a command. It counts the command's calls, or those that `pids` make while the command runs."""
+        attach = ["-p", ",".join(map(str, pids))] if pids else []
+        return ["perf", "stat", "-x,", "-o", str(self.file), "-e", self.EVENT, *attach, "--"]
+
+    def read(self) -> int:
+        (line,) = (line for line in self.file.read_text().splitlines() if self.EVENT in line)
+        return int(line.split(",")[0])
 
 
 class Cost:
@@ -120,15 +163,24 @@ def median(values):
 class Results:
     """All single measurements, by (cell, who)."""
 
+    journal = None  # An open file that gets each measurement at once, so that a failure loses none.
+
     def __init__(self):
         self.runs = {}
 
     def add(self, cell, who, **values):
         self.runs.setdefault((cell, who), []).append(values)
+        if self.journal:
+            print(json.dumps({"cell": cell, "who": who, **values}), file=self.journal, flush=True)
 
     def value(self, cell, who, what):
         """Return: the median over the rounds; None where it was not measured."""
         return median([run.get(what) for run in self.runs.get((cell, who), [])])
+
+    def ratio(self, cell: str, who: str, other: str, what: str) -> float | None:
+        """Return the median of the rounds' ratios, because the machine's speed changes between rounds."""
+        rounds = zip(self.runs.get((cell, who), []), self.runs.get((cell, other), []), strict=True)
+        return median([ours[what] / theirs[what] for ours, theirs in rounds if ours.get(what) is not None and theirs.get(what)])
 
     def as_list(self):
         return [{"cell": cell, "who": who, "runs": runs} for (cell, who), runs in self.runs.items()]

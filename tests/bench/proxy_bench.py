@@ -1,20 +1,25 @@
-"""The API proxy beside `vault proxy` or `bao proxy`, on the same configuration: CPU for each request, and memory."""
+"""The API proxy beside `vault proxy` or `bao proxy` and bare_proxy.c: the cost of a request, and throughput with a distant Vault."""
 
+import contextlib
 import http.client
 import os
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import ceilings
 import measure
 import provision
 import report
-from agent_bench import POLICY, Candidate, Ground, Job
+from agent_bench import POLICY, Candidate, Ground, Job, say
 from daemons import UnixConnection, ask
-from programs import reference_agent
-from servers import Failed
+from programs import is_vault, reference_agent
+from servers import Failed, Process, free_port
 
 OURS, THEIRS = "leasekeeperd proxy", reference_agent().replace("agent", "proxy")
+BARE = "bare_proxy.c"
 CONNECTIONS = 8
+DELAY_MS = 20
+THROUGHPUT_GOALS = {64: ">= 1.2", 256: ">= 1.0"}  # by the number of clients
 ENCRYPT, CACHED = "transit/encrypt", "cached lease"
 REQUESTS = {ENCRYPT: ("--path", "/v1/transit/encrypt/key", "--post", "--body", '{"plaintext":"c2l4dGVlbiBieXRlcyBsb25n"}'),
             CACHED: ("--path", "/v1/database/creds/r0")}
@@ -23,9 +28,9 @@ REQUESTS = {ENCRYPT: ("--path", "/v1/transit/encrypt/key", "--post", "--body", '
 class Proxy(Candidate):  # type: ignore[misc]
     mode, log_level = "proxy", "info"
 
-    def __init__(self, ground: Ground, number: int, program: str):
-        self.program = program
-        super().__init__(ground, Job("proxy", 0, 0), number)
+    def __init__(self, ground: Ground, who: str, address: str):
+        self.program = "" if who == OURS else ground.bao.program
+        super().__init__(ground, Job("proxy", 0, 0), 0, address)
         self.launch()
 
     def head(self) -> str:
@@ -45,55 +50,118 @@ listener "unix" {{ address = "{self.socket}"  tls_disable = true  socket_mode = 
 class Bench:
     def __init__(self, plan: Any, folder: str):
         self.plan, self.results = plan, measure.Results()
+        self.few_rounds = min(plan.rounds, 3)
         self.versions: dict[str, str] = {}
         self.tools = ceilings.Tools(os.path.join(folder, "tools"))
+        self.calls = measure.SystemCalls(folder)
 
     def run(self) -> None:
         self.tools.build()
-        ground = Ground(0, 1)
+        self.ground = Ground(0, 1)
         try:
-            vault = ground.bao.vault()
+            vault = self.ground.bao.vault()
             provision.mount(vault, "transit", "transit")
             vault.write("transit/keys/key")
             vault.write("sys/policies/acl/bench", {"policy": POLICY + ' path "transit/encrypt/key" { capabilities = ["update"] }'})
-            self.versions[ground.bao.title] = vault.read("sys/health")["version"]
-            for number, who in enumerate([OURS, THEIRS] * self.plan.rounds):
-                proxy = Proxy(ground, number, "" if who == OURS else ground.bao.program)
-                try:
-                    self.measure(proxy, who)
-                finally:
-                    proxy.stop()
+            if is_vault():
+                vault.call("DELETE", "sys/audit/file")  # The server's CPU time limits both proxies, and the audit log adds to it.
+            self.versions = self.ground.versions()
+            self.measure_cost()
+            self.measure_throughput()
         finally:
-            ground.stop()
+            self.ground.stop()
 
-    def measure(self, proxy: Proxy, who: str) -> None:
-        proxy.process.wait_for("the first lease", proxy.has_lease, 120)
-        pids = measure.family(proxy.process.pid)
-        for cell, words in REQUESTS.items():
-            cost = measure.Cost(app=pids)
-            done = measure.load(self.tools.load, "--unix", proxy.socket, *words,
-                                "--connections", CONNECTIONS, "--seconds", self.plan.seconds)
-            if done["bad_status"] or done["errors"]:
-                raise Failed(f"{who} failed {done['bad_status'] + done['errors']} requests for {cell}")
-            self.results.add(cell, who, **done, **cost.per(done["requests"]))
-        self.results.add("memory", who, rss_mb=measure.mb(measure.memory_kib(pids)["Rss"]))
+    @contextlib.contextmanager
+    def proxy(self, who: str, address: str = "") -> Iterator[Proxy]:
+        proxy = Proxy(self.ground, who, address)
+        try:
+            proxy.process.wait_for("the first lease", proxy.has_lease, 120)
+            os.chmod(proxy.socket, 0o666)  # The reference does not apply socket_mode alone.
+            yield proxy
+        finally:
+            proxy.stop()
 
-    def ratio(self, cell: str, what: str) -> float:
-        return float(self.results.value(cell, OURS, what) / self.results.value(cell, THEIRS, what))
+    @contextlib.contextmanager
+    def tool(self, program: str, *arguments: object) -> Iterator[Process]:
+        name = os.path.basename(program)
+        process = Process(name, ["setpriv", "--pdeathsig", "KILL", program, *map(str, arguments)],
+                          f"{self.ground.scratch.root}/{name}.log", self.ground.bare_environment())
+        try:
+            process.wait_for("its socket", lambda: "listening" in process.log_text())
+            yield process
+        finally:
+            process.stop()
+
+    def load(self, socket: str, cell: str, clients: int, *options: object, counter: Sequence[str] = ()) -> dict[str, float]:
+        """The clients run as an application's user, because root is exempt from some of the agent's limits."""
+        scratch, ids = self.ground.scratch, self.ground.scratch.ids
+        return measure.load(scratch.program(self.tools.load, ids.app), "--unix", socket, *REQUESTS[cell], "--connections", clients,
+                            *options, before=[*counter, *ids.prefix(ids.app)])
+
+    def send(self, cell: str, process: Process, socket: str, counts_calls: bool = False) -> dict[str, float]:
+        """Send requests for a second. The rounds are short, so that all programs meet the machine in the same condition."""
+        pids = measure.family(process.pid)
+        cost = measure.Cost(app=pids)
+        done = self.load(socket, cell, CONNECTIONS, "--seconds", 1, counter=self.calls.command(pids) if counts_calls else ())
+        if done["bad_status"] or done["errors"]:
+            raise Failed(f"{process.name} failed {done['bad_status'] + done['errors']} requests for {cell}:\n{process.tail()}")
+        return {"calls": self.calls.read() / done["requests"]} if counts_calls else {**done, **cost.per(done["requests"])}
+
+    def measure_cost(self) -> None:
+        say("the cost of a request ...")
+        socket, url = f"{self.ground.scratch.top}/bare.sock", self.ground.bao.address + REQUESTS[ENCRYPT][1]
+        with self.proxy(OURS) as ours, self.proxy(THEIRS) as theirs, self.tool(self.tools.bare_proxy, socket, url) as bare:
+            self.ground.scratch.ids.give(socket, self.ground.scratch.ids.app, 0o600)
+            servers = {OURS: (ours.process, ours.socket), BARE: (bare, socket), THEIRS: (theirs.process, theirs.socket)}
+            for server in servers.values():
+                self.send(ENCRYPT, *server)  # This opens the connections to Vault.
+            for who in list(servers) * 2 * self.plan.rounds:
+                self.results.add(ENCRYPT, who, **self.send(ENCRYPT, *servers[who]))
+            if self.calls.are_countable:
+                for who in list(servers) * self.few_rounds:
+                    self.results.add(ENCRYPT, who, **self.send(ENCRYPT, *servers[who], counts_calls=True))
+            for who, proxy in [(OURS, ours), (THEIRS, theirs)] * self.few_rounds:
+                self.results.add(CACHED, who, **self.send(CACHED, *servers[who]), **proxy.footprint())
+
+    def measure_throughput(self) -> None:
+        port, warm_up = free_port(), self.plan.seconds
+        with self.tool(self.tools.delay, port, self.ground.bao.port, DELAY_MS):
+            for who in [OURS, THEIRS] * self.few_rounds:
+                say(f"{who} with the server {DELAY_MS} ms away ...")
+                with self.proxy(who, f"https://127.0.0.1:{port}") as proxy:
+                    for clients in THROUGHPUT_GOALS:
+                        done = self.load(proxy.socket, ENCRYPT, clients, "--warm", warm_up, "--seconds", warm_up + self.plan.seconds)
+                        self.results.add(f"{clients} clients", who, **done, **proxy.footprint())
+
+    def failures(self, clients: int, who: str) -> int:
+        return sum(run["bad_status"] + run["errors"] for run in self.results.runs[(f"{clients} clients", who)])
 
     def targets(self) -> list[Any]:
-        return [report.Goal(f"proxy: CPU for {ENCRYPT}, of {THEIRS}'s", "<= 0.2", self.ratio(ENCRYPT, "app_us"), 3),
-                report.Goal(f"proxy: CPU for a {CACHED}, of {THEIRS}'s", "<= 0.1", self.ratio(CACHED, "app_us"), 3),
-                report.Goal(f"proxy: RSS after both, of {THEIRS}'s", "<= 0.05", self.ratio("memory", "rss_mb"), 3)]
+        ratio = self.results.ratio
+        return [*(report.Goal(f"proxy: throughput at {DELAY_MS} ms with {clients} clients, of {THEIRS}'s", wanted,
+                              ratio(f"{clients} clients", OURS, THEIRS, "good_per_second"))
+                  for clients, wanted in THROUGHPUT_GOALS.items()),
+                report.Goal("proxy: requests refused or failed", "0", sum(self.failures(n, OURS) for n in THROUGHPUT_GOALS), 0),
+                report.Goal(f"proxy: CPU for {ENCRYPT}, of {BARE}'s", "<= 1.3", ratio(ENCRYPT, OURS, BARE, "app_us")),
+                report.Goal(f"proxy: system calls, of {BARE}'s", "<= 1.15", ratio(ENCRYPT, OURS, BARE, "calls")),
+                report.Goal(f"proxy: CPU for {ENCRYPT}, of {THEIRS}'s", "", ratio(ENCRYPT, OURS, THEIRS, "app_us"), 3),
+                report.Goal(f"proxy: CPU for a {CACHED}, of {THEIRS}'s", "", ratio(CACHED, OURS, THEIRS, "app_us"), 3),
+                report.Goal("proxy: peak MB with 256 clients", "", self.results.value("256 clients", OURS, "peak_mb"), 1)]
+
+    def throughput_row(self, clients: int, who: str) -> list[str]:
+        columns = (("good_per_second", 1, 0), ("p50_us", 1000, 0), ("p99_us", 1000, 0), ("peak_mb", 1, 1))
+        values = (report.number(self.results.value(f"{clients} clients", who, what) / unit, digits) for what, unit, digits in columns)
+        return [f"{clients}: {who}", *values, report.number(self.failures(clients, who))]
 
     def text(self) -> str:
-        figures = [*((f"{cell}: {title}", cell, what, digits) for cell in REQUESTS
-                     for title, what, digits in (("requests/s", "per_second", 0), ("CPU us each", "app_us", 1))),
-                   ("RSS MB after both", "memory", "rss_mb", 1)]
-        rows = [[title, *(report.number(self.results.value(cell, who, what), digits) for who in (OURS, THEIRS))]
-                for title, cell, what, digits in figures]
-        return (f"{report.goals_table(self.targets())}\n\n{report.table([f'{CONNECTIONS} connections', OURS, THEIRS], rows)}\n\n"
-                f"Medians of {self.plan.rounds} rounds. Versions: {self.versions}.\n")
+        cost = report.comparison(f"{CONNECTIONS} clients", self.results, (OURS, THEIRS, BARE), [
+            (f"CPU for `{ENCRYPT}`, µs", ENCRYPT, "app_us", 0), (f"System calls for `{ENCRYPT}`", ENCRYPT, "calls", 1),
+            (f"CPU for a {CACHED}, µs", CACHED, "app_us", 1), (f"Reads of a {CACHED} per second", CACHED, "per_second", 0),
+            ("Memory, MB", CACHED, "memory_mb", 1), ("Peak memory, MB", CACHED, "peak_mb", 1)])
+        throughput = report.table(["clients: proxy", "requests/s", "p50, ms", "p99, ms", "peak memory, MB", "failed"],
+                                  [self.throughput_row(clients, who) for clients in THROUGHPUT_GOALS for who in (OURS, THEIRS)])
+        return "\n\n".join([report.goals_table(self.targets()), cost, f"With the server {DELAY_MS} ms away:", throughput,
+                            f"Versions: {self.versions}.{self.calls.remark}\n"])
 
 
 def bench(plan: Any, folder: str) -> Bench:

@@ -32,17 +32,23 @@ def table(head, rows):
     return "\n".join([line(cells[0]), rule, *map(line, cells[1:])])
 
 
+def comparison(title: str, results: measure.Results, programs: tuple[str, ...], figures: list[tuple[str, str, str, int]]) -> str:
+    """Return a table with a column for each program. A figure is its row's title, its cell, its name and its number of digits."""
+    return table([title, *programs], [[row, *(number(results.value(cell, who, what), digits) for who in programs)]
+                                      for row, cell, what, digits in figures])
+
+
 class Goal:
     """What is wanted ("<= 0.2", ">= 3", or "0") and what this run got; None: it was not measured. cpu: the same ratio by CPU time,
-    which others on the machine disturb less."""
+    which others on the machine disturb less. If nothing is wanted (""), the figure is only compared with the last release."""
 
     def __init__(self, name, wanted, got, digits=2, cpu=None):
         self.name, self.wanted, self.got, self.digits, self.cpu = name, wanted, got, digits, cpu
         self.more_is_better = wanted.startswith(">=")
-        self.bound = float(wanted.lstrip("<>= "))
+        self.bound = float(wanted.lstrip("<>= ") or "inf")
 
     def met(self):
-        if self.got is None:
+        if self.got is None or not self.wanted:
             return "-"
         good = self.got >= self.bound if self.more_is_better else self.got <= self.bound
         return "yes" if good else "NO"
