@@ -173,6 +173,7 @@ NIGHTLY = [
     alone("pools-all", 60, "build deps-test", pools("--time-limits")),
     alone("pools-mysql", 45, "build deps-vault deps-mysql", f"{VAULT} {MYSQL} {pools('--time-limits --server=mysql')}"),
     alone("java-slow", 15, "build deps-test", java("slow")),
+    alone("terraform", 15, "build deps-vault", f"{VAULT} {pytest('tests/clients/terraform')}"),
     alone("sanitize-all", 60, "sanitize-build deps", f"UNIT_FULL=1 {SANITIZE} unit", f"{SANITIZED} {integration('not slow')}",
           f"{SANITIZED} {compat('')}"),
     alone("sanitize-threads", 20, "threads-build deps",
@@ -194,8 +195,8 @@ NIGHTLY = [
           + pytest("tests/deploy/vm", "--timeout=2400")),
     alone("test-kubernetes", 45, "build deps-test", orchestrator("kubernetes")),
     alone("test-nomad", 30, "build deps-test", orchestrator("nomad")),
-    suite("bench", 60, "build deps", f"{INSTALL} wrk && {LAUNCH} tests/bench/bench.py {setting('BENCH_ARGS')}", uses=ALONE,
-          has_no_count=True),
+    suite("bench", 60, "build deps", f"{INSTALL} wrk linux-perf && {LAUNCH} tests/bench/bench.py {setting('BENCH_ARGS')}",
+          uses=ALONE, has_no_count=True),
 ]
 
 # The tiers run these in parts.
