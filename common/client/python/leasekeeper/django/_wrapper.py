@@ -33,7 +33,8 @@ def _read_settings(settings: dict[str, Any]) -> tuple[str, Client]:
     if not isinstance(name := options.pop("secret", None), str):
         raise ImproperlyConfigured(f'{settings["ENGINE"]} needs the name of a secret; add "LEASEKEEPER": {{"secret": "NAME"}}')
     if unknown := options.keys() - {"socket", "consumer", "timeout", "lockout_limit"}:
-        raise ImproperlyConfigured(f"unknown key {unknown.pop()!r} in LEASEKEEPER; use secret, socket, consumer, timeout or lockout_limit")
+        raise ImproperlyConfigured(f"unknown key {unknown.pop()!r} in LEASEKEEPER; "
+                                   "use secret, socket, consumer, timeout or lockout_limit")
     if settings["USER"] or settings["PASSWORD"] or settings["OPTIONS"].keys() & {"user", "password", "passwd"}:
         raise ImproperlyConfigured(f"the database logs in with secret {name}; remove its user and password from DATABASES")
     return name, default_client(**options)
