@@ -11,6 +11,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#define CACHED_MAX 1024 /* Blocks up to this size come from glibc's per-thread cache. */
+
 /*
  * Why no caller is asked: Linux overcommits, so malloc() fails only where the process is as good as dead, and a path that
  * runs never is a path that is wrong. What matters is saved before it is acted on, so the service manager's restart is
@@ -34,9 +36,15 @@ void mem_setup(void)
         (void)mallopt(M_TRIM_THRESHOLD, 2 << 20);
 }
 
+/* calloc() bypasses the per-thread cache before glibc 2.41. The compiler would turn malloc() and memset() back into it. */
 void *mem_new(size_t size)
 {
-        return mem_array(1, size);
+        void *ptr = size > 0 && size <= CACHED_MAX ? malloc(size) : NULL;
+
+        if (!ptr)
+                return mem_array(1, size);
+        explicit_bzero(ptr, size);
+        return ptr;
 }
 
 void *mem_array(size_t count, size_t size)

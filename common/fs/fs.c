@@ -158,13 +158,15 @@ bool fs_place_has_size(const struct fs_place *place, size_t len)
 
 int fs_temporary_name(const char *name, char ret_temporary[NAME_MAX + 1])
 {
-        uint64_t bits;
+        static __thread uint64_t numbers[32];
+        static __thread size_t used;
 
         if (strlen(name) + RANDOM_DIGITS + 2 > NAME_MAX)
                 return -ENAMETOOLONG;
-        if (getrandom(&bits, sizeof(bits), 0) != (ssize_t)sizeof(bits))
+        if (used == 0 && getrandom(numbers, sizeof(numbers), 0) != (ssize_t)sizeof(numbers))
                 return errno ? -errno : -EIO;
-        snprintf(ret_temporary, NAME_MAX + 1, ".%s.%016" PRIx64, name, bits);
+        snprintf(ret_temporary, NAME_MAX + 1, ".%s.%016" PRIx64, name, numbers[used]);
+        used = (used + 1) % array_len(numbers);
         return 0;
 }
 

@@ -108,7 +108,7 @@ void *wipe_malloc(size_t size)
 
 void *wipe_calloc(size_t count, size_t size)
 {
-        return or_end(calloc(count, size));
+        return count == 1 ? mem_new(size) : or_end(calloc(count, size));
 }
 
 void *wipe_realloc(void *ptr, size_t size)

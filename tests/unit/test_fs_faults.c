@@ -1,5 +1,6 @@
 /* tests/unit/test_fs_faults.c: each system call of a write fails once: either what was there stands, or the new is there as a whole. */
 #include "common/fs/fs.h"
+#include "common/fs/fs_part.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -115,9 +116,13 @@ static void assert_content(const char *file, const char *expected, int step)
                 fail_msg("with step %d failing: '%s' is there, not '%s'", step, bytes, expected);
 }
 
-/* From now on the call number `step` fails. */
+/* From now on the call number `step` fails. The stored random numbers are used up first, so that getrandom() is one of the calls. */
 static void fail_at(int step)
 {
+        char name[NAME_MAX + 1];
+
+        for (steps_left = 0; fs_temporary_name("x", name) == 0;)
+                continue;
         has_failed = false;
         steps_left = step;
 }
