@@ -16,6 +16,8 @@
 
 #define FIELD_DEPTH_MAX 8
 #define FIELD_PATH_MAX  100
+#define WINDOW_LEN      ((size_t)128 << 10)
+#define OVERLAP_LEN     ((size_t)32 << 10) /* Twice the longest token that a login may return. */
 
 static bool contains_variable(const char *name, const void *bytes, size_t len)
 {
@@ -42,32 +44,35 @@ bool entrance_refuses(const struct auth *auth, const struct config_auth *config,
                           contains_token_file(config, bytes, len));
 }
 
-/* Go escapes "<", ">" and "&", which a token with a chosen ID may contain. Our own writer does not. */
-bool entrance_refuses_json(const struct auth *auth, const struct secret *text)
+/* Go escapes "<", ">" and "&", which a token with a chosen ID may contain. The text is decoded one window at a time. */
+static bool refuses_escaped(const struct auth *auth, const char *text, size_t text_len)
 {
-        cleanup_secret struct secret *plain = NULL;
-        cleanup_json json_t *tree = NULL;
+        size_t cap = text_len + 4 < WINDOW_LEN ? text_len + 4 : WINDOW_LEN, len = 0;
+        cleanup_free char *window = mem_new(cap);
+        const char *end = text + text_len;
+        bool is_refused = false;
 
-        if (!text)
-                return false;
-        if (entrance_refuses(auth, NULL, secret_bytes(text), secret_len(text)))
-                return true;
-        if (!strstr(secret_bytes(text), "\\u00"))
-                return false;
-        tree = json_read(secret_bytes(text), secret_len(text), NULL, 0);
-        plain = secret_new(2 * secret_len(text));
-        return tree && json_write_secret_unsorted(tree, plain) == 0 &&
-               entrance_refuses(auth, NULL, secret_bytes(plain), secret_len(plain));
+        while (text < end && !is_refused) {
+                if (len > OVERLAP_LEN) {
+                        memmove(window, window + len - OVERLAP_LEN, OVERLAP_LEN);
+                        len = OVERLAP_LEN;
+                }
+                len += json_text_unescape(&text, end, window + len, cap - len);
+                is_refused = entrance_refuses(auth, NULL, window, len);
+        }
+        secret_wipe(window, cap);
+        return is_refused;
 }
 
 static bool refuses_value(const struct auth *auth, struct json_text value)
 {
-        cleanup_secret struct secret *list = secret_new(value.len + 2);
+        return entrance_refuses(auth, NULL, value.p, value.len) ||
+               (memchr(value.p, '\\', value.len) && refuses_escaped(auth, value.p, value.len));
+}
 
-        (void)secret_append(list, "[", 1);
-        (void)secret_append(list, value.p, value.len);
-        (void)secret_append(list, "]", 1);
-        return entrance_refuses_json(auth, list);
+bool entrance_refuses_json(const struct auth *auth, const struct secret *text)
+{
+        return text && refuses_value(auth, (struct json_text){.p = secret_bytes(text), .len = secret_len(text)});
 }
 
 /* Replaces the object with its first refused field, and appends that field's name, still escaped. Return: false if there is none. */

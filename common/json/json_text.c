@@ -1,6 +1,7 @@
 /* common/json/json_text.c: JSON as the text that stood there: numbers, strings, order. */
 #include "common/json/json_text.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <float.h>
 #include <math.h>
@@ -303,13 +304,23 @@ static uint32_t read_hex4(const char *p)
         return unit;
 }
 
+static bool is_unicode_escape(const char *p, const char *end)
+{
+        if (end - p < 6 || p[0] != '\\' || p[1] != 'u')
+                return false;
+        for (size_t i = 2; i < 6; i++)
+                if (!isxdigit((unsigned char)p[i]))
+                        return false;
+        return true;
+}
+
 /* A pair of surrogates is one character, half a pair the replacement character. Moves *p behind what it took. */
 static size_t decode_unicode(const char **p, const char *end, char out[4])
 {
         uint32_t c = read_hex4(*p), low;
 
         *p += 4;
-        if (c >= 0xd800 && c < 0xdc00 && end - *p >= 6 && (*p)[0] == '\\' && (*p)[1] == 'u') {
+        if (c >= 0xd800 && c < 0xdc00 && is_unicode_escape(*p, end)) {
                 low = read_hex4(*p + 2);
                 if (low >= 0xdc00 && low < 0xe000) {
                         *p += 6;
@@ -370,6 +381,23 @@ size_t json_text_decode(struct json_text string, char *out)
                 p = stop + 1;
                 len += decode_escape(&p, end, out + len);
         }
+        return len;
+}
+
+size_t json_text_unescape(const char **pos, const char *end, char *out, size_t cap)
+{
+        const char *p = *pos;
+        size_t len = 0;
+
+        while (p < end && cap - len >= 4) {
+                if (*p == '\\' && end - p > 1 && (memchr("\"\\/bfnrt", p[1], 8) || is_unicode_escape(p, end))) {
+                        p++;
+                        len += decode_escape(&p, end, out + len);
+                } else {
+                        out[len++] = *p++;
+                }
+        }
+        *pos = p;
         return len;
 }
 

@@ -42,6 +42,8 @@ bool json_text_is(struct json_text string, const char *text);
 /* Appended; -EMSGSIZE past the cap. A string decoded: UTF-8, may hold a NUL; half a surrogate pair is U+FFFD. */
 int json_text_string(struct json_text v, struct secret *out);
 size_t json_text_decode(struct json_text string, char *out); /* the same into string.len bytes of memory; returns the length */
+/* Copies unchecked text from *pos on, and decodes each valid escape. It stops near cap bytes, and returns the length written. */
+size_t json_text_unescape(const char **pos, const char *end, char *out, size_t cap);
 int json_text_compact(struct json_text v, struct secret *out); /* as it stood, without the blanks between its tokens */
 
 /*
