@@ -14,10 +14,13 @@
 struct secret {
         char *bytes; /* NULL while nothing was added; else `room` + 1 bytes, NUL after the content */
         uint32_t len, room, cap;
+        uint32_t extra_refs;
+        struct secret_watch *watch;
 };
 
 #define SECRET_ROOM_MIN ((size_t)64)
-#define SECRET_CAP_MAX  (UINT32_MAX / 4) /* so that no sum below can wrap */
+#define SECRET_MAPPED   ((size_t)1 << 20) /* A larger block takes memory only as it is written; see mem_setup(). */
+#define SECRET_CAP_MAX  (UINT32_MAX / 4)  /* so that no sum below can wrap */
 
 static char *wiped_free(char *bytes, size_t size)
 {
@@ -36,11 +39,13 @@ static char *grow(struct secret *s, size_t len, size_t *ret_old_size)
                 room = SECRET_ROOM_MIN;
         if (room < len)
                 room = len;
+        if (room >= SECRET_MAPPED && room < 32 * SECRET_MAPPED) /* Each move needs the memory twice. */
+                room = 32 * SECRET_MAPPED;
         if (room > s->cap)
                 room = s->cap;
 
-        *ret_old_size = old ? s->room + 1 : 0;
-        s->bytes = mem_new(room + 1);
+        *ret_old_size = old ? s->len + 1 : 0;
+        s->bytes = mem_resize(NULL, room + 1, 1);
         s->room = (uint32_t)room;
         if (s->len)
                 memcpy(s->bytes, old, s->len);
@@ -66,15 +71,41 @@ struct secret *secret_new_from(const void *bytes, size_t len)
                 grow(s, len, &old_size);
                 memcpy(s->bytes, bytes, len);
                 s->len = (uint32_t)len;
+                s->bytes[len] = '\0';
         }
         return s;
 }
 
 struct secret *secret_free(struct secret *s)
 {
-        if (s)
-                wiped_free(s->bytes, s->room + 1);
+        if (!s || s->extra_refs-- > 0)
+                return NULL;
+        wiped_free(s->bytes, s->len + 1);
+        if (s->watch)
+                s->watch->on_free(s->watch);
         return mem_free(s);
+}
+
+/* A const secret promises only that its content stays the same. */
+static struct secret *unconst(const struct secret *s)
+{
+        return (struct secret *)(uintptr_t)s;
+}
+
+struct secret *secret_ref(const struct secret *s)
+{
+        unconst(s)->extra_refs++;
+        return unconst(s);
+}
+
+void secret_watch(const struct secret *s, struct secret_watch *w)
+{
+        unconst(s)->watch = w;
+}
+
+bool secret_is_watched(const struct secret *s)
+{
+        return s && s->watch;
 }
 
 void secret_freep(struct secret **s)
@@ -107,7 +138,7 @@ int secret_append_str(struct secret *s, const char *text)
 
 void secret_reset(struct secret *s)
 {
-        s->bytes = wiped_free(s->bytes, s->room + 1);
+        s->bytes = wiped_free(s->bytes, s->len + 1);
         s->len = 0;
         s->room = 0;
 }

@@ -23,6 +23,16 @@ int secret_read_file(const char *path, size_t cap, struct secret **ret_s);
 int secret_read_fd(int fd, size_t cap, struct secret **ret_s); /* the same of one that is open; fd stays the caller's */
 void secret_wipe(void *bytes, size_t len);                                 /* for the few bytes that others own */
 
+/* Returns one more reference, for secret_free(). A secret with several must not be changed, or be used by another thread. */
+struct secret *secret_ref(const struct secret *s);
+
+struct secret_watch {
+        void (*on_free)(struct secret_watch *w); /* Called after the last reference is gone. */
+};
+
+void secret_watch(const struct secret *s, struct secret_watch *w); /* Borrows w. A secret can have only one. */
+bool secret_is_watched(const struct secret *s);
+
 #define cleanup_secret __attribute__((cleanup(secret_freep)))
 
 #endif

@@ -29,7 +29,7 @@ RUNNER_BIN := $(call including,tests/sim/world_runner.h)
 $(RUNNER_BIN): $(BUILD)/tests/sim/world_runner.o
 $(RUNNER_BIN): LDFLAGS += $(patsubst %,-Wl$(,)--wrap=runner_%,attach drop run signal)
 # Their clock moves when they move it: tests/unit/support_clock.h.
-STEPPED_BIN := $(patsubst %,$(BUILD)/tests/unit/test_http_%,limits server transport)
+STEPPED_BIN := $(patsubst %,$(BUILD)/tests/unit/test_http_%,budget limits server transport)
 $(STEPPED_BIN): LDFLAGS += $(patsubst %,-Wl$(,)--wrap=%,clock_boottime_usec clock_monotonic_usec timerfd_settime)
 # These hold the clock still.
 $(BUILD)/tests/unit/test_auth: LDFLAGS += -Wl,--wrap=clock_boottime_usec

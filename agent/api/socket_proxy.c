@@ -8,6 +8,7 @@
 #include "agent/config/config.h"
 #include "common/http/http_server.h"
 #include "common/mem.h"
+#include "common/secret.h"
 
 struct pending {
         struct socket_call call; /* without its name */
@@ -43,27 +44,21 @@ static void on_gone(struct http_request *req, void *arg)
         proxy_abandon(pending->job);
 }
 
-static struct proxy_call begin(const struct socket_call *call, struct policy_view *view)
+static struct proxy_call begin(const struct socket_call *call, struct policy_view *view, const struct secret *body)
 {
-        static const char merge_patch[] = "application/merge-patch+json";
-        const char *type = http_request_header(call->req, "Content-Type");
         struct pending *pending = mem_new(sizeof(*pending));
-        struct proxy_call c = {.view = view,
-                               .is_merge_patch = type && strncasecmp(type, merge_patch, strlen(merge_patch)) == 0,
-                               .reply = on_reply,
-                               .arg = pending,
-                               .ret_job = &pending->job};
+        struct proxy_call c = {.view = view, .body = body, .reply = on_reply, .arg = pending, .ret_job = &pending->job};
 
         pending->call = *call;
         pending->call.name = NULL;
-        c.body = http_request_body(call->req, &c.body_len);
         http_request_on_gone(call->req, on_gone, pending);
         return c;
 }
 
 void socket_proxy(const struct socket_call *call, struct policy_view *view, struct proxy_request *request)
 {
-        const struct proxy_call c = begin(call, view);
+        cleanup_secret struct secret *body = http_request_body_secret(call->req);
+        const struct proxy_call c = begin(call, view, body);
 
         proxy_serve(call->o->ctx.proxy, &c, request);
 }
@@ -71,7 +66,8 @@ void socket_proxy(const struct socket_call *call, struct policy_view *view, stru
 void socket_proxy_lease(const struct socket_call *call, struct policy_view *view, enum proxy_lease_call what,
                         const char *id)
 {
-        const struct proxy_call c = begin(call, view);
+        cleanup_secret struct secret *body = http_request_body_secret(call->req);
+        const struct proxy_call c = begin(call, view, body);
 
         proxy_serve_lease(call->o->ctx.proxy, &c, what, id);
 }

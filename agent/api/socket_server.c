@@ -23,6 +23,7 @@ static const struct http_limits unix_limits = {
         .request_usec = 75 * USEC_PER_SEC,
         .idle_usec = 60 * USEC_PER_SEC,
         .unsent_max = 256 * 1024,
+        .discard_max = 128 << 20, /* Most clients read a 413 only after they have sent the whole body. */
 };
 
 static const struct http_limits metrics_limits = {
@@ -236,7 +237,7 @@ static size_t body_max(const struct http_request *req, void *arg)
                 strncmp(http_request_path(req), "/v1/", 4) == 0 && policy_view_uses_proxy(&view, o->ctx.config);
 
         policy_view_done(&view);
-        return is_proxied ? PROXY_BODY_MAX : unix_limits.body_max;
+        return is_proxied ? o->ctx.config->limits.body_bytes : unix_limits.body_max;
 }
 
 /* Jobs without curl stop their sidecar with echo and nc. That request reads no secret. */
@@ -268,6 +269,7 @@ static struct http_server *server_for_all(struct output_socket *o)
         const struct config_limits *configured = &o->ctx.config->limits;
         struct http_limits limits = unix_limits;
 
+        limits.budget = o->ctx.proxy ? proxy_budget(o->ctx.proxy) : NULL;
         limits.conns_reserve = config_limits_reserve(configured);
         limits.conns_max = configured->connections + limits.conns_reserve;
         if (!o->server)

@@ -26,6 +26,7 @@
 #define STANDBY_LAG_USEC    USEC_PER_SEC
 #define PERFORMANCE_STANDBY 473 /* Its status at sys/health. */
 #define JSON_ITEMS_MAX      500000
+#define NODE_ERROR_MAX      16384 /* Bytes. A longer JSON error is an engine's, such as a batch with a bad item. */
 #define SKEW_NOISE_USEC     (2 * USEC_PER_SEC) /* Date has whole seconds */
 
 /* An engine's error can quote a client, so a proxied error counts as one of these only if its whole text matches. */
@@ -670,7 +671,10 @@ static void conclude(struct link_call *c, const struct http_client_reply *http)
         struct vault_reply reply = {.outcome = VAULT_OK};
         bool is_own = !c->proxied;
 
-        if (is_own || http->status < 200 || http->status >= 300) /* The proxy parses its own successes. */
+        if (!is_own && http->status >= 300 && secret_len(http->body) > NODE_ERROR_MAX &&
+            *secret_bytes(http->body) == '{')
+                reply.outcome = VAULT_REFUSED; /* Its tree could take more memory than the whole budget. */
+        else if (is_own || http->status < 200 || http->status >= 300) /* The proxy parses its own successes. */
                 read_reply(c->request.op, http, &reply);
         reply.asked_usec = c->sent_usec;
         if (resend_without_forwarding(c, &reply)) {
@@ -812,6 +816,11 @@ struct link_call *vault_link_forward(struct vault_link *link, const struct http_
                                 .arg = arg};
         send_proxied(c);
         return c;
+}
+
+void vault_link_resume(struct link_call *call)
+{
+        http_call_resume(call->http);
 }
 
 bool vault_link_is_queued(const struct link_call *call)

@@ -48,6 +48,7 @@ struct vault_link *vault_link_free(struct vault_link *link); /* calls end withou
 struct link_call *vault_link_send(struct vault_link *link, enum link_class class, struct vault_request *request,
                                   struct token *token, uint64_t timeout_usec, link_fn fn, void *arg);
 void vault_link_cancel(struct link_call *call); /* takes NULL; no callback any more */
+void vault_link_resume(struct link_call *call); /* A forwarded request asks its may_receive again. */
 bool vault_link_is_queued(const struct link_call *call); /* it waits for its turn: cancelled now, it makes nothing */
 
 /*

@@ -15,6 +15,7 @@
 #include "agent/store/health.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
+#include "common/http/budget.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
 
@@ -52,8 +53,9 @@ struct proxy *proxy_new(const struct proxy_context *ctx)
         p->ctx = *ctx;
         p->outage_usec = USEC_NEVER;
         TAILQ_INIT(&p->jobs);
-        p->queue = proxy_queue_new(&p->ctx);
-        p->cache = proxy_cache_new(ctx->loop);
+        p->budget = budget_new(ctx->loop, ctx->config->limits.buffer_bytes);
+        p->queue = proxy_queue_new(&p->ctx, p->budget);
+        p->cache = proxy_cache_new(ctx->loop, p->budget);
         p->leases = proxy_leases_new(&p->ctx);
         p->audit = proxy_audit_new(ctx->metrics);
         p->version = proxy_version_new(ctx->link);
@@ -68,6 +70,11 @@ struct proxy *proxy_new(const struct proxy_context *ctx)
                                      "Size of the proxy's KV cache.", "", NULL);
         metrics_on_collect(ctx->metrics, on_collect, p);
         return p;
+}
+
+struct budget *proxy_budget(const struct proxy *p)
+{
+        return p->budget;
 }
 
 void proxy_begin(struct proxy *p)
@@ -86,6 +93,7 @@ struct proxy *proxy_free(struct proxy *p)
         proxy_leases_free(p->leases);
         proxy_cache_free(p->cache);
         proxy_queue_free(p->queue);
+        budget_free(p->budget);
         mounts_done(&p->mounts);
         mem_free(p->rate_due_usec);
         return mem_free(p);

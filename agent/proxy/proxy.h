@@ -11,8 +11,6 @@
 #include "agent/proxy/proxy_request.h"
 #include "agent/proxy/proxy_response.h"
 
-#define PROXY_BODY_MAX ((size_t)1 << 20)
-
 struct health;
 struct policy_view;
 struct proxy;
@@ -67,9 +65,7 @@ struct proxy_reply { /* borrowed while the callback runs */
 
 struct proxy_call { /* borrowed until the call returns */
         struct policy_view *view;
-        const char *body;
-        size_t body_len;
-        bool is_merge_patch;
+        const struct secret *body; /* The job may keep a reference. */
         void (*reply)(const struct proxy_reply *reply, void *arg); /* called once, unless the job is abandoned */
         void *arg;
         struct proxy_job **ret_job; /* set first; the job is borrowed until the reply */
@@ -77,6 +73,8 @@ struct proxy_call { /* borrowed until the call returns */
 
 /* True if a write has invalidated the configured secret at path, and the caller may read that path through the proxy instead. */
 bool proxy_overrides(const struct proxy *p, struct policy_view *view, const struct store_secret *s, const char *path);
+
+struct budget *proxy_budget(const struct proxy *p); /* borrowed; request bodies count against it */
 
 /* Each may reply before it returns. */
 void proxy_serve(struct proxy *p, const struct proxy_call *call, struct proxy_request *request); /* steals its members */

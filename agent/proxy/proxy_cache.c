@@ -5,12 +5,13 @@
 #include <sys/queue.h>
 
 #include "agent/rules/instant.h"
+#include "common/http/budget.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/name_map.h"
 #include "common/secret.h"
 
-#define OVERHEAD   160 /* bytes for each entry, beside its texts */
+#define OVERHEAD   384 /* bytes for each entry, beside its texts */
 #define SWEEP_USEC (60 * USEC_PER_SEC)
 
 struct entry {
@@ -24,6 +25,7 @@ struct entry {
 struct proxy_cache {
         TAILQ_HEAD(, entry) entries; /* the least recently used first */
         struct name_map *by_target;
+        struct budget *budget;
         struct loop_timer *timer;
         size_t size;
 };
@@ -53,11 +55,23 @@ static void sweep(void *arg)
                 loop_timer_in(c->timer, SWEEP_USEC);
 }
 
-struct proxy_cache *proxy_cache_new(struct loop *loop)
+static bool evict_one(void *arg)
+{
+        struct proxy_cache *c = arg;
+
+        if (TAILQ_EMPTY(&c->entries))
+                return false;
+        drop(c, TAILQ_FIRST(&c->entries));
+        return true;
+}
+
+struct proxy_cache *proxy_cache_new(struct loop *loop, struct budget *budget)
 {
         struct proxy_cache *c = mem_new(sizeof(*c));
 
         TAILQ_INIT(&c->entries);
+        c->budget = budget;
+        budget_on_evict(budget, evict_one, c);
         c->by_target = name_map_new(8);
         c->timer = loop_timer_new(loop, sweep, c);
         return c;
@@ -76,20 +90,23 @@ struct proxy_cache *proxy_cache_free(struct proxy_cache *c)
 void proxy_cache_put(struct proxy_cache *c, const char *target, const char *subject, const struct secret *body,
                      uint64_t ttl_usec)
 {
-        struct entry *e = mem_new(sizeof(*e));
+        struct budget_claim *claim = budget_claim_new(c->budget, BUDGET_CACHE, 0, NULL, NULL);
+        size_t size = strlen(target) + strlen(subject) + secret_len(body) + OVERHEAD;
+        struct entry *e;
 
+        proxy_cache_drop(c, target);
+        if (!budget_claim_grow(claim, size)) {
+                budget_claim_free(claim);
+                return;
+        }
+        e = mem_new(sizeof(*e));
         *e = (struct entry){.target = mem_strdup(target),
                             .subject = mem_strdup(subject),
                             .body = secret_new_from(secret_bytes(body), secret_len(body)),
                             .fetched_usec = clock_boottime_usec(),
-                            .size = strlen(target) + strlen(subject) + secret_len(body) + OVERHEAD};
+                            .size = size};
         e->useless_usec = usec_add(e->fetched_usec, usec_add(ttl_usec, PROXY_STALE_USEC));
-        proxy_cache_drop(c, target);
-        for (struct entry *oldest = TAILQ_FIRST(&c->entries), *next; oldest && c->size + e->size > PROXY_CACHE_MAX;
-             oldest = next) {
-                next = TAILQ_NEXT(oldest, link);
-                drop(c, oldest);
-        }
+        budget_claim_attach(claim, size, e->body);
         TAILQ_INSERT_TAIL(&c->entries, e, link);
         name_map_put(c->by_target, e->target, e);
         c->size += e->size;

@@ -7,14 +7,14 @@
 
 #include "common/clock.h"
 
-#define PROXY_CACHE_MAX  ((size_t)16 << 20)
 #define PROXY_STALE_USEC (3600 * USEC_PER_SEC) /* how long an expired entry is still served during an outage */
 
+struct budget;
 struct loop;
 struct proxy_cache;
 struct secret;
 
-struct proxy_cache *proxy_cache_new(struct loop *loop);
+struct proxy_cache *proxy_cache_new(struct loop *loop, struct budget *budget);
 struct proxy_cache *proxy_cache_free(struct proxy_cache *c);
 
 /* target is the request; subject names the KV secret that it reads, whatever the version or endpoint. All is copied. */

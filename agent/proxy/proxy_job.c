@@ -30,6 +30,7 @@
 
 #define UNKNOWN_LEASE_USEC (86400 * USEC_PER_SEC) /* how long to try to revoke a lease of unknown duration */
 #define TOO_MANY_LEASES    "the proxy has reached max_leases; revoke some leases, let them expire, or raise the limit"
+#define INCREMENT_MAX      64 /* No duration is longer. */
 #define NOT_AN_ENGINE      "permission denied: the proxy reaches only secrets engines"
 
 enum job_kind {
@@ -203,7 +204,7 @@ static void pass_on(struct proxy_job *job, const struct http_client_reply *http)
 {
         if (job->invalidation && job->reply && http->status < 300) {
                 secret_free(job->body);
-                job->body = secret_new_from(secret_bytes(http->body), secret_len(http->body));
+                job->body = secret_ref(http->body);
                 job->held_status = (int)http->status;
                 return;
         }
@@ -317,11 +318,21 @@ static uint64_t retry_pause_usec(const struct proxy_job *job, enum proxy_failure
         return proxy_retry_pause_usec(p->ctx.config->vault.tries - 1, clock_boottime_usec() - job->began_usec);
 }
 
+/* A lease's renewal or revocation is the work of its engine. Vault answers mount lookups itself. */
+static void queue_message(struct proxy_job *job)
+{
+        const char *path = job->lease_path ? job->lease_path : job->request.path;
+        const struct mount *mount =
+                job->message.request.path == job->target ? mounts_find(&job->proxy->mounts, path) : NULL;
+
+        proxy_queue_send(job->proxy->queue, &job->message, mount ? mount->path : "");
+}
+
 static void on_retry(void *arg)
 {
         struct proxy_job *job = arg;
 
-        proxy_queue_send(job->proxy->queue, &job->message);
+        queue_message(job);
 }
 
 /* Return: true if the job waits for another attempt, or has been freed because its caller has gone. */
@@ -465,7 +476,8 @@ static bool accept_response(struct proxy_job *job, const struct proxy_result *re
         if (http->error)
                 log_debug("proxy: %s: %s", job->request.path, http->error_text);
         if (ret->verdict == PROXY_UNUSABLE)
-                fail_all(job, 502, ret->fault, NULL, http->error != -EMSGSIZE);
+                fail_all(job, result->refusal ? 503 : 502, result->refusal ? result->refusal : ret->fault, NULL,
+                         http->error != -EMSGSIZE);
         else
                 refuse_token(job, http);
         proxy_response_done(ret);
@@ -572,7 +584,7 @@ static void enqueue(struct proxy_job *job, const char *method, const char *targe
                 .headers = {job->correlation_header, is_own ? job->request.content_header : NULL},
                 .done = done,
                 .arg = job};
-        proxy_queue_send(job->proxy->queue, &job->message);
+        queue_message(job);
 }
 
 static void send_request(struct proxy_job *job)
@@ -728,7 +740,7 @@ static const struct config_proxy *grant_request(struct proxy_job *job, const str
                 if (rule->share)
                         job->name = proxy_leases_name(&(struct proxy_holder){block->name, job->uid, r->path}, r->query);
         } else if (r->operation == PROXY_WRITE || r->operation == PROXY_PATCH) {
-                job->body = secret_new_from(call->body, call->body_len);
+                job->body = secret_ref(call->body);
         }
         return block;
 }
@@ -860,8 +872,8 @@ static struct secret *lease_body(const struct proxy_call *call, const char *id)
 
         buf_str(&text, "{\"lease_id\":");
         buf_json_str(&text, id, strlen(id));
-        if (json_text_read(call->body, call->body_len, &body, unused, 0) == 0 &&
-            json_text_find(body, "increment", &increment) &&
+        if (json_text_read(secret_bytes(call->body), secret_len(call->body), &body, unused, 0) == 0 &&
+            json_text_find(body, "increment", &increment) && increment.len <= INCREMENT_MAX &&
             (increment.kind == JSON_TEXT_NUMBER || increment.kind == JSON_TEXT_STRING)) {
                 buf_str(&text, ",\"increment\":");
                 buf_add(&text, increment.p, increment.len);

@@ -9,6 +9,7 @@
 
 struct proxy {
         struct proxy_context ctx;
+        struct budget *budget;
         struct proxy_queue *queue;
         struct proxy_cache *cache;
         struct proxy_leases *leases;

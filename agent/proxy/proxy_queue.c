@@ -1,21 +1,21 @@
 /* agent/proxy/proxy_queue.c: a request waits here for a token and for a connection. */
 #include "agent/proxy/proxy_queue.h"
 
-#include <string.h>
-
 #include "agent/client/vault_link.h"
 #include "agent/login/auth.h"
 #include "agent/proxy/proxy.h"
-#include "agent/proxy/proxy_response.h"
 #include "agent/rules/token.h"
+#include "common/http/budget.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
+#include "common/secret.h"
 #include "common/tally.h"
 
 /* For so many places that a user or an engine has, one must stay free. Alone, they get 15/16 and 7/8 of max_requests. */
 #define USER_RATIO   15
 #define ENGINE_RATIO 7
 
+#define SMALL_LEN 8192 /* A response of up to this length never waits for the budget. */
 #define WAIT_USEC (30 * USEC_PER_SEC)
 #define IDLE_SEC  30                 /* Occasional writes should not each wait for a TLS handshake. */
 #define POLL_USEC (USEC_PER_SEC / 4) /* A failed login raises no event. */
@@ -24,6 +24,7 @@ TAILQ_HEAD(messages, proxy_message);
 
 struct proxy_queue {
         const struct proxy_context *ctx;
+        struct budget *budget;
         struct messages waiting, flying;
         unsigned waiting_len, flying_len;
         unsigned places_used; /* Requests in flight, except for stranded ones. */
@@ -34,12 +35,33 @@ struct proxy_queue {
 
 static void on_response(const struct http_client_reply *http, void *arg);
 
+static void on_room(void *arg)
+{
+        const struct proxy_message *m = arg;
+
+        vault_link_resume(m->call);
+}
+
+static bool may_receive(size_t len, void *arg)
+{
+        struct proxy_message *m = arg;
+
+        if (len <= SMALL_LEN)
+                return true;
+        if (!m->room)
+                m->room = budget_claim_new(m->queue->budget, BUDGET_RESPONSE, m->uid, on_room, m);
+        return budget_claim_grow(m->room, budget_size_of_grown(len));
+}
+
 static void transmit(struct proxy_queue *q, struct proxy_message *m)
 {
         m->request.headers = m->headers;
         m->request.secret_header = m->is_anonymous ? NULL : "X-Vault-Token";
         m->request.secret_value = m->is_anonymous ? NULL : m->claim.token->value;
-        m->request.response_max = PROXY_RESPONSE_MAX;
+        m->request.response_max = budget_response_max(q->budget);
+        m->request.is_bulk = m->request.borrows_body = true;
+        m->request.may_receive = may_receive;
+        m->request.may_receive_arg = m;
         m->request.idle_max_sec = IDLE_SEC;
         m->since_usec = clock_boottime_usec();
         m->call = vault_link_forward(q->ctx->link, &m->request, q->ctx->config->proxy_consistency, on_response, m);
@@ -133,6 +155,12 @@ static void on_response(const struct http_client_reply *http, void *arg)
         struct proxy_result result = {.http = http, .token = m->claim.token, .asked_usec = m->since_usec};
         struct token_claim claim = take_out(m);
 
+        if (http->error && budget_claim_waits(m->room))
+                result.refusal =
+                        "Vault responded, but the request timed out waiting for buffer space; raise max_buffer_bytes";
+        if (m->room)
+                budget_claim_attach(m->room, budget_size_of_grown(secret_len(http->body)), http->body);
+        m->room = NULL;
         m->done(&result, m->arg);
         token_release(&claim);
         auth_tend(q->ctx->auth);
@@ -171,11 +199,12 @@ static void on_timer(void *arg)
         pump(q);
 }
 
-struct proxy_queue *proxy_queue_new(const struct proxy_context *ctx)
+struct proxy_queue *proxy_queue_new(const struct proxy_context *ctx, struct budget *budget)
 {
         struct proxy_queue *q = mem_new(sizeof(*q));
 
         q->ctx = ctx;
+        q->budget = budget;
         TAILQ_INIT(&q->waiting);
         TAILQ_INIT(&q->flying);
         q->timer = loop_timer_new(ctx->loop, on_timer, q);
@@ -189,14 +218,11 @@ struct proxy_queue *proxy_queue_free(struct proxy_queue *q)
         return mem_free(q);
 }
 
-void proxy_queue_send(struct proxy_queue *q, struct proxy_message *m)
+void proxy_queue_send(struct proxy_queue *q, struct proxy_message *m, const char *engine)
 {
-        const char *path = m->request.path + strlen("/v1/");
-        cleanup_free char *top = m->engine ? NULL : mem_strndup(path, strcspn(path, "/"));
-
         m->of_user = tally_ref(&q->users, m->uid, "");
-        m->of_engine = tally_ref(&q->engines, 0, top ? top : m->engine);
-        m->of_both = tally_ref(&q->users_by_engine, m->uid, m->of_engine->name);
+        m->of_engine = tally_ref(&q->engines, 0, engine);
+        m->of_both = tally_ref(&q->users_by_engine, m->uid, engine);
         m->queue = q;
         m->since_usec = clock_boottime_usec();
         TAILQ_INSERT_TAIL(&q->waiting, m, link);
@@ -211,6 +237,7 @@ void proxy_queue_cancel(struct proxy_message *m)
         if (!m->queue)
                 return;
         vault_link_cancel(m->call);
+        m->room = budget_claim_free(m->room);
         claim = take_out(m);
         token_release(&claim);
 }

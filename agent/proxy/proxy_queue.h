@@ -10,19 +10,19 @@
 #include "agent/rules/token_claim.h"
 #include "common/http/http_client.h"
 
+struct budget;
 struct proxy_context;
 struct proxy_queue;
 
 struct proxy_result { /* borrowed while the callback runs */
         const struct http_client_reply *http; /* NULL: the request was not sent */
-        const char *refusal;                  /* why not */
+        const char *refusal;                  /* why not; or why the agent did not receive the response */
         struct token *token;                  /* that it was sent with */
         uint64_t asked_usec;
 };
 
 struct proxy_message { /* The sender owns it, and everything that it points to, until the callback. */
         uid_t uid;
-        const char *engine; /* The mount that does the work, which is copied. NULL: the first segment of the path. */
         bool is_anonymous;  /* It is sent without the token. */
         struct http_client_request request; /* The sender sets method, path, body and once. */
         const char *headers[3];             /* NULL-terminated */
@@ -34,15 +34,17 @@ struct proxy_message { /* The sender owns it, and everything that it points to, 
         struct proxy_queue *queue; /* NULL: it is neither waiting nor in flight */
         struct link_call *call;    /* NULL while it waits */
         struct token_claim claim;
+        struct budget_claim *room; /* For the response; NULL while that is small. */
         uint64_t since_usec;
         struct tally *of_user, *of_engine, *of_both; /* They count the requests in flight. */
         bool has_place; /* It counts against the limits. One that is stranded on a failed node does not. */
 };
 
-struct proxy_queue *proxy_queue_new(const struct proxy_context *ctx); /* borrows ctx */
+struct proxy_queue *proxy_queue_new(const struct proxy_context *ctx, struct budget *budget); /* borrows both */
 struct proxy_queue *proxy_queue_free(struct proxy_queue *q);          /* Every message must have been cancelled. */
 
-void proxy_queue_send(struct proxy_queue *q, struct proxy_message *m); /* never calls back before it returns */
+/* engine names the mount that does the work, and is copied. This never calls back before it returns. */
+void proxy_queue_send(struct proxy_queue *q, struct proxy_message *m, const char *engine);
 void proxy_queue_cancel(struct proxy_message *m);                      /* does nothing if it is not in a queue */
 void proxy_queue_wake(struct proxy_queue *q);                          /* The token or the circuit breaker has changed. */
 void proxy_queue_close(struct proxy_queue *q);                         /* At shutdown: nothing more is sent. */

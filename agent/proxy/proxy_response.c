@@ -89,7 +89,7 @@ static void read_object(long status, struct json_text object, struct proxy_respo
 static const char *fault_of(const struct http_client_reply *http)
 {
         if (http->error == -EMSGSIZE)
-                return "Vault's response is larger than 4 MiB";
+                return "Vault's response is larger than half of max_buffer_bytes; request less, or raise that limit";
         if (http->error == -ETIMEDOUT)
                 return "Vault did not respond in time";
         if (http->error)

@@ -7,8 +7,7 @@
 
 #include "common/json/json_text.h"
 
-#define PROXY_RESPONSE_MAX ((size_t)4 << 20)
-#define PROXY_JSON         "application/json"
+#define PROXY_JSON "application/json"
 
 struct buf;
 struct http_client_reply;

@@ -11,6 +11,7 @@
 #include "common/http/http_state.h"
 #include "common/http/http_status.h"
 #include "common/parse.h"
+#include "common/secret.h"
 
 #define TYPE_MAX 200
 
@@ -24,13 +25,15 @@ static void send_parts(struct http_conn *c, struct iovec *iov, int n)
 
         if (c->state == CONN_DOOMED)
                 return;
-        r = io_write(&c->io, iov, n);
+        r = io_write(&c->io, iov, n, c->request.answer);
         state_count_held(c);
         if (r < 0)
                 state_doom(c, r == -ENOMEM ? "out of memory" : "sending failed");
         if (r <= 0)
                 return;
         progress_look(c);
+        if (secret_is_watched(c->request.answer))
+                progress_watch_budget(c);
         held_trim(c);
 }
 

@@ -11,13 +11,16 @@
 #include "common/http/http_receive.h"
 #include "common/http/http_share.h"
 #include "common/http/http_state.h"
+#include "common/http/http_upload.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
+#include "common/secret.h"
 #include "common/sys/unixsock.h"
 
 #define LINGER_MAX   ((size_t)1 << 20) /* of a body that is refused: who is cut off while sending may never read why */
 #define REQUESTS_MAX 32                /* of one connection before others get their turn */
+#define UPLOAD_READS 32                /* likewise */
 #define DRAIN_USEC   USEC_PER_SEC      /* while draining: how long a next request is waited for */
 
 /* --- requests and their answers --- */
@@ -45,7 +48,7 @@ static void reset_request(struct http_request *r)
                 buf_reset(&r->extra);
         r->total_len = 0;
         r->on_gone = NULL;
-        r->close = r->bodiless = r->raw_stream = false;
+        r->close = r->bodiless = r->raw_stream = r->holds_budget = false;
 }
 
 void conn_refuse(struct http_conn *c, int status, const char *detail)
@@ -114,6 +117,7 @@ static void next_request(struct http_conn *c)
 void conn_answered(struct http_conn *c)
 {
         c->request.open = false;
+        upload_drop(c);
         if (c->state == CONN_DOOMED)
                 return;
         if (io_unsent(&c->io) == 0) {
@@ -172,9 +176,15 @@ static bool fill(struct http_conn *c)
         return n > 0;
 }
 
+static bool may_read_on(const struct http_conn *c, unsigned reads)
+{
+        return is_receiving(c) && !upload_waits(c) &&
+               (io_pending(&c->io) || (c->request.upload && reads < UPLOAD_READS));
+}
+
 void conn_advance(struct http_conn *c)
 {
-        unsigned requests = 0;
+        unsigned requests = 0, reads = 0;
 
         c->in_advance = true;
         while (is_receiving(c) && requests < REQUESTS_MAX) {
@@ -185,7 +195,7 @@ void conn_advance(struct http_conn *c)
                         hand_over(c);
                 else if (got == HTTP_SCAN_REFUSED)
                         conn_refuse(c, fault.status, fault.detail);
-                else if (!is_receiving(c) || !io_pending(&c->io) || !fill(c))
+                else if (!may_read_on(c, reads++) || !fill(c))
                         break;
                 requests += got == HTTP_SCAN_WHOLE;
         }
@@ -216,15 +226,21 @@ static void watch_peer(struct http_conn *c)
 
 static void drop_lingering(struct http_conn *c)
 {
-        char dropped[4096];
+        const struct http_limits *l = &c->server->limits;
+        size_t until = l->discard_max ? c->lingered_len + LINGER_MAX : LINGER_MAX;
+        uint64_t end_usec = c->request_usec + l->receive_usec;
+        char dropped[16384];
         ssize_t n;
 
         do {
                 n = io_drop(&c->io, dropped, sizeof(dropped));
                 if (n > 0)
                         c->lingered_len += (size_t)n;
-        } while (n > 0 && c->lingered_len < LINGER_MAX);
-        if (n != -EAGAIN)
+        } while (n > 0 && c->lingered_len < until);
+        secret_wipe(dropped, sizeof(dropped));
+        if ((n > 0 || n == -EAGAIN) && c->lingered_len < l->discard_max)
+                state_set_deadline(c, end_usec > c->deadline_usec ? end_usec : c->deadline_usec);
+        else if (n != -EAGAIN || l->discard_max > 0)
                 state_doom(c, n == 0 ? "the peer closed it too" : "the linger timeout expired");
 }
 
@@ -302,7 +318,13 @@ static void on_timer(void *arg)
         switch (c->state) {
         case CONN_IDLE: state_doom(c, "idle for too long"); break;
         case CONN_HEAD:
-        case CONN_BODY: conn_refuse(c, 408, "the request took too long to arrive"); break;
+        case CONN_BODY:
+                if (upload_waits(c))
+                        conn_refuse(c, 503,
+                                    "the request waited 30 s for buffer space; try again, or raise max_buffer_bytes");
+                else
+                        conn_refuse(c, 408, "the request took too long to arrive");
+                break;
         case CONN_BUSY: conn_refuse(c, 503, "the request took too long to answer"); break;
         case CONN_FLUSH: state_doom(c, "the response was not read in time"); break;
         default: state_doom(c, "the linger timeout expired"); break;
@@ -357,6 +379,7 @@ void conn_free(struct http_conn *c)
         loop_timer_free(c->timer);
         reset_request(&c->request);
         buf_done(&c->request.extra);
+        upload_drop(c);
         receive_drop(c);
         if (c->peer)
                 peer_done(c->peer);

@@ -25,6 +25,9 @@ struct http_limits {
         uint64_t idle_usec;    /* between requests */
         size_t unsent_max;     /* a peer for which more waits when another piece comes (streams) is closed */
         size_t held_max;       /* bytes that clients may have waiting here, all together; over that the slowest goes. 0: no bound */
+        size_t discard_max;    /* Bytes of a refused body that are read and dropped, for up to receive_usec. 0: 1 MiB, for a second. */
+        /* Borrowed, or NULL. A body for which the handler raises body_max waits for room in it, and gets 503 after 30 s. */
+        struct budget *budget;
 };
 
 /* The rank of an identified peer. A STRANGER gets as many places as conns_reserve, an ENTITLED user all but those, and a KEPT one all.

@@ -7,6 +7,8 @@
 
 #include <event2/buffer.h>
 
+#include "common/secret.h"
+
 #define FLUSH_MAX ((size_t)1 << 20) /* of one connection before others get their turn */
 #define RECORD    (16 << 10)        /* a transport that makes records is offered a whole one */
 #define PARTS     8
@@ -164,12 +166,30 @@ int io_flush(struct http_io *io)
         return r;
 }
 
-static int keep_unsent(struct http_io *io, const struct iovec *iov, int n)
+static void release_shared(const void *bytes, size_t len, void *secret)
+{
+        (void)bytes;
+        (void)len;
+        secret_free(secret);
+}
+
+static int keep_part(struct evbuffer *unsent, const struct iovec *part, const struct secret *shared)
+{
+        if (shared && (char *)part->iov_base + part->iov_len == secret_bytes(shared) + secret_len(shared))
+                return evbuffer_add_reference(unsent, part->iov_base, part->iov_len, release_shared,
+                                              secret_ref(shared));
+        /* evbuffer_add() would make its new block as large as the secret before it. */
+        if (shared && evbuffer_expand(unsent, part->iov_len) < 0)
+                return -1;
+        return evbuffer_add(unsent, part->iov_base, part->iov_len);
+}
+
+static int keep_unsent(struct http_io *io, const struct iovec *iov, int n, const struct secret *shared)
 {
         if (!io->unsent)
                 io->unsent = evbuffer_new();
         for (int i = 0; i < n; i++)
-                if (!io->unsent || evbuffer_add(io->unsent, iov[i].iov_base, iov[i].iov_len) < 0)
+                if (!io->unsent || keep_part(io->unsent, &iov[i], shared) < 0)
                         return -ENOMEM;
         set_watch(io);
         return 1;
@@ -188,7 +208,7 @@ static void skip(struct iovec **iov, int *n, size_t sent)
         }
 }
 
-int io_write(struct http_io *io, struct iovec *iov, int n)
+int io_write(struct http_io *io, struct iovec *iov, int n, const struct secret *shared)
 {
         ssize_t sent = 1;
 
@@ -199,7 +219,7 @@ int io_write(struct http_io *io, struct iovec *iov, int n)
                         return (int)sent;
                 skip(&iov, &n, (size_t)sent);
         }
-        return n == 0 ? 0 : keep_unsent(io, iov, n);
+        return n == 0 ? 0 : keep_unsent(io, iov, n, shared);
 }
 
 size_t io_unsent(const struct http_io *io)

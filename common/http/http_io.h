@@ -16,6 +16,7 @@
 #include "common/loop/loop.h"
 
 struct evbuffer;
+struct secret;
 
 struct http_io {
         struct transport transport;
@@ -45,7 +46,8 @@ bool io_pending(const struct http_io *io);                    /* bytes wait of w
 void io_want_read(struct http_io *io, bool on);
 bool io_may_read(const struct http_io *io, unsigned what); /* is input wanted, and does this event allow it? */
 
-int io_write(struct http_io *io, struct iovec *iov, int n); /* 0: all is sent; 1: the rest is copied; -errno. iov is used up */
+/* Returns 0 if all is sent, 1 if the rest is kept, or -errno. It uses up iov. A part that ends `shared` is kept by reference. */
+int io_write(struct http_io *io, struct iovec *iov, int n, const struct secret *shared);
 bool io_may_write(const struct http_io *io, unsigned what); /* does this event allow it? */
 int io_flush(struct http_io *io);                           /* then. 1: the last of what was unsent is sent; 0; -errno */
 size_t io_unsent(const struct http_io *io);

@@ -6,6 +6,7 @@
  *     http_server                 listeners, accepting, draining
  *     http_conn                   the life of one connection: what follows from what the steps below return
  *     http_receive, http_share    from bytes to a request; how connections are shared out
+ *     http_upload                 large bodies, and their room in the budget
  *     http_answer, http_opening   the bytes of an answer; handshakes, and how many at once
  *     http_held, http_progress    whom to evict when too much is held; which peers read
  *     http_state                  in which lists a connection is, its deadline, its end
@@ -61,6 +62,11 @@ struct http_request {
         struct buf extra;    /* header fields of the answer */
         char **joined;       /* values put together by http_request_header(), freed with the request */
         size_t joined_len;
+        struct secret *upload;       /* The body, if it counts against the budget; body_len is then 0. */
+        struct budget_claim *claim;  /* For the upload, until it is complete. */
+        bool is_trial;               /* It counts in the server's trials_len. */
+        const struct secret *answer; /* Borrowed while http_reply_secret() runs. */
+        bool holds_budget;           /* Its response counts against the budget until it has been sent. */
         void (*on_gone)(struct http_request *r, void *arg);
         void *on_gone_arg;
 };
@@ -131,6 +137,7 @@ struct http_server {
         unsigned kept_len;       /* of these, those on kept places */
         unsigned lingering_len;
         struct tallies users;
+        unsigned trials_len; /* Chunked uploads that began with a small claim. */
         struct loop_timer *look; /* progress_watch() */
         struct conn_list waiting, shaking; /* of the connections above, those of TURN_AWAITED and TURN_TAKEN */
         unsigned shaking_len;

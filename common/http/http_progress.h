@@ -10,5 +10,6 @@ void progress_watch(struct http_server *s); /* looks from time to time, as long 
 struct http_conn *progress_find_stalled(struct http_server *s); /* NULL: all of them move */
 /* Of those for whom something waits here, `except` left aside: the one that has taken nothing for the longest. NULL: none waits. */
 struct http_conn *progress_find_slowest(struct http_server *s, const struct http_conn *except);
+void progress_watch_budget(struct http_conn *c); /* Its response holds budget, so it is closed if it stalls while others wait. */
 
 #endif

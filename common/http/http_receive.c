@@ -8,10 +8,12 @@
 #include "common/http/http_answer.h"
 #include "common/http/http_held.h"
 #include "common/http/http_state.h"
+#include "common/http/http_upload.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
-#define IN_KEEP ((size_t)4 << 10) /* a larger buffer is not kept between requests */
+#define IN_KEEP    ((size_t)4 << 10) /* a larger buffer is not kept between requests */
+#define WINDOW_MAX ((size_t)64 << 10)
 
 void receive_drop(struct http_conn *c)
 {
@@ -22,6 +24,32 @@ void receive_drop(struct http_conn *c)
         state_count_held(c);
 }
 
+static void resize(struct http_conn *c, size_t cap)
+{
+        struct conn_in *in = &c->in;
+        char *bytes = mem_new(cap);
+
+        if (in->bytes) {
+                memcpy(bytes, in->bytes, in->end);
+                secret_wipe(in->bytes, in->cap);
+                mem_free(in->bytes);
+        }
+        in->bytes = bytes;
+        in->cap = cap;
+        state_count_held(c);
+}
+
+/* An upload passes through the input buffer, which grows with it but stays a small fraction of its size. */
+static void widen_for_upload(struct http_conn *c)
+{
+        size_t window = IN_FIRST + secret_len(c->request.upload) / 16;
+
+        if (window > WINDOW_MAX)
+                window = WINDOW_MAX;
+        if (c->in.cap - c->in.end < window / 2)
+                resize(c, c->in.end + window);
+}
+
 /* Return: false: there is none for so much from all clients together. */
 static bool make_room(struct http_conn *c)
 {
@@ -29,7 +57,6 @@ static bool make_room(struct http_conn *c)
         size_t body_max = c->state == CONN_BODY ? c->request.body_max : c->server->limits.body_max;
         size_t most = c->server->limits.head_max + body_max + IN_FIRST;
         size_t cap;
-        char *bytes;
 
         if (in->start > 0) { /* offsets count from start: nobody holds a pointer while we receive */
                 memmove(in->bytes, in->bytes + in->start, in->end - in->start);
@@ -43,15 +70,7 @@ static bool make_room(struct http_conn *c)
         cap = in->cap ? in->cap * 2 : IN_FIRST;
         if (cap > most)
                 cap = in->cap < most ? most : in->cap + IN_FIRST;
-        bytes = mem_new(cap);
-        if (in->bytes) {
-                memcpy(bytes, in->bytes, in->end);
-                secret_wipe(in->bytes, in->cap);
-                mem_free(in->bytes);
-        }
-        in->bytes = bytes;
-        in->cap = cap;
-        state_count_held(c);
+        resize(c, cap);
         return true;
 }
 
@@ -59,6 +78,8 @@ ssize_t receive_fill(struct http_conn *c)
 {
         ssize_t n;
 
+        if (c->request.upload)
+                widen_for_upload(c);
         if (c->in.end == c->in.cap && !make_room(c))
                 return -ENOBUFS;
         n = io_read(&c->io, c->in.bytes + c->in.end, c->in.cap - c->in.end);
@@ -163,7 +184,8 @@ static enum http_scan read_head(struct http_conn *c, struct http_fault *fault)
         }
         end_strings(c->in.bytes + c->in.start, &r->head);
         r->body_max = l->body_max;
-        if (c->server->handler.body_max && (r->head.chunked || r->head.length > l->body_max))
+        if (c->server->handler.body_max &&
+            (r->head.chunked || r->head.length > l->body_max || r->head.length > IN_FIRST))
                 r->body_max = c->server->handler.body_max(r, c->server->arg);
         if (r->head.length > r->body_max) {
                 *fault = (struct http_fault){413, "the request's body is too large"};
@@ -183,8 +205,8 @@ static enum http_scan read_chunks(struct http_conn *c, struct http_fault *fault)
         char *body = c->in.bytes + c->in.start + r->head_len, *end = c->in.bytes + c->in.end;
         char *out = body + r->body_len;
         size_t used, made;
-        enum http_scan got = http_chunked_feed(&c->chunked, out, (size_t)(end - out), out, r->body_max - r->body_len,
-                                               &used, &made, fault);
+        enum http_scan got = http_chunked_feed(&c->chunked, out, (size_t)(end - out), out,
+                                               r->body_max - r->body_len - secret_len(r->upload), &used, &made, fault);
 
         if (got == HTTP_SCAN_REFUSED)
                 return got;
@@ -203,13 +225,35 @@ static void say_continue(struct http_conn *c)
         answer_continue(c);
 }
 
+static enum http_scan read_upload(struct http_conn *c, size_t have, struct http_fault *fault)
+{
+        struct http_request *r = &c->request;
+        size_t missing = (size_t)r->head.length - secret_len(r->upload);
+        enum http_scan got = have < missing ? HTTP_SCAN_MORE : HTTP_SCAN_WHOLE;
+
+        if (r->head.chunked)
+                got = read_chunks(c, fault);
+        else
+                r->body_len = have < missing ? have : missing;
+        upload_take(c, r->body_len);
+        if (got == HTTP_SCAN_WHOLE)
+                upload_finish(c);
+        return got;
+}
+
 static enum http_scan read_body(struct http_conn *c, struct http_fault *fault)
 {
         struct http_request *r = &c->request;
         size_t have = c->in.end - c->in.start - r->head_len;
+        size_t len = r->head.chunked ? secret_len(r->upload) + have : (size_t)r->head.length;
+        const struct http_limits *l = &c->server->limits;
         enum http_scan got;
 
-        if (r->head.chunked) {
+        if (r->upload || (l->budget && r->body_max > l->body_max && len > IN_FIRST)) {
+                if (!upload_reserve(c, len))
+                        return HTTP_SCAN_MORE;
+                got = read_upload(c, have, fault);
+        } else if (r->head.chunked) {
                 got = read_chunks(c, fault);
         } else {
                 r->body_len = (size_t)r->head.length;
@@ -262,6 +306,7 @@ bool receive_is_head(const struct http_conn *c)
 void receive_use_up(struct http_conn *c)
 {
         c->in.start += c->request.total_len;
+        secret_wipe(c->in.bytes, c->in.start < c->in.end ? c->in.start : c->in.cap);
         c->scan_pos = 0;
         c->fresh = c->said_continue = false;
         if (c->in.start < c->in.end)

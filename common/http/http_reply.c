@@ -78,7 +78,9 @@ void http_reply_secret(struct http_request *r, int status, const char *type, con
                                                part(secret_bytes(secret), secret_len(secret)),
                                                part(after, strlen(after))};
 
+        r->answer = secret;
         reply(r, status, type, body, ANSWER_PARTS_MAX);
+        r->answer = NULL;
 }
 
 void http_stream_begin(struct http_request *r, int status, const char *type)

@@ -7,6 +7,7 @@
 
 #include "common/http/http_state.h"
 #include "common/mem.h"
+#include "common/secret.h"
 
 /* The first byte of the head; stays where it is while the request is open. */
 static const char *head_bytes(const struct http_request *r)
@@ -105,8 +106,13 @@ bool http_request_header_begins(const struct http_request *r, const char *prefix
 
 const char *http_request_body(const struct http_request *r, size_t *ret_len)
 {
-        *ret_len = r->body_len;
-        return head_bytes(r) + r->head_len;
+        *ret_len = r->upload ? secret_len(r->upload) : r->body_len;
+        return r->upload ? secret_bytes(r->upload) : head_bytes(r) + r->head_len;
+}
+
+struct secret *http_request_body_secret(const struct http_request *r)
+{
+        return r->upload ? secret_ref(r->upload) : secret_new_from(head_bytes(r) + r->head_len, r->body_len);
 }
 
 bool http_request_has_length(const struct http_request *r)

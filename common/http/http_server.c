@@ -26,6 +26,8 @@
 #define LAST_ACCEPTS      64 /* times that, before a listener is closed: a flood must not hold it open */
 #define ACCEPT_AGAIN_USEC (100 * USEC_PER_MSEC) /* after a lack of descriptors or memory */
 #define LAST_CALL_USEC    USEC_PER_SEC          /* while draining: how long new connections are still taken */
+#define ROOMY_CONNS       16
+#define SMALL_SEND_BUFFER 4096 /* The kernel doubles it. */
 
 struct http_listener {
         struct http_server *server;
@@ -137,6 +139,13 @@ static void note_address(struct http_conn *c, const struct sockaddr_storage *fro
                 (void)inet_ntop(AF_INET6, &six->sin6_addr, c->address, sizeof(c->address));
 }
 
+/* Unread bytes in a UNIX socket count against the sender's cgroup, by default up to 208 KiB for each connection. */
+static void limit_send_buffer(const struct http_server *s, int fd, const struct sockaddr_storage *from)
+{
+        if (s->limits.budget && s->conns > ROOMY_CONNS && from->ss_family == AF_UNIX)
+                (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &(int){SMALL_SEND_BUFFER}, sizeof(int));
+}
+
 static bool is_shortage(int error)
 {
         return error == EMFILE || error == ENFILE || error == ENOBUFS || error == ENOMEM;
@@ -166,6 +175,7 @@ static int accept_one(struct http_listener *l, int fd, const struct sockaddr_sto
         }
         c = conn_new(s, fd, l->tls, peer, rank, place == SHARE_KEPT);
         note_address(c, from);
+        limit_send_buffer(s, fd, from);
         c->on_loopback = l->on_loopback;
         c->data = l->data;
         if (place != SHARE_NONE && s->handler.on_accept)

@@ -75,6 +75,7 @@ bool http_request_header_begins(const struct http_request *r, const char *prefix
 bool http_request_header_repeats(const struct http_request *r, const char *name); /* does it stand there more than once? */
 const char *http_request_host(const struct http_request *r); /* of a target in absolute form (RFC 9112 3.2.2), else of Host; NULL */
 const char *http_request_body(const struct http_request *r, size_t *ret_len); /* decoded; not ended by NUL */
+struct secret *http_request_body_secret(const struct http_request *r);        /* new; a large body is not copied */
 bool http_request_has_length(const struct http_request *r);     /* was there a Content-Length or chunked body at all? */
 uint64_t http_request_start_usec(const struct http_request *r); /* CLOCK_MONOTONIC at its first byte */
 /* A value of `name` in the query, decoded: new; "" without "="; NULL where absent, or undecodable. pos: 0 at first; goes on behind it. */
@@ -89,8 +90,8 @@ void http_reply_header(struct http_request *r, const char *name, const char *val
 void http_reply_close(struct http_request *r); /* say "Connection: close" and close after this answer */
 /* type: NULL: none. body: copied, or sent before this returns; left out for HEAD, 204 and 304. */
 void http_reply(struct http_request *r, int status, const char *type, const void *body, size_t len);
-/* The body is a secret between two texts. What the kernel does not take at once waits in libevent's buffers, which loop.c's
- * allocators wipe as they are freed. */
+/* The body is a secret between two texts. If the kernel does not take it at once, the server keeps a reference, so
+ * the caller must not change the secret afterwards. */
 void http_reply_secret(struct http_request *r, int status, const char *type, const char *before,
                        const struct secret *secret, const char *after);
 /* An answer without end, chunked (RFC 9112 7.1); the request stays until http_stream_end() or on_gone. */

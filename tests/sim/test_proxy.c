@@ -73,8 +73,8 @@ static void begin(struct response *r, uid_t uid, const char *method, const char 
         gid_t group = uid + 1000;
         const struct peer peer = {.uid = uid, .gid = uid, .groups = &group, .groups_len = 1, .pidfd = -1};
         struct policy_view view = {.peer = &peer, .looked_up = true, .unit = *caller_unit ? caller_unit : NULL};
-        const struct proxy_call call = {
-                .view = &view, .body = "{}", .body_len = 2, .reply = on_reply, .arg = r, .ret_job = &r->job};
+        cleanup_secret struct secret *body = secret_new_from("{}", 2);
+        const struct proxy_call call = {.view = &view, .body = body, .reply = on_reply, .arg = r, .ret_job = &r->job};
         struct proxy_request request;
         const char *error;
 

@@ -306,6 +306,7 @@ void http_scene_start(struct http_scene *s, enum http_transport transport)
                 .on_close = on_close,
                 .rank = s->rank,
                 .is_vital = s->is_vital,
+                .body_max = s->body_max,
         };
         struct sockaddr_in addr;
         socklen_t len = sizeof(addr);

@@ -41,6 +41,7 @@ struct http_scene {
         int accept_status; /* what on_accept says */
         enum http_rank (*rank)(const struct peer *peer, void *arg); /* NULL; a test may set both before the start */
         bool (*is_vital)(const struct http_request *req, void *arg);
+        size_t (*body_max)(const struct http_request *req, void *arg);
         bool close_on_accept;
         char last_method[32], last_path[64];
         bool peer_is_us, is_tls, has_length;

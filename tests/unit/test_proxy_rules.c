@@ -11,6 +11,7 @@
 #include "agent/proxy/proxy_cache.h"
 #include "agent/proxy/proxy_response.h"
 #include "agent/proxy/proxy_rules.h"
+#include "common/http/budget.h"
 #include "common/http/http_client.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
@@ -167,11 +168,12 @@ static void response_is_judged_by_its_shape(void **state)
 static void full_cache_evicts_the_least_recently_used_entry(void **state)
 {
         static const char *const targets[] = {"a", "b", "c", "d", "e"};
-        const size_t len = PROXY_CACHE_MAX / 4 - 1024;
+        const size_t share = 7 << 20, len = share / 4 - 1024;
         cleanup_free char *bytes = mem_new(len);
         cleanup_secret struct secret *body = secret_new_from(bytes, len);
         struct loop *loop = loop_new();
-        struct proxy_cache *cache = proxy_cache_new(loop);
+        struct budget *budget = budget_new(loop, 16 << 20);
+        struct proxy_cache *cache = proxy_cache_new(loop, budget);
 
         for (size_t i = 0; i < array_len(targets); i++) {
                 proxy_cache_put(cache, targets[i], "subject", body, USEC_NEVER);
@@ -179,10 +181,11 @@ static void full_cache_evicts_the_least_recently_used_entry(void **state)
         }
         for (size_t i = 0; i < array_len(targets); i++)
                 assert_int_equal(proxy_cache_get(cache, targets[i], USEC_NEVER) != NULL, i != 1);
-        assert_in_range(proxy_cache_bytes(cache), 4 * len, PROXY_CACHE_MAX);
+        assert_in_range(proxy_cache_bytes(cache), 4 * len, share);
         proxy_cache_drop_subject(cache, "subject");
         assert_int_equal(proxy_cache_bytes(cache), 0);
         proxy_cache_free(cache);
+        budget_free(budget);
         loop_free(loop);
         (void)state;
 }

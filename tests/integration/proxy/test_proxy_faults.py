@@ -75,7 +75,7 @@ def test_redirects_and_foreign_pages_are_not_passed_on(scene):
              ({"status": 200, "body": f"<html>X-Vault-Token: {token}</html>"}, 403, "contains a Vault token"),
              ({"status": 400, "body": {"errors": [f"bad header {token}"]}}, 403, "contains a Vault token"),
              ({"status": 200, "headers": {"Content-Type": f"text/plain; t={token}"}, "body": "a"}, 403, "contains a Vault token"),
-             ({"status": 200, "huge": 5 << 20}, 502, "larger than 4 MiB"),
+             ({"status": 200, "huge": 11 << 20}, 502, "half of max_buffer_bytes"),
              ({"status": 429, "headers": {"Retry-After": "7"}, "body": {"errors": ["quota"]}}, 429, "quota")]
     for number, (reply, status, text) in enumerate(cases):
         scene.vault.script(f"kv/{number}", [reply])
@@ -94,8 +94,8 @@ def test_write_is_never_repeated(scene):
     assert scene.count("kv/w") == 1
 
 
-def test_body_may_have_one_mebibyte_only_for_the_proxy(scene):
-    start(scene)
+def test_max_body_bytes_applies_only_to_the_proxy(scene):
+    start(scene, "limits { max_body_bytes = 1048576 }\n")
     scene.vault.script("kv/w", forever({"status": 204}))
     assert call(scene, "POST", "kv/w", "x" * (1 << 20)).status == 204
     assert call(scene, "POST", "kv/w", iter([b"x" * (1 << 19)] * 2)).status == 204
