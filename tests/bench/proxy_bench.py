@@ -124,7 +124,7 @@ class Bench:
                 self.results.add(CACHED, who, **self.send(CACHED, *servers[who]), **proxy.footprint())
 
     def measure_throughput(self) -> None:
-        port, warm_up = free_port(), self.plan.seconds
+        port, warm_up = free_port(), 2 * self.plan.seconds  # A proxy may first need a TLS handshake for each client.
         with self.tool(self.tools.delay, port, self.ground.bao.port, DELAY_MS):
             for who in [OURS, THEIRS] * self.few_rounds:
                 say(f"{who} with the server {DELAY_MS} ms away ...")
