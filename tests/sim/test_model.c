@@ -216,6 +216,16 @@ static void moved_on(struct player *p)
         life_all_moved_on(&p->life, p->now, p->number[argument(p)]);
 }
 
+static void keep(struct player *p)
+{
+        life_hold(&p->life, p->now, p->number[argument(p)], true);
+}
+
+static void release(struct player *p)
+{
+        life_hold(&p->life, p->now, p->number[argument(p)], false);
+}
+
 static void tick(struct player *p)
 {
         p->now.boot_usec += TICK;
@@ -232,6 +242,7 @@ static void happen(struct player *p, const char *what)
                 {"renewed", renewed}, {"revoked", revoked}, {"looked_up", looked_up}, {"lose", lose},
                 {"drop", drop},       {"failed", failed},   {"tick", tick},           {"rotate", rotate},
                 {"kill", stop},       {"start", start},     {"moved_on", moved_on},   {"forget", forget},
+                {"keep", keep},       {"release", release},
         };
 
         for (size_t i = 0; i < sizeof(events) / sizeof(events[0]); i++) {

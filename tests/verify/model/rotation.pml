@@ -7,24 +7,45 @@
  * (tests/sim/test_model.c): what next() says here, life_next() must say there. tests/verify/model/histories.txt is some of them, for `make unit`.
  *
  * Time goes by in ticks, a tenth of a lease each: g is two, and each back-off is over with the next one. Versions are numbered from the
- * oldest that anybody remembers. Left out: tokens, rejects, holders, the mint budget, leases revoked by hand.
+ * oldest that anybody remembers. Left out: tokens, rejects, holds of outputs, the mint budget, leases revoked by hand.
+ *
+ * With -DKEEP=1, the named consumer may ask to keep a replaced version, and the other consumer is left out to limit the search.
+ * -DBROKEN=NAME then adds one of the mistakes below, which Spin must find.
  */
+#if defined(PLAY) && KEEP
+#define N      6 /* A kept version comes on top of those whose revocation keeps failing. */
+#else
 #define N      4 /* more are never remembered at once: see the assertion in on_content() */
+#endif
 #define LEASE  10
 #define CAPPED 5 /* what a renewal gives that meets max_ttl */
 #define GRACE  2
 #define TENTH  1
 #define NEVER  15
+#define HOLD   2 /* how long one keep request lasts */
+#define LIMIT  4 /* keep_limit */
+#ifndef KEEP
+#define KEEP 0
+#endif
+#define REVOKES_KEPT    1
+#define SKIPS_GRACE     2
+#define IGNORES_LIMIT   3
+#define FORGETS_RENEWAL 4
+#ifndef BROKEN
+#define BROKEN 0
+#endif
 #ifndef FAULTS
 #define FAULTS 1 /* so many requests without an answer, kills and failed saves may happen in one history */
 #endif
 #ifdef PLAY /* random histories: any number of faults, but a kill at each ninth step at most, else little would ever be finished */
 #define may_fail true
 #define may_kill (turn == 0)
+#define may_move (!KEEP || turn == 4) /* A consumer that switches at once has nothing to keep. */
 #define fault()
 #else
 #define may_fail (faults < FAULTS)
 #define may_kill may_fail
+#define may_move true
 #define fault()  faults++
 #endif
 
@@ -35,12 +56,13 @@ typedef version {
         byte vault;    /* so long its lease lives at Vault; all times are in ticks from now on */
         byte grace;    /* so long nobody may take it from who uses it; counted from the next one's publication */
         bool excused;  /* revoking it failed, or the agent was killed while it was being renewed */
-        bool pressed;  /* the next one came into its last tenth, and could not wait for this one to go */
+        bool pressed;  /* a rotation need not wait for this version, because it was kept or its successor was about to expire */
         bool unnamed;  /* read by somebody without a name */
         mtype is;      /* to the agent: */
         byte end;
         byte late;     /* a renewal without an answer may have moved its end up to here */
         byte renew;
+        byte extend;   /* with KEEP: 1 + the time until a lease that is not movable is renewed if it is kept; 0: never */
         byte revoke;
         bool movable;
         bool verify;
@@ -54,6 +76,10 @@ typedef version {
 version v[N + 1];
 
 byte uses[2];             /* what each consumer lives on; 0: nothing valid. The second has no name, and tells nobody */
+
+bool held;  /* The agent keeps the version uses[0]. */
+byte hold;  /* Time until that hold ends. */
+byte limit; /* Time until that version reaches keep_limit. */
 
 bool up;
 byte newest;         /* 0: none */
@@ -80,6 +106,10 @@ byte i, k, live;
 #define less(x)     x = (x == 0 || x == NEVER -> x : x - 1)
 #define above(x)    x = (x >= k -> x - 1 : x)
 #define max(a, b)   (a > b -> a : b)
+#define min(a, b)   (a < b -> a : b)
+#define kept(n)     (held && uses[0] == n)
+#define renewal_due(n) (v[n].movable -> v[n].renew == 0 : v[n].extend == 1)
+#define may_keep    (v[uses[0]].is == REPLACED && !v[uses[0]].tried && !(flight == REVOKE && flight_of == uses[0]))
 
 inline offer(what, number)
 {
@@ -102,7 +132,7 @@ inline next()
                 for (i : 1 .. N) {
                         if
                         :: v[i].is == REPLACED ->
-                                live = live || !v[i].tried;
+                                live = live || (!v[i].tried && !kept(i));
                                 if
                                 :: flight == WAIT && max(v[i].end, v[i].late) == 0 -> offer(DROP, i)
                                 :: else
@@ -130,7 +160,10 @@ inline next()
                 fi;
                 for (i : 1 .. N) {
                         if
-                        :: flight == WAIT && v[i].is == REPLACED && v[i].revoke == 0 -> offer(REVOKE, i)
+                        :: flight == WAIT && v[i].is == REPLACED && v[i].revoke == 0 && (!kept(i) || BROKEN == REVOKES_KEPT) ->
+                                offer(REVOKE, i)
+                        :: flight == WAIT && kept(i) && renewal_due(i) && BROKEN != FORGETS_RENEWAL -> offer(RENEW, i)
+                        :: flight == WAIT && kept(i) && !renewal_due(i) && v[i].verify -> offer(LOOK_UP, i)
                         :: else
                         fi
                 }
@@ -142,7 +175,12 @@ inline next()
 inline forget_lease(n)
 {
         v[n].is = UNKNOWN; v[n].end = 0; v[n].late = 0; v[n].renew = 0; v[n].revoke = 0;
-        v[n].movable = false; v[n].verify = false; v[n].tried = false
+        v[n].movable = false; v[n].verify = false; v[n].tried = false; v[n].extend = 0
+}
+
+inline stop_renewing(n)
+{
+        v[n].verify = false; v[n].renew = 0; v[n].extend = 0; v[n].movable = false
 }
 
 inline ended(n)
@@ -172,7 +210,7 @@ inline renumber()
                 printf("forget %d ", k);
                 for (i : k .. N - 1) {
                         v[i].vault = v[i + 1].vault; v[i].grace = v[i + 1].grace; v[i].excused = v[i + 1].excused;
-                        v[i].pressed = v[i + 1].pressed;
+                        v[i].pressed = v[i + 1].pressed; v[i].extend = v[i + 1].extend;
                         v[i].unnamed = v[i + 1].unnamed; v[i].is = v[i + 1].is; v[i].end = v[i + 1].end; v[i].late = v[i + 1].late;
                         v[i].renew = v[i + 1].renew; v[i].revoke = v[i + 1].revoke; v[i].movable = v[i + 1].movable;
                         v[i].verify = v[i + 1].verify; v[i].tried = v[i + 1].tried; v[i].disk_is = v[i + 1].disk_is;
@@ -188,11 +226,42 @@ inline renumber()
         od
 }
 
+/* The consumer is promised the hold and a grace period after it. */
+inline keep()
+{
+        printf("keep %d ", uses[0]);
+        held = true; hold = (BROKEN == IGNORES_LIMIT -> HOLD : min(HOLD, limit));
+        v[uses[0]].revoke = 0; v[uses[0]].grace = hold + GRACE; v[uses[0]].pressed = true
+}
+
+inline release()
+{
+        if
+        :: held -> printf("release %d ", uses[0]); v[uses[0]].revoke = (BROKEN == SKIPS_GRACE -> 0 : GRACE); held = false; hold = 0
+        :: else
+        fi
+}
+
+inline follow_hold()
+{
+        if
+        :: v[uses[0]].is != REPLACED -> held = false; hold = 0; limit = 0
+        :: v[uses[0]].is == REPLACED && hold == 0 && !unpublished -> release()
+        :: else
+        fi;
+        assert(!held || limit > 0 || unpublished)
+}
+
 /* Ends each step: what must hold, and what is due now. */
 inline settle()
 {
+        follow_hold();
         live = 0;
         for (i : 1 .. N) {
+                if /* Forgetting the renewals of a version that nobody can keep saves states. */
+                :: KEEP && v[i].is == REPLACED && uses[0] != i -> stop_renewing(i)
+                :: else
+                fi;
                 if
                 :: dead(i) && uses[0] == i -> uses[0] = 0
                 :: else
@@ -235,7 +304,8 @@ inline on_content()
         last++;
         assert(last <= N);
         if
-        :: newest -> v[newest].is = REPLACED; v[newest].revoke = GRACE; v[newest].verify = false; v[newest].renew = 0; v[newest].movable = false
+        :: newest && !KEEP -> v[newest].is = REPLACED; v[newest].revoke = GRACE; stop_renewing(newest)
+        :: newest && KEEP -> v[newest].is = REPLACED; v[newest].revoke = GRACE; limit = (uses[0] == newest -> LIMIT : limit)
         :: else
         fi;
         newest = last;
@@ -247,6 +317,8 @@ inline on_content()
 inline on_renewed(ticks)
 {
         printf("renewed %d %d ", ticks, crossed);
+        v[flight_of].extend = (KEEP && !(v[flight_of].movable && ticks == LEASE) && v[flight_of].end != ticks - crossed ->
+                               1 + (ticks * 2 + 2) / 3 - crossed : 0);
         v[flight_of].vault = ticks - crossed; v[flight_of].end = ticks - crossed; v[flight_of].late = 0; v[flight_of].verify = false;
         v[flight_of].movable = v[flight_of].movable && ticks == LEASE;
         v[flight_of].renew = (v[flight_of].movable -> (v[flight_of].end * 13 + 19) / 20 : NEVER)
@@ -259,7 +331,7 @@ inline failed()
         fault();
         if
         :: flight == MINT -> mint_later = true; wish = wish || flight_wish; flight_wish = false
-        :: flight == RENEW -> v[flight_of].late = LEASE; v[flight_of].renew = 1
+        :: flight == RENEW -> v[flight_of].late = LEASE; v[flight_of].renew = 1; v[flight_of].extend = (v[flight_of].extend -> 2 : 0)
         :: flight == REVOKE -> v[flight_of].revoke = 1; v[flight_of].tried = true; v[flight_of].excused = true
         fi
 }
@@ -272,7 +344,7 @@ inline kill()
         :: unsaved -> v[newest].vault = 0
         :: else
         fi;
-        for (i : 1 .. N) { forget_lease(i) }
+        for (i : 1 .. N) { forget_lease(i); v[i].grace = min(v[i].grace, GRACE) } /* Holds are not saved. */
         up = false; newest = 0; last = 0; served = 0; unsaved = false; unpublished = false; stalled = false;
         wish = false; flight_wish = false; mint_later = false;
         land()
@@ -280,7 +352,7 @@ inline kill()
 
 inline start()
 {
-        up = true; last = disk_last; wish = disk_wish;
+        up = true; last = disk_last; wish = disk_wish; limit = KEEP * LIMIT;
         for (i : 1 .. N) {
                 v[i].is = v[i].disk_is; v[i].end = v[i].disk_end; v[i].late = v[i].disk_late; v[i].renew = v[i].disk_renew;
                 v[i].movable = v[i].disk_movable;
@@ -314,7 +386,12 @@ inline stall()
 inline tick()
 {
         assert(!served || v[served].vault > 0);
+#ifndef PLAY /* Without faults, the agent is never idle while a kept lease that it could renew runs out. */
+        assert(!held || !v[uses[0]].movable || v[uses[0]].vault > 2 * TENTH || flight != WAIT || faults > 0);
+#endif
+        less(hold); less(limit);
         for (i : 1 .. N) {
+                v[i].extend = v[i].extend - (v[i].extend > 1);
                 less(v[i].vault); less(v[i].end); less(v[i].late); less(v[i].renew);
                 less(v[i].disk_end); less(v[i].disk_late); less(v[i].disk_renew);
                 if
@@ -401,7 +478,9 @@ init {
         :: !up -> d_step { printf("start "); start(); settle() }
         :: up && !wish && !unpublished -> d_step { printf("rotate "); wish = true; settle() }
         /* --- the consumers --- */
-        :: served && due != LOSE && uses[0] != served -> d_step { uses[0] = served; acked(); settle() }
-        :: served && due != LOSE && uses[1] != served -> d_step { uses[1] = served; v[served].unnamed = true; settle() }
+        :: served && due != LOSE && uses[0] != served && !(KEEP && unpublished) && may_move ->
+                d_step { release(); uses[0] = served; acked(); settle() }
+        :: KEEP && may_keep && uses[0] != served && hold < min(HOLD, limit) && v[uses[0]].end > 0 -> d_step { keep(); settle() }
+        :: !KEEP && served && due != LOSE && uses[1] != served -> d_step { uses[1] = served; v[served].unnamed = true; settle() }
         od
 }
