@@ -45,7 +45,8 @@ struct proxy_job { /* It copies what it needs of the configuration, which a relo
         struct proxy *proxy;
         enum job_kind kind;
         struct proxy_request request;
-        char *target; /* as it is sent */
+        char *target;      /* as it is sent */
+        bool is_anonymous; /* Its mount is unknown, so it is sent without the token. */
         struct secret *body;
 
         uid_t uid;
@@ -582,6 +583,7 @@ static void enqueue(struct proxy_job *job, const char *method, const char *targe
                             .body = is_own ? job->body : NULL,
                             .once = !is_repeatable},
                 .headers = {job->correlation_header, is_own ? job->request.content_header : NULL},
+                .is_anonymous = job->is_anonymous,
                 .done = done,
                 .arg = job};
         queue_message(job);
@@ -666,6 +668,11 @@ static void on_mount(const struct proxy_result *result, void *arg)
                 job_free(job);
         } else if (reply.status >= 500 || reply.status == 429 || reply.status == 412) {
                 fail_all(job, 0, NULL, result->http, reply.status >= 500);
+        } else if (reply.status == 403 && job->kind == JOB_REQUEST && job->request.operation == PROXY_READ &&
+                   proxy_path_may_be_public(path)) {
+                job->is_anonymous = true;
+                job->name = mem_free(job->name);
+                enqueue(job, "GET", job->target, true, on_response);
         } else if (reply.outcome != VAULT_OK) {
                 proxy_cache_drop(job->proxy->cache, job->target);
                 fail(job, 403, 0,
