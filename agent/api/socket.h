@@ -127,6 +127,7 @@ void socket_watch_wait(struct socket_watch *w, const struct socket_call *call, s
 void socket_watch_on_change(struct socket_watch *w, struct store_secret *s, enum store_change change);
 
 /* --- socket_vault.c: /v1/ --- */
+const char *socket_vault_path(const struct http_request *req); /* what follows /v1/, as it was sent; NULL for other routes */
 void socket_vault(const struct socket_call *call);
 
 /* --- socket_local.c: the requests to Vault's own endpoints that the agent answers. Return: false if it is not one of them. --- */

@@ -25,7 +25,7 @@ static void on_reply(const struct proxy_reply *reply, void *arg)
         if (reply->is_stale)
                 http_reply_header(call->req, "Leasekeeper-Stale", "true");
         if (reply->is_denied)
-                socket_audit_denied(call->o->audit, call->peer, http_request_path(call->req) + strlen("/v1/"));
+                socket_audit_denied(call->o->audit, call->peer, socket_vault_path(call->req));
         if (reply->error) {
                 socket_reply_error(call, reply->status, "%s", reply->error);
         } else if (!reply->body) {

@@ -159,7 +159,7 @@ static void on_unix_request(struct http_request *req, void *arg)
         const struct peer *peer = http_conn_peer(http_request_conn(req));
         struct socket_call call = {.o = arg, .req = req, .endpoint = ENDPOINT_NONE, .peer = peer};
         const struct socket_port *port = http_conn_data(http_request_conn(req));
-        const char *path = http_request_path(req);
+        const char *path = http_request_path(req), *vault_path = socket_vault_path(req);
 
         if (port && port != &unix_with_quit && !socket_port_admits(port, &call))
                 return;
@@ -167,9 +167,10 @@ static void on_unix_request(struct http_request *req, void *arg)
                 dispatch(&call, quit_routes, array_len(quit_routes));
                 return;
         }
-        if (strncmp(path, "/v1/", 4) == 0) {
-                cleanup_free char *name = decode(path + 4, strlen(path + 4));
+        if (vault_path) {
+                cleanup_free char *name = decode(vault_path, strlen(vault_path));
 
+                (void)proxy_path_clean(name, strlen(name));
                 call.endpoint = ENDPOINT_VAULT;
                 call.name = name;
                 socket_vault(&call);
@@ -233,8 +234,7 @@ static size_t body_max(const struct http_request *req, void *arg)
 {
         struct policy_view view = {.peer = http_conn_peer(http_request_conn(req))};
         const struct output_socket *o = arg;
-        bool is_proxied =
-                strncmp(http_request_path(req), "/v1/", 4) == 0 && policy_view_uses_proxy(&view, o->ctx.config);
+        bool is_proxied = socket_vault_path(req) && policy_view_uses_proxy(&view, o->ctx.config);
 
         policy_view_done(&view);
         return is_proxied ? o->ctx.config->limits.body_bytes : unix_limits.body_max;

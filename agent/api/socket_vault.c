@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "agent/config/config.h"
+#include "agent/config/config_read.h"
 #include "agent/store/policy.h"
 #include "common/buf.h"
 #include "common/clock.h"
@@ -170,8 +170,9 @@ static bool is_written(const struct socket_call *call)
 static bool wants_list(const struct socket_call *call)
 {
         cleanup_free char *list = http_request_param(call->req, "list");
+        bool is_list = false;
 
-        return list && strcmp(list, "true") == 0;
+        return list && config_parse_bool(list, &is_list) && is_list;
 }
 
 /* Return: false if no configured secret answers the GET. */
@@ -209,12 +210,14 @@ static void serve_without_proxy(const struct socket_call *call, struct policy_vi
 static void serve_with_proxy(const struct socket_call *call, struct policy_view *view)
 {
         const struct proxy_spelling sent = {.method = http_request_method(call->req),
-                                            .path = http_request_path(call->req) + strlen("/v1/"),
+                                            .path = socket_vault_path(call->req),
                                             .query = http_request_query(call->req),
                                             .namespace_ = http_request_header(call->req, "X-Vault-Namespace")};
+        const struct config *c = call->o->ctx.config;
+        const char *base = proxy_namespace_base(sent.namespace_, c->vault.namespace_, c->prepends_namespace);
         struct proxy_request request;
         const char *error;
-        int status = proxy_request_read(&sent, call->o->ctx.config->vault.namespace_, &request, &error);
+        int status = proxy_request_read(&sent, base, &request, &error);
         bool may_be_configured =
                 strcmp(sent.method, "GET") == 0 && request.operation == PROXY_READ && request.namespace_len == 0;
 
@@ -233,6 +236,15 @@ static void serve_with_proxy(const struct socket_call *call, struct policy_view 
         else
                 socket_proxy(call, view, &request);
         proxy_request_done(&request);
+}
+
+/* A VAULT_ADDR with a final slash makes some clients send //v1/. */
+const char *socket_vault_path(const struct http_request *req)
+{
+        const char *path = http_request_path(req);
+
+        path += strspn(path, "/");
+        return strncmp(path, "v1/", strlen("v1/")) == 0 ? path + strlen("v1/") : NULL;
 }
 
 /* The call's name is what follows /v1/. The agent's own answers come first, then a configured secret, and then the proxy. */

@@ -185,6 +185,7 @@ struct config {
         struct config_sink *sinks;
         size_t sinks_len;
         enum consistency proxy_consistency;
+        bool prepends_namespace; /* prepend_configured_namespace */
         bool refuses_tokens;   /* use_auto_auth_token = true: the proxy refuses a request that has a token of its own */
         float lease_threshold; /* template_config.lease_renewal_threshold, for implicit secrets; 0: not set */
         bool has_operators_gid;

@@ -212,6 +212,14 @@ static void on_static_cache(struct config_reader *r, const struct hcl_node *valu
                 r->static_cache = value;
 }
 
+static void on_prepend(struct config_reader *r, const struct hcl_node *value, void *unused)
+{
+        (void)unused;
+        if (!value->text || !config_parse_bool(value->text, &r->config->prepends_namespace))
+                config_ignore(r, value, "prepend_configured_namespace",
+                              "\"prepend_configured_namespace\" is ignored: it must be true or false");
+}
+
 static bool is_word(const struct config_reader *r, const struct hcl_node *value, const char *word)
 {
         return value && value->text && config_is_word(r, value->text, word);
@@ -246,7 +254,7 @@ static const struct config_key cache_keys[] = {
         {"cache_static_secrets", CONFIG_KEY_REPEATS, on_static_cache, 0, NULL},
         {"enforce_consistency", CONFIG_KEY_REPEATS, on_enforce, 0, NULL},
         {"when_inconsistent", CONFIG_KEY_REPEATS, on_inconsistent, 0, NULL},
-        {"prepend_configured_namespace", IGNORED("requests always use the agent's namespace; remove it")},
+        {"prepend_configured_namespace", CONFIG_KEY_REPEATS, on_prepend, 0, NULL},
         {"disable_caching_dynamic_secrets", IGNORED("use a proxy block with share = false")},
         {"static_secret_token_capability_refresh_interval", ONE_TOKEN},
         {"static_secret_token_capability_refresh_behavior", ONE_TOKEN},

@@ -146,6 +146,26 @@ static bool find_namespace(const char *header, const char *base, struct span *re
         return true;
 }
 
+/* A header that begins with the agent's namespace stays absolute, because release 0.5.0 accepted no other. */
+const char *proxy_namespace_base(const char *header, const char *own, bool may_be_relative)
+{
+        struct span unused;
+
+        return may_be_relative && !find_namespace(header, own, &unused) ? NULL : own;
+}
+
+size_t proxy_path_clean(char *path, size_t len)
+{
+        size_t kept = 0;
+
+        for (size_t i = 0; i < len; i++)
+                if (path[i] != '/' || (kept > 0 && path[kept - 1] != '/'))
+                        path[kept++] = path[i];
+        kept -= kept > 0 && path[kept - 1] == '/';
+        path[kept] = '\0';
+        return kept;
+}
+
 /* Servers and load balancers disagree on what these mean, so a path that has one could be checked as one thing and served as another. */
 static const char *path_fault(const char *path, size_t len)
 {
@@ -184,9 +204,7 @@ static const char *read_path(const char *encoded, struct span namespace_, struct
 
         if (percent_decode(encoded, strlen(encoded), false, &decoded, &len) < 0)
                 return "the path is not correctly percent-encoded";
-        if (len > 0 && decoded[len - 1] == '/' &&
-            (r->operation == PROXY_LIST || strncmp(decoded, PROXY_MOUNTS_PATH, strlen(PROXY_MOUNTS_PATH)) == 0))
-                decoded[--len] = '\0';
+        len = proxy_path_clean(decoded, len);
         if (namespace_.len > 0) {
                 buf_add(&path, namespace_.text, namespace_.len);
                 buf_char(&path, '/');

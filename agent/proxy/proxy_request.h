@@ -5,6 +5,7 @@
 #ifndef AGENT_PROXY_REQUEST_H
 #define AGENT_PROXY_REQUEST_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #define PROXY_MOUNTS_PATH "sys/internal/ui/mounts/"
@@ -35,6 +36,10 @@ int proxy_request_read(const struct proxy_spelling *sent, const char *base, stru
 /* Return: static: the content_header for a client's Content-Type, which may be NULL. Any unknown type counts as JSON. */
 const char *proxy_content_header(const char *type);
 void proxy_request_done(struct proxy_request *r);
+
+/* Return: the base for proxy_request_read(). may_be_relative is prepend_configured_namespace. */
+const char *proxy_namespace_base(const char *header, const char *own, bool may_be_relative);
+size_t proxy_path_clean(char *path, size_t len); /* Removes leading, repeated and final slashes. Return: the new length. */
 
 char *proxy_request_target(const struct proxy_request *r); /* new: "/v1/PATH?QUERY", for Vault */
 const char *proxy_operation_text(enum proxy_operation operation);

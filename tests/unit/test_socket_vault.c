@@ -206,7 +206,7 @@ static void anything_else_is_403(void **state)
         assert_403(w, "GET", "database/creds/other");
         assert_403(w, "GET", "database/creds/none");
         assert_403(w, "GET", "pki/sign/notes");
-        assert_403(w, "GET", "database/creds/notes/");
+        assert_403(w, "GET", "database//creds/other/");
         assert_403(w, "GET", "database/creds");
         assert_403(w, "LIST", "database/creds/notes");
         assert_403(w, "POST", "database/creds/notes");

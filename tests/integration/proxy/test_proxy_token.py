@@ -25,7 +25,9 @@ WAYS = {
     "administration": ["GET sys/raw/sys/token", "GET sys/storage/raft/snapshot", "GET sys/monitor", "GET sys/pprof/heap",
                        "POST sys/audit/file", "POST sys/config/auditing/request-headers/X-Vault-Token", "POST sys/policies/acl/a",
                        "POST sys/mounts/a", "POST sys/plugins/catalog/secret/a", "POST sys/leases/revoke-prefix/a",
-                       "GET sys/internal/ui/mounts/auth/token", "GET sys/internal/ui/mounts", "GET sys/events/subscribe/kv"],
+                       "GET sys/internal/ui/mounts/auth/token", "GET sys/mounts/auth/token", "GET sys/mounts/@/tune",
+                       "GET sys/events/subscribe/kv"],
+    "paths that end like a public one": ["GET auth/@/role/ca", "GET auth/cert/config", "GET cubbyhole/ca/pem", "GET sys/raw/crl"],
     "cubbyhole and identity": ["GET cubbyhole/a", "POST cubbyhole/a", "GET identity/oidc/token/a",
                                "GET identity/oidc/provider/default/authorize", "POST identity/entity"],
 }
@@ -121,11 +123,22 @@ def test_requests_about_the_own_token_get_the_placeholder(setup):
 
 
 def test_no_other_spelling_leads_out_of_an_engine(setup):
-    detours = ["@/../", "@/%2e%2e/", "@/%2E%2E%2f", "@/%252e%252e/", "@/..%5c", "./", "/", "%2f", "@//../", "@/a%0d%0a/"]
+    detours = ["@/../", "@/%2e%2e/", "@/%2E%2E%2f", "@/%252e%252e/", "@/..%5c", "./", "/./", "%2f..%2f", "@//../", "@/a%0d%0a/"]
     setup.assert_refused((("GET", f"{detour}auth/token/lookup-self", None) for detour in detours), (400,))
     setup.assert_refused([("GET", "%61uth/token/lookup", None), ("GET", "auth%2ftoken%2flookup", None),
                           ("GET", "root/auth/token/lookup-self", None), ("GET", "Auth/token/lookup-self", None)])
-    setup.assert_refused([("GET", "auth/token/lookup-self/", None), ("GET", "auth/token//lookup-self", None)], (400,))
+
+
+@pytest.mark.parametrize("slash", ["//", "/%2f"])
+def test_extra_slashes_lead_where_the_plain_path_does(setup, slash):
+    def spelt(path):
+        return f"/{path}/".replace("/", slash)
+
+    requests = [line.split() for lines in WAYS.values() for line in lines]
+    setup.assert_refused((method, spelt(child + path), None) for method, path in requests for child in ["", *setup.children])
+    assert setup.ask("GET", spelt("auth/token/lookup-self")).json()["data"]["id"] == "leasekeeper-placeholder"
+    assert setup.ask("PUT", spelt("auth/token/revoke-self")).status == 204
+    assert setup.ask("GET", spelt(f"{setup.tag}/a")).status == 200
 
 
 def test_no_namespace_leads_to_the_token(setup):

@@ -8,6 +8,7 @@
 #include "agent/config/config_pattern.h"
 #include "agent/proxy/proxy_response.h"
 #include "agent/proxy/proxy_rules.h"
+#include "common/buf.h"
 #include "common/encoding.h"
 #include "common/http/http_client.h"
 #include "common/mem.h"
@@ -48,6 +49,25 @@ static void check_same_again(const struct proxy_request *request, const char *ta
         target_again = proxy_request_target(&again);
         must(again.operation == request->operation && strcmp(target_again, target) == 0);
         proxy_request_done(&again);
+}
+
+/* Extra slashes change neither the verdict nor the target. */
+static void check_extra_slashes(const char *const *lines, const char *base, const char *target)
+{
+        cleanup_buf struct buf path = BUF_INIT;
+        cleanup_free char *other = NULL;
+        struct proxy_request request;
+        const char *error;
+
+        buf_char(&path, '/');
+        for (const char *at = lines[PATH]; *at; at++)
+                buf_printf(&path, "%c%s", *at, *at == '/' ? "%2F/" : "");
+        buf_char(&path, '/');
+        if (proxy_request_read(&(struct proxy_spelling){lines[METHOD], path.data, lines[QUERY], lines[HEADER]}, base,
+                               &request, &error) == 0)
+                other = proxy_request_target(&request);
+        must(target ? other && strcmp(other, target) == 0 : !other);
+        proxy_request_done(&request);
 }
 
 static char *as_directory(const char *name)
@@ -105,26 +125,41 @@ static void check_response(const char *bytes, size_t len)
         }
 }
 
+static void check_request(const char *const *lines, bool may_be_relative)
+{
+        const char *base = proxy_namespace_base(lines[HEADER], lines[BASE], may_be_relative), *error;
+        cleanup_free char *target = NULL;
+        struct proxy_request request;
+        int status =
+                proxy_request_read(&(struct proxy_spelling){lines[METHOD], lines[PATH], lines[QUERY], lines[HEADER]},
+                                   base, &request, &error);
+
+        must(may_be_relative ? status != 403 : base == lines[BASE]);
+        if (status == 0) {
+                target = proxy_request_target(&request);
+                check_target(&request, target);
+                /* Without its header, a namespace named sys could read as sys/mounts/PATH. It is never forwarded. */
+                if (request.namespace_len == 0 || !proxy_path_is_closed(request.path))
+                        check_same_again(&request, target);
+                check_namespace(&request, lines[HEADER], base ? base : "");
+                check_rule(lines[RULE], request.path);
+                must(!proxy_path_may_be_public(request.path) || !proxy_path_needs_lookup(request.path));
+        }
+        check_extra_slashes(lines, base, target);
+        proxy_request_done(&request);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
         cleanup_free char *text = mem_strndup(size ? (const char *)data : "", size);
-        const char *lines[LINES], *error;
-        struct proxy_request request;
+        const char *lines[LINES];
         char *rest = text;
 
         for (size_t i = 0; i < LINES; i++)
                 lines[i] = rest ? strsep(&rest, "\n") : "";
         if (rest)
                 check_response(rest, size - (size_t)(rest - text));
-        if (proxy_request_read(&(struct proxy_spelling){lines[METHOD], lines[PATH], lines[QUERY], lines[HEADER]},
-                               lines[BASE], &request, &error) == 0) {
-                cleanup_free char *target = proxy_request_target(&request);
-
-                check_target(&request, target);
-                check_same_again(&request, target);
-                check_namespace(&request, lines[HEADER], lines[BASE]);
-                check_rule(lines[RULE], request.path);
-        }
-        proxy_request_done(&request);
+        check_request(lines, false);
+        check_request(lines, true);
         return 0;
 }
