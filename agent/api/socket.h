@@ -132,6 +132,7 @@ void socket_vault(const struct socket_call *call);
 
 /* --- socket_local.c: the requests to Vault's own endpoints that the agent answers. Return: false if it is not one of them. --- */
 bool socket_local(const struct socket_call *call, struct policy_view *view);
+void socket_reply_placeholder(const struct socket_call *call); /* the response to a login or a renewal */
 
 /* --- socket_proxy.c: hands a call to the API proxy, and sends its reply --- */
 void socket_proxy(const struct socket_call *call, struct policy_view *view, struct proxy_request *request); /* steals its members */

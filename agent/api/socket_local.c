@@ -103,12 +103,13 @@ static void reply_lookup_self(const struct socket_call *call)
         reply_envelope(call, rest);
 }
 
-static void reply_renew_self(const struct socket_call *call)
+/* Clients take a duration of 0 for an expired token, or renew without a pause. */
+void socket_reply_placeholder(const struct socket_call *call)
 {
         reply_envelope(
                 call,
                 "null,\"wrap_info\":null,\"auth\":{\"client_token\":\"" CONFIG_PLACEHOLDER "\",\"accessor\":\"\","
-                "\"policies\":[],\"token_policies\":[],\"metadata\":null,\"lease_duration\":0,\"renewable\":false,"
+                "\"policies\":[],\"token_policies\":[],\"metadata\":null,\"lease_duration\":3600,\"renewable\":true,"
                 "\"entity_id\":\"\",\"token_type\":\"service\",\"orphan\":true,\"num_uses\":0}}");
 }
 
@@ -199,7 +200,7 @@ static bool serve_write(const struct socket_call *call, struct policy_view *view
         static const struct {
                 const char *path;
                 void (*reply)(const struct socket_call *call);
-        } tokens[] = {{"auth/token/renew-self", reply_renew_self},
+        } tokens[] = {{"auth/token/renew-self", socket_reply_placeholder},
                       {"auth/token/revoke-self", reply_revoke_self},
                       {"auth/token/create", refuse_child_token}};
         static const struct {

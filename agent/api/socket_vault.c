@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "agent/config/config_read.h"
+#include "agent/proxy/proxy_rules.h"
 #include "agent/store/policy.h"
 #include "common/buf.h"
 #include "common/clock.h"
@@ -233,6 +234,8 @@ static void serve_with_proxy(const struct socket_call *call, struct policy_view 
                 socket_audit_denied(call->o->audit, call->peer, call->name);
         if (status != 0)
                 socket_reply_error(call, status, "%s: %s", call->name, error);
+        else if (proxy_is_placeholder_login(c, view, &request))
+                socket_reply_placeholder(call);
         else
                 socket_proxy(call, view, &request);
         proxy_request_done(&request);

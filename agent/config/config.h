@@ -153,6 +153,7 @@ struct config_proxy { /* A proxy block, or what use_auto_auth_token stands for. 
         bool allows_anybody;
         struct config_proxy_path *paths;
         size_t paths_len;
+        char **placeholder_logins; /* NULL-terminated; may be NULL */
         double rate_limit; /* requests per second; 0: none */
         char *where;
 };

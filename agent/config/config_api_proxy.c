@@ -48,6 +48,20 @@ static bool is_segment(const char *segment, const char *word)
         return strcspn(segment, "/") == strlen(word) && strncmp(segment, word, strlen(word)) == 0;
 }
 
+/* Return: why no request can have this path; NULL if one can. */
+static const char *spelling_fault(const char *pattern)
+{
+        for (const char *at = pattern; *at; at++)
+                if ((unsigned char)*at < 0x20 || strchr("%\\?\x7f", *at))
+                        return "contains %, \\, ? or a control character; write the path without encoding or a query";
+        for (const char *at = pattern; at; at = strchr(at, '/')) {
+                at += *at == '/';
+                if (*at == '/' || !*pattern || is_segment(at, ".") || is_segment(at, ".."))
+                        return "has an empty, . or .. segment; remove that segment";
+        }
+        return NULL;
+}
+
 /* Return: what is wrong with a path rule, and what to do; NULL if it is valid. */
 static const char *pattern_fault(const char *pattern)
 {
@@ -63,15 +77,7 @@ static const char *pattern_fault(const char *pattern)
         for (size_t i = 0; i < array_len(closed); i++)
                 if (is_segment(pattern, closed[i]))
                         return "is not in a secrets engine, and the proxy reaches nothing else; remove it";
-        for (const char *at = pattern; *at; at++)
-                if ((unsigned char)*at < 0x20 || strchr("%\\?\x7f", *at))
-                        return "contains %, \\, ? or a control character; write the path without encoding or a query";
-        for (const char *at = pattern; at; at = strchr(at, '/')) {
-                at += *at == '/';
-                if (*at == '/' || !*pattern || is_segment(at, ".") || is_segment(at, ".."))
-                        return "has an empty, . or .. segment; remove that segment";
-        }
-        return NULL;
+        return spelling_fault(pattern);
 }
 
 static void read_path_body(struct config_reader *r, const char *label, const struct hcl_node *body, void *arg)
@@ -110,9 +116,35 @@ static void read_allow(struct config_reader *r, const struct hcl_node *value, vo
         config_read_allow(r, value, &proxy->allow, &proxy->allow_len);
 }
 
+static const char *login_fault(const char *path)
+{
+        cleanup_free char *framed = mem_printf("/%s/", path);
+        const char *auth = strstr(framed, "/auth/");
+
+        if (strchr(path, '*') || strstr(framed, "/+/"))
+                return "has a wildcard; list each path in full";
+        if (strstr(framed, "//") || is_segment(path, "v1") || !auth || !strstr(auth + strlen("/auth/"), "/login/"))
+                return "is not a login path; write it like auth/approle/login or auth/userpass/login/NAME";
+        return spelling_fault(path);
+}
+
+static void read_logins(struct config_reader *r, const struct hcl_node *value, void *arg)
+{
+        struct config_proxy *proxy = arg;
+
+        config_read_list(r, value, (void *)&proxy->placeholder_logins);
+        for (char **path = proxy->placeholder_logins; path && *path; path++) {
+                const char *fault = login_fault(*path);
+
+                if (fault)
+                        config_error(r, value, "\"%.100s\" in \"placeholder_logins\" %s", *path, fault);
+        }
+}
+
 static const struct config_key proxy_keys[] = {
         {"allow", CONFIG_KEY_REPEATS | CONFIG_RESTRICTS_PROXY, read_allow, 0, "allow deny"},
         {"path", CONFIG_KEY_REPEATS | CONFIG_RESTRICTS_PROXY, read_path, 0, NULL},
+        {"placeholder_logins", CONFIG_KEY_BUILT, read_logins, 0, NULL},
         {"rate_limit", CONFIG_KEY_BUILT, config_read_rate, offsetof(struct config_proxy, rate_limit), NULL},
 };
 const struct config_schema config_proxy_schema = {proxy_keys, array_len(proxy_keys)};

@@ -31,6 +31,9 @@ static void proxy_done(struct config_proxy *p)
         for (size_t i = 0; i < p->paths_len; i++)
                 mem_free(p->paths[i].pattern);
         mem_free(p->paths);
+        for (char **path = p->placeholder_logins; path && *path; path++)
+                mem_free(*path);
+        mem_free((void *)p->placeholder_logins);
 }
 
 static void vault_done(struct config_vault *v)

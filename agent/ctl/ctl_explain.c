@@ -179,6 +179,8 @@ static void print_proxy(const json_t *proxy, const struct ctl_who *who, const ch
         print_allow(rules, "use", who, unit);
         json_array_foreach (json_object_get(proxy, "paths"), i, path)
                 print_proxy_path(path);
+        json_array_foreach (json_object_get(proxy, "placeholder_logins"), i, path)
+                ctl_print("  login at %s: gets the placeholder; no password is checked", json_string_value(path));
 }
 
 static void print_files(const json_t *secret)

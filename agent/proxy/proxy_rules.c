@@ -39,6 +39,15 @@ const struct config_proxy *proxy_block_for(const struct config *c, struct policy
         return NULL;
 }
 
+bool proxy_is_placeholder_login(const struct config *c, struct policy_view *caller, const struct proxy_request *r)
+{
+        for (size_t i = 0; r->operation == PROXY_WRITE && i < c->proxies_len; i++)
+                for (char **path = c->proxies[i].placeholder_logins; path && *path; path++)
+                        if (strcmp(*path, r->path) == 0 && policy_view_may_use(caller, &c->proxies[i]))
+                                return true;
+        return false;
+}
+
 bool proxy_has_rule_in(const struct config_proxy *block, const char *prefix)
 {
         cleanup_free char *top = mem_strndup(prefix, strlen(prefix) - 1);

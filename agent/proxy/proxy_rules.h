@@ -20,6 +20,7 @@ const struct config_proxy_path *proxy_rule_for(const struct config_proxy *block,
  */
 const struct config_proxy *proxy_block_for(const struct config *c, struct policy_view *caller, enum proxy_operation operation,
                                            const char *path);
+bool proxy_is_placeholder_login(const struct config *c, struct policy_view *caller, const struct proxy_request *r);
 bool proxy_has_rule_in(const struct config_proxy *block, const char *prefix); /* Can a rule match below prefix, which ends in a slash? */
 
 /* Whether a mount that Vault has described is a secrets engine. The accessor may be NULL, which makes it none. */

@@ -86,16 +86,19 @@ json_t *explain_proxies(const struct config *c, struct policy_view *view)
 
         for (size_t i = 0; i < c->proxies_len; i++) {
                 const struct config_proxy *proxy = &c->proxies[i];
-                json_t *rules = json_array(), *paths = json_array();
+                json_t *rules = json_array(), *paths = json_array(),
+                       *logins = proxy->placeholder_logins ? json_array() : NULL;
 
                 for (size_t k = 0; k < proxy->allow_len; k++)
                         json_array_append_new(rules, explain_rule(&proxy->allow[k], view));
                 for (size_t k = 0; k < proxy->paths_len; k++)
                         json_array_append_new(paths, explain_path(&proxy->paths[k]));
-                json_array_append_new(proxies,
-                                      json_pack("{s:s, s:b, s:o, s:o, s:o*}", "name", proxy->name, "anybody",
-                                                proxy->allows_anybody, "rules", rules, "paths", paths, "may_use",
-                                                view ? json_boolean(policy_view_may_use(view, proxy)) : NULL));
+                for (char **path = proxy->placeholder_logins; path && *path; path++)
+                        json_array_append_new(logins, json_string(*path));
+                json_array_append_new(proxies, json_pack("{s:s, s:b, s:o, s:o, s:o*, s:o*}", "name", proxy->name,
+                                                         "anybody", proxy->allows_anybody, "rules", rules, "paths",
+                                                         paths, "placeholder_logins", logins, "may_use",
+                                                         view ? json_boolean(policy_view_may_use(view, proxy)) : NULL));
         }
         return proxies;
 }
