@@ -53,13 +53,10 @@ static void check_allowed_hosts(struct config_reader *r, const struct hcl_node *
 
         if (node == body)
                 return;
-        if (l->kind != &listener_tcp || !l->metrics_only)
-                config_error(
-                        r, node,
-                        "\"allowed_hosts\" applies only to listener \"tcp\" with role = \"metrics_only\"; remove it");
+        if (l->kind != &listener_tcp)
+                config_error(r, node, "\"allowed_hosts\" applies only to listener \"tcp\"; remove it");
         else if (!l->allowed_hosts)
-                config_error(r, node,
-                             "\"allowed_hosts\" names no host; add \"localhost\", or remove the key to serve any host");
+                config_error(r, node, "\"allowed_hosts\" names no host; add \"localhost\", or remove the key");
         for (char **host = l->allowed_hosts; host && *host; host++)
                 if (!host_name_is_valid(*host))
                         config_error(r, node,

@@ -17,7 +17,7 @@ struct listener {
         gid_t socket_gid; /* (gid_t)-1: leave */
         bool wants_header; /* tcp: no call without X-Vault-Request: true */
         bool allows_quit;  /* agent_api.enable_quit */
-        char **allowed_hosts; /* tcp with metrics_only; NULL-terminated. NULL: any Host is served */
+        char **allowed_hosts; /* tcp; NULL-terminated, or NULL if it is not set */
         bool is_closed; /* A restriction cannot be honoured, so the block is removed after the checks. */
         char *where;      /* "FILE:LINE", for messages */
 };

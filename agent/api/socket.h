@@ -56,7 +56,7 @@ struct socket_call {
 struct socket_port { /* a TCP listener, or a UNIX one that allows quit */
         bool allows_quit;  /* agent_api.enable_quit */
         bool wants_header; /* no call without X-Vault-Request: true */
-        char **allowed_hosts; /* of a metrics listener; none means that any Host is served */
+        char **allowed_hosts; /* besides loopback names; a metrics listener without any serves every Host */
         size_t allowed_hosts_len;
 };
 
@@ -68,6 +68,7 @@ void socket_serve_metrics_port(struct output_socket *o, int fd, const struct soc
 
 /* --- socket_port.c --- */
 bool socket_port_is_local(const char *host); /* "localhost", 127.0.0.0/8 or [::1], with or without a port */
+bool socket_port_lists_host(const struct socket_port *port, const char *host); /* in allowed_hosts */
 bool socket_port_is_quit(const char *path);
 bool socket_port_admits(const struct socket_port *port, const struct socket_call *call); /* false: it is answered, and dead */
 

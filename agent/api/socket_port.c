@@ -6,6 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/http/host_name.h"
 #include "common/http/http_server.h"
 #include "common/mem.h"
 
@@ -47,8 +48,20 @@ bool socket_port_is_quit(const char *path)
         return strcmp(path, "/agent/v1/quit") == 0 || strcmp(path, "/proxy/v1/quit") == 0;
 }
 
+bool socket_port_lists_host(const struct socket_port *port, const char *host)
+{
+        char name[HOST_NAME_LEN];
+
+        if (!host_name_bare(host, name))
+                return false;
+        for (size_t i = 0; i < port->allowed_hosts_len; i++)
+                if (host_name_matches(port->allowed_hosts[i], name))
+                        return true;
+        return false;
+}
+
 /* A page can name this port as its own host (DNS rebinding), or send a visitor's browser here; a proxy brings others' requests. */
-static const char *find_stranger(const struct http_request *req)
+static const char *find_stranger(const struct socket_port *port, const struct http_request *req)
 {
         static const char *const fields[] = {"Origin", "Forwarded", "Via"};
         const char *host = http_request_host(req), *site = http_request_header(req, "Sec-Fetch-Site");
@@ -62,7 +75,9 @@ static const char *find_stranger(const struct http_request *req)
                 return "Sec-Fetch-Site";
         if (!host && socket_port_is_quit(http_request_path(req))) /* hand-written HTTP/1.0; browsers send one */
                 return NULL;
-        return host && socket_port_is_local(host) ? NULL : "a Host header that is not a loopback name or address";
+        if (host && (socket_port_is_local(host) || socket_port_lists_host(port, host)))
+                return NULL;
+        return "a Host header that is not a loopback name or address, nor in the listener's allowed_hosts";
 }
 
 static bool is_for_probes(const struct http_request *req)
@@ -76,7 +91,8 @@ static bool is_for_probes(const struct http_request *req)
 
 bool socket_port_admits(const struct socket_port *port, const struct socket_call *call)
 {
-        const char *stranger = find_stranger(call->req), *header = http_request_header(call->req, "X-Vault-Request");
+        const char *stranger = find_stranger(port, call->req),
+                   *header = http_request_header(call->req, "X-Vault-Request");
 
         if (stranger) {
                 socket_reply_error(call, 403, "refused: the request has %s, and this port is only for local programs",
