@@ -129,6 +129,8 @@ static void refuse_child_token(const struct socket_call *call)
 
 /* --- leases --- */
 
+#define LEASE_ID_MAX 8192 /* The ID is copied outside the byte budget. */
+
 /* Return: new: the lease ID in the body, or else in the rest of the path; NULL if there is none. */
 static char *lease_id_of(const struct socket_call *call, const char *rest)
 {
@@ -138,7 +140,7 @@ static char *lease_id_of(const struct socket_call *call, const char *rest)
         const char *bytes = http_request_body(call->req, &len);
 
         if (json_text_read(bytes, len, &body, unused, 0) < 0 || !json_text_find(body, "lease_id", &id) ||
-            id.kind != JSON_TEXT_STRING || id.len <= 2)
+            id.kind != JSON_TEXT_STRING || id.len <= 2 || id.len > LEASE_ID_MAX)
                 return *rest == '/' && rest[1] ? mem_strdup(rest + 1) : NULL;
         text = mem_new(id.len);
         (void)json_text_decode(id, text);
