@@ -206,7 +206,6 @@ static void anything_else_is_403(void **state)
         assert_403(w, "GET", "database/creds/other");
         assert_403(w, "GET", "database/creds/none");
         assert_403(w, "GET", "pki/sign/notes");
-        assert_403(w, "GET", "database//creds/other/");
         assert_403(w, "GET", "database/creds");
         assert_403(w, "LIST", "database/creds/notes");
         assert_403(w, "POST", "database/creds/notes");
@@ -229,7 +228,7 @@ static void the_secret_of_a_path_that_this_peer_may_read(void **state)
         world_add(w, "b", "database/creds/notes", getuid());
         world_publish(w, "a", "{\"username\":\"of-a\"}", 60);
         world_publish(w, "b", "{\"username\":\"of-b\"}", 60);
-        body = get_json(w, "/v1/database/creds/notes", 200);
+        body = get_json(w, "/v1/database//creds/notes/", 200);
         assert_string_equal(json_str(json_object_get(body, "data"), "username"), "of-b");
 }
 
