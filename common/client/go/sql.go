@@ -70,13 +70,17 @@ func (c *Client) Connector(ctx context.Context, name string,
 		return nil, err
 	}
 	connector := &Connector{base: base, driver: sample.Driver()}
-	connector.rotator, err = rotation.Start(ctx, agent.Client(*c), name, func(ctx context.Context, user, password string) error {
+	test := func(ctx context.Context, user, password string) error {
 		inner, err := connector.login(ctx, user, password)
 		if err == nil {
 			inner.Close()
 		}
 		return err
-	})
+	}
+	// These are the drivers of pgx and lib/pq. With any other, the pool assumes that the server can lock accounts.
+	kind := fmt.Sprintf("%T", connector.driver)
+	isPostgreSQL := kind == "*stdlib.Driver" || kind == "*pq.Driver"
+	connector.rotator, err = rotation.Start(ctx, agent.Client(*c), name, isPostgreSQL, test)
 	if err != nil {
 		return nil, err
 	}

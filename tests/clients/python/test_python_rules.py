@@ -139,6 +139,17 @@ def test_hung_login_delays_only_unproven_passwords_and_only_for_a_second(monkeyp
     assert sim.delay_behind_a_hung_login() == unproven
 
 
+@pytest.mark.parametrize(("is_postgresql", "logins", "delay"), [(False, 3, 0), (False, 4, 1), (True, 20, 0)])
+def test_proven_logins_are_limited_only_where_accounts_lock(monkeypatch, is_postgresql, logins, delay):
+    def overlap(count):
+        return count and sim.attempt(lambda credentials: overlap(count - 1))
+
+    sim = Simulation(monkeypatch)
+    sim.rotation.is_postgresql = is_postgresql
+    sim.attempt()
+    assert round(overlap(logins), 1) == delay
+
+
 def test_login_that_began_before_a_refusal_proves_nothing(monkeypatch):
     def succeed_late(credentials):
         with pytest.raises(Exception, match="1045"):

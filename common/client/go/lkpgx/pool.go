@@ -49,7 +49,7 @@ func NewWithConfig(ctx context.Context, client *leasekeeper.Client, name string,
 	if beforeConnect == nil {
 		beforeConnect = func(context.Context, *pgx.ConnConfig) error { return nil }
 	}
-	rotator, err := rotation.Start(ctx, agent.Client(*client), name, func(ctx context.Context, user, password string) error {
+	rotator, err := rotation.Start(ctx, agent.Client(*client), name, true, func(ctx context.Context, user, password string) error {
 		connConfig := template.Copy()
 		if err := beforeConnect(ctx, connConfig); err != nil {
 			return err

@@ -39,6 +39,7 @@ TEST_TIMEOUT = 30.0
 WRONG_PASSWORD_PAUSES = (10.0, 15.0, 60.0)
 PROOF_DURATION = 1.0
 TURN_DURATION = 1.0
+PROVEN_TURNS = 3  # These logins all fail if the password has just changed, and accounts commonly lock at five failures.
 # A connect hook of the application raises these if it needs the pool's record, thread or event loop, which a test does not have.
 PROGRAM_ERRORS = (AttributeError, LookupError, RuntimeError, TypeError)
 
@@ -121,6 +122,8 @@ class Rotation:
     A thread acknowledges, rejects and keeps versions. Each test has a thread of its own, because a login can hang.
     """
 
+    is_postgresql = False  # PostgreSQL does not lock accounts.
+
     def __init__(self, name: str, client: Client | None, owner: object = None) -> None:
         """The threads end when owner is garbage collected. Without an owner, they end with the client."""
         self.subscription = Subscription(client or default_client(), name)
@@ -136,8 +139,7 @@ class Rotation:
         self.working: Version | None = None  # The newest version that has logged in, unless it has been refused since.
         self.fallback: Version | None = None  # The working version that was refused last.
         self.test: Callable[[Credentials], None] | None = None  # None until the pool tries to log in.
-        self.queue: list[Session] = []  # The login that has the turn, and then those that wait for it.
-        self.turn_ends = 0.0
+        self.queue: dict[Session, float] = {}  # The logins that have a turn, then those that wait, and when each loses its place.
         self.wrong_passwords: dict[str, int] = {}  # By user, since the last successful login.
         self.messages: collections.deque[tuple[int, str]] = collections.deque()  # They are not yet logged.
         self.keep_unsupported: int | None = None  # Stream.connects when the agent did not know the request.
@@ -277,7 +279,7 @@ class Rotation:
             return connection
         finally:
             with self.lock:
-                self.leave_queue(session)
+                self.queue.pop(session, None)
             self.log_messages()
 
     async def take_turn(self, stream: Stream, session: Session, choose: Callable[[], Version | None], sleep: Sleep) -> Version | None:
@@ -298,24 +300,16 @@ class Rotation:
             await sleep(min(0.002 * place, POLL_INTERVAL))
 
     def place_in_queue(self, session: Session, version: Version) -> int:
-        """Return the number of logins to wait for. Unproven passwords take turns, so that an outdated one fails only once."""
+        """Return the number of logins to wait for. Taking turns keeps an outdated password from locking the account."""
         now = time.monotonic()
-        if version.secret.grace_ms is not None or now < version.proven_until:
-            self.leave_queue(session)
+        is_proven = now < version.proven_until
+        if version.secret.grace_ms is not None or (is_proven and self.is_postgresql):
             return 0
-        if self.queue and now >= self.turn_ends:
-            self.leave_queue(self.queue[0])
-        if session not in self.queue:
-            self.queue.append(session)
-        if session is self.queue[0]:
-            self.turn_ends = now + TURN_DURATION
-        return self.queue.index(session)
-
-    def leave_queue(self, session: Session) -> None:
-        if session in self.queue:
-            if session is self.queue[0]:
-                self.turn_ends = time.monotonic() + TURN_DURATION
-            self.queue.remove(session)
+        self.queue[session] = now + TURN_DURATION  # A waiting login renews its place each time it polls.
+        for other, expiry in list(itertools.islice(self.queue.items(), PROVEN_TURNS)):
+            if now >= expiry:
+                del self.queue[other]
+        return max(0, list(self.queue).index(session) + 1 - (PROVEN_TURNS if is_proven else 1))
 
     def on_success(self, version: Version, started: float) -> None:
         version.refusal, version.untestable, version.failed_tests = None, False, 0

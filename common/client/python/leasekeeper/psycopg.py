@@ -65,6 +65,8 @@ class _Session(Session):
 class PoolRotation(Rotation):
     """Serves one pool, or the successive pools of a Django database."""
 
+    is_postgresql = True
+
     def is_closed(self) -> bool:
         return bool(getattr(self.owner(), "closed", False))
 

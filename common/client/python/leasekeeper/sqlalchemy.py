@@ -79,6 +79,7 @@ class _EngineRotation(Rotation):
     def __init__(self, engine: Engine, name: str, client: Client | None) -> None:
         super().__init__(name, client, engine)
         self.dialect = engine.dialect
+        self.is_postgresql = engine.dialect.name == "postgresql"
 
     def reset(self) -> None:
         super().reset()

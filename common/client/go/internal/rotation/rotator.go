@@ -51,7 +51,7 @@ type Session struct {
 }
 
 // Start begins to follow a secret. The function test must close its connection before it returns.
-func Start(ctx context.Context, client agent.Client, name string, test Login) (*Rotator, error) {
+func Start(ctx context.Context, client agent.Client, name string, isPostgreSQL bool, test Login) (*Rotator, error) {
 	client = client.WithDefaults()
 	stream, err := client.Open(ctx, name)
 	if err != nil {
@@ -61,6 +61,7 @@ func Start(ctx context.Context, client agent.Client, name string, test Login) (*
 		stream: stream, timeout: client.Timeout, test: test, state: newState(stream.Log, client.LockoutLimit),
 		tested: make(chan struct{}), reported: make(chan struct{}), changed: make(chan struct{}), cancelTest: func() {},
 	}
+	r.state.isPostgreSQL = isPostgreSQL
 	r.state.update(time.Now(), stream.State())
 	if isFinal, err := r.state.failure(); isFinal {
 		stream.Close()

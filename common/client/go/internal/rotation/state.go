@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"time"
 
 	"leasekeeper/internal/agent"
@@ -14,6 +15,8 @@ const (
 	keepInterval  = 15 * time.Second
 	proofDuration = time.Second
 	turnDuration  = time.Second
+	// These logins all fail if the password has just changed, and accounts commonly lock at five failures.
+	provenTurns = 3
 )
 
 // retryDelays is the schedule for testing a version that has failed. The last delay repeats.
@@ -59,6 +62,7 @@ type request struct {
 type state struct {
 	log          *slog.Logger
 	lockoutLimit uint
+	isPostgreSQL bool // PostgreSQL does not lock accounts.
 
 	current  *version // The last version that the agent sent.
 	working  *version // The newest version with which a login has succeeded.
@@ -67,7 +71,7 @@ type state struct {
 
 	sessions       map[*Session]struct{}
 	hasTried       bool           // The pool has tried to log in.
-	turn           *Session       // The latest login with an unproven password, while it is in progress.
+	turns          []*Session     // The logins without a lease that are in progress, oldest first.
 	wrongPasswords map[string]int // By user name, as the server counts them.
 
 	noKeep     bool // The agent does not know the request.
@@ -159,17 +163,23 @@ func (s *state) failure() (isFinal bool, err error) {
 	return false, s.current.refusal
 }
 
-// needsTurn keeps a burst of logins with an outdated password from locking the account.
-func (v *version) needsTurn(now time.Time) bool {
-	return !v.leased && !now.Before(v.provenUntil)
-}
-
-// blockedUntil returns the end of the turn that a login with v must wait for, or zero if the login may begin.
+// blockedUntil returns the end of the turn that a login with v must wait for, or zero if the login may begin. Taking turns keeps
+// a burst of logins with an outdated password from locking the account.
 func (s *state) blockedUntil(now time.Time, v *version) time.Time {
-	if v == nil || !v.needsTurn(now) || s.turn == nil || now.Sub(s.turn.startedAt) >= turnDuration {
+	if v == nil || v.leased {
 		return time.Time{}
 	}
-	return s.turn.startedAt.Add(turnDuration)
+	allowed := 1
+	if now.Before(v.provenUntil) {
+		if s.isPostgreSQL {
+			return time.Time{}
+		}
+		allowed = provenTurns
+	}
+	if i := len(s.turns) - allowed; i >= 0 && now.Sub(s.turns[i].startedAt) < turnDuration {
+		return s.turns[i].startedAt.Add(turnDuration)
+	}
+	return time.Time{}
 }
 
 // begin registers a login with v.
@@ -178,17 +188,15 @@ func (s *state) begin(now time.Time, v *version) *Session {
 	session.retired, session.retire = context.WithCancel(context.Background())
 	s.sessions[session] = struct{}{}
 	s.hasTried = true
-	if v.needsTurn(now) {
-		s.turn = session
+	if !v.leased {
+		s.turns = append(s.turns, session)
 	}
 	return session
 }
 
 // finish applies the result of a login.
 func (s *state) finish(now time.Time, session *Session, err error) {
-	if s.turn == session {
-		s.turn = nil
-	}
+	s.turns = slices.DeleteFunc(s.turns, func(other *Session) bool { return other == session })
 	v := session.version
 	class, isMySQL := classify(err)
 	// Logins that were in progress together count as one step of the schedule.

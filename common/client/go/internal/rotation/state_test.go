@@ -337,7 +337,7 @@ func TestWorkingPasswordResetsTheCountUntilTheDatabaseChanges(t *testing.T) {
 	s.expect("login", "5 login 1", "5 login 2")
 }
 
-func TestOnlyUnprovenPasswordsTakeTurns(t *testing.T) {
+func TestOnlyUnprovenPasswordsLogInOneAtATime(t *testing.T) {
 	for name, test := range map[string]struct {
 		leased, waits bool
 		prepare       func(*simulation)
@@ -361,6 +361,20 @@ func TestOnlyUnprovenPasswordsTakeTurns(t *testing.T) {
 		}
 		if s.finish(s.now, first, errors.New("unreachable")); !s.blockedUntil(s.now, s.working).IsZero() {
 			t.Errorf("%s: the turn was not given back", name)
+		}
+	}
+}
+
+func TestProvenLoginsAreLimitedOnlyWhereAccountsLock(t *testing.T) {
+	for isPostgreSQL, want := range map[bool]int{false: 3, true: 20} {
+		s, _ := connected(t, false)
+		s.isPostgreSQL = isPostgreSQL
+		begun := 0
+		for ; begun < 20 && s.blockedUntil(s.now, s.working).IsZero(); begun++ {
+			s.begin(s.now, s.working)
+		}
+		if begun != want {
+			t.Errorf("%d logins began, want %d", begun, want)
 		}
 	}
 }

@@ -129,7 +129,9 @@ class ManagedWrapper(BaseDatabaseWrapper):  # type: ignore[misc]
 
     def _rotation(self, kind: type[Rotation] = ThreadRotation) -> Any:
         if self.alias not in _rotations:
-            _rotations.setdefault(self.alias, kind(*_read_settings(self.settings_dict)))
+            rotation = kind(*_read_settings(self.settings_dict))
+            rotation.is_postgresql = self.vendor == "postgresql"
+            _rotations.setdefault(self.alias, rotation)
         return _rotations[self.alias]
 
     def _report_errors(self, execute: Any, sql: Any, params: Any, many: bool, context: Any) -> Any:

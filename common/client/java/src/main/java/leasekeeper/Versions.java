@@ -48,7 +48,10 @@ final class Versions {
             return credentials;
         }
 
-        /** Unproven passwords log in one at a time, so that an outdated one costs its account only one failure. */
+        /**
+         * Unproven passwords log in one at a time, so that an outdated one costs its account only one failure. Proven ones need no
+         * limit here, because HikariCP opens one connection at a time and only a test runs beside it.
+         */
         boolean needsTurn(long now) {
             return !credentials.leased() && now >= provenUntil;
         }
