@@ -157,7 +157,8 @@ final class Versions {
         List<Version> result = new ArrayList<>();
         if (working != null && working != current) {
             // If the attempts are limited, the newer password of an account gets them all.
-            boolean superseded = lockoutLimit > 0 && working.wasWrong && isSameUser(working, current) && current.credentials.isComplete();
+            boolean superseded = lockoutLimit > 0 && working.wasWrong
+                    && isSameUser(working, current) && current.credentials.isComplete();
             if (working.needsVerification || working.refusal != null && !isUsable(current) && !superseded) {
                 result.add(working);
             }
