@@ -2,6 +2,7 @@
 #include "common/json/json_text.h"
 
 #include <ctype.h>
+#include <endian.h>
 #include <errno.h>
 #include <float.h>
 #include <math.h>
@@ -33,7 +34,7 @@ static bool fail(struct walk *w, const char *wrong)
 /* The next character that is no blank; '\0' at the end, and for a NUL, which is no character of JSON. */
 static char next_char(struct walk *w)
 {
-        while (w->p < w->end && *w->p && strchr(BLANKS, *w->p))
+        while (w->p < w->end && (*w->p == ' ' || *w->p == '\t' || *w->p == '\r' || *w->p == '\n'))
                 w->p++;
         return w->p < w->end ? *w->p : '\0';
 }
@@ -65,13 +66,15 @@ static const char *skip_plain_words(const char *p, const char *end)
         const uint64_t ones = UINT64_C(0x0101010101010101);
 
         for (; end - p >= 8; p += 8) {
-                uint64_t word;
+                uint64_t word, marks;
 
                 memcpy(&word, p, sizeof(word));
+                word = le64toh(word);
                 /* A byte's high bit ends up set if it is not ASCII, is below 0x20, or equals one of the two characters. */
-                if ((word | (word - ones * 0x20) | ((word ^ ones * '"') - ones) | ((word ^ ones * '\\') - ones)) &
-                    ones * 0x80)
-                        break;
+                marks = (word | (word - ones * 0x20) | ((word ^ ones * '"') - ones) | ((word ^ ones * '\\') - ones)) &
+                        ones * 0x80;
+                if (marks) /* A borrow can only mark later bytes by mistake, so the first mark is exact. */
+                        return p + __builtin_ctzll(marks) / 8;
         }
         return p;
 }
@@ -523,6 +526,8 @@ static json_t *build(struct walk *w)
         default: break;
         }
         v = take_value(w);
+        if (v.kind == JSON_TEXT_STRING && !memchr(v.p, '\\', v.len))
+                return json_stringn_nocheck(v.p + 1, v.len - 2);
         if (v.kind == JSON_TEXT_STRING) {
                 cleanup_secret struct secret *bytes = decode(v);
 
