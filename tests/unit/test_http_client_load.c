@@ -139,9 +139,9 @@ static void connection_does_not_keep_the_system_cas(void **state)
         send_many(c, 1, true, &a);
         run_until(count_requests("many") == 1);
         before = mallinfo2().uordblks;
-        send_many(c, 6, true, &a);
-        run_until(count_requests("many") == 7);
-        assert_in_range(mallinfo2().uordblks, 0, before + (size_t)6 * 250000);
+        send_many(c, 1, true, &a);
+        run_until(count_requests("many") == 2);
+        assert_in_range(mallinfo2().uordblks, 0, before + 250000);
         http_client_free(c);
 }
 

@@ -28,6 +28,6 @@ def test_finished_requests_and_responses_leave_no_copy(stand):
         ciphertext = post("encrypt", {"plaintext": plaintext})["ciphertext"]
         post("decrypt", {"ciphertext": plaintext}, 400)
         assert post("decrypt", {"ciphertext": ciphertext})["plaintext"] == plaintext
-        sought |= {"plaintext": piece, "ciphertext": ciphertext[-40:-8].encode()}
+        sought.update(plaintext=piece, ciphertext=ciphertext[-40:-8].encode())
         # The deadline is below the idle timeout of a connection, whose closing would wipe its buffers anyway.
         wait_until("the copies to be wiped", lambda: what_is_left(agent.process.pid, sought) == {"control"}, 20, 0.3)
