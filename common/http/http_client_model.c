@@ -303,6 +303,16 @@ static CURLcode set_system_trust(CURL *easy)
         return set_options(easy, NULL, 0, texts, array_len(texts));
 }
 
+/* libcurl does not cache the bundle if it also has a CA directory, as on Debian. So on_curl_tls() adds that directory instead. */
+static void allow_ca_cache(struct http_client_model *m)
+{
+        const char *dir = SYSTEM_CA_DIR;
+
+        if ((STANDALONE || curl_easy_getinfo(m->easy, CURLINFO_CAPATH, &dir) == CURLE_OK) &&
+            curl_easy_setopt(m->easy, CURLOPT_CAPATH, NULL) == CURLE_OK)
+                http_trust_set_hashed_dir(m->trust, dir);
+}
+
 /* Configured CAs replace the system's. As in Go, system_ca_file replaces only its bundle and system_ca_dirs only its directory. */
 static CURLcode set_trust(struct http_client_model *m, const struct http_client_config *config)
 {
@@ -317,7 +327,8 @@ static CURLcode set_trust(struct http_client_model *m, const struct http_client_
         if (code == CURLE_OK && STANDALONE)
                 code = set_system_trust(m->easy);
         /* A libcurl without this option has no cache. */
-        (void)curl_easy_setopt(m->easy, CURLOPT_CA_CACHE_TIMEOUT, adds ? 0L : SYSTEM_CA_SEC);
+        if (curl_easy_setopt(m->easy, CURLOPT_CA_CACHE_TIMEOUT, adds ? 0L : SYSTEM_CA_SEC) == CURLE_OK && !adds)
+                allow_ca_cache(m);
         if (code == CURLE_OK && (has_own || config->system_ca_file))
                 code = curl_easy_setopt(m->easy, CURLOPT_CAINFO, NULL);
         if (code == CURLE_OK && (has_own || config->system_ca_dirs))

@@ -21,7 +21,7 @@ static void on_context_free(void *ctx, void *mark, CRYPTO_EX_DATA *data, int ind
         buffered_len -= mark != NULL;
 }
 
-/* Each connection has its own copy of the system's CAs, nearly 1 MB. A renegotiation needs only the CA that was used. */
+/* A connection may have its own copy of all the system's CAs. A renegotiation needs only the CA that was used. */
 static void drop_unused_cas(const SSL *ssl, int where, int result)
 {
         const STACK_OF(X509) *chain = SSL_get0_verified_chain(ssl);

@@ -31,6 +31,7 @@
 #define BEGIN       "-----BEGIN "
 
 struct http_trust {
+        const char *hashed_dir;
         char *file, *dir, *pem, *system_file, *system_dirs;
         STACK_OF(X509) * certs;
         unsigned char digest[SHA256_DIGEST_LENGTH]; /* Of the sources that certs was parsed from. */
@@ -322,6 +323,13 @@ void http_trust_add_to(const struct http_trust *t, X509_STORE *store)
 {
         for (int i = 0; i < sk_X509_num(t->certs); i++)
                 (void)X509_STORE_add_cert(store, sk_X509_value(t->certs, i)); /* A failure shows in the handshake. */
+        if (t->hashed_dir)
+                (void)X509_STORE_load_path(store, t->hashed_dir);
+}
+
+void http_trust_set_hashed_dir(struct http_trust *t, const char *dir)
+{
+        t->hashed_dir = dir;
 }
 
 struct http_trust *http_trust_new(const struct http_client_config *config)

@@ -20,5 +20,7 @@ const char *http_trust_load(struct http_trust *t);
 const char *http_trust_error(const struct http_trust *t);   /* Borrowed: the result of the last load. */
 const char *http_trust_warning(const struct http_trust *t); /* Borrowed: the first file that it skipped, or NULL. */
 void http_trust_add_to(const struct http_trust *t, struct x509_store_st *store);
+/* http_trust_add_to() then also has OpenSSL look up CAs in this directory, by their hashes. dir is borrowed. */
+void http_trust_set_hashed_dir(struct http_trust *t, const char *dir);
 
 #endif

@@ -1,4 +1,5 @@
 /* tests/unit/test_http_client_load.c: the HTTP client's handshake limit, back pressure, handle reuse and memory. */
+#include <dlfcn.h>
 #include <errno.h>
 #include <malloc.h>
 #include <netinet/in.h>
@@ -10,9 +11,11 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+#include <openssl/x509_vfy.h>
 
 #include "common/clock.h"
 #include "common/http/http_client.h"
+#include "common/http/http_client_options.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -145,6 +148,66 @@ static void connection_does_not_keep_the_system_cas(void **state)
         http_client_free(c);
 }
 
+static unsigned bundles_parsed;
+static const char *ca_in_directory; /* The system's CA directory appears to contain this file. */
+
+static int load_file(X509_STORE *store, const char *file)
+{
+        int (*real)(X509_STORE *, const char *);
+
+        *(void **)&real = dlsym(RTLD_NEXT, "X509_STORE_load_file");
+        return real(store, file);
+}
+
+int X509_STORE_load_file(X509_STORE *ctx, const char *file)
+{
+        bundles_parsed++;
+        return load_file(ctx, file);
+}
+
+int X509_STORE_load_path(X509_STORE *ctx, const char *path)
+{
+        (void)path;
+        return ca_in_directory ? load_file(ctx, ca_in_directory) : 1;
+}
+
+static bool has_ca_cache_and_directory(void)
+{
+        CURL *easy = curl_easy_init();
+        char *dir = NULL;
+        bool has_both = curl_easy_setopt(easy, CURLOPT_CA_CACHE_TIMEOUT, 1L) == CURLE_OK &&
+                        curl_easy_getinfo(easy, CURLINFO_CAPATH, &dir) == CURLE_OK && dir;
+
+        curl_easy_cleanup(easy);
+        return has_both;
+}
+
+static void system_bundle_is_parsed_once_and_the_directory_still_counts(void **state)
+{
+        const struct http_client_config config = {.address = json_str(fake_vault.told, "address")};
+
+        (void)state;
+        if (!has_ca_cache_and_directory())
+                skip();
+        fake_script("closing", "[{\"headers\":{\"Connection\":\"close\"},\"forever\":true}]");
+        for (int is_trusted = 1; is_trusted >= 0; is_trusted--) {
+                cleanup_free char *error = NULL;
+                struct http_client *c = http_client_new(fake_loop, &config, &error);
+
+                ca_in_directory = is_trusted ? json_str(fake_vault.told, "ca_cert") : NULL;
+                bundles_parsed = 0;
+                for (int i = 0; i < 2; i++) {
+                        struct fake_answer a = fake_get(c, "/v1/closing");
+
+                        assert_int_equal(a.error, is_trusted ? 0 : -EPROTO);
+                        secret_free(a.body);
+                }
+                assert_int_equal(bundles_parsed, 1);
+                http_client_free(c);
+        }
+        assert_int_equal(fake_connections("closing"), 2);
+}
+
 struct allowance {
         size_t len, refused_len;
 };
@@ -241,6 +304,7 @@ int main(void)
                 cmocka_unit_test_setup(bulk_calls_connect_a_few_at_a_time_even_if_handshakes_hang, fake_before_each),
                 cmocka_unit_test_setup(short_queue_waits_briefly_for_the_only_connection, fake_before_each),
                 cmocka_unit_test_setup(connection_does_not_keep_the_system_cas, fake_before_each),
+                cmocka_unit_test_setup(system_bundle_is_parsed_once_and_the_directory_still_counts, fake_before_each),
                 cmocka_unit_test_setup(ordinary_call_overtakes_bulk_calls, fake_before_each),
                 cmocka_unit_test_setup(paused_response_continues_when_resumed, fake_before_each),
                 cmocka_unit_test_setup(reused_handle_inherits_nothing, fake_before_each),
