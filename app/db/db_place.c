@@ -13,8 +13,7 @@ struct db_place *db_place_new(struct db_place *from)
         *p = *from;
         p->refs = 1;
         p->hosts = db_host_count(p->host);
-        p->is_suspect = mem_array(p->hosts, sizeof(*p->is_suspect));
-        p->has_hung = mem_array(p->hosts, sizeof(*p->has_hung));
+        p->health = mem_array(p->hosts, sizeof(*p->health));
         *from = (struct db_place){0};
         return p;
 }
@@ -33,8 +32,7 @@ void db_place_unref(struct db_place *p)
         mem_free(p->socket);
         mem_free(p->database);
         mem_free(p->ca_cert);
-        mem_free(p->is_suspect);
-        mem_free(p->has_hung);
+        mem_free(p->health);
         mem_free(p);
 }
 
@@ -48,18 +46,21 @@ void db_place_unref(struct db_place *p)
  */
 void db_place_order(const struct db_place *p, size_t first, size_t *ret_order)
 {
-        size_t n = 0, start = p->is_suspect[first] ? first + 1 : first;
+        size_t good = 0, start = p->health[first].is_suspect ? first + 1 : first;
 
-        for (int suspects = 0; suspects < 2; suspects++)
-                for (size_t i = 0; i < p->hosts; i++)
-                        if (p->is_suspect[(start + i) % p->hosts] == (bool)suspects)
-                                ret_order[n++] = (start + i) % p->hosts;
+        /* Each flag is read once, because a worker may set it meanwhile. */
+        for (size_t i = 0; i < p->hosts; i++) {
+                size_t host = (start + i) % p->hosts, at = p->health[host].is_suspect ? i : good++;
+
+                memmove(ret_order + at + 1, ret_order + at, (i - at) * sizeof(*ret_order));
+                ret_order[at] = host;
+        }
 }
 
 bool db_place_has_better(const struct db_place *p)
 {
         for (size_t i = 0; i < p->hosts; i++)
-                if (!p->is_suspect[i])
+                if (!p->health[i].is_suspect)
                         return true;
         return false;
 }

@@ -25,11 +25,13 @@ struct db_place {
         char *ca_cert;  /* PEM text; NULL: the server's certificate is not verified */
         enum db_ssl_mode ssl_mode;
 
-        /* Of db_place_new(); under the pool's lock. */
+        /* Of db_place_new(); the pool's lock protects refs. */
         unsigned refs;
         size_t hosts;
-        bool *is_suspect; /* one a host: it hung or failed, and has not answered since; tried last */
-        bool *has_hung;   /* one per host: its last failure was a timeout, so trying it again may take seconds */
+        struct {
+                _Atomic bool is_suspect; /* It hung or failed and has not responded since, so it is tried last. */
+                _Atomic bool has_hung;   /* Its last failure was a timeout, so trying it again may take seconds. */
+        } *health;                       /* of each host */
 };
 
 struct db_place *db_place_new(struct db_place *from); /* new, one user; steals the members */

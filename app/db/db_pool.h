@@ -1,17 +1,7 @@
 /*
- * app/db/db_pool.h: the pool of database sessions. A new login or place is probed with one session before it is used; each worker
- * moves to it at its next statement; the old login may be revoked once its last session is closed. One swap:
- *
- *    the loop                    the connector's thread                    each worker's thread
- *
- *    db_pool: an offer ------->  db_connector: wakes up
- *                                db_probe: opens one session with it
- *                                db_switch: opens one for each worker;
- *                                the new db_generation is in use ------->  db_checkout: takes its new session
- *                                                                          before the next statement
- *                                                                          db_session: closes the old one,
- *    db_pool: old_closed  <--------------------- loop_post() ------------  the last of its db_generation
- *    rotation: acknowledges
+ * app/db/db_pool.h: the pool of database sessions. The loop offers new credentials or a new endpoint. The connector thread, which
+ * does all logins, tests the offer and opens a session for each worker. Each worker takes that session before its next statement
+ * and closes its old one. The status then has old_closed, and the old credentials may be revoked.
  */
 #ifndef APP_DB_POOL_H
 #define APP_DB_POOL_H
@@ -20,6 +10,7 @@
 #include <stdint.h>
 
 struct db_checkout;
+struct db_conn;
 struct db_login;
 struct db_place;
 struct db_pool;
@@ -47,6 +38,22 @@ struct db_pool *db_pool_free(struct db_pool *p); /* checkouts are freed before *
 void db_pool_offer_login(struct db_pool *p, struct db_login *login, bool again);
 void db_pool_offer_place(struct db_pool *p, struct db_place *place, bool again);
 void db_pool_status(struct db_pool *p, struct db_pool_status *ret_status); /* texts: borrowed until the next call or turn */
-struct db_checkout *db_pool_checkout(struct db_pool *p, void (*wake)(void *arg), void *arg); /* new: see db_checkout_new() */
+
+/* One worker's claim on a session; new. Any thread may call wake, which must not block, when the worker's session changes. */
+struct db_checkout *db_pool_checkout(struct db_pool *p, void (*wake)(void *arg), void *arg);
+struct db_checkout *db_checkout_free(struct db_checkout *c); /* after its worker has exited */
+void db_checkout_abort(struct db_checkout *c); /* From any thread: the running statement fails with DB_DEAD, and is the last. */
+
+/* Returns the session for the next statement, borrowed until the next call. After NULL, wait for wake. */
+struct db_conn *db_checkout_session(struct db_checkout *c);
+
+/* The worker calls these while it has a session. */
+void db_checkout_worked(struct db_checkout *c);          /* A statement succeeded. */
+void db_checkout_lost(struct db_checkout *c, int fault); /* Closes the session after DB_DEAD or DB_REFUSED. */
+void db_checkout_wrote(struct db_checkout *c, int fault, const char *error); /* 0, or why the host refuses writes */
+bool db_checkout_probed(struct db_checkout *c, bool is_read_only); /* true: the host was demoted, and the session is closed */
+bool db_checkout_may_be_demoted(struct db_checkout *c);   /* The host was writable, and another could have taken over. */
+char *db_checkout_host_name(const struct db_checkout *c); /* new */
+bool db_checkout_leave(struct db_checkout *c); /* Moves all workers to the next host. Returns false if there is none. */
 
 #endif

@@ -1,8 +1,8 @@
 /* app/db/db_reader.c: reads: one fresh query answers all the calls that wait for the same. */
 #include "app/db/db_reader.h"
 
-#include "app/db/db_checkout.h"
 #include "app/db/db_conn.h"
+#include "app/db/db_pool.h"
 #include "app/db/db_worker.h"
 #include "common/clock.h"
 

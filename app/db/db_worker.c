@@ -3,7 +3,6 @@
 
 #include <string.h>
 
-#include "app/db/db_checkout.h"
 #include "app/db/db_conn.h"
 #include "app/db/db_latency.h"
 #include "app/db/db_pool.h"

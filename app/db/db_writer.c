@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "app/db/db_checkout.h"
 #include "app/db/db_conn.h"
+#include "app/db/db_pool.h"
 #include "app/db/db_worker.h"
 #include "common/clock.h"
 
