@@ -19,8 +19,17 @@ static const struct known_error {
         enum db_fault fault;
         unsigned flags;
 } known_errors[] = {
+        /* The first match applies, so a statement gets the later entry for these codes. */
+        {1045, DB_WRONG_PASSWORD, AT_LOGIN},
+        {1698, DB_WRONG_PASSWORD, AT_LOGIN},
+        {1044, DB_NO_ACCESS, AT_LOGIN},
+        {1040, DB_FULL, AT_LOGIN},
+        {1203, DB_FULL, AT_LOGIN},
+        {1226, DB_FULL, AT_LOGIN},
+
         {1045, DB_DENIED, 0},        /* access denied */
         {1130, DB_DENIED, 0},        /* no account for this client host, as after its last user was dropped */
+        {1251, DB_DENIED, AT_LOGIN}, /* unsupported authentication protocol, also for an unknown user */
         {1524, DB_DENIED, AT_LOGIN}, /* plugin not loaded: MySQL 8.4 picks a random plugin for an unknown user */
         {1698, DB_DENIED, 0},        /* access denied by a plugin */
         {1820, DB_DENIED, 0},        /* password expired */
@@ -32,7 +41,6 @@ static const struct known_error {
         {6126, DB_DENIED, AT_LOGIN}, /* no proxy grant (MySQL) */
         {6127, DB_DENIED, AT_LOGIN}, /* no proxied account (MySQL) */
 
-        {1251, DB_SETUP, AT_LOGIN}, /* the client lacks the server's authentication protocol */
         {1275, DB_SETUP, AT_LOGIN}, /* the account has a password in the old format */
         {2007, DB_SETUP, AT_LOGIN}, /* protocol version mismatch */
         {2019, DB_SETUP, AT_LOGIN}, /* the client lacks the character set */
@@ -166,6 +174,11 @@ enum db_fault db_fault_of(unsigned code, bool dialling)
         return code / 1000 == 2 || code / 1000 == 5 ? DB_DEAD : DB_ROW;
 }
 
+bool db_fault_is_denial(int fault)
+{
+        return fault == DB_DENIED || fault == DB_WRONG_PASSWORD || fault == DB_NO_ACCESS;
+}
+
 bool db_fault_is_hosts(unsigned code)
 {
         const struct known_error *known = find(code, false);
@@ -178,7 +191,10 @@ const char *db_fault_text(enum db_fault fault)
         switch (fault) {
         case DB_DEAD: return "session lost";
         case DB_UNREACHABLE: return "database unreachable";
+        case DB_WRONG_PASSWORD:
+        case DB_NO_ACCESS:
         case DB_DENIED: return "login denied";
+        case DB_FULL:
         case DB_BUSY: return "database busy";
         case DB_READ_ONLY: return "database read-only";
         case DB_REFUSED: return "privilege or table missing";

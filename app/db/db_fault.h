@@ -17,9 +17,15 @@ enum db_fault {
         DB_DUPLICATE,   /* a row's key is there already; nothing was written */
         DB_ROW,         /* the statement's data was refused, or the error is unknown; nothing was written */
         DB_SETUP,       /* the server is there, but its TLS or authentication settings do not fit ours */
+
+        /* Only a login returns these. */
+        DB_WRONG_PASSWORD, /* a denial that counts towards locking the account */
+        DB_NO_ACCESS,      /* a denial of the database: the user has no grant, or the endpoint has the wrong name */
+        DB_FULL,           /* the server or the user has too many connections */
 };
 
 enum db_fault db_fault_of(unsigned code, bool dialling);
+bool db_fault_is_denial(int fault);
 bool db_fault_is_hosts(unsigned code); /* this host cannot serve, whatever the statement: another one may */
 const char *db_fault_text(enum db_fault fault); /* borrowed for ever */
 

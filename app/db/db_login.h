@@ -2,6 +2,7 @@
 #ifndef APP_DB_LOGIN_H
 #define APP_DB_LOGIN_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct secret;
@@ -9,7 +10,8 @@ struct secret;
 struct db_login {
         uint64_t version;
         struct secret *username, *password;
-        unsigned refs; /* of db_login_new(); under the pool's lock */
+        bool is_static; /* It has no lease, so its account outlives it and may lock. */
+        unsigned refs;  /* of db_login_new(); under the pool's lock */
 };
 
 struct db_login *db_login_new(struct db_login *from); /* new, one user; steals the members */

@@ -9,6 +9,7 @@
 #include "app/db/db_login.h"
 #include "app/db/db_place.h"
 #include "app/db/db_repeat.h"
+#include "app/db/db_retry.h"
 #include "app/db/db_search.h"
 #include "common/backoff.h"
 #include "common/clock.h"
@@ -22,15 +23,15 @@
 #define DIAL_END_USEC        (2 * USEC_PER_SEC) /* how long a shutdown waits for a login */
 #define SEARCH_INTERVAL_USEC USEC_PER_SEC       /* between searches for a writable host */
 #define SPARES_MAX           4
-#define DB_DENIED_RETRY_USEC (2 * USEC_PER_SEC)
-#define DB_RETRY             ((struct backoff){.base_usec = 100 * USEC_PER_MSEC, .cap_usec = 2 * USEC_PER_SEC})
+#define ROOM_USEC            (100 * USEC_PER_MSEC) /* for the server to notice that idle sessions have closed */
 
 /* The result of the last attempts to log in. All times in this file are monotonic. */
 struct attempts {
         int fault;
         char error[DB_ERROR_LEN];
         bool is_logged;
-        struct backoff backoff;
+        bool has_made_room; /* Idle sessions were closed for the next attempt. */
+        unsigned failures;
         uint64_t retry_usec;
 };
 
@@ -38,7 +39,8 @@ struct attempts {
 struct generation {
         struct db_target target;
         unsigned sessions;
-        bool is_left; /* Its host cannot do the work, so the others are tried. */
+        bool is_left;          /* Its host cannot do the work, so the others are tried. */
+        bool lacked_privilege; /* A statement has failed for that reason since the last login. */
         struct attempts attempts;
 };
 
@@ -53,8 +55,9 @@ struct db_checkout {
         struct session session;  /* Only the worker changes this, so it can read it without the lock. */
         struct session incoming; /* The worker takes this before its next statement. */
         bool is_over, has_worked;
-        struct backoff backoff; /* after sessions that never worked */
-        uint64_t ready_usec;    /* The worker gets no session before this time. */
+        bool must_close;     /* The server is full, so the worker closes its session before the next statement. */
+        unsigned failures;   /* sessions in a row that never worked */
+        uint64_t ready_usec; /* The worker gets no session before this time. */
         struct db_repeat lost, failed;
         void (*wake)(void *arg);
         void *arg;
@@ -73,6 +76,8 @@ struct db_pool {
         struct metric_series *current_gauge, *old_gauge, *read_only_gauge;
         struct view told, asked; /* for on_change; for db_pool_status() */
 
+        struct db_guard *guard; /* Only the connector uses this. */
+
         /* The lock protects the rest. It is never held while a thread talks to a server. */
         pthread_mutex_t lock;
         pthread_cond_t cond; /* wakes the connector */
@@ -85,6 +90,7 @@ struct db_pool {
         bool again;         /* Probe the offers even if they are in use. */
         struct attempts probe;
         bool login_denied;
+        unsigned suspicions;
 
         struct generation *generation; /* in use; only the connector replaces it */
         unsigned sessions;             /* of all generations */
@@ -151,6 +157,7 @@ static void look(struct db_pool *p, struct view *ret_view)
         }
         status->offered_login = p->login ? p->login->version : 0;
         status->offered_place = p->place ? p->place->version : 0;
+        status->suspicions = p->suspicions;
         status->login_denied = p->login_denied;
         status->newest_failed = p->probe.fault != 0;
         snprintf(ret_view->error, sizeof(ret_view->error), "%s", why_not(p));
@@ -166,8 +173,9 @@ static bool is_same(const struct db_pool_status *a, const struct db_pool_status 
         return a->login_version == b->login_version && a->place_version == b->place_version &&
                a->offered_login == b->offered_login && a->offered_place == b->offered_place &&
                a->login_denied == b->login_denied && a->newest_failed == b->newest_failed &&
-               a->old_closed == b->old_closed && a->working == b->working && strcmp(a->error, b->error) == 0 &&
-               strcmp(a->username, b->username) == 0 && strcmp(a->write_error, b->write_error) == 0;
+               a->suspicions == b->suspicions && a->old_closed == b->old_closed && a->working == b->working &&
+               strcmp(a->error, b->error) == 0 && strcmp(a->username, b->username) == 0 &&
+               strcmp(a->write_error, b->write_error) == 0;
 }
 
 static void report_change(void *arg)
@@ -265,6 +273,8 @@ static struct db_search search(struct db_pool *p, struct db_login *login, struct
 {
         struct db_search s = {.target = {.login = login, .place = place},
                               .is_exhaustive = is_exhaustive,
+                              .guard = p->guard,
+                              .working = p->generation ? p->generation->target.login : NULL,
                               .is_outdated = is_outdated,
                               .arg = p};
         const char *end;
@@ -280,16 +290,44 @@ static struct db_search search(struct db_pool *p, struct db_login *login, struct
         return s;
 }
 
-/* Schedules the next attempt. Returns true if the fault is not in the log yet. */
-static bool record_failure(struct attempts *a, const struct db_search *s, unsigned long long *ret_wait_ms)
+/* Asks the workers to close their sessions of other credentials on a full server. Returns false if there are none. */
+static bool make_room(struct db_pool *p, const struct db_target *t)
 {
-        uint64_t wait_usec = s->fault == DB_DENIED ? DB_DENIED_RETRY_USEC : backoff_next(&a->backoff, backoff_random());
+        bool is_any = false;
+
+        for (struct db_checkout *c = p->checkouts; c; c = c->next) {
+                const struct generation *g = c->session.generation;
+
+                if (g && g->target.place->version == t->place->version &&
+                    g->target.login->version != t->login->version) {
+                        is_any = c->must_close = true;
+                        c->wake(c->arg);
+                }
+        }
+        return is_any;
+}
+
+/* Schedules the next attempt. Returns true if the fault is not in the log yet. */
+static bool record_failure(struct db_pool *p, struct attempts *a, const struct db_search *s,
+                           unsigned long long *ret_wait_ms)
+{
+        uint64_t now = clock_monotonic_usec(), wait_usec = ROOM_USEC;
+        uint64_t paused_usec = db_guard_paused_until(p->guard, s->target.login, s->target.place);
         bool is_new = a->fault != s->fault || !a->is_logged;
 
+        a->has_made_room = s->fault == DB_FULL && !a->has_made_room && make_room(p, &s->target);
+        if (a->has_made_room && p->generation)
+                p->generation->attempts.retry_usec =
+                        now + wait_usec; /* Otherwise supply() would fill the room again. */
+        else
+                wait_usec = db_retry_usec((struct db_failures){.fault = s->fault, .count = ++a->failures},
+                                          backoff_random());
+        if (paused_usec != USEC_NEVER && paused_usec > now + wait_usec)
+                wait_usec = paused_usec - now;
         a->fault = s->fault;
         memcpy(a->error, s->error, sizeof(a->error));
         a->is_logged = true;
-        a->retry_usec = clock_monotonic_usec() + wait_usec;
+        a->retry_usec = now + wait_usec;
         *ret_wait_ms = wait_usec / USEC_PER_MSEC;
         return is_new;
 }
@@ -344,7 +382,7 @@ static void switch_to(struct db_pool *p, const struct db_search *s, struct sessi
         for (const struct db_checkout *c = p->checkouts; c && workers < SPARES_MAX; c = c->next)
                 workers++;
         pthread_mutex_unlock(&p->lock);
-        while (len < workers && db_conn_open(to->login, to->place, to->host, error, &conns[len]) == 0)
+        while (len < workers && db_guard_open(p->guard, to->login, NULL, to->place, to->host, error, &conns[len]) == 0)
                 len++;
         pthread_mutex_lock(&p->lock);
         log_switch(p, to);
@@ -352,7 +390,7 @@ static void switch_to(struct db_pool *p, const struct db_search *s, struct sessi
         db_login_ref(to->login);
         db_place_ref(to->place);
         p->generation = mem_new(sizeof(*p->generation));
-        *p->generation = (struct generation){.target = *to, .attempts.backoff = DB_RETRY};
+        *p->generation = (struct generation){.target = *to};
         free_if_unused(p, old);
         for (size_t i = 0; i < len; i++)
                 spares[i] = add_session(p, conns[i]);
@@ -367,7 +405,7 @@ static void probe_failed(struct db_pool *p, const struct db_search *s)
 {
         unsigned long long wait_ms;
 
-        if (record_failure(&p->probe, s, &wait_ms))
+        if (record_failure(p, &p->probe, s, &wait_ms))
                 log_warn("db: credentials version %llu with endpoint version %llu does not work: %s (%s); %s, next try "
                          "in %llu ms",
                          (unsigned long long)p->login->version, (unsigned long long)p->place->version,
@@ -388,7 +426,10 @@ static void probe(struct db_pool *p, struct session spares[SPARES_MAX])
 
         if (!s.conn && are_both_new && p->loop && !p->has_new_offer)
                 s = search(p, login, old->place, false);
-        is_denied = s.conn ? s.target.is_denied : newest.fault == DB_DENIED || s.fault == DB_DENIED;
+        is_denied = s.conn ? s.target.is_denied : db_fault_is_denial(newest.fault) || db_fault_is_denial(s.fault);
+        /* If only the endpoint is new, its database name may be wrong, and replacing the user would never end. */
+        if (!s.conn && s.fault == DB_NO_ACCESS && old && old->login == login && old->place != place)
+                is_denied = db_fault_is_denial(p->generation->attempts.fault);
         if (!s.conn && are_both_new && p->loop && !p->has_new_offer)
                 s = search(p, old->login, place, false);
         if (s.conn)
@@ -397,7 +438,7 @@ static void probe(struct db_pool *p, struct session spares[SPARES_MAX])
                 p->login_denied = is_denied;
                 if (newest.conn) {
                         p->again = false;
-                        p->probe = (struct attempts){.backoff = DB_RETRY};
+                        p->probe = (struct attempts){0};
                 } else {
                         probe_failed(p, &newest);
                 }
@@ -439,9 +480,9 @@ static uint64_t supply_usec(const struct db_pool *p)
 static void supply_failed(struct db_pool *p, const struct db_search *s)
 {
         unsigned long long wait_ms;
-        bool is_new = record_failure(&p->generation->attempts, s, &wait_ms);
+        bool is_new = record_failure(p, &p->generation->attempts, s, &wait_ms);
 
-        if (s->fault == DB_DENIED && s->target.login == p->login)
+        if (db_fault_is_denial(s->fault) && s->target.login == p->login)
                 p->login_denied = true;
         else if (is_new)
                 p->probe.retry_usec = 0; /* The working version has failed, so the offered one may work by now. */
@@ -462,6 +503,9 @@ static void supply(struct db_pool *p, struct session spares[SPARES_MAX])
 
         if (is_periodic)
                 p->search_usec = clock_monotonic_usec() + SEARCH_INTERVAL_USEC;
+        if (g->lacked_privilege && s.target.login == p->login && (s.conn || s.fault == DB_REFUSED))
+                p->suspicions++;
+        g->lacked_privilege = false;
         if (!s.conn) {
                 supply_failed(p, &s);
                 return;
@@ -475,9 +519,11 @@ static void supply(struct db_pool *p, struct session spares[SPARES_MAX])
         report_fallback(p, &s.target);
         if (g->attempts.is_logged)
                 log_info("db: credentials version %llu works again", (unsigned long long)s.target.login->version);
+        if (g->attempts.fault == DB_WRONG_PASSWORD)
+                p->probe.retry_usec = 0; /* This login has ended the account's pause. */
         g->target.is_fallback = s.target.is_fallback;
         g->is_left = false;
-        g->attempts = (struct attempts){.backoff = DB_RETRY};
+        g->attempts = (struct attempts){0};
         spares[0] = add_session(p, s.conn);
         if (c)
                 give(c, &spares[0]);
@@ -509,6 +555,7 @@ static void unref(struct db_pool *p)
         free_if_unused(p, g);
         db_login_unref(p->login);
         db_place_unref(p->place);
+        db_guard_free(p->guard);
         pthread_cond_destroy(&p->cond);
         pthread_mutex_destroy(&p->lock);
         mem_free(p);
@@ -562,12 +609,14 @@ static void add_metrics(struct db_pool *p, struct metrics *metrics)
         p->read_only_gauge = metric_series(f, NULL);
 }
 
-struct db_pool *db_pool_new(struct loop *loop, struct metrics *metrics, db_pool_fn on_change, void *arg)
+struct db_pool *db_pool_new(struct loop *loop, struct metrics *metrics, unsigned lockout_limit, db_pool_fn on_change,
+                            void *arg)
 {
         struct db_pool *p = mem_new(sizeof(*p));
         pthread_condattr_t attr;
 
         *p = (struct db_pool){.loop = loop, .on_change = on_change, .arg = arg, .refs = 2};
+        p->guard = db_guard_new(lockout_limit);
         point_at_texts(&p->told);
         add_metrics(p, metrics);
         pthread_mutex_init(&p->lock, NULL);
@@ -602,7 +651,7 @@ static void offered(struct db_pool *p, bool again)
 {
         p->has_new_offer = true;
         p->again = p->again || again;
-        p->probe = (struct attempts){.backoff = DB_RETRY};
+        p->probe = (struct attempts){0};
         pthread_cond_signal(&p->cond);
         notify(p);
 }
@@ -645,7 +694,7 @@ struct db_checkout *db_pool_checkout(struct db_pool *p, void (*wake)(void *arg),
         struct db_checkout *c = mem_new(sizeof(*c));
 
         pthread_mutex_lock(&p->lock);
-        *c = (struct db_checkout){.next = p->checkouts, .pool = p, .wake = wake, .arg = arg, .backoff = DB_RETRY};
+        *c = (struct db_checkout){.next = p->checkouts, .pool = p, .wake = wake, .arg = arg};
         p->checkouts = c;
         pthread_cond_signal(&p->cond);
         pthread_mutex_unlock(&p->lock);
@@ -691,10 +740,10 @@ struct db_conn *db_checkout_session(struct db_checkout *c)
         struct db_conn *conn;
 
         pthread_mutex_lock(&p->lock);
-        if (c->incoming.conn || (old.conn && !is_same_host(old.generation, p->generation))) {
+        if (c->incoming.conn || c->must_close || (old.conn && !is_same_host(old.generation, p->generation))) {
                 c->session = c->incoming;
                 c->incoming = (struct session){0};
-                c->has_worked = false;
+                c->has_worked = c->must_close = false;
                 close_session(p, &old);
         }
         conn = c->is_over ? NULL : c->session.conn;
@@ -708,7 +757,7 @@ void db_checkout_worked(struct db_checkout *c)
                 return;
         c->has_worked = true;
         pthread_mutex_lock(&c->pool->lock);
-        backoff_reset(&c->backoff);
+        c->failures = 0;
         c->ready_usec = 0;
         pthread_mutex_unlock(&c->pool->lock);
 }
@@ -774,15 +823,17 @@ bool db_checkout_leave(struct db_checkout *c)
 static void never_worked(struct db_checkout *c, int fault, const char *host, const char *error)
 {
         struct generation *g = c->session.generation;
-        uint64_t now = clock_monotonic_usec(), wait_usec = backoff_next(&c->backoff, backoff_random());
-        const char *end = db_repeat_tell(&c->failed, c->backoff.failures == 1, now);
+        uint64_t now = clock_monotonic_usec();
+        uint64_t wait_usec =
+                db_retry_usec((struct db_failures){.fault = fault, .count = ++c->failures}, backoff_random());
+        const char *end = db_repeat_tell(&c->failed, c->failures == 1, now);
 
         if (db_place_has_better(g->target.place))
                 wait_usec = 0;
         c->ready_usec = now + wait_usec;
         g->attempts.fault = fault == DB_DEAD ? DB_UNREACHABLE : fault;
         snprintf(g->attempts.error, sizeof(g->attempts.error), "%s", error);
-        if (c->backoff.failures == 1)
+        if (c->failures == 1)
                 c->pool->probe.retry_usec = 0;
         if (end)
                 log_warn("db: a session with credentials version %llu passed its check and then failed in use: %s (%s: "
@@ -807,6 +858,8 @@ void db_checkout_lost(struct db_checkout *c, int fault)
                 t->place->health[t->host].is_suspect = true;
         if (db_conn_has_hung(conn))
                 t->place->health[t->host].has_hung = true;
+        if (fault != DB_DEAD)
+                c->session.generation->lacked_privilege = true;
         if (is_useless)
                 never_worked(c, fault, host, db_conn_error(conn));
         close_session(c->pool, &c->session);

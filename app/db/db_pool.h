@@ -21,6 +21,7 @@ struct db_pool_status { /* borrowed while the callback runs */
         uint64_t login_version, place_version; /* the generation in use; 0: none */
         uint64_t offered_login, offered_place; /* the newest that were offered; 0: none */
         bool login_denied;  /* the database refuses the login of offered_login: reject it */
+        unsigned suspicions; /* Counts the logins that passed after a statement lacked a privilege. */
         bool newest_failed; /* what was offered last was tried and does not work; false while it is still being probed */
         bool old_closed;    /* every session of generations before is closed: acknowledge the one in use */
         const char *error;  /* for people, no secret: why the newest is not in use; "" where it is */
@@ -32,7 +33,8 @@ struct db_pool_status { /* borrowed while the callback runs */
 /* Told on the loop whenever something in the status changed. */
 typedef void (*db_pool_fn)(const struct db_pool_status *status, void *arg);
 
-struct db_pool *db_pool_new(struct loop *loop, struct metrics *metrics, db_pool_fn on_change, void *arg); /* borrows both */
+/* Borrows loop and metrics. lockout_limit is --db-lockout-limit. */
+struct db_pool *db_pool_new(struct loop *loop, struct metrics *metrics, unsigned lockout_limit, db_pool_fn on_change, void *arg);
 struct db_pool *db_pool_free(struct db_pool *p); /* checkouts are freed before */
 /* A new version of either; steals the members. again: probe and swap even where the version is the one in use (SIGHUP). */
 void db_pool_offer_login(struct db_pool *p, struct db_login *login, bool again);
@@ -49,7 +51,7 @@ struct db_conn *db_checkout_session(struct db_checkout *c);
 
 /* The worker calls these while it has a session. */
 void db_checkout_worked(struct db_checkout *c);          /* A statement succeeded. */
-void db_checkout_lost(struct db_checkout *c, int fault); /* Closes the session after DB_DEAD or DB_REFUSED. */
+void db_checkout_lost(struct db_checkout *c, int fault); /* Closes the session after DB_DEAD or a privilege error. */
 void db_checkout_wrote(struct db_checkout *c, int fault, const char *error); /* 0, or why the host refuses writes */
 bool db_checkout_probed(struct db_checkout *c, bool is_read_only); /* true: the host was demoted, and the session is closed */
 bool db_checkout_may_be_demoted(struct db_checkout *c);   /* The host was writable, and another could have taken over. */

@@ -12,7 +12,7 @@
 /* A denial counts even if other hosts are down, or one dead host would keep revoked credentials from being replaced. */
 static int significance(int fault)
 {
-        if (fault == DB_DENIED)
+        if (db_fault_is_denial(fault))
                 return 3;
         return fault == DB_SETUP || fault == DB_REFUSED ? 2 : fault != 0;
 }
@@ -24,10 +24,10 @@ static void try_host(struct db_search *s, size_t host)
         uint64_t begin_usec = clock_monotonic_usec();
         struct db_conn *conn = NULL;
         char error[DB_ERROR_LEN];
-        int fault = db_conn_open(s->target.login, place, host, error, &conn);
+        int fault = db_guard_open(s->guard, s->target.login, s->working, place, host, error, &conn);
 
         /* A lagging replica lacks new users and grants, but that says nothing about its health. */
-        place->health[host].is_suspect = fault && fault != DB_DENIED && fault != DB_REFUSED;
+        place->health[host].is_suspect = fault && !db_fault_is_denial(fault) && fault != DB_REFUSED;
         place->health[host].has_hung = fault && clock_monotonic_usec() - begin_usec >= SLOW_FAILURE_USEC;
         if (significance(fault) > significance(s->fault)) {
                 cleanup_free char *text = place->hosts > 1 ? mem_printf("%s: %s", name, error) : mem_strdup(error);
@@ -59,5 +59,5 @@ void db_search_run(struct db_search *s)
         }
         mem_free(order);
         s->target.is_fallback = s->conn && place->hosts > 1 && db_conn_is_read_only(s->conn);
-        s->target.is_denied = s->target.is_fallback && s->fault == DB_DENIED;
+        s->target.is_denied = s->target.is_fallback && db_fault_is_denial(s->fault);
 }

@@ -2,7 +2,7 @@
 #ifndef APP_DB_SEARCH_H
 #define APP_DB_SEARCH_H
 
-#include "app/db/db_conn.h"
+#include "app/db/db_guard.h"
 
 struct db_target {
         struct db_login *login;
@@ -15,6 +15,8 @@ struct db_target {
 struct db_search {
         struct db_target target; /* The search starts at this host, and stores the host that it found. */
         bool is_exhaustive;      /* Try hosts that hung last time, even after a read-only host has responded. */
+        struct db_guard *guard;
+        const struct db_login *working; /* for db_guard_open() */
         bool (*is_outdated)(void *arg);
         void *arg;
 

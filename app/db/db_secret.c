@@ -41,10 +41,11 @@ static const char *text_of(const json_t *data, const char *key)
 
 int db_secret_login(const json_t *data, uint64_t version, struct db_login *ret_login, char **ret_error)
 {
-        const char *username = text_of(data, "username"), *password = text_of(data, "password");
+        const char *username = text_of(data, is_given(data, "username") ? "username" : "user");
+        const char *password = text_of(data, "password");
 
         if (!username || username[0] == '\0')
-                return refuse(ret_error, "the secret has no string field \"username\"");
+                return refuse(ret_error, "the secret has no string field \"username\" or \"user\"");
         if (!password)
                 return refuse(ret_error, "the secret has no string field \"password\"");
         *ret_login = (struct db_login){

@@ -114,7 +114,7 @@ struct db_conn *db_worker_conn(struct db_worker *w)
  * db_worker_failed() - a statement failed for no fault of its jobs
  * @w:     the worker
  * @conn:  what it ran on
- * @fault: enum db_fault; DB_DEAD, DB_REFUSED: @conn is closed and the next turn has another; else there is a pause, longer
+ * @fault: enum db_fault; DB_DEAD, DB_REFUSED, DB_DENIED: @conn is closed and the next turn has another; else there is a pause, longer
  *         each time, and where the host is to blame another one afterwards
  */
 void db_worker_failed(struct db_worker *w, const struct db_conn *conn, int fault)
@@ -129,7 +129,7 @@ void db_worker_failed(struct db_worker *w, const struct db_conn *conn, int fault
         if (db_queue_stopped(w->queue))
                 return;
         /* A dropped user looks like a missing privilege (MariaDB checks a table's grants each time): a new login tells which. */
-        if (fault == DB_DEAD || fault == DB_REFUSED) {
+        if (fault == DB_DEAD || fault == DB_REFUSED || fault == DB_DENIED) {
                 db_checkout_lost(w->checkout, fault);
                 return;
         }

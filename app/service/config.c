@@ -28,6 +28,7 @@ const char app_config_usage[] =
         "  --consumer ID           the consumer ID that identifies this process to the agent (default HOST-PID)\n"
         "  --max-connections N     maximum number of concurrent HTTP connections (default 4096)\n"
         "  --db-wait DURATION      how long a request waits for the database (default 5s)\n"
+        "  --db-lockout-limit N    failed logins that lock a static account; stop one before (default 0: never stop)\n"
         "  --db-latency DIST       for experiments: add a delay before each query, such as fixed:20ms, "
         "uniform:5ms-50ms,\n"
         "                          normal:20ms,5ms; append ,p=0.01:500ms for outliers (default off)\n"
@@ -195,6 +196,16 @@ static int set_db_wait(struct app_config *c, const char *value)
         return 0;
 }
 
+static int set_db_lockout_limit(struct app_config *c, const char *value)
+{
+        uint64_t n;
+
+        if (parse_u64(value, strlen(value), UINT32_MAX, &n) < 0)
+                return -EINVAL;
+        c->db_lockout_limit = (unsigned)n;
+        return 0;
+}
+
 static int set_db_latency(struct app_config *c, const char *value)
 {
         int r = db_latency_parse(value, &c->db_latency);
@@ -224,6 +235,7 @@ static const struct setting settings[] = {
         {"consumer", "NOTESD_CONSUMER", set_consumer, "1 to 64 characters of A-Z a-z 0-9 _ . -"},
         {"max-connections", "NOTESD_MAX_CONNECTIONS", set_conns_max, "a number from 1 to 1000000"},
         {"db-wait", "NOTESD_DB_WAIT", set_db_wait, "a duration up to 25s, as in 5s or 250ms"},
+        {"db-lockout-limit", "NOTESD_DB_LOCKOUT_LIMIT", set_db_lockout_limit, "a number of failed logins, or 0"},
         {"db-latency", "NOTESD_DB_LATENCY", set_db_latency, DB_LATENCY_EXPECTS},
         {"access-log", "NOTESD_ACCESS_LOG", set_access_log, "on or off"},
         {"log-level", "NOTESD_LOG_LEVEL", set_log_level, "error, warn, info, debug or trace"},

@@ -26,6 +26,7 @@ struct app_config {
         size_t allowed_hosts_len;
         unsigned conns_max;
         uint64_t db_wait_usec;
+        unsigned db_lockout_limit; /* 0: none */
         struct db_latency db_latency;
         char *db_latency_text; /* as it was given; NULL: off */
 };

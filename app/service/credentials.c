@@ -34,6 +34,7 @@ static void deliver(struct credentials *c, const struct lk_event *e)
                 .stale = e->stale,
                 .data = data,
                 .again = e->again,
+                .is_static = strcmp(e->kind, "static") == 0,
         };
 
         if (e->data && !data)
@@ -120,7 +121,16 @@ void credentials_ack(struct credentials *c, const char *name, uint64_t version)
         (void)lk_ack(c->lk, name, version); /* it fails for a name that is not watched alone */
 }
 
-void credentials_reject(struct credentials *c, const char *name, uint64_t version)
+void credentials_keep(struct credentials *c, const char *name, uint64_t version)
 {
-        (void)lk_reject(c->lk, name, version, "denied"); /* without memory: the caller repeats it anyway */
+        int r = lk_keep(c->lk, name, version);
+
+        if (r < 0)
+                log_warn("%s: cannot ask the agent to keep version %llu: %s", name, (unsigned long long)version,
+                         strerror(-r));
+}
+
+void credentials_reject(struct credentials *c, const char *name, uint64_t version, const char *reason)
+{
+        (void)lk_reject(c->lk, name, version, reason); /* without memory: the caller repeats it anyway */
 }

@@ -17,6 +17,7 @@ struct credentials_version { /* borrowed while the callback runs */
         bool stale;
         const json_t *data;    /* NULL: only expires_usec or stale changed (event: lease) */
         bool again;            /* the answer to credentials_reread(): swap even to the same version */
+        bool is_static;        /* With data: the version has no lease. */
 };
 
 struct credentials_handler {
@@ -31,6 +32,7 @@ struct credentials *credentials_new(struct loop *loop, const char *socket_path, 
 struct credentials *credentials_free(struct credentials *c);
 void credentials_reread(struct credentials *c);                    /* SIGHUP: every name anew from the socket */
 void credentials_ack(struct credentials *c, const char *name, uint64_t version);    /* repeated until it is heard */
-void credentials_reject(struct credentials *c, const char *name, uint64_t version); /* reason "denied"; once, the caller repeats */
+void credentials_reject(struct credentials *c, const char *name, uint64_t version, const char *reason); /* sent once */
+void credentials_keep(struct credentials *c, const char *name, uint64_t version); /* until a later version is acknowledged */
 
 #endif

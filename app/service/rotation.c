@@ -36,7 +36,8 @@ struct held { /* a secret that is watched */
         char *name;
         uint64_t version, in_use, acked, failed; /* failed: the version whose failure was counted last */
         uint64_t expires_usec;
-        bool stale, reread;
+        uint64_t kept; /* the last version that the agent was asked to keep */
+        bool stale, reread, is_static;
         char *problem; /* never NULL */
 };
 
@@ -51,7 +52,8 @@ struct rotation {
         bool agent_connected;
         char *agent_problem;
         struct loop_timer *reject_timer;
-        uint64_t rejecting; /* the login version that the database refuses; 0: none */
+        uint64_t rejecting;  /* the login version that the database refuses; 0: none */
+        unsigned suspicions; /* the pool's count when it was last reported */
 
         struct loop_timer *reread_timer;
         void (*reread_done)(void *arg);
@@ -147,7 +149,7 @@ static void reject(void *arg)
 {
         struct rotation *r = arg;
 
-        credentials_reject(r->credentials, r->held[LOGIN].name, r->rejecting);
+        credentials_reject(r->credentials, r->held[LOGIN].name, r->rejecting, "denied");
         loop_timer_in(r->reject_timer, REJECT_AGAIN_USEC);
 }
 
@@ -166,12 +168,24 @@ static void follow_denial(struct rotation *r, const struct db_pool_status *s)
                 reject(r);
 }
 
+/* The database still uses a replaced version. The hold ends with the acknowledgement of a later one. */
+static void keep_if_replaced(struct rotation *r, struct held *h)
+{
+        if (h->is_static || h->in_use == 0 || h->version == 0 || h->in_use == h->version || h->kept == h->in_use)
+                return;
+        h->kept = h->in_use;
+        credentials_keep(r->credentials, h->name, h->in_use);
+}
+
 /* One half of the pair: what is in use, and why the newest that was offered is not. */
 static void follow_half(struct rotation *r, struct held *h, uint64_t in_use, uint64_t offered, const char *outcome,
                         const struct db_pool_status *s)
 {
+        keep_if_replaced(r,
+                         h); /* The pool may have switched already, while a statement still runs on the old version. */
         if (in_use != 0)
                 now_in_use(r, h, in_use);
+        keep_if_replaced(r, h);
         if (s->old_closed)
                 acknowledge(r, h);
         /* What never reached the database, lost or malformed, keeps the problem it has. */
@@ -192,6 +206,9 @@ static void on_db_change(const struct db_pool_status *s, void *arg)
         follow_half(r, &r->held[LOGIN], s->login_version, s->offered_login, s->login_denied ? "denied" : "failed", s);
         follow_half(r, &r->held[PLACE], s->place_version, s->offered_place, "failed", s);
         follow_denial(r, s);
+        if (s->suspicions != r->suspicions && !r->rejecting && s->login_version == r->held[LOGIN].version)
+                credentials_reject(r->credentials, r->held[LOGIN].name, s->login_version, "suspect");
+        r->suspicions = s->suspicions;
         changed(r);
 }
 
@@ -210,10 +227,12 @@ static void offer_login(struct rotation *r, struct held *h, const struct credent
         cleanup_free char *error = NULL;
         struct db_login login;
 
-        if (db_secret_login(v->data, v->version, &login, &error) < 0)
+        if (db_secret_login(v->data, v->version, &login, &error) < 0) {
                 invalid(r, h, error);
-        else
-                db_pool_offer_login(r->db, &login, v->again);
+                return;
+        }
+        login.is_static = v->is_static;
+        db_pool_offer_login(r->db, &login, v->again);
 }
 
 static void offer_place(struct rotation *r, struct held *h, const struct credentials_version *v)
@@ -351,6 +370,7 @@ static void on_version(const struct credentials_version *v, void *arg)
                 metric_remove(r->expiries, h->name);
         if (v->data && !(was_there && !v->again)) {
                 set_text(&h->problem, "");
+                h->is_static = v->is_static;
                 h->resource->offer(r, h, v);
                 /* A version that was lost and is back is no news to the pool, which tells changes alone. */
                 if (h->resource->follow)
@@ -452,7 +472,7 @@ struct rotation *rotation_new(struct loop *loop, const struct app_config *config
         r->reread_timer = loop_timer_new(loop, on_reread_late, r);
         add_metrics(r, metrics);
         r->absence = absence_new(loop, metrics);
-        r->db = db_pool_new(loop, metrics, on_db_change, r);
+        r->db = db_pool_new(loop, metrics, config->db_lockout_limit, on_db_change, r);
         r->credentials = credentials_new(loop, config->agent, config->consumer, names, &handler, r);
         return r;
 }

@@ -280,7 +280,8 @@ int lk_reject(struct lk *lk, const char *name, uint64_t version, const char *rea
                 return -ENOMEM;
         lk_call_drop(&w->reject);
         w->reject = (struct word){version, text};
-        if (w->acked == version) /* Repeating the acknowledgement after a reconnect would withdraw the reject. */
+        /* Repeating the acknowledgement after a reconnect would withdraw the reject. A suspect version is not rejected. */
+        if (w->acked == version && strcmp(text, "\"suspect\"") != 0)
                 w->acked = 0;
         arm(lk);
         return 0;

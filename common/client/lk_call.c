@@ -57,9 +57,10 @@ void lk_call_drop_keeps(struct watched *w, uint64_t first, uint64_t last)
 /* The event has a type that existing programs know, and already log. */
 static void report_refusal(struct lk *lk, int status, struct lk_event *ret)
 {
-        const char *cause = status == 409   ? "keep_limit has passed, or this consumer does not hold that version"
-                            : status == 404 ? "the agent is too old for the request; upgrade it"
-                                            : "check the secret's allow rules";
+        const char *cause =
+                status == 409   ? "keep_limit has passed, or the version has ended or was not given to this consumer"
+                : status == 404 ? "the agent is too old for the request; upgrade it"
+                                : "check the secret's allow rules";
 
         (void)snprintf(lk->skipped, sizeof(lk->skipped),
                        "%s: the agent refused to keep version %llu (HTTP status %d): %s", lk->about->name,

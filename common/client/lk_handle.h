@@ -60,7 +60,7 @@ struct lk {
         uint64_t about_version, call_end_usec;
 
         struct lk_members event, data; /* what the last event's texts lie in */
-        char skipped[256];
+        char skipped[320];
 };
 
 uint64_t lk_now_usec(void); /* CLOCK_BOOTTIME */

@@ -9,6 +9,9 @@
  *
  * "dbinfo" has one host and port, or a socket; a database; and optionally ca_cert. With ca_cert the connection requires TLS and a
  * certificate that names the host. Without it, the connection may be unencrypted.
+ *
+ * A static account that allows five failed logins still locks if its password stays wrong for 145 s. The pool rules in PROTOCOL.md
+ * say how to prevent that too.
  */
 #define _POSIX_C_SOURCE 200809L
 #include <leasekeeper.h>
@@ -30,8 +33,13 @@ static struct {
         FILE *ca;                                  /* ca_cert, in a file without a name; NULL: none */
         long long retry_ms;                        /* no attempt to connect before this time */
         uint64_t version;                          /* of the newest login; 0: none yet */
+        bool is_static;                            /* The newest login has no lease, so its account may lock. */
+        bool is_denied;                            /* The server refused it at the last attempt. */
+        unsigned wrong_passwords;                  /* of a static account, since the last successful login */
+        long long reject_ms;                       /* when to repeat the reject */
         MYSQL *session;
         uint64_t in_use;                           /* the version that the session was made with */
+        bool has_moved;                            /* "dbinfo" has changed since the session was made. */
         unsigned long queries;
 } app;
 
@@ -100,10 +108,10 @@ static void set_tls(MYSQL *session)
         }
 }
 
-/* A dropped user gets 1045, or 1130 if it was the last one, or 1524 at random from MySQL 8.4. The rest mean expired or locked. */
+/* A dropped user gets 1045, or 1130 if it was the last one, or 1251 or 1524. The rest mean no grant, expired or locked. */
 static int is_denied(unsigned code)
 {
-        static const unsigned codes[] = {1045, 1130, 1524, 1698, 1820, 1862, 3118, 3955, 4150, 4151};
+        static const unsigned codes[] = {1044, 1045, 1130, 1251, 1524, 1698, 1820, 1862, 3118, 3955, 4150, 4151};
 
         for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++)
                 if (code == codes[i])
@@ -111,42 +119,56 @@ static int is_denied(unsigned code)
         return 0;
 }
 
-/* Return: a session with the newest login; NULL: *ret_denied says whether the server refused that login. */
-static MYSQL *dial(int *ret_denied)
+/* Return: a session with the newest login; NULL: *ret_code is the error. */
+static MYSQL *dial(unsigned *ret_code)
 {
         MYSQL *session = mysql_init(NULL);
         unsigned seconds = 3;
 
-        *ret_denied = 0;
+        *ret_code = 0;
         if (!session)
                 return NULL;
         mysql_options(session, MYSQL_OPT_CONNECT_TIMEOUT, &seconds);
         mysql_options(session, MYSQL_OPT_READ_TIMEOUT, &seconds);
         set_tls(session);
         if (mysql_real_connect(session, app.host[0] ? app.host : NULL, app.user, app.password, app.database, app.port,
-                               app.socket[0] ? app.socket : NULL, 0))
+                               app.socket[0] ? app.socket : NULL, 0) &&
+            mysql_query(session, "DO (SELECT 1 FROM notes LIMIT 1)") == 0) /* A user can log in and still lack a grant. */
                 return session;
-        *ret_denied = is_denied(mysql_errno(session));
+        *ret_code = mysql_errno(session);
         fprintf(stderr, "version %llu: %s\n", (unsigned long long)app.version, mysql_error(session));
         mysql_close(session);
         return NULL;
 }
 
+/* The server may lock a static account after a few wrong passwords, so those are retried slowly. */
+static long long pause_ms(unsigned code)
+{
+        if (!app.is_static || (code != 1045 && code != 1698))
+                return RETRY_MS;
+        app.wrong_passwords++;
+        return app.wrong_passwords == 1 ? 10000 : app.wrong_passwords == 2 ? 15000 : 60000;
+}
+
 /* The order that keeps every query alive: dial with the new login, use it, close the old session, and only then say so. */
 static void swap(struct lk *lk)
 {
-        int denied;
+        unsigned code;
         MYSQL *session, *old = app.session;
 
-        if (app.version == 0 || app.database[0] == '\0' || app.in_use == app.version || now_ms() < app.retry_ms)
-                return;
-        session = dial(&denied);
-        app.retry_ms = now_ms() + RETRY_MS; /* also after a success, in case the session fails at once */
-        if (!session) {                     /* the old one goes on */
-                if (denied)
-                        lk_reject(lk, app.login, app.version, "denied");
-                return;
+        if (app.is_denied && now_ms() >= app.reject_ms) { /* The agent then replaces the user, or rereads a static secret. */
+                lk_reject(lk, app.login, app.version, "denied");
+                app.reject_ms = now_ms() + 2000;
         }
+        if (app.version == 0 || app.database[0] == '\0' || (app.in_use == app.version && !app.has_moved) || now_ms() < app.retry_ms)
+                return;
+        session = dial(&code);
+        app.retry_ms = now_ms() + pause_ms(code); /* also after a success, in case the session fails at once */
+        app.is_denied = is_denied(code);
+        if (!session) /* The old session stays in use. */
+                return;
+        app.wrong_passwords = 0;
+        app.has_moved = false;
         app.session = session;
         app.in_use = app.version;
         if (old)
@@ -158,9 +180,14 @@ static void swap(struct lk *lk)
 static void on_secret(struct lk *lk, const struct lk_event *e)
 {
         if (strcmp(e->name, app.login) == 0) {
-                copy(app.user, sizeof(app.user), lk_text(e, "username"));
+                copy(app.user, sizeof(app.user), lk_text(e, lk_text(e, "username") ? "username" : "user"));
                 copy(app.password, sizeof(app.password), lk_text(e, "password"));
                 app.version = e->version;
+                app.is_static = strcmp(e->kind, "static") == 0;
+                app.is_denied = false;
+                app.reject_ms = app.retry_ms = 0;
+                if (app.session && !app.is_static) /* The new version may not work. The next lk_ack() ends this request. */
+                        lk_keep(lk, app.login, app.in_use);
         } else {
                 if (save_ca(e) < 0)
                         return;
@@ -168,10 +195,9 @@ static void on_secret(struct lk *lk, const struct lk_event *e)
                 copy(app.socket, sizeof(app.socket), lk_text(e, "socket"));
                 copy(app.database, sizeof(app.database), lk_text(e, "database"));
                 app.port = lk_text(e, "port") ? (unsigned)atoi(lk_text(e, "port")) : 0;
-                app.in_use = 0; /* another place: dial anew, whatever the login */
+                app.has_moved = true;
                 lk_ack(lk, app.place, e->version);
         }
-        app.retry_ms = 0;
         swap(lk);
 }
 
@@ -181,7 +207,7 @@ static void on_event(struct lk *lk, const struct lk_event *e)
         case LK_SECRET: on_secret(lk, e); break;
         case LK_LOST: fprintf(stderr, "%s: no valid version: %s\n", e->name, e->reason); break; /* keep what works */
         case LK_DOWN: fprintf(stderr, "the agent is away: %s\n", e->reason); break;             /* likewise */
-        case LK_SKIPPED: fprintf(stderr, "passed over: %s\n", e->reason); break;
+        case LK_SKIPPED: fprintf(stderr, "%s\n", e->reason); break; /* such as a refused lk_keep() */
         default: break;
         }
 }

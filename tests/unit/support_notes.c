@@ -43,10 +43,16 @@ static void on_change(const struct db_pool_status *status, void *arg)
 
 void desk_begin(struct desk *d, struct mariadb *mariadb, const struct notes_config *config)
 {
+        desk_begin_with_limit(d, mariadb, config, 0);
+}
+
+void desk_begin_with_limit(struct desk *d, struct mariadb *mariadb, const struct notes_config *config,
+                           unsigned lockout_limit)
+{
         *d = (struct desk){.mariadb = mariadb};
         d->loop = loop_new();
         d->metrics = metrics_new();
-        d->pool = db_pool_new(d->loop, d->metrics, on_change, d);
+        d->pool = db_pool_new(d->loop, d->metrics, lockout_limit, on_change, d);
         d->notes = notes_new(d->loop, d->pool, d->metrics, config);
         open_desk = *d;
 }
@@ -79,6 +85,7 @@ int desk_fresh(void **state)
 void desk_login(struct desk *d, uint64_t version, const char *user, const char *password, bool again)
 {
         struct db_login login = {.version = version,
+                                 .is_static = d->is_static,
                                  .username = secret_new_from(user, strlen(user)),
                                  .password = secret_new_from(password, strlen(password))};
 

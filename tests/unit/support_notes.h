@@ -31,6 +31,7 @@ struct desk {
         struct db_pool_status status; /* as told last; its texts are below */
         char error[256], username[256], write_error[256];
         unsigned changes;
+        bool is_static; /* for desk_login() */
 };
 
 /* Calls one after the other, 16 at a time, half of them adds: each must be answered well. */
@@ -45,6 +46,7 @@ struct stream {
 extern const struct notes_config desk_patient; /* longer than any trouble that a test makes */
 
 void desk_begin(struct desk *d, struct mariadb *mariadb, const struct notes_config *config);
+void desk_begin_with_limit(struct desk *d, struct mariadb *mariadb, const struct notes_config *config, unsigned lockout_limit);
 void desk_end(struct desk *d);
 void desk_free_pool(struct desk *d); /* Frees the notes and the pool, and keeps the loop. */
 int desk_fresh(void **state);        /* The setup of a test: ends the desk of a test that has failed, and resets the server. */

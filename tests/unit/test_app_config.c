@@ -166,6 +166,7 @@ static void wrong_use_gets_one_line_that_names_it(void **state)
                 {{"--listen", "http://nowhere"}, "--listen"},
                 {{"--max-connections", "0"}, "--max-connections"},
                 {{"--max-connections", "+5"}, "--max-connections"},
+                {{"--db-lockout-limit", "-1"}, "--db-lockout-limit"},
                 {{"--db-wait", "soon"}, "--db-wait"},
                 {{"--db-wait", "10m"}, "--db-wait"},
                 {{"--consumer", "a b"}, "--consumer"},

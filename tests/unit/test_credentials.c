@@ -486,7 +486,7 @@ static void what_fails_for_one_secret_holds_back_no_other(void **state)
         credentials_ack(s->credentials, "db", 7);
         credentials_ack(s->credentials, "tls", 3);
         until_asked(s, "/tls/ack HTTP/1.1{\"version\":3");
-        credentials_reject(s->credentials, "db", 7);
+        credentials_reject(s->credentials, "db", 7, "denied");
         credentials_ack(s->credentials, "tls", 4);
         until_asked(s, "/tls/ack HTTP/1.1{\"version\":4");
         s->call_trouble = NULL;
@@ -529,7 +529,7 @@ static void a_reject_is_tried_once(void **state)
 
         run_until(s, is_watched, "");
         s->call_answer = "";
-        credentials_reject(s->credentials, "db", 7);
+        credentials_reject(s->credentials, "db", 7, "denied");
         until_asked(
                 s,
                 "POST /agent/v1/secrets/db/reject HTTP/1.1{\"version\":7,\"consumer\":\"me\",\"reason\":\"denied\"};");
@@ -545,7 +545,7 @@ static void names_that_are_not_watched_are_not_spoken_of(void **state)
 
         run_until(s, is_watched, "");
         credentials_ack(s->credentials, "other", 7);
-        credentials_reject(s->credentials, "other", 7);
+        credentials_reject(s->credentials, "other", 7, "denied");
         credentials_ack(s->credentials, "db", 1);
         until_asked(s, "/db/ack");
         assert_int_equal(count(&s->requests, "other"), 0);

@@ -338,16 +338,16 @@ static void faults_have_names(void **state)
 
         need_server();
         place = by_socket();
-        assert_int_equal(open_as("app", "wrong-" PASSWORD, &place, error, &conn), DB_DENIED);
+        assert_int_equal(open_as("app", "wrong-" PASSWORD, &place, error, &conn), DB_WRONG_PASSWORD);
         assert_null(strstr(error, PASSWORD));
-        assert_int_equal(open_as("nobody-at-all", PASSWORD, &place, error, &conn), DB_DENIED);
+        assert_true(db_fault_is_denial(open_as("nobody-at-all", PASSWORD, &place, error, &conn)));
         assert_null(strstr(error, PASSWORD));
         wrong = place;
         wrong.socket = nowhere;
         assert_int_equal(open_as("app", PASSWORD, &wrong, error, &conn), DB_UNREACHABLE);
         wrong = place;
         wrong.database = forbidden;
-        assert_int_equal(open_as("app", PASSWORD, &wrong, error, &conn), DB_REFUSED);
+        assert_int_equal(open_as("app", PASSWORD, &wrong, error, &conn), DB_NO_ACCESS);
         mariadb_sql(server, "CREATE USER poor IDENTIFIED BY 'p'; GRANT SELECT ON notes TO poor; "
                             "CREATE USER locked IDENTIFIED BY 'p' ACCOUNT LOCK");
         assert_int_equal(open_as("poor", "p", &place, error, &conn), DB_REFUSED);
@@ -460,7 +460,7 @@ static void a_ca_means_tls_and_the_right_server(void **state)
         assert_int_equal(open_tls("127.0.0.1", NULL), 0);
         place = by_tcp("127.0.0.1");
         place.ssl_mode = DB_SSL_DISABLED;
-        assert_int_equal(open_as("secure", "p", &place, error, &conn), DB_DENIED);
+        assert_int_equal(open_as("secure", "p", &place, error, &conn), DB_WRONG_PASSWORD);
         assert_int_equal(open_tls("localhost", mariadb_ca(server)), 0);
         assert_int_equal(open_tls("127.0.0.1", mariadb_ca(server)), 0);
         /* The same server by an address that its certificate does not name. */
@@ -554,7 +554,7 @@ static void of_a_password_no_copy_is_left(void **state)
         db_conn_close(conn);
         assert_int_equal(memscan_count(seed), 1);
         mariadb_sql(server, "ALTER USER app IDENTIFIED BY '" PASSWORD "'");
-        assert_int_equal(open_as("app", password, &place, error, &conn), DB_DENIED);
+        assert_int_equal(open_as("app", password, &place, error, &conn), DB_WRONG_PASSWORD);
         if (gives_memory_again(sizeof(password)))
                 assert_int_equal(memscan_count(seed), 1);
 }

@@ -18,10 +18,12 @@ static void assert_all(const unsigned *codes, size_t len, bool dialling, enum db
 
 static void refused_logins_are_denied(void **state)
 {
-        static const unsigned codes[] = {1045, 1130, 1524, 1698, 1820, 1862, 3118, 3955, 4150, 4151};
+        static const unsigned codes[] = {1130, 1251, 1524, 1820, 1862, 3118, 3955, 4150, 4151};
 
         (void)state;
         assert_all(codes, array_len(codes), true, DB_DENIED);
+        assert_all((const unsigned[]){1045, 1698}, 2, true, DB_WRONG_PASSWORD);
+        assert_int_equal(db_fault_of(1044, true), DB_NO_ACCESS);
 }
 
 static void a_full_server_is_busy_and_no_denial(void **state)
@@ -29,7 +31,8 @@ static void a_full_server_is_busy_and_no_denial(void **state)
         static const unsigned codes[] = {1040, 1203, 1226, 1205, 1213, 1021, 1114, 1030, 1194, 1932, 1969, 3024};
 
         (void)state;
-        assert_all(codes, array_len(codes), true, DB_BUSY);
+        assert_all(codes, 3, true, DB_FULL);
+        assert_all(codes + 3, array_len(codes) - 3, true, DB_BUSY);
         assert_all(codes, array_len(codes), false, DB_BUSY);
 }
 
@@ -48,7 +51,7 @@ static void missing_grants_are_no_denial(void **state)
         static const unsigned codes[] = {1044, 1049, 1142, 1143, 1146};
 
         (void)state;
-        assert_all(codes, array_len(codes), true, DB_REFUSED);
+        assert_all(codes + 1, array_len(codes) - 1, true, DB_REFUSED);
         assert_all(codes, array_len(codes), false, DB_REFUSED);
 }
 
@@ -72,7 +75,7 @@ static void failed_dials_are_unreachable(void **state)
 
 static void tls_and_plugin_errors_are_setup_errors(void **state)
 {
-        static const unsigned codes[] = {1251, 2026, 2059, 2061, 3159, 5010};
+        static const unsigned codes[] = {2026, 2059, 2061, 3159, 5010};
 
         (void)state;
         assert_all(codes, array_len(codes), true, DB_SETUP);

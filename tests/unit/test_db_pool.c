@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "app/db/db_place.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "tests/unit/support_mariadb.h"
@@ -593,9 +594,138 @@ static void a_pool_that_is_freed_tells_nothing_more(void **state)
         desk_end(&d);
 }
 
+static uint64_t denials(void)
+{
+        return mariadb_number(server, "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME "
+                                      "= 'ACCESS_DENIED_ERRORS'");
+}
+
+/* Starts with a wrong password, and checks the second of each login. */
+static void check_schedule(struct desk *d, const unsigned *seconds, size_t len)
+{
+        uint64_t before = denials();
+
+        desk_place(d, 1, NULL, false);
+        desk_login(d, 1, "app", "q", false);
+        desk_turn(d, 100 * USEC_PER_MSEC);
+        for (size_t i = 1; i < len; i++) {
+                desk_turn(d, (seconds[i] - seconds[i - 1]) * USEC_PER_SEC - 200 * USEC_PER_MSEC);
+                assert_int_equal(denials() - before, i);
+                desk_turn(d, 200 * USEC_PER_MSEC);
+                assert_int_equal(denials() - before, i + 1);
+        }
+        assert_true(d->status.login_denied);
+}
+
+static void leased_version_is_retried_every_5_s_at_most(void **state)
+{
+        struct desk d;
+
+        need_server();
+        desk_begin(&d, server, &desk_patient);
+        check_schedule(&d, (const unsigned[]){0, 1, 2, 4, 8, 13, 18}, 7);
+        desk_end(&d);
+}
+
+static void wrong_static_password_is_retried_slowly_until_it_works(void **state)
+{
+        struct desk d;
+        uint64_t before;
+
+        need_server();
+        desk_begin(&d, server, &desk_patient);
+        d.is_static = true;
+        check_schedule(&d, (const unsigned[]){0, 10, 25, 85, 145, 205}, 6);
+        before = denials();
+        desk_login(&d, 1, "app", "q", true); /* Neither SIGHUP nor a new endpoint ends the pause. */
+        desk_place(&d, 2, NULL, false);
+        desk_turn(&d, 50 * USEC_PER_SEC);
+        assert_int_equal(denials(), before);
+        mariadb_sql(server, "ALTER USER app IDENTIFIED BY 'q'");
+        desk_until_version(&d, 1, 2);
+        desk_end(&d);
+}
+
+static void lockout_limit_stops_logins_until_a_new_version(void **state)
+{
+        struct desk d;
+        uint64_t before;
+
+        need_server();
+        desk_begin_with_limit(&d, server, &desk_patient, 4);
+        d.is_static = true;
+        check_schedule(&d, (const unsigned[]){0, 10, 25}, 3);
+        before = denials();
+        desk_turn(&d, 200 * USEC_PER_SEC);
+        assert_int_equal(denials(), before);
+        desk_login(&d, 2, "app", "p", false);
+        desk_turn(&d, USEC_PER_MSEC);
+        assert_int_equal(d.status.login_version, 2);
+        desk_end(&d);
+}
+
+static void working_password_resets_the_count_of_an_early_one(void **state)
+{
+        struct desk d;
+        uint64_t before;
+
+        need_server();
+        desk_begin_with_limit(&d, server, &desk_patient, 3);
+        d.is_static = true;
+        desk_ready(&d);
+        before = denials();
+        desk_login(&d, 2, "app", "q", false);
+        desk_turn(&d, 20 * USEC_PER_SEC);
+        assert_int_equal(denials() - before, 7);
+        mariadb_sql(server, "ALTER USER app IDENTIFIED BY 'q'");
+        desk_until_version(&d, 2, 1);
+        desk_end(&d);
+}
+
+static void idle_sessions_make_room_on_a_full_server(void **state)
+{
+        struct desk d;
+
+        need_server();
+        desk_begin(&d, server, &desk_patient);
+        mariadb_sql(server, "ALTER USER app WITH MAX_USER_CONNECTIONS 2");
+        desk_ready(&d);
+        mariadb_sql(server, "ALTER USER app IDENTIFIED BY 'q'");
+        desk_login(&d, 2, "app", "q", false);
+        desk_until_version(&d, 2, 1);
+        assert_int_equal(desk_add(&d, "fits", NULL).outcome, NOTE_CREATED);
+        desk_end(&d);
+}
+
+static void wrong_database_name_does_not_deny_working_credentials(void **state)
+{
+        struct desk d;
+        struct db_place place = {.version = 2};
+
+        need_server();
+        desk_begin(&d, server, &desk_patient);
+        desk_ready(&d);
+        place.socket = mem_strdup(mariadb_socket(server));
+        place.database = mem_strdup("misspelt");
+        db_pool_offer_place(d.pool, &place, false);
+        desk_until(&d, has_error, &d);
+        assert_non_null(strstr(d.error, "1044"));
+        assert_false(d.status.login_denied);
+        mariadb_sql(server, "REVOKE ALL PRIVILEGES, GRANT OPTION FROM app");
+        notes_list(d.notes, 1, 0, on_outcome, &(struct outcome){0});
+        desk_until(&d, desk_is_denied, &d);
+        desk_end(&d);
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
+                cmocka_unit_test_setup(leased_version_is_retried_every_5_s_at_most, fresh),
+                cmocka_unit_test_setup(wrong_static_password_is_retried_slowly_until_it_works, fresh),
+                cmocka_unit_test_setup(lockout_limit_stops_logins_until_a_new_version, fresh),
+                cmocka_unit_test_setup(working_password_resets_the_count_of_an_early_one, fresh),
+                cmocka_unit_test_setup(idle_sessions_make_room_on_a_full_server, fresh),
+                cmocka_unit_test_setup(wrong_database_name_does_not_deny_working_credentials, fresh),
                 cmocka_unit_test_setup(the_pair_is_proved_when_both_are_known, fresh),
                 cmocka_unit_test_setup(idle_sessions_move_too, fresh),
                 cmocka_unit_test_setup(the_same_version_again_makes_new_sessions, fresh),

@@ -4,6 +4,7 @@
 #define credentials_reread  agent_reread
 #define credentials_ack     agent_ack
 #define credentials_reject  agent_reject
+#define credentials_keep    agent_keep
 #define db_pool_new         base_new
 #define db_pool_free        base_free
 #define db_pool_offer_login base_offer_login
@@ -44,6 +45,7 @@ static struct scene {
         struct db_pool_status db;
         bool cert_is_bad;
         uint64_t cert_end_usec;
+        uint64_t kept;
         unsigned changes, rereads;
 } scene;
 
@@ -80,18 +82,28 @@ void credentials_ack(struct credentials *c, const char *name, uint64_t version)
         buf_printf(&scene.did, "ack %s %llu;", name, (unsigned long long)version);
 }
 
-void credentials_reject(struct credentials *c, const char *name, uint64_t version)
+void credentials_keep(struct credentials *c, const char *name, uint64_t version)
 {
         (void)c;
-        buf_printf(&scene.did, "reject %s %llu;", name, (unsigned long long)version);
+        (void)name;
+        scene.kept = version;
+}
+
+void credentials_reject(struct credentials *c, const char *name, uint64_t version, const char *reason)
+{
+        (void)c;
+        buf_printf(&scene.did, "%s %s %llu;", strcmp(reason, "denied") == 0 ? "reject" : reason, name,
+                   (unsigned long long)version);
 }
 
 /* --- the database --- */
 
-struct db_pool *db_pool_new(struct loop *loop, struct metrics *metrics, db_pool_fn on_change, void *arg)
+struct db_pool *db_pool_new(struct loop *loop, struct metrics *metrics, unsigned lockout_limit, db_pool_fn on_change,
+                            void *arg)
 {
         (void)loop;
         (void)metrics;
+        (void)lockout_limit;
         scene.on_db = on_change;
         scene.db_arg = arg;
         return NULL;
@@ -176,7 +188,7 @@ static void gives(const char *name, uint64_t version, const char *data, bool aga
 {
         char error[160];
         cleanup_json json_t *json = data ? json_read(data, strlen(data), error, sizeof(error)) : NULL;
-        const struct credentials_version v = {name, version, USEC_NEVER, false, json, again};
+        const struct credentials_version v = {name, version, USEC_NEVER, false, json, again, false};
 
         scene.agent->on_version(&v, scene.agent_arg);
 }
@@ -312,6 +324,33 @@ static void a_version_is_acknowledged_when_it_is_in_use_and_the_old_one_is_close
         assert_metric("notesd_credential_version{secret=\"db\"} 8\n");
         assert_metric("notesd_credential_swaps_total{secret=\"db\",outcome=\"ok\"} 2\n");
         assert_true(scene.changes > 0);
+}
+
+static void working_version_is_kept_once_it_is_replaced(void **state)
+{
+        (void)state;
+        gives_login(7);
+        gives_place(1);
+        db_says(7, 1, true, false, "");
+        assert_int_equal(scene.kept, 0);
+        gives_login(8);
+        assert_int_equal(scene.kept, 7);
+        gives("db", 9, "{}", false);
+        db_says(8, 1, true, false, "");
+        assert_int_equal(scene.kept, 8);
+}
+
+static void privilege_error_is_reported_once_as_suspect(void **state)
+{
+        (void)state;
+        gives_login(7);
+        gives_place(1);
+        db_says(7, 1, true, false, "");
+        buf_reset(&scene.did);
+        scene.db.suspicions++;
+        db_says(7, 1, true, false, "");
+        db_says(7, 1, true, false, "");
+        assert_did("suspect db 7;");
 }
 
 static void the_half_of_a_pair_that_works_is_acknowledged_and_the_other_named(void **state)
@@ -556,7 +595,7 @@ static void the_agents_absence_is_warned_of_at_half_of_what_is_left(void **state
         struct loop_timer *timer;
         char error[160];
         cleanup_json json_t *login = json_read("{\"username\":\"u\",\"password\":\"p\"}", 33, error, sizeof(error));
-        const struct credentials_version v = {"db", 7, clock_realtime_usec() + HOUR_USEC, false, login, false};
+        const struct credentials_version v = {"db", 7, clock_realtime_usec() + HOUR_USEC, false, login, false, false};
 
         (void)state;
         scene.agent->on_connection(true, "", scene.agent_arg);
@@ -581,6 +620,8 @@ static void the_agents_absence_is_warned_of_at_half_of_what_is_left(void **state
 int main(void)
 {
         const struct CMUnitTest tests[] = {
+                cmocka_unit_test_setup_teardown(working_version_is_kept_once_it_is_replaced, set_up, tear_down),
+                cmocka_unit_test_setup_teardown(privilege_error_is_reported_once_as_suspect, set_up, tear_down),
                 cmocka_unit_test(the_certificate_is_watched_only_where_one_is_served),
                 TEST(a_version_is_acknowledged_when_it_is_in_use_and_the_old_one_is_closed),
                 TEST(the_half_of_a_pair_that_works_is_acknowledged_and_the_other_named),
