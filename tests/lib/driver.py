@@ -1,6 +1,7 @@
 """What a library registers with the conformance suite, and the protocol of its driver program.
 
 Each file drivers_LANGUAGE.py in this directory has a list DRIVERS, and a function build() that compiles or installs them.
+It may also have a subclass Scenario.
 
 A driver reads one command a line from stdin, with tabs between the fields. It replies on stdout with `ok`, `ok VALUE...` or
 `error TEXT`, logs to stderr at debug level, never retries a statement, and exits with 0 at the end of its input.
@@ -34,6 +35,8 @@ class Driver:
     servers: tuple[str, ...]  # "postgresql" and "mysql"
     env: dict[str, str] = dataclasses.field(default_factory=dict)
     ci: tuple[str, ...] = ()  # the servers on which it runs with --ci
+    is_library: bool = True  # False: an application, which has no URL and does not let its caller hold a transaction open.
+    hung_login_seconds: int = 1  # how long a login that hangs delays the next one
     has_get: bool = False
     overrides_url: bool = False  # It ignores credentials in the URL with a warning, instead of failing.
     closes_idle: bool = True  # False: an idle connection closes only when its thread next uses it.

@@ -116,8 +116,9 @@ class PoolFixture:
         return self.vault.read(self.path)["data"]
 
     def write_static_secrets(self, secrets: dict[str, dict[str, Any]]) -> dict[str, str]:
-        """Write each secret to a new KV mount that the agent may read, and return their paths. Call it only once."""
-        provision.mount(self.vault, f"{self.mount}-kv", "kv")
+        """Write each secret to a KV mount that the agent may read, and return their paths."""
+        if f"{self.mount}-kv/" not in self.vault.read("sys/mounts")["data"]:
+            provision.mount(self.vault, f"{self.mount}-kv", "kv")
         paths = {name: f"{self.mount}-kv/{name}" for name in secrets}
         for name, data in secrets.items():
             self.vault.write(paths[name], data)

@@ -91,8 +91,8 @@ def program(scratch, running, language, driver):
 
 
 @pytest.fixture
-def scenario(request, scratch, bao, program, server):
-    scenario = Scenario(scratch, bao, request.getfixturevalue(server), program)
+def scenario(request, scratch, bao, program, language, server):
+    scenario = getattr(language, "Scenario", Scenario)(scratch, bao, request.getfixturevalue(server), program)
     yield scenario
     try:
         scenario.close_pools()

@@ -70,6 +70,8 @@ class Pool:
 
     def fill(self, connections: int) -> set[str]:
         """Use that many connections at once, and return their users."""
+        if not self.scenario.program.driver.is_library:
+            return {self.user() for _ in range(connections)}
         names = [f"fill{next(_numbers)}" for _ in range(connections)]
         users = {self.begin(name) for name in names}
         for name in names:
@@ -87,6 +89,8 @@ class Pool:
 
 
 class Scenario(PoolFixture):
+    table = "ledger"  # The pool's user needs a grant on this table.
+
     def __init__(self, scratch: Any, bao: Any, server: Any, program: Program) -> None:
         super().__init__(scratch, bao, server, password_policy="pools")
         self.program = program

@@ -1,4 +1,4 @@
-"""The pool rules of docs/PROTOCOL.md. Every test runs with every library."""
+"""The pool rules of docs/PROTOCOL.md. Every test runs with every library, and with notesd if it can."""
 
 import contextlib
 import os
@@ -13,6 +13,7 @@ from scenario import UNLISTED, agent_without_keep, new_password, pool_behind_rel
 from programs import Failed
 
 on_postgresql = pytest.mark.only(condition=lambda driver, server: server == "postgresql")
+with_library = pytest.mark.only(condition=lambda driver, server: driver.is_library)
 on_mysql = pytest.mark.only(condition=lambda driver, server: server == "mysql")
 
 
@@ -48,6 +49,7 @@ def test_idle_pool_rotates_without_traffic(scenario):
     assert pool.fill(3) == scenario.users() != old
 
 
+@with_library
 def test_open_transaction_keeps_its_user_beside_another_pool_and_over_an_agent_restart(scenario):
     scenario.start_agent()
     pool, other = scenario.open(), scenario.open()
@@ -96,6 +98,7 @@ def test_pool_makes_room_for_the_test_login_on_a_full_server(scenario):
 # Long work
 
 
+@with_library
 def test_transaction_outlives_the_grace_period_and_another_rotation(scenario):
     clock = f'secret "clock" {{\n path = "{scenario.path}"\n grace = "15s"\n mint_burst = 100\n allow {{ user = "@UID" }}\n}}'
     pool = scenario.start_agent(grace="15s", more=clock).open()
@@ -118,6 +121,7 @@ def test_transaction_outlives_the_grace_period_and_another_rotation(scenario):
     assert "may still use it" not in scenario.agent.log()
 
 
+@with_library
 def test_agent_names_the_consumer_whose_lease_it_revokes(scenario):
     pool = scenario.start_agent(grace="1s", in_secret="keep_limit = 0").open()
     old = pool.begin("migration")
@@ -131,6 +135,7 @@ def test_agent_names_the_consumer_whose_lease_it_revokes(scenario):
     scenario.wait_for_commit(other_than={old})
 
 
+@with_library
 def test_pool_works_with_an_agent_that_lacks_the_keep_request(scenario):
     with agent_without_keep(scenario.start_agent()) as (relay, was_asked):
         pool = scenario.open(socket=relay)
@@ -214,7 +219,7 @@ def test_pool_recovers_from_a_revocation_behind_the_agent(scenario, sessions, ti
             revocation_statements=['REVOKE ALL ON ledger, ledger_id_seq FROM "{{name}}"', 'DROP ROLE "{{name}}"'])
     elif sessions == "left_open":
         scenario.change_role(creation_statements=["CREATE USER '{{name}}' IDENTIFIED BY '{{password}}'",
-                                                  f"GRANT ALL ON {scenario.database}.ledger TO '{{{{name}}}}'"],
+                                                  f"GRANT ALL ON {scenario.database}.{scenario.table} TO '{{{{name}}}}'"],
                              revocation_statements=["DROP USER IF EXISTS '{{name}}'"])
     pool = scenario.start_agent().open()
     (old,) = pool.fill(3)  # A full pool has no reason to log in.
@@ -383,7 +388,7 @@ def check_pool_passes_a_hung_login(scenario, time_limit, is_test):
         assert scenario.wait_for_commit() == user
         seconds = time.monotonic() - start
     assert seconds < 20  # The libraries abandon the hung login after 30 s at the earliest.
-    time_limit("the delay", seconds, 3)
+    time_limit("the delay", seconds, scenario.program.driver.hung_login_seconds + 2)
 
 
 @pytest.mark.only(condition=lambda driver, server: driver.parallel_logins)
@@ -420,6 +425,7 @@ def test_pool_withdraws_its_reject_and_ignores_an_incomplete_version(scenario):
 # Starting
 
 
+@with_library
 def test_credentials_in_the_url_are_never_used(scenario, driver):
     user, password = scenario.create_account()
     scenario.start_agent()

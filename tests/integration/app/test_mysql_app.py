@@ -231,3 +231,21 @@ def test_example_verifies_the_server_and_pauses_between_attempts(stand, other_ca
         process.wait_for("three attempts", lambda: attempts() >= 3)
         assert attempts() <= 3 + time.monotonic() - began
         assert "using version" not in process.log_text()
+
+
+def test_example_keeps_its_user_while_new_users_lack_a_grant(stand):
+    def is_kept():
+        (secret,) = (entry for entry in stand.agent.ask("GET", "/agent/v1/status").json()["secrets"] if entry["name"] == "db")
+        return any(entry["holder"].startswith("keep:") for entry in secret["holders"])
+    with minimal(stand) as process:
+        wait_for_log(process, "using version")
+        path = f"{stand.names.database_mount}/roles/{stand.names.database_role}"
+        role = stand.vault.read(path)["data"]
+        stand.vault.write(path, {**role, "creation_statements": ["CREATE USER '{{name}}' IDENTIFIED BY '{{password}}'"]})
+        stand.agent.ask("POST", "/agent/v1/rotate/db")
+        wait_for_log(process, "Access denied")
+        wait_until("a keep request", is_kept)
+        stand.vault.write(path, role)
+        stand.agent.ask("POST", "/agent/v1/rotate/db")
+        wait_until("the hold to end", lambda: not is_kept())
+        assert "query failed" not in process.log_text()
