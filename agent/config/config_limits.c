@@ -39,7 +39,7 @@ static void read_requests(struct config_reader *r, const struct hcl_node *value,
 
 static void read_body_bytes(struct config_reader *r, const struct hcl_node *value, void *field)
 {
-        read_between(r, value, 8192, 32 * MIB, field);
+        read_between(r, value, 65536, 32 * MIB, field);
 }
 
 static void read_buffer_bytes(struct config_reader *r, const struct hcl_node *value, void *field)

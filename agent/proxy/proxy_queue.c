@@ -15,10 +15,11 @@
 #define USER_RATIO   15
 #define ENGINE_RATIO 7
 
-#define SMALL_LEN 8192 /* A response of up to this length never waits for the budget. */
-#define WAIT_USEC (30 * USEC_PER_SEC)
-#define IDLE_SEC  30                 /* Occasional writes should not each wait for a TLS handshake. */
-#define POLL_USEC (USEC_PER_SEC / 4) /* A failed login raises no event. */
+#define SMALL_LEN     8192 /* A response of up to this length never waits for the budget. */
+#define RECEIVING_MAX 16   /* Longer responses at once. More would fill the budget with parts that cannot finish. */
+#define WAIT_USEC     (30 * USEC_PER_SEC)
+#define IDLE_SEC      30                 /* Occasional writes should not each wait for a TLS handshake. */
+#define POLL_USEC     (USEC_PER_SEC / 4) /* A failed login raises no event. */
 
 TAILQ_HEAD(messages, proxy_message);
 
@@ -45,12 +46,13 @@ static void on_room(void *arg)
 static bool may_receive(size_t len, void *arg)
 {
         struct proxy_message *m = arg;
+        size_t size = budget_size_of_grown(len), step = m->request.response_max / RECEIVING_MAX;
 
         if (len <= SMALL_LEN)
                 return true;
         if (!m->room)
                 m->room = budget_claim_new(m->queue->budget, BUDGET_RESPONSE, m->uid, on_room, m);
-        return budget_claim_grow(m->room, budget_size_of_grown(len));
+        return budget_claim_grow(m->room, size > step ? size : step);
 }
 
 static void transmit(struct proxy_queue *q, struct proxy_message *m)

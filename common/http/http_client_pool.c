@@ -15,6 +15,10 @@
 #define SHORT_QUEUE_LEN  2
 #define SHORT_QUEUE_USEC (10 * USEC_PER_MSEC)
 
+/* Paused responses wait in the kernel, and count against the cgroup. Only so many connections get a buffer that can grow. */
+#define ROOMY_CONNS          16
+#define SMALL_RECEIVE_BUFFER 32768
+
 enum stage { WAITING, WAITING_BULK, CONNECTING, RUNNING, STAGES };
 
 struct http_transfer {
@@ -253,7 +257,8 @@ curl_socket_t http_pool_open_socket(struct http_pool *pool, const struct curl_so
                 return CURL_SOCKET_BAD;
         forget_descriptor(pool, fd);
         pool->fds[fd].is_connection = true;
-        pool->conns_len++;
+        if (++pool->conns_len > ROOMY_CONNS)
+                (void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &(int){SMALL_RECEIVE_BUFFER}, sizeof(int));
         return fd;
 }
 

@@ -185,7 +185,7 @@ static enum http_scan read_head(struct http_conn *c, struct http_fault *fault)
         end_strings(c->in.bytes + c->in.start, &r->head);
         r->body_max = l->body_max;
         if (c->server->handler.body_max &&
-            (r->head.chunked || r->head.length > l->body_max || r->head.length > IN_FIRST))
+            (r->head.chunked || r->head.length > l->body_max || upload_is_needed(c, (size_t)r->head.length)))
                 r->body_max = c->server->handler.body_max(r, c->server->arg);
         if (r->head.length > r->body_max) {
                 *fault = (struct http_fault){413, "the request's body is too large"};
@@ -249,7 +249,7 @@ static enum http_scan read_body(struct http_conn *c, struct http_fault *fault)
         const struct http_limits *l = &c->server->limits;
         enum http_scan got;
 
-        if (r->upload || (l->budget && r->body_max > l->body_max && len > IN_FIRST)) {
+        if (r->upload || (r->body_max > l->body_max && upload_is_needed(c, len))) {
                 if (!upload_reserve(c, len))
                         return HTTP_SCAN_MORE;
                 got = read_upload(c, have, fault);

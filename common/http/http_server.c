@@ -22,12 +22,13 @@
 #include "common/sys/sockdiag.h"
 #include "common/sys/unixsock.h"
 
-#define ACCEPT_MAX        32 /* in one wake-up: connections that are there get their turn too */
-#define LAST_ACCEPTS      64 /* times that, before a listener is closed: a flood must not hold it open */
-#define ACCEPT_AGAIN_USEC (100 * USEC_PER_MSEC) /* after a lack of descriptors or memory */
-#define LAST_CALL_USEC    USEC_PER_SEC          /* while draining: how long new connections are still taken */
-#define ROOMY_CONNS       16
-#define SMALL_SEND_BUFFER 4096 /* The kernel doubles it. */
+#define ACCEPT_MAX           32 /* in one wake-up: connections that are there get their turn too */
+#define LAST_ACCEPTS         64 /* times that, before a listener is closed: a flood must not hold it open */
+#define ACCEPT_AGAIN_USEC    (100 * USEC_PER_MSEC) /* after a lack of descriptors or memory */
+#define LAST_CALL_USEC       USEC_PER_SEC          /* while draining: how long new connections are still taken */
+#define ROOMY_CONNS          16
+#define SMALL_RECEIVE_BUFFER 8192
+#define SMALL_SEND_BUFFER    4096 /* The kernel doubles both. */
 
 struct http_listener {
         struct http_server *server;
@@ -139,11 +140,15 @@ static void note_address(struct http_conn *c, const struct sockaddr_storage *fro
                 (void)inet_ntop(AF_INET6, &six->sin6_addr, c->address, sizeof(c->address));
 }
 
-/* Unread bytes in a UNIX socket count against the sender's cgroup, by default up to 208 KiB for each connection. */
+/* Socket buffers count against the process's cgroup, and by default each connection can fill hundreds of KiB. */
 static void limit_send_buffer(const struct http_server *s, int fd, const struct sockaddr_storage *from)
 {
-        if (s->limits.budget && s->conns > ROOMY_CONNS && from->ss_family == AF_UNIX)
+        if (!s->limits.budget || s->conns <= ROOMY_CONNS)
+                return;
+        if (from->ss_family == AF_UNIX)
                 (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &(int){SMALL_SEND_BUFFER}, sizeof(int));
+        else
+                (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){SMALL_SEND_BUFFER}, sizeof(int));
 }
 
 static bool is_shortage(int error)
@@ -237,6 +242,9 @@ static struct http_listener *add_listener(struct http_server *s, int fd, const s
         if (flags < 0 || fcntl(fd, F_SETFL, flags | O_NONBLOCK) < 0)
                 log_warn("http: a listener cannot be made non-blocking: %s", strerror(errno));
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)); /* what it accepts inherits it */
+        if (s->limits
+                    .budget) /* A body that waits must stay with its sender. A TCP window cannot shrink after accept(). */
+                (void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &(int){SMALL_RECEIVE_BUFFER}, sizeof(int));
         l->server = s;
         l->fd = fd;
         l->on_loopback = is_loopback(fd);

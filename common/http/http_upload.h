@@ -7,6 +7,7 @@
 
 struct http_conn;
 
+bool upload_is_needed(const struct http_conn *c, size_t len); /* Returns true if a body of len bytes, or the target, is long. */
 /* Claims room for a body of at least len bytes. If it returns false, the connection is not read until there is room. */
 bool upload_reserve(struct http_conn *c, size_t len);
 bool upload_waits(const struct http_conn *c);

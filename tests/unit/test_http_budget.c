@@ -39,6 +39,7 @@ static int set_up(void **state)
         s->limits.conns_max = HTTP_SCENE_CLIENTS;
         s->limits.receive_usec = 10 * USEC_PER_SEC;
         s->limits.request_usec = 75 * USEC_PER_SEC;
+        s->limits.target_max = s->limits.head_max = 1024;
         s->body_max = body_max;
         http_scene_start(s, OVER_UNIX);
         return r;
@@ -175,6 +176,21 @@ static void body_waits_for_room_but_a_small_one_does_not(void **state)
         wait_for(s, raw_has(large, "Length: 5003") && raw_has(large, "xendHTTP") && raw_has(large, "next"));
 }
 
+static void long_target_waits_like_a_body(void **state)
+{
+        struct http_scene *s = *state;
+        struct http_client_raw *c = http_scene_client(s);
+
+        fill_pool(s);
+        raw_send(c, "GET /echo?");
+        send_filler(c, 300);
+        raw_send(c, " HTTP/1.1\r\nHost: a\r\n\r\n");
+        wait_for(s, budget_has_waiters(s->limits.budget));
+        assert_int_equal(s->requests, 0);
+        release(s, 1);
+        wait_for(s, raw_has(c, "HTTP/1.1 200"));
+}
+
 static void waiting_body_gets_503_only_at_its_deadline(void **state)
 {
         struct http_scene *s = *state;
@@ -250,6 +266,7 @@ int main(void)
                 T(one_response_can_finish_when_bodies_fill_the_pool),
                 T(cache_is_evicted_only_if_that_makes_room),
                 T(body_waits_for_room_but_a_small_one_does_not),
+                T(long_target_waits_like_a_body),
                 T(waiting_body_gets_503_only_at_its_deadline),
                 T(body_that_never_arrives_loses_its_room),
                 T(chunked_bodies_that_all_grow_do_not_deadlock),

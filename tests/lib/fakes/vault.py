@@ -427,7 +427,7 @@ class Wire:
 
     def __init__(self, vault, sock, number):
         self.vault, self.sock, self.number = vault, sock, number
-        self.buffer = b""
+        self.buffer = bytearray()
 
     def run(self):
         try:
@@ -487,7 +487,7 @@ class Wire:
         length = int(headers.get("content-length", "0"))
         while len(self.buffer) < length:
             self._fill()
-        body, self.buffer = self.buffer[:length], self.buffer[length:]
+        body, self.buffer = bytes(self.buffer[:length]), self.buffer[length:]
         path, _, query = target.partition("?")
         path = urllib.parse.unquote(path)
         path = path.removeprefix(self.vault.base)
@@ -646,7 +646,7 @@ class FakeVault:
         listener = socket.socket()
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.bind((self.host, self.port))
-        listener.listen(128)
+        listener.listen(512)
         self.port = listener.getsockname()[1]
         self._listener = listener
         threading.Thread(target=self._accept, args=(listener,), daemon=True).start()
