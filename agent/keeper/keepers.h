@@ -72,6 +72,8 @@ bool keepers_is_busy(const struct keepers *all);
 
 void keepers_stop(struct keepers *all);  /* nothing is asked of Vault any more; readers are told why */
 void keepers_leave(struct keepers *all); /* no secret is in the store any more, and its outputs are gone */
+/* Adds leases that have no keeper to those of keepers_revoke_rest(). Their IDs and tokens are borrowed until the loop ends. */
+void keepers_revoke_also(struct keepers *all, const struct lease_grant *grants, size_t len);
 void keepers_revoke_rest(struct keepers *all); /* Revokes each lease that will not be revoked with its token. */
 /* After the revocations: remove the state of each secret whose leases are all gone. Return: the number of leases left. */
 unsigned keepers_forget_revoked(struct keepers *all);

@@ -11,9 +11,11 @@
 #include <string.h>
 
 struct revocation { /* of one lease */
-        const struct keeper *keeper;
-        const struct token *token; /* whose revocation takes the lease with it; NULL: it is revoked by itself */
-        bool in_flight, succeeded;
+        const struct keepers *all;
+        const struct keeper *keeper; /* NULL: the lease belongs to a client of the proxy. */
+        const char *id;
+        struct token *token;
+        bool goes_with_token, in_flight, succeeded;
 };
 
 bool keepers_is_busy(const struct keepers *all)
@@ -61,55 +63,63 @@ static void on_revoked(const struct vault_reply *reply, void *arg)
         r->in_flight = false;
         r->succeeded = reply->outcome == VAULT_OK;
         if (!r->succeeded)
-                log_warn("%s: revoking a lease at shutdown failed: %s (%ld)", r->keeper->name, reply->error,
-                         reply->status);
-        r->keeper->all->wake(r->keeper->all->wake_arg);
+                log_warn("%s: revoking a lease at shutdown failed: %s (%ld)", r->keeper ? r->keeper->name : "proxy",
+                         reply->error, reply->status);
+        r->all->wake(r->all->wake_arg);
 }
 
 /*
  * A token takes the leases of its own namespace with it, and none of those below. Both end in ".ID" of their namespace, but in the
  * topmost one.
  */
-static bool is_of_one_namespace(const struct lease *l, const struct token *t)
+static bool is_of_one_namespace(const char *id, const struct token *t)
 {
-        const char *last = strrchr(l->id, '/'), *end = last ? strchr(last, '.') : NULL;
+        const char *last = strrchr(id, '/'), *end = last ? strchr(last, '.') : NULL;
         size_t len = end ? strlen(end) : 0, value_len = secret_len(t->value);
 
         return !end || (value_len >= len && strcmp(secret_bytes(t->value) + value_len - len, end) == 0);
 }
 
-static void revoke(const struct keeper *k, const struct lease *l)
+static void add(struct keepers *all, const struct keeper *k, const char *id, struct token *token)
 {
-        const struct keepers_context *ctx = &k->all->ctx;
-        struct vault_request request;
-        struct revocation *r;
+        if (*id != '\0' && token && token_alive(token, keeper_now()))
+                all->final[all->final_len++] = (struct revocation){.all = all, .keeper = k, .id = id, .token = token};
+}
 
-        if (*l->id == '\0' || !l->claim.token || !token_alive(l->claim.token, keeper_now()))
+static void revoke(struct revocation *r)
+{
+        struct vault_request request;
+
+        r->goes_with_token = auth_can_revoke(r->all->ctx.auth, r->token) && is_of_one_namespace(r->id, r->token);
+        if (r->goes_with_token)
                 return;
-        r = &k->all->final[k->all->final_len++];
-        *r = (struct revocation){.keeper = k};
-        if (auth_can_revoke(ctx->auth, l->claim.token) && is_of_one_namespace(l, l->claim.token)) {
-                r->token = l->claim.token;
-                return;
-        }
         r->in_flight = true;
-        vault_request_lease(&request, VAULT_LEASE_REVOKE, l->id);
-        vault_link_send(ctx->link, LINK_TOKEN, &request, l->claim.token, 0, on_revoked, r);
+        vault_request_lease(&request, VAULT_LEASE_REVOKE, r->id);
+        vault_link_send(r->all->ctx.link, LINK_TOKEN, &request, r->token, 0, on_revoked, r);
+}
+
+void keepers_revoke_also(struct keepers *all, const struct lease_grant *grants, size_t len)
+{
+        all->final = mem_resize(all->final, all->final_len + len + 1, sizeof(*all->final));
+        for (size_t i = 0; i < len; i++)
+                add(all, NULL, grants[i].id, grants[i].token);
 }
 
 void keepers_revoke_rest(struct keepers *all)
 {
-        size_t most = 0;
+        size_t others = all->final_len, most = others + 1;
 
         for (const struct keeper *k = all->first; k; k = k->next)
                 most += 1 + k->life.replaced_len;
-        all->final = mem_array(most, sizeof(*all->final));
+        all->final = mem_resize(all->final, most, sizeof(*all->final));
         for (const struct keeper *k = all->first; k; k = k->next) {
                 if (k->life.has_current)
-                        revoke(k, &k->life.current);
+                        add(all, k, k->life.current.id, k->life.current.claim.token);
                 for (size_t i = 0; i < k->life.replaced_len; i++)
-                        revoke(k, &k->life.replaced[i]);
+                        add(all, k, k->life.replaced[i].id, k->life.replaced[i].claim.token);
         }
+        for (size_t i = 0; i < all->final_len; i++) /* Time is short, so the keepers' leases go first. */
+                revoke(&all->final[(others + i) % all->final_len]);
 }
 
 unsigned keepers_forget_revoked(struct keepers *all)
@@ -122,8 +132,9 @@ unsigned keepers_forget_revoked(struct keepers *all)
                 unsigned before = left;
 
                 for (; i < all->final_len && items[i].keeper == k; i++)
-                        left += items[i].token ? token_alive(items[i].token, keeper_now()) : !items[i].succeeded;
-                if (left == before && k->state != KEEPER_SUPERSEDED)
+                        left += items[i].goes_with_token ? token_alive(items[i].token, keeper_now())
+                                                         : !items[i].succeeded;
+                if (k && left == before && k->state != KEEPER_SUPERSEDED)
                         state_remove_secret(all->ctx.state, k->name);
         }
         return left;

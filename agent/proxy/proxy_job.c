@@ -346,6 +346,7 @@ static bool retry(struct proxy_job *job, enum proxy_failure failure)
         if (!job->retry_timer)
                 job->retry_timer = loop_timer_new(job->proxy->ctx.loop, on_retry, job);
         loop_timer_in(job->retry_timer, pause_usec);
+        vault_link_recheck(job->proxy->ctx.link); /* The probe must not slow down while a client waits. */
         if (!job->reply)
                 proxy_abandon(job);
         return true;
@@ -521,7 +522,7 @@ static bool take_lease(struct proxy_job *job, const struct proxy_result *result,
                 return true;
         }
         if (job->name && response->is_renewable && response->lease_usec > 0 &&
-            response->data.kind == JSON_TEXT_OBJECT) {
+            response->data.kind == JSON_TEXT_OBJECT && proxy_leases_may_share(p->leases, job->uid, job->name)) {
                 share_lease(job, &holder, &grant, response);
                 return true;
         }

@@ -23,9 +23,23 @@
 #include "common/name_map.h"
 #include "common/parse.h"
 
+#define PAGE_LEASES  32
+#define PAGES_MAX    (1U << 20) /* A saved number of pages above this is damage. */
+#define USER_RESERVE 256        /* A user can have this many leases, however many the others have. */
+#define SHARED_PART  10         /* One in this many of max_leases can be shared. */
+
+/* Leases are saved and checked for expiry by page, so the cost of a change does not grow with their number. */
+struct page {
+        struct proxy_leases *all;
+        size_t number, len;
+        TAILQ_HEAD(, proxy_lease) list;
+        struct loop_timer *timer;
+};
+
 struct proxy_lease {
         TAILQ_ENTRY(proxy_lease) link;
         struct proxy_leases *all;
+        struct page *page;
         char *id, *block, *path;
         uid_t uid;
 
@@ -42,12 +56,73 @@ struct proxy_lease {
 
 struct proxy_leases {
         const struct proxy_context *ctx;
-        TAILQ_HEAD(, proxy_lease) list; /* the oldest first */
-        struct name_map *offered;       /* by name: the lease that the next read gets */
-        struct loop_timer *timer;
-        bool has_record; /* The state has, or should have, a record of the leases. */
-        bool is_closed;  /* Everything is being revoked, so nothing may be saved. */
+        struct page **pages;
+        size_t pages_len, full_len; /* The first full_len pages have no room. */
+        size_t len, shared_len;
+        struct name_map *by_id;
+        struct name_map *offered; /* by name: the lease that the next read gets */
+        json_t *counts;           /* The number of leases for each count_key(). */
+        bool is_whole;            /* The previous run left a record, and none of its pages was lost. */
+        bool is_closed;           /* Everything is being revoked, so nothing may be saved. */
 };
+
+static void sweep(void *arg);
+static void save(const struct page *page, bool with_readers);
+
+/* --- pages and counts --- */
+
+static struct page *add_page(struct proxy_leases *all)
+{
+        struct page *page = mem_new(sizeof(*page));
+
+        *page = (struct page){
+                .all = all, .number = all->pages_len, .timer = loop_timer_new(all->ctx->loop, sweep, page)};
+        TAILQ_INIT(&page->list);
+        all->pages = (struct page **)mem_resize((void *)all->pages, all->pages_len + 1, sizeof(struct page *));
+        all->pages[all->pages_len++] = page;
+        return page;
+}
+
+static struct page *page_with_room(struct proxy_leases *all)
+{
+        while (all->full_len < all->pages_len && all->pages[all->full_len]->len >= PAGE_LEASES)
+                all->full_len++;
+        if (all->full_len == all->pages_len) {
+                (void)add_page(all);
+                save(all->pages[0], false); /* It has the number of pages. */
+        }
+        return all->pages[all->full_len];
+}
+
+/* Return: new. An empty path stands for all of the user's leases. */
+static char *count_key(uid_t uid, const char *path)
+{
+        return mem_printf("%u/%s", (unsigned)uid, path);
+}
+
+static json_int_t count_of(const struct proxy_leases *all, uid_t uid, const char *path)
+{
+        cleanup_free char *key = count_key(uid, path);
+
+        return json_integer_value(json_object_get(all->counts, key));
+}
+
+static void count(const struct proxy_lease *l, int change)
+{
+        const char *const paths[] = {"", l->path};
+
+        for (size_t i = 0; i < array_len(paths); i++) {
+                cleanup_free char *key = count_key(l->uid, paths[i]);
+                json_int_t len = json_integer_value(json_object_get(l->all->counts, key)) + change;
+
+                if (len > 0)
+                        json_object_set_new_nocheck(l->all->counts, key, json_integer(len));
+                else
+                        json_object_del(l->all->counts, key);
+        }
+        l->page->len += (size_t)change;
+        l->all->len += (size_t)change;
+}
 
 /* --- one lease --- */
 
@@ -83,17 +158,21 @@ static void hold(struct proxy_lease *l, bool is_held)
         holds_set(l->all->ctx->store, holder, &l->held, snapshot);
 }
 
-static struct proxy_lease *add(struct proxy_leases *all, const struct proxy_holder *holder, const char *id)
+static struct proxy_lease *add(struct page *page, const struct proxy_holder *holder, const char *id)
 {
         struct proxy_lease *l = mem_new(sizeof(*l));
 
-        *l = (struct proxy_lease){.all = all,
+        *l = (struct proxy_lease){.all = page->all,
+                                  .page = page,
                                   .id = mem_strdup(id),
                                   .block = mem_strdup(holder->block),
                                   .path = mem_strdup(holder->path),
                                   .uid = holder->uid};
-        TAILQ_INSERT_TAIL(&all->list, l, link);
-        proxy_leases_check(all);
+        TAILQ_INSERT_TAIL(&page->list, l, link);
+        name_map_remove(l->all->by_id, id);
+        name_map_put(l->all->by_id, l->id, l);
+        count(l, 1);
+        loop_timer_in(page->timer, 0);
         return l;
 }
 
@@ -101,6 +180,7 @@ static void make_shared(struct proxy_lease *l, const char *name, uint64_t versio
 {
         l->name = mem_strdup(name);
         l->version = version;
+        l->all->shared_len++;
         hold(l, true);
         if (!is_offered)
                 return;
@@ -121,7 +201,13 @@ static bool is_offered(const struct proxy_lease *l)
 
 static void lease_free(struct proxy_lease *l)
 {
-        TAILQ_REMOVE(&l->all->list, l, link);
+        TAILQ_REMOVE(&l->page->list, l, link);
+        count(l, -1);
+        l->all->shared_len -= l->name != NULL;
+        if (l->page->number < l->all->full_len)
+                l->all->full_len = l->page->number;
+        if (name_map_get(l->all->by_id, l->id) == l)
+                name_map_remove(l->all->by_id, l->id);
         if (is_offered(l))
                 name_map_remove(l->all->offered, l->name);
         token_release(&l->claim);
@@ -162,28 +248,31 @@ static json_t *pack(const struct proxy_lease *l, bool with_readers)
 }
 
 /* Readers come with every read, so their number is saved only at shutdown. After a crash, one reader cannot revoke for all. */
-static void save(struct proxy_leases *all, bool with_readers)
+static void save(const struct page *page, bool with_readers)
 {
+        const struct proxy_leases *all = page->all;
         const struct proxy_lease *l;
         json_t *list;
 
-        all->has_record = all->has_record || !TAILQ_EMPTY(&all->list);
-        if (!all->has_record || all->is_closed)
+        if (all->is_closed)
                 return;
         list = json_array();
-        TAILQ_FOREACH (l, &all->list, link)
+        TAILQ_FOREACH (l, &page->list, link)
                 json_array_append_new(list, pack(l, with_readers));
-        (void)state_save_proxy(all->ctx->state,
-                               json_pack("{s:o}", "leases", list)); /* The state reports and retries a failure. */
+        /* The state reports and retries a failure. */
+        (void)state_save_proxy(all->ctx->state, page->number,
+                               json_pack("{s:o, s:I}", "leases", list, "pages", (json_int_t)all->pages_len));
 }
 
 void proxy_leases_save(struct proxy_leases *all)
 {
-        save(all, false);
+        for (size_t i = 0; i < all->pages_len; i++)
+                save(all->pages[i], false);
 }
 
-static void load_one(struct proxy_leases *all, const json_t *j)
+static void load_one(struct page *page, const json_t *j)
 {
+        const struct proxy_leases *all = page->all;
         struct proxy_holder holder = {.block = json_str(j, "block"), .path = json_str(j, "path")};
         const char *id = json_str(j, "id"), *name = json_str(j, "name");
         uint64_t uid, number, generation = 0;
@@ -194,7 +283,7 @@ static void load_one(struct proxy_leases *all, const json_t *j)
             (name && strncmp(name, KEEPERS_PROXY_PREFIX, strlen(KEEPERS_PROXY_PREFIX)) != 0))
                 return;
         holder.uid = (uid_t)uid;
-        l = add(all, &holder, id);
+        l = add(page, &holder, id);
         if (name) {
                 keepers_claim(all->ctx->keepers, name, holder.path);
                 make_shared(l, name, number, json_flag(j, "offered"));
@@ -204,6 +293,31 @@ static void load_one(struct proxy_leases *all, const json_t *j)
                 (void)json_u64(j, "generation", &generation);
                 make_owned(l, auth_find(all->ctx->auth, generation), number);
         }
+}
+
+/* Release 0.5.0 saved one page of any size, and no number of pages. The second page is always tried, in case the first is lost. */
+static void load(struct proxy_leases *all)
+{
+        uint64_t expected = 1, found = 0;
+
+        for (size_t number = 0; number <= expected; number++) {
+                cleanup_json json_t *saved = NULL;
+                const json_t *item;
+                uint64_t pages;
+                size_t i;
+
+                if (state_load_proxy(all->ctx->state, number, &saved) < 0 ||
+                    !json_is_array(json_object_get(saved, "leases")))
+                        continue;
+                found++;
+                if (json_u64(saved, "pages", &pages) && pages > expected && pages <= PAGES_MAX)
+                        expected = pages;
+                while (all->pages_len <= number)
+                        (void)add_page(all);
+                json_array_foreach (json_object_get(saved, "leases"), i, item)
+                        load_one(all->pages[number], item);
+        }
+        all->is_whole = found == expected;
 }
 
 char *proxy_leases_name(const struct proxy_holder *holder, const char *query)
@@ -234,7 +348,7 @@ static void recover(const char *name, const struct lease *lease, void *arg)
 
         if (block) {
                 const struct proxy_holder holder = {block, (uid_t)strtoul(uid + 1, NULL, 10), path + 1};
-                struct proxy_lease *l = add(arg, &holder, lease->id);
+                struct proxy_lease *l = add(page_with_room(arg), &holder, lease->id);
 
                 make_shared(l, name, lease->number, false);
                 proxy_callers_load(&l->callers, l->all->ctx->config, &holder, NULL);
@@ -243,19 +357,22 @@ static void recover(const char *name, const struct lease *lease, void *arg)
 
 /* --- all leases --- */
 
-static void commit_releases(struct proxy_leases *all)
+static void commit_releases(const struct page *page)
 {
-        proxy_leases_save(all);
-        auth_tend(all->ctx->auth);
+        save(page, false);
+        auth_tend(page->all->ctx->auth);
 }
 
 static void sweep(void *arg)
 {
         uint64_t now_usec = clock_boottime_usec(), next_usec = USEC_NEVER;
-        struct proxy_leases *all = arg;
+        struct page *page = arg;
+        const struct proxy_leases *all = page->all;
         bool has_changed = false;
 
-        for (struct proxy_lease *l = TAILQ_FIRST(&all->list), *next; l; l = next) {
+        if (all->is_closed)
+                return;
+        for (struct proxy_lease *l = TAILQ_FIRST(&page->list), *next; l; l = next) {
                 uint64_t end_usec = end_of(l);
 
                 next = TAILQ_NEXT(l, link);
@@ -267,94 +384,120 @@ static void sweep(void *arg)
                 release(l);
                 has_changed = true;
         }
-        loop_timer_at(all->timer, next_usec);
+        loop_timer_at(page->timer, next_usec);
         if (has_changed)
-                commit_releases(all);
+                commit_releases(page);
 }
 
 void proxy_leases_check(struct proxy_leases *all)
 {
-        if (!TAILQ_EMPTY(&all->list))
-                loop_timer_in(all->timer, 0);
+        for (size_t i = 0; i < all->pages_len; i++)
+                loop_timer_in(all->pages[i]->timer, 0);
+}
+
+/* A shared lease that Vault no longer knows must not count towards the limit until it would have expired. */
+static void on_store(struct store_secret *s, enum store_change change, void *arg)
+{
+        const struct proxy_leases *all = arg;
+        const struct proxy_lease *l = change == STORE_LOST ? name_map_get(all->offered, store_name(s)) : NULL;
+
+        if (l)
+                loop_timer_in(l->page->timer, 0);
 }
 
 struct proxy_leases *proxy_leases_new(const struct proxy_context *ctx)
 {
         struct proxy_leases *all = mem_new(sizeof(*all));
-        cleanup_json json_t *saved = NULL;
-        const json_t *item;
-        size_t i;
 
-        all->ctx = ctx;
-        TAILQ_INIT(&all->list);
-        all->offered = name_map_new(8);
-        all->timer = loop_timer_new(ctx->loop, sweep, all);
-        all->has_record = state_load_proxy(ctx->state, &saved) == 0 && json_is_array(json_object_get(saved, "leases"));
-        json_array_foreach (json_object_get(saved, "leases"), i, item)
-                load_one(all, item);
+        *all = (struct proxy_leases){
+                .ctx = ctx, .by_id = name_map_new(8), .offered = name_map_new(8), .counts = json_object()};
+        load(all);
+        store_subscribe(ctx->store, on_store, all);
         return all;
 }
 
 void proxy_leases_begin(struct proxy_leases *all)
 {
-        if (!all->has_record)
+        if (!all->is_whole)
                 keepers_each_unclaimed(all->ctx->keepers, recover, all);
         proxy_leases_save(all);
+}
+
+static void page_free(struct page *page)
+{
+        for (struct proxy_lease *l = TAILQ_FIRST(&page->list), *next; l; l = next) {
+                next = TAILQ_NEXT(l, link);
+                lease_free(l);
+        }
+        loop_timer_free(page->timer);
+        mem_free(page);
 }
 
 struct proxy_leases *proxy_leases_free(struct proxy_leases *all)
 {
         if (!all)
                 return NULL;
-        save(all, true);
-        for (struct proxy_lease *l = TAILQ_FIRST(&all->list), *next; l; l = next) {
-                next = TAILQ_NEXT(l, link);
-                lease_free(l);
-        }
+        store_unsubscribe(all->ctx->store, on_store, all);
+        for (size_t i = 0; i < all->pages_len; i++)
+                save(all->pages[i], true);
+        for (size_t i = 0; i < all->pages_len; i++)
+                page_free(all->pages[i]);
+        mem_free((void *)all->pages);
+        name_map_free(all->by_id);
         name_map_free(all->offered);
-        loop_timer_free(all->timer);
+        json_decref(all->counts);
         return mem_free(all);
+}
+
+/* Iterates over all leases. NULL begins and ends the iteration. */
+static struct proxy_lease *next_lease(const struct proxy_leases *all, const struct proxy_lease *l)
+{
+        struct proxy_lease *next = l ? TAILQ_NEXT(l, link) : NULL;
+
+        for (size_t i = l ? l->page->number + 1 : 0; !next && i < all->pages_len; i++)
+                next = TAILQ_FIRST(&all->pages[i]->list);
+        return next;
+}
+
+static bool has_used_reserve(const struct proxy_leases *all, uid_t uid)
+{
+        json_int_t len = count_of(all, uid, "");
+
+        return len >= USER_RESERVE || len >= (json_int_t)all->ctx->config->limits.leases;
 }
 
 bool proxy_leases_are_full(struct proxy_leases *all, uid_t uid, const char *path)
 {
-        const struct proxy_lease *l;
-        bool has_path = !path;
-        unsigned len = 0;
-
-        TAILQ_FOREACH (l, &all->list, link)
-                len += l->uid == uid;
-        if (len < PROXY_LEASES_MAX)
-                return false;
-        len = 0;
-        TAILQ_FOREACH (l, &all->list, link) {
-                if (l->uid != uid || !is_valid(l))
-                        continue;
-                len++;
-                has_path = has_path || strcmp(l->path, path) == 0;
-        }
-        return len >= PROXY_LEASES_MAX && has_path;
+        return all->len >= all->ctx->config->limits.leases && has_used_reserve(all, uid) &&
+               (!path || count_of(all, uid, path) > 0);
 }
 
 bool proxy_leases_are_empty(const struct proxy_leases *all)
 {
-        return TAILQ_EMPTY(&all->list);
+        return all->len == 0;
+}
+
+bool proxy_leases_may_share(const struct proxy_leases *all, uid_t uid, const char *name)
+{
+        return all->shared_len < all->ctx->config->limits.leases / SHARED_PART || name_map_get(all->offered, name) ||
+               !has_used_reserve(all, uid);
 }
 
 unsigned proxy_leases_count(const struct proxy_leases *all, bool shared)
 {
-        const struct proxy_lease *l;
         unsigned len = 0;
 
-        TAILQ_FOREACH (l, &all->list, link)
+        for (const struct proxy_lease *l = next_lease(all, NULL); l; l = next_lease(all, l))
                 len += (l->name != NULL) == shared && is_valid(l);
         return len;
 }
 
+/* A lease joins the page of its predecessor, so that one write records which of them is offered. */
 struct proxy_lease *proxy_leases_share(struct proxy_leases *all, const struct proxy_holder *holder, const char *name,
                                        const struct lease_grant *grant, const struct store_version *v)
 {
-        struct proxy_lease *l = add(all, holder, grant->id);
+        const struct proxy_lease *previous = name_map_get(all->offered, name);
+        struct proxy_lease *l = add(previous ? previous->page : page_with_room(all), holder, grant->id);
 
         make_shared(l, name, keepers_take_lease(all->ctx->keepers, name, holder->path, grant, v), true);
         l->is_counted = true;
@@ -363,8 +506,10 @@ struct proxy_lease *proxy_leases_share(struct proxy_leases *all, const struct pr
 
 void proxy_leases_record(struct proxy_leases *all, const struct proxy_holder *holder, const struct lease_grant *grant)
 {
-        make_owned(add(all, holder, grant->id), grant->token, usec_add(grant->asked_usec, grant->duration_usec));
-        proxy_leases_save(all);
+        struct proxy_lease *l = add(page_with_room(all), holder, grant->id);
+
+        make_owned(l, grant->token, usec_add(grant->asked_usec, grant->duration_usec));
+        save(l->page, false);
 }
 
 static const struct store_version *content_of(const struct proxy_lease *l)
@@ -394,12 +539,9 @@ struct proxy_lease *proxy_leases_offer(const struct proxy_leases *all, const cha
 
 struct proxy_lease *proxy_leases_find(const struct proxy_leases *all, uid_t uid, const char *id)
 {
-        struct proxy_lease *l;
+        struct proxy_lease *l = name_map_get(all->by_id, id);
 
-        TAILQ_FOREACH (l, &all->list, link)
-                if (l->uid == uid && strcmp(l->id, id) == 0 && is_valid(l))
-                        break;
-        return l;
+        return l && l->uid == uid && is_valid(l) ? l : NULL;
 }
 
 const struct store_version *proxy_lease_give(struct proxy_lease *l, struct identity *caller)
@@ -408,18 +550,18 @@ const struct store_version *proxy_lease_give(struct proxy_lease *l, struct ident
 
         l->readers += v != NULL;
         if (v && proxy_callers_add(&l->callers, l->all->ctx->config, l->path, caller))
-                proxy_leases_save(l->all);
+                save(l->page, false);
         return v;
 }
 
 void proxy_lease_settle(struct proxy_lease *l)
 {
-        struct proxy_leases *all = l->all;
+        const struct page *page = l->page;
 
         if (l->name && (!l->is_counted || l->readers > 0))
                 return;
         release(l);
-        commit_releases(all);
+        commit_releases(page);
 }
 
 void proxy_lease_revoked(struct proxy_lease *l)
@@ -437,8 +579,8 @@ void proxy_lease_verify(const struct proxy_lease *l)
 void proxy_lease_renewed(struct proxy_lease *l, uint64_t end_usec)
 {
         l->end_usec = end_usec;
-        proxy_leases_save(l->all);
-        proxy_leases_check(l->all);
+        save(l->page, false);
+        loop_timer_in(l->page->timer, 0);
 }
 
 struct proxy_lease_view proxy_lease_view(const struct proxy_lease *l)
@@ -472,8 +614,8 @@ void proxy_leases_rotate(struct proxy_leases *all, const char *name, json_t *nam
 {
         cleanup_json json_t *seen = json_object();
 
-        for (struct proxy_lease *l = TAILQ_FIRST(&all->list), *next; l; l = next) {
-                next = TAILQ_NEXT(l, link);
+        for (struct proxy_lease *l = next_lease(all, NULL), *next; l; l = next) {
+                next = next_lease(all, l);
                 if (!l->name || (name && strcmp(l->name, name) != 0))
                         continue;
                 if (!json_object_get(seen, l->name))
@@ -484,20 +626,20 @@ void proxy_leases_rotate(struct proxy_leases *all, const char *name, json_t *nam
         proxy_leases_save(all);
 }
 
+/* The callers' leases stay in the record, which the next start adopts if their revocation fails. */
 void proxy_leases_hand_over(struct proxy_leases *all)
 {
-        uint64_t now_usec = clock_boottime_usec();
+        cleanup_free struct lease_grant *grants = mem_array(all->len + 1, sizeof(*grants));
+        size_t len = 0;
 
-        for (struct proxy_lease *l = TAILQ_FIRST(&all->list), *next; l; l = next) {
-                next = TAILQ_NEXT(l, link);
+        for (struct proxy_lease *l = next_lease(all, NULL), *next; l; l = next) {
+                next = next_lease(all, l);
                 if (!l->name && is_valid(l))
-                        keepers_discard(all->ctx->keepers,
-                                        &(struct lease_grant){.id = l->id,
-                                                              .token = l->claim.token,
-                                                              .asked_usec = now_usec,
-                                                              .duration_usec = l->end_usec - now_usec});
-                release(l);
+                        grants[len++] = (struct lease_grant){.id = l->id, .token = l->claim.token};
+                else
+                        release(l);
         }
+        keepers_revoke_also(all->ctx->keepers, grants, len);
         proxy_leases_save(all);
         all->is_closed = true;
 }

@@ -11,8 +11,6 @@
 
 #include "agent/proxy/proxy_response.h"
 
-#define PROXY_LEASES_MAX 256 /* of one user */
-
 struct identity;
 struct lease_grant;
 struct proxy_context;
@@ -33,9 +31,11 @@ void proxy_leases_save(struct proxy_leases *all);
 void proxy_leases_check(struct proxy_leases *all); /* Soon forgets what has expired, and releases what is no longer granted. */
 
 char *proxy_leases_name(const struct proxy_holder *holder, const char *query); /* new: the secret that identical reads share */
-/* True if the user has PROXY_LEASES_MAX valid leases and, unless path is NULL, one of them came from that path. */
+/* True if the user may have no more leases and, unless path is NULL, has one from that path. */
 bool proxy_leases_are_full(struct proxy_leases *all, uid_t uid, const char *path);
 bool proxy_leases_are_empty(const struct proxy_leases *all);
+/* A shared lease takes much more memory than another, so only a part of max_leases can be shared. */
+bool proxy_leases_may_share(const struct proxy_leases *all, uid_t uid, const char *name);
 unsigned proxy_leases_count(const struct proxy_leases *all, bool shared);
 
 /* --- Each struct proxy_lease is borrowed until the next call that changes the leases, or the next loop iteration. --- */

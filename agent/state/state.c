@@ -19,7 +19,6 @@
 #define SECRET_PREFIX "secret-"
 #define SUFFIX        ".json"
 #define TOKENS_FILE   "tokens" SUFFIX
-#define PROXY_FILE    "proxy" SUFFIX
 
 struct state {
         char *dir, *identity;
@@ -287,14 +286,28 @@ int state_load_tokens(struct state *st, json_t **ret_content)
         return load(st, TOKENS_FILE, ret_content);
 }
 
-int state_save_proxy(struct state *st, json_t *content)
+/* Return: new. */
+static char *proxy_file(size_t page)
 {
-        return save(st, PROXY_FILE, content);
+        return page == 0 ? mem_strdup("proxy" SUFFIX) : mem_printf("proxy-%zu" SUFFIX, page);
 }
 
-int state_load_proxy(struct state *st, json_t **ret_content)
+/* Only a later run reads these, so without a directory they are not kept. */
+int state_save_proxy(struct state *st, size_t page, json_t *content)
 {
-        return load(st, PROXY_FILE, ret_content);
+        cleanup_free char *file = proxy_file(page);
+
+        if (st->dir)
+                return save(st, file, content);
+        json_decref(content);
+        return 0;
+}
+
+int state_load_proxy(struct state *st, size_t page, json_t **ret_content)
+{
+        cleanup_free char *file = proxy_file(page);
+
+        return load(st, file, ret_content);
 }
 
 int state_remove_all(struct state *st)

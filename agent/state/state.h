@@ -51,8 +51,8 @@ char **state_list_secrets(struct state *st);
 
 int state_save_tokens(struct state *st, json_t *content); /* steals content */
 int state_load_tokens(struct state *st, json_t **ret_content);
-int state_save_proxy(struct state *st, json_t *content); /* the leases of the API proxy; steals content */
-int state_load_proxy(struct state *st, json_t **ret_content);
+int state_save_proxy(struct state *st, size_t page, json_t *content); /* some leases of the API proxy; steals content */
+int state_load_proxy(struct state *st, size_t page, json_t **ret_content);
 int state_move(struct state *from, struct state *to); /* the tokens and secrets; `from` is emptied */
 int state_remove_all(struct state *st); /* on_stop = "revoke" */
 

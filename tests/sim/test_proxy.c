@@ -11,6 +11,7 @@
 
 #include "agent/proxy/proxy.h"
 #include "agent/store/policy.h"
+#include "agent/store/store.h"
 #include "common/mem.h"
 #include "common/secret.h"
 #include "common/sys/unixsock.h"
@@ -119,10 +120,10 @@ static struct response lease_call(uid_t uid, enum proxy_lease_call what, const c
 
 static void configure(const char *rules, const char *more)
 {
-        cleanup_free char *text = mem_printf(
-                LIMITS "listener \"unix\" { address = \"%s/sock\" }\n%s\nproxy \"p\" {\n"
-                       "allow { user = \"1001\" }\nallow { user = \"1002\" }\nallow { user = \"1003\" }\n%s}\n",
-                world.dir, more, rules);
+        cleanup_free char *text =
+                mem_printf("%slistener \"unix\" { address = \"%s/sock\" }\n%s\nproxy \"p\" {\n"
+                           "allow { user = \"1001\" }\nallow { user = \"1002\" }\nallow { user = \"1003\" }\n%s}\n",
+                           strstr(more, "limits") ? "" : LIMITS, world.dir, more, rules);
 
         world_config(text);
 }
@@ -351,9 +352,9 @@ static void shutdown_waits_for_a_request_in_flight(void **state)
         (void)state;
 }
 
-static void user_has_at_most_256_leases(void **state)
+static void user_has_at_most_max_leases(void **state)
 {
-        start("");
+        start("limits { max_leases = 256 }");
         for (int i = 0; i < 256; i++)
                 assert_int_equal(get(ALICE, OWN).status, 200);
         assert_int_equal(get(ALICE, OWN).status, 429);
@@ -855,6 +856,245 @@ static void lagging_standby_is_given_thirty_seconds(void **state)
         assert_int_equal(get(ALICE, OWN).status, 200);
 }
 
+/* --- outages --- */
+
+static void begin_write(struct response *r, const char *path)
+{
+        begin(r, ALICE, "POST", path, PROXY_LEASE_LOOKUP);
+}
+
+static void requests_wait_through_a_short_outage(void **state)
+{
+        struct response r[4], gone;
+
+        (void)state;
+        start("");
+        get(ALICE, OWN);
+        world.sealed = true;
+        begin_get(&r[0], ALICE, OWN);
+        begin_get(&gone, ALICE, DB);
+        world_run_for(5);
+        begin_get(&r[1], ALICE, DB);
+        begin_get(&r[2], ALICE, DB);
+        begin_get(&r[3], ALICE, KV);
+        proxy_abandon(gone.job);
+        world_run_for(15);
+        assert_int_equal(world_asked(OWN), 2);
+        world.sealed = false;
+        world_run_for(2.5);
+        for (size_t i = 0; i < array_len(r); i++)
+                assert_int_equal(r[i].status, 200);
+        assert_int_equal(world.leases, 3);
+}
+
+static void long_outage_and_shutdown_end_the_wait(void **state)
+{
+        const double start_s = world.now_s;
+        struct response r;
+
+        (void)state;
+        start("");
+        world.away = true;
+        assert_int_equal(get(ALICE, KV).status, 503);
+        assert_in_range(world.now_s - start_s, 31, 32);
+        world_run_for(1);
+        begin_get(&r, ALICE, KV);
+        assert_int_equal(r.status, 503);
+        world.away = false;
+        world_run_for(60);
+        world.away = true;
+        begin_get(&r, ALICE, KV);
+        world_run_for(10);
+        assert_int_equal(r.status, 0);
+        world_signal(SIGTERM);
+        world_run_for(0.1);
+        assert_int_equal(r.status, 503);
+}
+
+static void only_a_safe_request_is_repeated(void **state)
+{
+        static const struct {
+                int status;
+                const char *error;
+                bool repeats_read, repeats_write;
+        } cases[] = {
+                {-1, "", true, false},
+                {503, "no active Vault instance found", true, false},
+                {503, "unknown key: Vault is sealed", true, false},
+                {503, "Vault is sealed", true, true},
+                {500, "local node not active but active cluster node not found", true, true},
+                {412, "required index state not present", true, true},
+                {500, "internal error", false, false},
+                {429, "rate limit quota exceeded", false, false},
+        };
+        struct response write;
+
+        (void)state;
+        start("");
+        for (size_t i = 0; i < array_len(cases); i++) {
+                struct world_path *kv = world_at(KV), *own = world_at(OWN);
+
+                kv->status = own->status = cases[i].status;
+                kv->error = own->error = cases[i].error;
+                kv->asked = own->asked = 0;
+                begin_write(&write, KV);
+                await(&write);
+                get(ALICE, OWN);
+                assert_int_equal(kv->asked > 1, cases[i].repeats_write);
+                assert_int_equal(own->asked > 1, cases[i].repeats_write);
+                kv->asked = 0;
+                get(ALICE, KV);
+                assert_int_equal(kv->asked > 1, cases[i].repeats_read);
+        }
+}
+
+/* --- the agent's copies of a secret --- */
+
+#define BLOCK(name, path) "secret \"" name "\" { path = \"" path "\"  allow { user = \"1\" } }\n"
+
+/* The simulated Vault executes no writes, so this one is scripted. */
+static void write_content(struct response *r, const char *path, unsigned content)
+{
+        unsigned asked = world_asked(path);
+
+        world_at(path)->status = 200;
+        begin_write(r, path);
+        for (int i = 0; i < 100 && world_asked(path) == asked; i++)
+                world_run_for(0.001);
+        world_at(path)->status = 0;
+        world.content = content;
+}
+
+static void write_waits_for_a_read_that_began_after_it(void **state)
+{
+        struct response write;
+
+        (void)state;
+        start(BLOCK("app", KV) BLOCK("longer", KV "2") BLOCK("shorter", "kv/ap"));
+        for (unsigned delay_s = 1; delay_s <= 5; delay_s += 4) {
+                cleanup_free char *expected = mem_printf("{\"content\":%u}", delay_s);
+
+                world_at(KV)->back_s = delay_s;
+                world_rotate("app");
+                world_run_for(0.1);
+                world_at(KV)->back_s = 0;
+                write_content(&write, KV, delay_s);
+                world_run_for(0.5);
+                assert_int_equal(write.status, 0);
+                world_run_for(delay_s == 1 ? 0.6 : 1.6);
+                assert_int_equal(write.status, 200);
+                world_run_for(delay_s - 1);
+                assert_string_equal(secret_bytes(world_served("app")->data), expected);
+        }
+        assert_int_equal(world_asked(KV "2") + world_asked("kv/ap"), 2);
+}
+
+static void write_refreshes_a_static_role_but_replaces_no_lease(void **state)
+{
+        struct response write;
+
+        (void)state;
+        world.rotation_s = 3600;
+        configure("path \"database/*\" { capabilities = [\"update\"] }\n",
+                  BLOCK("fixed", "database/static-creds/fixed") BLOCK("db", DB));
+        world_start();
+        world_run_for(1);
+        write_content(&write, "database/rotate-role/fixed", 7);
+        await(&write);
+        assert_non_null(strstr(secret_bytes(world_served("fixed")->data), "\"password\":7"));
+        write_content(&write, DB, 7);
+        world_run_for(1);
+        assert_true(write.status == 200 && world.leases == 1);
+}
+
+static void calls_about_a_shared_lease_check_it_once_a_second(void **state)
+{
+        (void)state;
+        start("");
+        for (enum proxy_lease_call what = PROXY_LEASE_RENEW; what <= PROXY_LEASE_REVOKE; what++) {
+                struct response r = get(ALICE, DB);
+
+                world_at("sys/leases/lookup")->asked = 0;
+                for (int i = 0; i < 50; i++) {
+                        assert_string_equal(get(ALICE, DB).lease_id, r.lease_id);
+                        lease_call(ALICE, what, r.lease_id);
+                        world_run_for(0.1);
+                }
+                world_run_for(20);
+                assert_in_range(world_asked("sys/leases/lookup"), 5, 6);
+                world.lease[world.leases - 1].revoked_s = world.now_s;
+                lease_call(BOB, what, r.lease_id);
+                world_run_for(1);
+                assert_string_equal(get(ALICE, DB).lease_id, r.lease_id);
+                lease_call(ALICE, what, r.lease_id);
+                world_run_for(0.1);
+                assert_string_not_equal(get(ALICE, DB).lease_id, r.lease_id);
+        }
+}
+
+/* --- many leases --- */
+
+static void get_leases(uid_t uid, unsigned count)
+{
+        while (count-- > 0)
+                assert_int_equal(get(uid, OWN).status, 200);
+}
+
+static void lease_rewrites_only_its_page_of_the_record(void **state)
+{
+        cleanup_free char *page = NULL;
+
+        (void)state;
+        start("");
+        get_leases(ALICE, 40);
+        get(ALICE, DB);
+        get_leases(ALICE, 259);
+        restart_after(SIGKILL);
+        assert_int_equal(proxy_handed_out(proxy), 300);
+        world_file("state/proxy-1.json", "damaged");
+        get_leases(ALICE, 100);
+        assert_int_equal(lease_call(ALICE, PROXY_LEASE_RENEW, "lease/300").status, 200);
+        assert_int_equal(lease_call(ALICE, PROXY_LEASE_REVOKE, "lease/1").status, 204);
+        page = world_read("state/proxy-1.json");
+        assert_string_equal(page, "damaged");
+        restart_after(SIGKILL);
+        assert_int_equal(proxy_handed_out(proxy), 399 - 31); /* The shared lease of the lost page is recovered. */
+        world_run_for(600);
+        assert_true(proxy_handed_out(proxy) == 1 && lives(41));
+        get_leases(ALICE, 400);
+        assert_null(world_read("state/proxy-13.json"));
+}
+
+static void each_user_has_a_reserve_of_leases(void **state)
+{
+        (void)state;
+        start("limits { max_leases = 300 }");
+        get_leases(ALICE, 300);
+        get_leases(BOB, 256);
+        assert_true(get(ALICE, OWN).status == 429 && get(BOB, OWN).status == 429);
+        lease_call(BOB, PROXY_LEASE_REVOKE, "lease/301");
+        get_leases(BOB, 1);
+}
+
+static void only_a_tenth_of_the_leases_is_shared(void **state)
+{
+        (void)state;
+        world.lease_s = world.max_s = 600;
+        configure("path \"database/creds/n*\" { capabilities = [\"read\"] }\n" SHARED OTHERS,
+                  "limits { max_leases = 300 }");
+        world_start();
+        get_leases(ALICE, 256);
+        for (int i = 0; i < 60; i++) {
+                cleanup_free char *path = mem_printf("database/creds/n%d", i / 2);
+
+                get(ALICE, path);
+        }
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/287");
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/288");
+        assert_int_equal(get(BOB, DB).status, 200);
+        assert_string_equal(get(BOB, DB).lease_id, "lease/289");
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -869,7 +1109,7 @@ int main(void)
                 T(signal_gives_new_readers_a_new_lease_and_revokes_none),
                 T(on_stop_revokes_the_leases_of_callers_too),
                 T(shutdown_waits_for_a_request_in_flight),
-                T(user_has_at_most_256_leases),
+                T(user_has_at_most_max_leases),
                 T(cached_value_expires_and_is_served_stale_for_an_hour_of_outage),
                 T(denial_absence_and_reload_drop_a_cached_value),
                 T(read_that_a_write_overtakes_is_not_cached),
@@ -893,6 +1133,15 @@ int main(void)
                 T(client_cannot_keep_the_agent_moving),
                 T(lagging_standby_is_given_thirty_seconds),
                 T(read_outlives_the_denied_read_that_it_waits_for),
+                T(requests_wait_through_a_short_outage),
+                T(long_outage_and_shutdown_end_the_wait),
+                T(only_a_safe_request_is_repeated),
+                T(write_waits_for_a_read_that_began_after_it),
+                T(write_refreshes_a_static_role_but_replaces_no_lease),
+                T(calls_about_a_shared_lease_check_it_once_a_second),
+                T(lease_rewrites_only_its_page_of_the_record),
+                T(each_user_has_a_reserve_of_leases),
+                T(only_a_tenth_of_the_leases_is_shared),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

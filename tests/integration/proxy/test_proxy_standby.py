@@ -166,3 +166,25 @@ def test_standby_redirect_is_refused(scratch, node, reason):
     agent.wait_log("polling Vault's health")
     assert ("certificate" if reason == "untrusted" else f"Vault redirects to {target.address}") in agent.log()
     assert not target.requests()
+
+
+@pytest.mark.parametrize(("retries", "status"), [(-1, 412), (12, 200)])
+def test_num_retries_decides_whether_a_request_is_repeated(scratch, node, retries, status):
+    vault = node()
+    agent = agent_of(scratch, vault).edit("vault {", f"vault {{\n retry {{ num_retries = {retries} }}").start()
+    vault.script(KV, [LAGS])
+    assert read(agent) == status
+
+
+def test_write_waits_while_vault_refuses_connections(scratch, node):
+    vault = node()
+    agent = agent_of(scratch, vault).start()
+    vault.script(KV, [{**DONE, "close": True}, DONE])
+    assert write(agent) == 204
+    vault.down()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        writing = pool.submit(write, agent)
+        agent.wait_log("polling Vault's health")
+        vault.up()
+        assert writing.result() == 204
+    assert [r.body for r in vault.requests(KV)] == ['{"a":1}'] * 2
