@@ -1094,6 +1094,14 @@ bool keeper_invalidate(struct keeper *k)
         return true;
 }
 
+static void wake_writers(const struct keeper *k)
+{
+        for (struct invalidation *inv = LIST_FIRST(&k->all->invalidations); inv; inv = LIST_NEXT(inv, link))
+                if (inv->number <= k->request.writes && json_object_del(inv->pending, k->name) == 0 &&
+                    json_object_size(inv->pending) == 0)
+                        loop_timer_in(inv->timer, 0);
+}
+
 /* A read that was requested before a write may have returned the old value. */
 static void settle_invalidation(struct keeper *k, enum fetch_outcome outcome)
 {
@@ -1102,7 +1110,7 @@ static void settle_invalidation(struct keeper *k, enum fetch_outcome outcome)
         else if (outcome == FETCH_CONTENT || outcome == FETCH_SAME)
                 k->unread_write = 0;
         if (outcome != FETCH_AGAIN)
-                keepers_invalidation_on_read(k);
+                wake_writers(k);
 }
 
 static void on_fetched(struct keeper *k, const struct vault_reply *reply)

@@ -68,6 +68,13 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
         bool in_template;         /* a template has asked for it */
 };
 
+struct invalidation { /* A write through the proxy that waits for its secrets to be read again. */
+        LIST_ENTRY(invalidation) link;
+        uint64_t number; /* The value of keepers.writes for this write. */
+        json_t *pending; /* The set of the names of the secrets that have not been read since. */
+        struct loop_timer *timer;
+};
+
 enum keepers_phase {
         KEEPERS_LOADING,   /* not every saved secret is known yet */
         KEEPERS_RUNNING,
@@ -135,8 +142,6 @@ static inline bool keeper_is_withheld(const struct keeper *k)
 }
 
 bool keeper_is_outdated(const struct keeper *k); /* Was the current version made for other parameters than are configured? */
-
-void keepers_invalidation_on_read(const struct keeper *k); /* Its fetch has ended, successfully or not. */
 
 /* keepers_status.c */
 void keepers_metrics_add(struct keepers *all, struct metrics *m);

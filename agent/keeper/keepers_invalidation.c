@@ -7,13 +7,6 @@
 
 #define WAIT_USEC (2 * USEC_PER_SEC)
 
-struct invalidation {
-        LIST_ENTRY(invalidation) link;
-        uint64_t number; /* The value of keepers.writes for this write. */
-        json_t *pending; /* The set of the names of the secrets that have not been read since. */
-        struct loop_timer *timer;
-};
-
 /* Return: what follows the prefix, or NULL. */
 static const char *after(const char *text, const char *prefix)
 {
@@ -114,14 +107,6 @@ struct invalidation *keepers_invalidation_free(struct invalidation *inv)
         json_decref(inv->pending);
         loop_timer_free(inv->timer);
         return mem_free(inv);
-}
-
-void keepers_invalidation_on_read(const struct keeper *k)
-{
-        for (struct invalidation *inv = LIST_FIRST(&k->all->invalidations); inv; inv = LIST_NEXT(inv, link))
-                if (inv->number <= k->request.writes && json_object_del(inv->pending, k->name) == 0 &&
-                    json_object_size(inv->pending) == 0)
-                        loop_timer_in(inv->timer, 0);
 }
 
 bool keepers_is_invalidated(const struct store_secret *s)
