@@ -128,7 +128,6 @@ void socket_watch_wait(struct socket_watch *w, const struct socket_call *call, s
 void socket_watch_on_change(struct socket_watch *w, struct store_secret *s, enum store_change change);
 
 /* --- socket_vault.c: /v1/ --- */
-const char *socket_vault_path(const struct http_request *req); /* what follows /v1/, as it was sent; NULL for other routes */
 void socket_vault(const struct socket_call *call);
 
 /* --- socket_local.c: the requests to Vault's own endpoints that the agent answers. Return: false if it is not one of them. --- */
@@ -136,6 +135,7 @@ bool socket_local(const struct socket_call *call, struct policy_view *view);
 void socket_reply_placeholder(const struct socket_call *call); /* the response to a login or a renewal */
 
 /* --- socket_proxy.c: hands a call to the API proxy, and sends its reply --- */
+const char *socket_vault_path(const struct http_request *req); /* what follows /v1/, as it was sent; NULL for other routes */
 void socket_proxy(const struct socket_call *call, struct policy_view *view, struct proxy_request *request); /* steals its members */
 void socket_proxy_lease(const struct socket_call *call, struct policy_view *view, enum proxy_lease_call what, const char *id);
 bool socket_has_own_token(const struct socket_call *call); /* and use_auto_auth_token = true says not to ignore it */

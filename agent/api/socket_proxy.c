@@ -15,6 +15,15 @@ struct pending {
         struct proxy_job *job;
 };
 
+/* A VAULT_ADDR with a final slash makes some clients send //v1/. */
+const char *socket_vault_path(const struct http_request *req)
+{
+        const char *path = http_request_path(req);
+
+        path += strspn(path, "/");
+        return strncmp(path, "v1/", strlen("v1/")) == 0 ? path + strlen("v1/") : NULL;
+}
+
 static void on_reply(const struct proxy_reply *reply, void *arg)
 {
         cleanup_free struct pending *pending = arg;

@@ -241,15 +241,6 @@ static void serve_with_proxy(const struct socket_call *call, struct policy_view 
         proxy_request_done(&request);
 }
 
-/* A VAULT_ADDR with a final slash makes some clients send //v1/. */
-const char *socket_vault_path(const struct http_request *req)
-{
-        const char *path = http_request_path(req);
-
-        path += strspn(path, "/");
-        return strncmp(path, "v1/", strlen("v1/")) == 0 ? path + strlen("v1/") : NULL;
-}
-
 /* The call's name is what follows /v1/. The agent's own answers come first, then a configured secret, and then the proxy. */
 void socket_vault(const struct socket_call *call)
 {
