@@ -5,7 +5,7 @@ import itertools
 import types
 
 import pytest
-from daemons import Agent, ask
+from daemons import Agent, UnixConnection, ask
 from ports import free_port
 from servers import wait_until
 from vault import FakeVault
@@ -78,6 +78,21 @@ def test_version_is_semantic_until_the_server_reports_one(agent, fake):
     assert send("GET", "sys/seal-status").json()["version"].endswith("+leasekeeper")
     wait_until("the version", lambda: send("GET", "sys/health").json()["version"] == "1.19.2+ent", 60, 0.25)
     assert ["x-vault-token" in request.headers for request in fake.requests("sys/seal-status")] == [False, False]
+
+
+@pytest.mark.parametrize("event", ["caller_leaves", "agent_stops"])
+def test_version_request_that_hangs_blocks_nothing(agent, fake, event):
+    fake.script("sys/seal-status", [{"half_open": True}])
+    send = start(agent, block(rules(KV)))
+    waiting = UnixConnection(agent.socket, 60)
+    waiting.request("GET", "/v1/sys/health")
+    fake.wait_for("sys/seal-status")
+    if event == "caller_leaves":
+        waiting.close()
+        assert send("GET", "sys/health").json()["version"].endswith("+leasekeeper")
+        assert send("GET", KV).status == 200
+    assert agent.stop() == 0
+    waiting.close()
 
 
 def test_caller_without_a_rule_causes_no_request(agent, fake):
