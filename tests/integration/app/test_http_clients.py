@@ -40,7 +40,7 @@ def test_agent_ports_check_the_host_only_where_configured_or_secrets_are_served(
 
 
 @pytest.mark.parametrize(("settings", "error"), [
-    (['allowed_hosts = ["proxy.example"]'], 'applies only to listener "tcp" with role = "metrics_only"'),
+    (['allowed_hosts = ["*"]'], "is not a host name or address"),
     (['role = "metrics_only"', "allowed_hosts = []"], "names no host"),
     (['role = "metrics_only"', 'allowed_hosts = ["http://proxy.example"]'], "is not a host name or address"),
 ])
