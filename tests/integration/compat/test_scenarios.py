@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 import scenario_cluster  # noqa: F401 (adds to CASES)
 import scenario_matrix
+import scenario_proxy_load  # noqa: F401 (adds to CASES)
 import scenario_proxy_outage  # noqa: F401 (adds to CASES)
 import scenario_repairs  # noqa: F401 (adds to CASES)
 import scenario_settings  # noqa: F401 (adds to CASES)
