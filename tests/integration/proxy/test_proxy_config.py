@@ -100,6 +100,7 @@ def test_lines_that_the_refusal_of_a_lone_sink_names_make_it_work(agent):
 
 
 def test_sink_appears_after_the_login_and_only_if_it_is_plain(agent, vault):
+    agent.vault_lines = ["retry { num_retries = -1 }"]
     vault.seal()
     add_sinks(agent.configure(FORCE + SOCKET), 'config = { path = "@/later/token"  mode = 0604 }',
               'wrap_ttl = "5m"  config = { path = "@/wrapped" }', 'dh_type = "curve25519"  config = { path = "@/encrypted" }',
