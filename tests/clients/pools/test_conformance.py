@@ -297,7 +297,6 @@ def test_outdated_password_does_not_lock_a_static_role(scenario):
     assert pool.user() == user
     assert scenario.agent.stop() == 0
     scenario.vault.write(f"{scenario.mount}/rotate-role/fixed")
-    outlast_proof()
     scenario.end_sessions(user)
     pool.start_load(workers=8)
     wait_until("a failed login", lambda: scenario.failed_logins(user))
@@ -310,7 +309,6 @@ def test_outdated_password_does_not_lock_a_static_role(scenario):
     # Now only the pool's reject can tell the agent about the change.
     version = scenario.status()["version"]
     scenario.vault.write(f"{scenario.mount}/rotate-role/fixed")
-    outlast_proof()
     wait_until("the agent to reread the role", lambda: scenario.end_sessions(user) or scenario.status()["version"] != version)
     assert scenario.wait_for_commit() == user
 
