@@ -301,17 +301,55 @@ static struct fetch_result read_content(const struct fetch *f, const struct fetc
         return r;
 }
 
+/* If Vault hides the mount, data/ was not inserted. Return: the part of the path that would follow it, or NULL. */
+static const char *missing_data_segment(const struct fetch *f, const struct fetch_secret *s)
+{
+        const struct mount *mount = mount_of(f, s);
+        const char *rest;
+
+        if (!fetch_is_wanted(f, s->cfg) || !mount || !mount->hidden || !spec_is_read(f->spec))
+                return NULL;
+        rest = strchr(f->spec->path + s->cfg->namespace_len, '/');
+        return rest && !strstr(rest, "/data/") && !strstr(rest, "/metadata/") && !strstr(rest, "creds/") ? rest : NULL;
+}
+
+static const char *capabilities_for(const struct spec *spec, const struct mount *mount)
+{
+        if (spec->list)
+                return "\"list\"";
+        if (spec_is_read(spec))
+                return "\"read\"";
+        return mount && mount->kv_version > 0 ? "\"create\", \"update\"" : "\"update\"";
+}
+
+/* Return: new: the error of a 403 or 404, with the path as Vault received it, which is the one that a policy must name. */
+static char *explain_path(const struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply)
+{
+        const struct mount *mount = fetch_is_wanted(f, s->cfg) ? mount_for_source(f, s) : NULL;
+        cleanup_free char *path = mount_api_path(mount, f->spec->path, f->spec->list ? "metadata" : "data");
+        cleanup_free char *error = fetch_redact(f, s->auth, reply->error);
+        const char *rest = missing_data_segment(f, s);
+        struct buf text = BUF_INIT;
+
+        if (reply->outcome == VAULT_NOT_FOUND)
+                buf_printf(&text, "%s: %s", path, error);
+        else
+                buf_printf(&text, "%s; the token's policy needs path \"%.*s\" { capabilities = [%s] }", error,
+                           (int)strcspn(path, "?"), path, capabilities_for(f->spec, mount));
+        if (rest)
+                buf_printf(&text, "; on KV version 2 the path is %.*s/data%s", (int)(rest - f->spec->path),
+                           f->spec->path, rest);
+        return buf_take(&text);
+}
+
 /* Return: new: the error, with the path or the setting that probably causes it. */
 static char *explain(const struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply)
 {
-        const struct mount *mount = mount_of(f, s);
         const struct spec *spec = s->cfg ? &s->cfg->spec : NULL;
-        const char *rest = spec ? strchr(spec->path + s->cfg->namespace_len, '/') : NULL;
 
-        if (rest && reply->outcome == VAULT_NOT_FOUND && mount && mount->hidden && spec_is_read(spec) &&
-            !strstr(rest, "/data/") && !strstr(rest, "/metadata/")) /* Without the mount, data/ was not inserted. */
-                return mem_printf("%s; on KV version 2 the path is %.*s/data%s", reply->error, (int)(rest - spec->path),
-                                  spec->path, rest);
+        if (reply->outcome == VAULT_NOT_FOUND ||
+            (reply->outcome == VAULT_FORBIDDEN && !strstr(reply->error, "invalid token")))
+                return explain_path(f, s, reply);
         if (spec && spec->certificate && reply->outcome == VAULT_REFUSED &&
             (strstr(reply->error, "requires keys of type") || strstr(reply->error, "-bit key")))
                 return mem_printf(

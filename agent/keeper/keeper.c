@@ -700,6 +700,18 @@ static void report_failure(struct keeper *k, const char *what, const struct vaul
 
 /* --- renewals, lookups and revocations --- */
 
+static void report_failed_renewal(struct keeper *k, const struct vault_reply *reply, uint64_t next_usec)
+{
+        cleanup_free char *error = NULL;
+        struct vault_reply explained = *reply;
+
+        if (reply->outcome == VAULT_FORBIDDEN && !strstr(reply->error, "invalid token"))
+                explained.error = error = mem_printf(
+                        "%s; the token's policy needs path \"sys/leases/renew\" { capabilities = [\"update\"] }",
+                        reply->error);
+        report_failure(k, "renewing the lease", &explained, next_usec);
+}
+
 /* Readers keep a published version until the next one arrives, because it may still be better than none. */
 static void replace_broken(struct keeper *k, const char *why)
 {
@@ -739,7 +751,7 @@ static void renewed(struct keeper *k, const struct vault_reply *reply)
         if (lease == &k->life.current && reports_dropped_user(k, reply))
                 replace_broken(k, "its database user no longer exists");
         else if (lease && reply->outcome != VAULT_OK && lease->failing)
-                report_failure(k, "renewing the lease", reply, lease->renew_usec);
+                report_failed_renewal(k, reply, lease->renew_usec);
         else if (lease && reply->outcome != VAULT_OK)
                 log_info("%s: the saved lease stays in use, although renewing it failed: %s", k->name, reply->error);
         if (lease == &k->life.current && reply->warnings && !lease->warned) {

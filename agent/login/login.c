@@ -92,12 +92,16 @@ static void fail_by_reply(struct login *l, const struct vault_reply *reply, cons
 {
         bool refused = reply->outcome == VAULT_REFUSED || reply->outcome == VAULT_FORBIDDEN ||
                        reply->outcome == VAULT_NOT_FOUND;
-        cleanup_free char *error = mem_strdup(reply->error);
+        cleanup_free char *error = mem_strdup(reply->error), *advice = NULL;
 
         auth_redact(error, l->fetched); /* Vault passes on the errors of STS, which can quote the signed request. */
         l->result.retry_after_usec = reply->retry_after_usec;
         l->result.turned_away = reply->turned_away;
-        fail(l, refused ? LOGIN_REFUSED : LOGIN_NO_ANSWER, "%s: %s (%ld)", what, error, reply->status);
+        if (l->record->method->login && (reply->outcome == VAULT_FORBIDDEN || reply->outcome == VAULT_NOT_FOUND))
+                advice = mem_printf("; check that the method is enabled at %s and admits this client",
+                                    l->record->config->mount_path);
+        fail(l, refused ? LOGIN_REFUSED : LOGIN_NO_ANSWER, "%s: %s (%ld)%s", what, error, reply->status,
+             advice ? advice : "");
 }
 
 static void send(struct login *l, struct vault_request *request, struct token *t, link_fn fn)

@@ -115,6 +115,32 @@ static void set_variable(struct render *r, const struct secret *output, json_t *
         target_written(&r->target, snapshot, false);
 }
 
+static bool reads_kv2(const struct target *t)
+{
+        for (const struct dependency *d = t->dependencies; d; d = d->next) {
+                const struct store_version *v = d->is_asked && d->secret ? store_current(d->secret) : NULL;
+
+                if (v && v->envelope)
+                        return true;
+        }
+        return false;
+}
+
+/* As in Vault Agent, a missing key is not an error by default, but the application is unlikely to work with the result. */
+static void warn_of_no_value(struct render *r, const struct secret *output)
+{
+        static const char marker[] = "<no value>";
+        bool was_logged = r->has_no_value;
+
+        r->has_no_value =
+                secret_len(output) > 0 && memmem(secret_bytes(output), secret_len(output), marker, strlen(marker));
+        if (r->has_no_value && !was_logged)
+                log_warn("%s %s: the output contains \"<no value>\" because a key is missing; %sset "
+                         "error_on_missing_key = true to make this an error that names the key",
+                         r->cfg->is_variable ? "env_template" : "template", r->cfg->destination,
+                         reads_kv2(&r->target) ? "on KV version 2, write .Data.data.KEY; " : "");
+}
+
 static bool same_files(char *const *a, char *const *b)
 {
         while (a && b && *a && *b && strcmp(*a, *b) == 0)
@@ -193,6 +219,7 @@ void render_now(struct target *t)
         if (err == TEMPLATE_INCOMPLETE)
                 target_delay(t);
         if (err == 0) {
+                warn_of_no_value(r, output);
                 child_config_free_list(r->written);
                 r->written = p.written;
                 p.written = NULL;

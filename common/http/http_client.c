@@ -406,6 +406,8 @@ static char *explain_refusal(const char *detail)
                 return mem_printf("%s; trust the issuing CA (for Vault, in ca_cert), or have the server send its "
                                   "full chain, with trusted copies of cross-signed CAs first",
                                   detail);
+        if (strstr(detail, "self-signed") || strstr(detail, "self signed"))
+                return mem_printf("%s; trust the server's certificate (for Vault, in ca_cert)", detail);
         return NULL;
 }
 
