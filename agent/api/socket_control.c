@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/api/selection.h"
 #include "agent/api/socket_report.h"
 #include "agent/store/health.h"
 #include "agent/store/policy.h"
@@ -93,27 +94,67 @@ void socket_status(const struct socket_call *call)
                 socket_report_start(socket_report_new(call, SOCKET_JSON, status_piece));
 }
 
+static void merge_lists(json_t *into, json_t *from)
+{
+        const char *key;
+        json_t *list;
+
+        json_object_foreach (from, key, list) {
+                if (json_object_get(into, key))
+                        json_array_extend(json_object_get(into, key), list);
+                else
+                        json_object_set(into, key, list);
+        }
+}
+
+/* As store_control.rotate, for each secret that the call selects. The status is 202 if any rotation has started. */
+static int rotate_selection(const struct socket_call *call, json_t **ret_body, uint64_t *ret_retry_after_usec)
+{
+        void *arg;
+        const struct store_control *control = control_of(call, &arg);
+        cleanup_json json_t *names = call->name ? selection_names(call->o->ctx.store, call->name) : NULL;
+        int status = 404;
+
+        if (json_array_size(names) == 0)
+                return control->rotate(call->name, ret_body, ret_retry_after_usec, arg);
+        *ret_body = NULL;
+        *ret_retry_after_usec = USEC_NEVER;
+        for (size_t i = 0; i < json_array_size(names) && status != 503; i++) {
+                cleanup_json json_t *body = NULL;
+                uint64_t wait_usec = 0;
+                int result = control->rotate(json_string_value(json_array_get(names, i)), &body, &wait_usec, arg);
+
+                if (result == 429 && wait_usec < *ret_retry_after_usec)
+                        *ret_retry_after_usec = wait_usec;
+                if (result != 404 && status != 202)
+                        status = result;
+                if (*ret_body)
+                        merge_lists(*ret_body, body);
+                else
+                        *ret_body = json_incref(body);
+        }
+        return status;
+}
+
 /**
  * socket_rotate() - POST /agent/v1/rotate and /agent/v1/rotate/NAME
  * @call: dead afterwards
  */
 void socket_rotate(const struct socket_call *call)
 {
-        void *arg;
-        const struct store_control *control = control_of(call, &arg);
         uint64_t retry_after_usec = 0;
         json_t *body = NULL;
         int status;
 
         if (!is_operator(call, "rotate"))
                 return;
-        status = control->rotate(call->name, &body, &retry_after_usec, arg);
+        status = rotate_selection(call, &body, &retry_after_usec);
         if (status == 429)
                 socket_retry_after(call, retry_after_usec);
         if (body)
                 socket_reply_json(call, status, body);
         else
-                socket_reply_error(call, status, "%s: no such secret", call->name ? call->name : "rotate");
+                socket_reply_error(call, status, "%s: " SELECTION_EMPTY, call->name ? call->name : "rotate");
 }
 
 /**

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "agent/api/listener.h"
+#include "agent/api/selection.h"
 #include "agent/api/socket_report.h"
 #include "agent/store/explain.h"
 #include "agent/store/policy.h"
@@ -115,20 +116,23 @@ static bool piece_of_all(struct socket_report *r)
         return last_piece(r);
 }
 
-/* only: NULL: all. about: what it owns is taken; NULL: nobody. */
-static void answer(const struct socket_call *call, const struct store_secret *only, struct peer *about)
+/* only: an array of names; NULL: all. about: what it owns is taken; NULL: nobody. */
+static void answer(const struct socket_call *call, const json_t *only, struct peer *about)
 {
         struct socket_report *r = socket_report_new(call, SOCKET_JSON, only ? last_piece : piece_of_all);
-        cleanup_free char *entry = NULL;
 
         r->view.peer = about ? &r->about : NULL;
         if (about) {
                 r->about = *about;
                 *about = (struct peer){.pidfd = -1};
         }
-        if (only)
-                entry = explain_entry(r, only);
-        buf_printf(&r->body, "{\"secrets\":[%s%s", entry ? entry : "", entry ? "]" : "");
+        buf_str(&r->body, "{\"secrets\":[");
+        for (size_t i = 0; i < json_array_size(only); i++) {
+                const char *name = json_string_value(json_array_get(only, i));
+                cleanup_free char *entry = explain_entry(r, store_find(call->o->ctx.store, name));
+
+                buf_printf(&r->body, "%s%c", entry, i + 1 < json_array_size(only) ? ',' : ']');
+        }
         socket_report_start(r);
 }
 
@@ -138,7 +142,7 @@ static void answer(const struct socket_call *call, const struct store_secret *on
  */
 void socket_explain(const struct socket_call *call)
 {
-        const struct store_secret *only = call->name ? store_find(call->o->ctx.store, call->name) : NULL;
+        cleanup_json json_t *only = NULL;
         struct peer about;
         int r;
 
@@ -146,13 +150,15 @@ void socket_explain(const struct socket_call *call)
                 socket_reply_denied(call, "explain");
                 return;
         }
+        if (call->name)
+                only = selection_names(call->o->ctx.store, call->name);
         r = read_peer(call, &about);
         if (r == -ESRCH)
                 socket_reply_error(call, 404, "pid: there is no such process");
         else if (r < 0)
                 socket_reply_error(call, 400, "uid, gid, groups and pid must be numbers, and the others require uid");
-        else if (call->name && !only)
-                socket_reply_error(call, 404, "%s: no such secret", call->name);
+        else if (only && json_array_size(only) == 0)
+                socket_reply_error(call, 404, "%s: " SELECTION_EMPTY, call->name);
         else
                 answer(call, only, r == 1 ? NULL : &about);
         peer_done(&about);

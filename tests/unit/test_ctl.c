@@ -314,7 +314,9 @@ static void rotate_that_cannot_says_when(void **state)
         assert_string_equal(w->rotated, "");
         w->rotate_status = 429;
         assert_run(w, rotate, NULL, CTL_FAILED, NULL, "leasekeeper: nothing can be rotated now; try again in 3 s\n");
-        assert_run(w, rotate, "none", CTL_FAILED, "", "leasekeeper: none: no such secret\n");
+        assert_run(w, rotate, "none", CTL_FAILED, "",
+                   "leasekeeper: none: no such secret; give a name from the status, a Vault path, or the absolute path "
+                   "of a destination\n");
 }
 
 /* --- status, health, reload --- */

@@ -75,7 +75,9 @@ static void who_may_read_and_what_comes_next(void **state)
         assert_says(&r, "\n  may read: group 64099, unit notesd.service\n");
         assert_says(&r, "\n  written to /run/db.json, mode 0640, user same as the agent, group 64099\n");
         run_done(&r);
-        assert_run(w, explain, "none", CTL_FAILED, "", "leasekeeper: none: no such secret\n");
+        assert_run(w, explain, "none", CTL_FAILED, "",
+                   "leasekeeper: none: no such secret; give a name from the status, a Vault path, or the absolute path "
+                   "of a destination\n");
 }
 
 static void units_that_load_it_as_a_credential_are_told(void **state)

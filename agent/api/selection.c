@@ -1,0 +1,52 @@
+/* agent/api/selection.c: finds secrets by name, Vault path or destination. */
+#include "agent/api/selection.h"
+
+#include <string.h>
+
+#include "agent/config/config.h"
+#include "agent/output/target.h"
+#include "common/mem.h"
+
+/* Return: new: the path without the "data/" of KV version 2, so that both of its forms compare equal. */
+static char *short_form(const struct store_mount *mount, const char *path)
+{
+        cleanup_free char *prefix = mount && mount->kv_version == 2 ? mem_printf("%sdata/", mount->path) : NULL;
+
+        if (mount && prefix && strncmp(path, prefix, strlen(prefix)) == 0)
+                return mem_printf("%s%s", mount->path, path + strlen(prefix));
+        return mem_strdup(path);
+}
+
+static bool is_read_from(const struct store_secret *s, const char *path)
+{
+        cleanup_free char *own = short_form(store_mount(s), store_config(s)->spec.path);
+        cleanup_free char *given = short_form(store_mount(s), path);
+
+        if (!strchr(given, '?')) /* Without ?version=N, a path selects every version. */
+                own[strcspn(own, "?")] = '\0';
+        return strcmp(own, given) == 0;
+}
+
+static bool is_written_to(struct store_secret *s, const char *destination)
+{
+        const struct dependency *d;
+
+        TAILQ_FOREACH (d, &store_dependents(s)->list, of_secret) {
+                if (d->target && d->target->has_file && strcmp(target_name(d->target), destination) == 0)
+                        return true;
+        }
+        return false;
+}
+
+json_t *selection_names(const struct store *store, const char *text)
+{
+        json_t *names;
+
+        if (store_find(store, text))
+                return json_pack("[s]", text);
+        names = json_array();
+        for (struct store_secret *s = store_next(store, NULL); s; s = store_next(store, s))
+                if (is_read_from(s, text) || is_written_to(s, text))
+                        json_array_append_new(names, json_string(store_name(s)));
+        return names;
+}
