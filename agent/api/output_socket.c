@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "agent/api/listener.h"
+#include "agent/api/operator_socket.h"
 #include "agent/api/socket.h"
 #include "agent/api/socket_audit.h"
 #include "agent/store/health.h"
@@ -15,6 +16,8 @@ struct socket_listener {
         const struct listener_kind *kind;
         void *self; /* NULL: nothing is left to close */
 };
+
+static const struct listener_kind for_operators = {.close = operator_socket_free};
 
 /* The service manager keeps listening on the socket of a closed listener, so its clients would wait forever. */
 struct closed_socket {
@@ -109,6 +112,7 @@ static int socket_start(const struct output_context *ctx, void **ret_self)
                 socket_stop(o);
                 return err;
         }
+        o->listeners[o->listeners_len++] = (struct socket_listener){&for_operators, operator_socket_new(o)};
         o->open_len = all->len;
         o->started_degraded = ctx->config->closed_reason != NULL;
         if (o->started_degraded)
@@ -128,6 +132,15 @@ static void socket_reconfigure(void *self, const struct config *config)
                         o->listeners[i].kind->reconfigure(o->listeners[i].self);
 }
 
+static void socket_on_new_state_dir(void *self)
+{
+        const struct output_socket *o = self;
+
+        for (size_t i = 0; i < o->listeners_len; i++)
+                if (o->listeners[i].kind == &for_operators && o->listeners[i].self)
+                        operator_socket_reopen(o->listeners[i].self);
+}
+
 static void socket_troubles(void *self, struct health *h)
 {
         const struct output_socket *o = self;
@@ -145,5 +158,6 @@ const struct output_kind output_socket = {
         .start = socket_start,
         .reconfigure = socket_reconfigure,
         .troubles = socket_troubles,
+        .on_new_state_dir = socket_on_new_state_dir,
         .stop = socket_stop,
 };

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "agent/api/listener.h"
+#include "agent/api/operator_socket.h"
 #include "agent/store/policy.h"
 #include "common/clock.h"
 #include "common/encoding.h"
@@ -121,6 +122,13 @@ static bool allows(const char *methods, const char *method)
         return at && len > 0 && (at == methods || at[-1] == ' ') && (at[len] == '\0' || at[len] == ',');
 }
 
+static bool is_for_operators(enum socket_endpoint endpoint)
+{
+        return endpoint == ENDPOINT_HEALTH || endpoint == ENDPOINT_METRICS || endpoint == ENDPOINT_STATUS ||
+               endpoint == ENDPOINT_EXPLAIN || endpoint == ENDPOINT_ROTATE || endpoint == ENDPOINT_RELOAD ||
+               endpoint == ENDPOINT_RELOGIN;
+}
+
 static void dispatch(struct socket_call *call, const struct route *routes, size_t routes_len)
 {
         const char *path = http_request_path(call->req), *segment = NULL;
@@ -177,6 +185,24 @@ static void on_unix_request(struct http_request *req, void *arg)
                 return;
         }
         dispatch(&call, unix_routes, array_len(unix_routes));
+}
+
+static void on_operator_request(struct http_request *req, void *arg)
+{
+        const struct peer *peer = http_conn_peer(http_request_conn(req));
+        struct socket_call call = {.o = arg, .req = req, .endpoint = ENDPOINT_NONE, .peer = peer};
+        const char *segment;
+        size_t len;
+
+        for (size_t i = 0; i < array_len(unix_routes); i++) {
+                const struct route *route = &unix_routes[i];
+
+                if (is_for_operators(route->endpoint) && fits(route->path, http_request_path(req), &segment, &len)) {
+                        dispatch(&call, route, 1);
+                        return;
+                }
+        }
+        socket_reply_error(&call, 404, "the operators' socket serves no secrets; add a listener \"unix\" block");
 }
 
 /* allowed_hosts keeps a web page from reading the port under a name of its own (DNS rebinding). */
@@ -287,6 +313,19 @@ void socket_serve(struct output_socket *o, const struct listener *l, int fd, boo
                 http_server_add_unix_listener(server_for_all(o), fd, &unix_with_quit);
         else
                 http_server_add_listener(l->metrics_only ? server_for_metrics(o) : server_for_all(o), fd, has_peers);
+}
+
+struct http_server *socket_serve_operators(struct output_socket *o, int fd)
+{
+        static const struct http_handler handler = {.on_request = on_operator_request, .refusal = refusal};
+        struct http_limits limits = unix_limits;
+        struct http_server *server;
+
+        limits.conns_kept = 0;
+        limits.conns_max = LIMITS_OPERATOR_CONNS;
+        server = http_server_new(o->ctx.loop, &limits, &handler, o);
+        http_server_add_listener(server, fd, true);
+        return server;
 }
 
 void socket_serve_port(struct output_socket *o, int fd, struct socket_port *port)

@@ -16,6 +16,8 @@ struct secret;
 #define CTL_FAILED 1
 #define CTL_MISUSE 2
 
+#define CTL_DEFAULT_SOCKET "/run/leasekeeper/agent.sock"
+
 #define CTL_BODY_MAX ((size_t)256 << 20) /* of a response or an event; nothing is reserved in advance */
 
 /* --- ctl_http.c --- */
@@ -44,6 +46,10 @@ int ctl_misuse(const char *what, const char *detail);                     /* the
 int ctl_write(const void *bytes, size_t len); /* to stdout, past stdio, which does not wipe. 0, -errno */
 int ctl_write_json(const char *json, size_t len);  /* the same; DEL and C1 controls become \u escapes, so the value is unchanged */
 int ctl_write_lines(const char *text, size_t len); /* the same; control characters other than newline and tab are escaped */
+
+/* --- ctl_find.c --- */
+/* Return: new: the default socket, or else the operators' socket of the only agent; NULL after printing why there is none. */
+char *ctl_find_agent(void);
 
 /* --- ctl_options.c --- */
 /*

@@ -7,10 +7,10 @@
 #include "agent/ctl/ctl.h"
 #include "common/sys/harden.h"
 #include "common/log.h"
+#include "common/mem.h"
 #include "common/sys/standalone.h"
 
 #define SOCKET_PATH_MAX 107 /* unix(7) */
-#define DEFAULT_SOCKET  "/run/leasekeeper/agent.sock"
 
 static const char usage[] =
         "usage: leasekeeper [-socket PATH] COMMAND\n"
@@ -36,9 +36,11 @@ static const char usage[] =
         "                            -on-change then defaults to ignore\n"
         "    -kill-after DURATION    time between SIGTERM and SIGKILL on a restart (default 30s)\n"
         "\n"
-        "  -socket PATH   the agent's socket; default: LEASEKEEPER_SOCKET, or " DEFAULT_SOCKET "\n"
+        "  -socket PATH   the agent's socket; default: LEASEKEEPER_SOCKET, or " CTL_DEFAULT_SOCKET ",\n"
+        "                 or the operators' socket of the only running agent\n"
         "  --help, --version\n"
         "\n"
+        "explain and rotate also take a Vault path or a destination as NAME.\n"
         "exit codes: 0 success, 1 failure, 2 usage error; exec: the program's own, 128 + signal, 126 cannot be run, "
         "127 not found\n";
 
@@ -56,12 +58,24 @@ static bool is_optional_name(char *const *args)
         return !args[0] || (!args[1] && args[0][0] != '-');
 }
 
+static char *found_socket;
+
+/* Call this after checking the arguments, so that a usage error is reported even if no agent is running. */
+static bool find_agent(const char **socket)
+{
+        if (!*socket)
+                *socket = found_socket = ctl_find_agent();
+        return *socket != NULL;
+}
+
 static int run_status(const char *socket, char *const *args)
 {
         static const struct option options[] = {{"json", no_argument, NULL, 'j'}, {0}};
         bool as_json = ctl_take_option(&args, options, NULL) == 'j';
 
-        return *args ? ctl_misuse("status takes only -json, not ", *args) : ctl_status(socket, as_json);
+        if (*args)
+                return ctl_misuse("status takes only -json, not ", *args);
+        return find_agent(&socket) ? ctl_status(socket, as_json) : CTL_FAILED;
 }
 
 static int run_explain(const char *socket, char *const *args)
@@ -73,6 +87,8 @@ static int run_explain(const char *socket, char *const *args)
 
         if (!is_optional_name(args))
                 return ctl_misuse("explain takes -user USER or -pid PID, and an optional NAME", "");
+        if (!find_agent(&socket))
+                return CTL_FAILED;
         return ctl_explain(socket, option == 'u' ? value : NULL, option == 'p' ? value : NULL, *args);
 }
 
@@ -95,31 +111,38 @@ static int run_rotate(const char *socket, char *const *args)
 
         if (!is_optional_name(args))
                 return ctl_misuse("rotate takes -no-wait and an optional NAME", "");
-        return ctl_rotate(socket, *args, wait);
+        return find_agent(&socket) ? ctl_rotate(socket, *args, wait) : CTL_FAILED;
 }
 
 static int run_reload(const char *socket, char *const *args)
 {
-        return *args ? ctl_misuse("reload takes no arguments, but got ", *args) : ctl_reload(socket);
+        if (*args)
+                return ctl_misuse("reload takes no arguments, but got ", *args);
+        return find_agent(&socket) ? ctl_reload(socket) : CTL_FAILED;
 }
 
 static int run_relogin(const char *socket, char *const *args)
 {
-        return *args ? ctl_misuse("relogin takes no arguments, but got ", *args) : ctl_relogin(socket);
+        if (*args)
+                return ctl_misuse("relogin takes no arguments, but got ", *args);
+        return find_agent(&socket) ? ctl_relogin(socket) : CTL_FAILED;
 }
 
 static int run_health(const char *socket, char *const *args)
 {
-        return *args ? ctl_misuse("health takes no arguments, but got ", *args) : ctl_health(socket);
+        if (*args)
+                return ctl_misuse("health takes no arguments, but got ", *args);
+        return find_agent(&socket) ? ctl_health(socket) : CTL_FAILED;
 }
 
 static const struct {
         const char *name;
         int (*run)(const char *socket, char *const *args);
+        bool reads_secrets; /* An operators' socket is of no use to it. */
 } commands[] = {
-        {"status", run_status},   {"explain", run_explain}, {"get", run_get},
-        {"watch", run_watch},     {"rotate", run_rotate},   {"reload", run_reload},
-        {"relogin", run_relogin}, {"health", run_health},   {"exec", ctl_exec},
+        {"status", run_status, false},   {"explain", run_explain, false}, {"get", run_get, true},
+        {"watch", run_watch, true},      {"rotate", run_rotate, false},   {"reload", run_reload, false},
+        {"relogin", run_relogin, false}, {"health", run_health, false},   {"exec", ctl_exec, true},
 };
 
 static int run(const char *socket, char *const *args)
@@ -131,7 +154,7 @@ static int run(const char *socket, char *const *args)
                         continue;
                 if (commands[i].run != ctl_exec) /* the program would inherit it */
                         harden_process();
-                return commands[i].run(socket, args + 1);
+                return commands[i].run(!socket && commands[i].reads_secrets ? CTL_DEFAULT_SOCKET : socket, args + 1);
         }
         return ctl_misuse("unknown command ", *args);
 }
@@ -156,6 +179,7 @@ static bool print_help_or_version(char *const *args)
 /* A full disk behind stdout is no success. */
 static int done(int code)
 {
+        found_socket = mem_free(found_socket);
         if (code == CTL_DONE && (fflush(stdout) == EOF || ferror(stdout)))
                 return ctl_fail("writing to stdout failed");
         return code;
@@ -171,8 +195,8 @@ int main(int argc, char **argv)
         harden_launcher();
         standalone_setup();
         json_setup();
-        if (!socket || !*socket)
-                socket = DEFAULT_SOCKET;
+        if (socket && !*socket)
+                socket = NULL;
         if (print_help_or_version(args))
                 return done(CTL_DONE);
         while (*args && **args == '-') {
@@ -182,7 +206,7 @@ int main(int argc, char **argv)
                         return option < 0 ? ctl_misuse("-socket requires a PATH", "")
                                           : ctl_misuse("unknown option ", *args);
         }
-        if (strlen(socket) > SOCKET_PATH_MAX)
+        if (socket && strlen(socket) > SOCKET_PATH_MAX)
                 return ctl_misuse("the socket path is longer than 107 bytes: ", socket);
         return done(run(socket, args));
 }

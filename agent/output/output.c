@@ -66,6 +66,9 @@ void outputs_forget_saved(struct outputs *o)
 {
         if (o)
                 targets_forget_saved(o->targets);
+        for (size_t i = 0; o && i < array_len(kinds); i++)
+                if (kinds[i]->on_new_state_dir)
+                        kinds[i]->on_new_state_dir(o->selves[i]);
 }
 
 bool outputs_are_current(const struct outputs *o)

@@ -39,6 +39,7 @@ struct output_kind {
         void (*troubles)(void *self, struct health *h);                  /* reports each thing that fails now. NULL: nothing can */
         /* The agent is to end: so is its program. Return: does it live still? Then on_program_end() follows. NULL: there is none */
         bool (*leave)(void *self);
+        void (*on_new_state_dir)(void *self); /* The state directory was lost and has been created again. May be NULL. */
         void (*stop)(void *self);                                        /* frees self */
 };
 

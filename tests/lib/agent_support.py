@@ -8,4 +8,4 @@ TEMPLATE = 'template {\n destination = "@/out"\n contents = "{{ (secret \\"datab
 
 def snapshot(directory: Path) -> dict[str, tuple[bytes, int, int]]:
     """Return the content, mode and modification time of every file in a directory."""
-    return {p.name: (p.read_bytes(), p.stat().st_mode, p.stat().st_mtime_ns) for p in directory.iterdir()}
+    return {p.name: (p.read_bytes(), p.stat().st_mode, p.stat().st_mtime_ns) for p in directory.iterdir() if not p.is_socket()}

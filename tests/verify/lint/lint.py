@@ -97,6 +97,7 @@ PATH_USERS = {
     "agent/agent_revoke.c": "unlink(s->path)",
     "agent/api/listener_credential.c": "unlink(self->path)",
     "agent/api/listener_unix.c": "unlink(l->address) unlink(path)",
+    "agent/api/operator_socket.c": "unlink(s->path)",
     "common/sys/unixsock.c": "chmod(path) unlink(path) unlink(path)",
     # Inputs that the configuration names, which only the operator may be able to change.
     "agent/config/config.c": "fs_read_whole(path) scandir(path)",

@@ -1,0 +1,225 @@
+"""An agent without a UNIX listener: its operators' socket, how leasekeeper finds it, and the messages about common mistakes."""
+
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import uuid
+from pathlib import Path
+
+import pytest
+from daemons import Agent, base_env, bin_dir, token_file
+from servers import Process, free_port, openssl, wait_until
+from stand import provision
+
+pytestmark = pytest.mark.vault
+
+# Replaces every directory that leasekeeper searches, and keeps the scratch directory ($1) at its path.
+ISOLATE = """top=$1 root=$2; shift 2
+mount -n --bind "$top" "$root$top"
+for d in /run /dev/shm; do case $top in "$d"/*) last=$d ;; *) mount -n --bind "$root$d" "$d" ;; esac; done
+mount -n --rbind "$root$last" "$last"
+for d in /home/vault /home/openbao /vault; do [ ! -d "$d" ] || mount -n -t tmpfs none "$d"; done
+exec "$@"
+"""
+
+
+def template(name, contents):
+    return f'template {{\n destination = "@/{name}"\n contents = {json.dumps(contents)}\n}}\n'
+
+
+class Host:
+    """Agents and commands that share a private /run and /dev/shm, so that they never find another test's agent."""
+
+    def __init__(self, scratch, bao):
+        self.scratch, self.bao, self.vault, self.kv = scratch, bao, bao.vault(), f"kv{uuid.uuid4().hex[:8]}"
+        self.root = Path(scratch.folder(self.kv, os.geteuid(), 0o755))
+        for path in ("run", "dev/shm", scratch.top[1:]):
+            (self.root / path).mkdir(parents=True)
+        (self.root / "dev/shm").chmod(0o1777)
+        self.enter = ["unshare", "-m", "--propagation", "private", "sh", "-ec", ISOLATE, "sh", scratch.top, str(self.root)]
+        provision.mount(self.vault, self.kv, "kv", {"version": "2"})
+        wait_until("the mount's upgrade", lambda: self.vault.raw("GET", f"{self.kv}/config")[0] == 200)
+        for name in "abc":
+            self.write(name, f"first-{name}")
+        self.permit("")
+        self.token = self.vault.write("auth/token/create", {"policies": [self.kv], "ttl": "1h"})["auth"]["client_token"]
+
+    def permit(self, rule):
+        rules = "".join(f'path "{self.kv}/data/{name}" {{ capabilities = ["read"] }}\n' for name in ("a", "b", "c", "absent"))
+        self.vault.write(f"sys/policies/acl/{self.kv}", {"policy": rules + rule})
+
+    def write(self, name, value):
+        self.vault.write(f"{self.kv}/data/{name}", {"data": {"value": value}})
+
+    def value(self, path):
+        return f'{{{{ (secret "{self.kv}/{path}").Data.data.value }}}}'
+
+    def agent(self, text="", isolated=False, user=None):
+        agent = Agent(self.scratch, self.bao.address, self.bao.ca_file, mode="agent", login=token_file(self.token), user=user)
+        agent.before = self.enter if isolated else []
+        agent.socket = str(agent.state / "operator.sock")
+        return agent.configure(text or template("out", self.value("a")), state_dir=not isolated)
+
+    def find(self, *words, user=None):
+        program = self.scratch.program(os.path.join(bin_dir(), "leasekeeper"), user or 0)
+        return run(*self.enter, *(self.scratch.ids.prefix(user) if user else []), program, *words)
+
+    def found_pid(self, user=None):
+        done = self.find("status", "-json", user=user)
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)["pid"]
+
+
+def run(*words):
+    return subprocess.run(words, capture_output=True, text=True, check=False, timeout=60, env=base_env())
+
+
+def ctl(agent, *words):
+    return run(os.path.join(bin_dir(), "leasekeeper"), "-socket", agent.socket, *words)
+
+
+@pytest.fixture
+def host(scratch, pair):
+    return Host(scratch, pair.bao)
+
+
+@pytest.mark.root
+def test_one_agent_is_found_and_several_are_listed(host):
+    assert "no operators' socket was found" in host.find("status").stderr
+    first = host.agent(isolated=True).start()
+    assert host.found_pid() == first.process.pid
+    assert host.find("status", user=host.scratch.ids.app).returncode == 1
+    (host.root / "run/unit").mkdir()
+    second = host.agent(isolated=True).start({"RUNTIME_DIRECTORY": "/run/unit"})
+    done = host.find("rotate")
+    listed = {int(pid): path for path, pid in re.findall(r"-socket (\S+) \(user root, PID (\d+)\)", done.stderr)}
+    assert done.returncode == 1 and set(listed) == {first.process.pid, second.process.pid}
+    assert host.find("-socket", listed[second.process.pid], "health").returncode == 0
+    first.stop(signal.SIGKILL)
+    (host.root / "run/link").symlink_to("unit")
+    assert host.found_pid() == second.process.pid
+    second.stop()
+    assert not list(host.root.glob("run/unit/*/operator.sock"))
+    first.start()
+    assert host.found_pid() == first.process.pid
+
+
+@pytest.mark.root
+def test_another_users_agent_in_a_shared_directory_is_only_listed(host):
+    user = host.scratch.ids.agent
+    agent = host.agent(isolated=True, user=user).start()
+    assert host.found_pid(user) == agent.process.pid
+    done = host.find("health")
+    assert done.returncode == 1 and f"-socket /dev/shm/leasekeeper-{user}/" in done.stderr
+    agent.stop()
+    (host.root / "run/unit").mkdir()
+    os.chown(host.root / "run/unit", user, user)
+    agent.start({"RUNTIME_DIRECTORY": "/run/unit"})
+    assert host.found_pid() == agent.process.pid
+
+
+@pytest.mark.root
+def test_default_socket_comes_first_even_if_its_agent_was_killed(host):
+    host.agent(isolated=True).start()
+    usual = host.agent(template("out", "x") + 'listener "unix" { address = "/run/leasekeeper/agent.sock" }', isolated=True).start()
+    assert host.found_pid() == usual.process.pid and "operators' socket" not in usual.log()
+    usual.stop(signal.SIGKILL)
+    done = host.find("health")
+    assert done.returncode == 1 and "nothing is listening" in done.stderr and "/operator.sock" in done.stderr
+
+
+def test_socket_serves_no_secret(host):
+    agent = host.agent()
+    agent.configure(f'secret "a" {{ path = "{host.kv}/a"  allow {{ user = "@UID" }} }}\napi_proxy {{ use_auto_auth_token = true }}\n'
+                    f'listener "tcp" {{ address = "127.0.0.1:{agent.metrics_port}"  tls_disable = true }}').start()
+    for path in ("secrets", "secrets/a", "watch?name=a", f"/v1/{host.kv}/data/a"):
+        assert "serves no secrets" in agent.ask("GET", path).text
+    for command in ("status", "explain", "health", "rotate", "reload"):
+        done = ctl(agent, command)
+        assert done.returncode == 0 and "first-a" not in done.stdout, done.stderr
+    assert agent.ask("POST", "relogin").status == 409  # A token file has no login.
+
+
+def test_agent_runs_without_the_socket(host):
+    agent = host.agent()
+    assert agent.run("-exit-after-auth") == 0 and "operators' socket" not in agent.log()
+    Path(agent.socket).touch()
+    agent.start()
+    assert "cannot open the operators' socket" in agent.log() and agent.read("out") == "first-a"
+
+
+def test_socket_returns_with_a_deleted_state_directory(host):
+    agent = host.agent().start()
+    shutil.move(agent.state, agent.dir / "gone")
+    host.write("a", "second-a")
+    agent.process.send(signal.SIGUSR1)
+    wait_until("the socket to return", lambda: agent.health() == 200)
+
+
+def test_explain_and_rotate_take_a_path_or_a_destination(host):
+    agent = host.agent(template("two", host.value("a") + host.value("data/b"))
+                       + f'secret "c" {{ path = "{host.kv}/c"  file "@/one" {{}} }}').start()
+    for text, expected in {f"{host.kv}/a": "a", f"{host.kv}/data/a": "a", f"{host.kv}/b": "b", f"{host.kv}/c": "c",
+                           f"{agent.dir}/two": "ab", f"{agent.dir}/one": "c"}.items():
+        assert sorted(re.findall(r"; from \S+/(\w)$", ctl(agent, "explain", text).stdout, re.M)) == list(expected), text
+    for command in ("explain", "rotate"):
+        assert "no such secret" in ctl(agent, command, host.kv).stderr
+    for name in "abc":
+        host.write(name, f"second-{name}")
+    done = ctl(agent, "rotate", f"{agent.dir}/two")
+    assert len(done.stdout.splitlines()) == 2, done
+    wait_until("both new values", lambda: agent.read("two") == "second-asecond-b")
+    assert "first-c" in agent.read("one")
+    ctl(agent, "rotate", f"{host.kv}/data/c")
+    wait_until("the third value", lambda: "second-c" in agent.read("one"))
+
+
+@pytest.mark.parametrize("call", ['secret "KV/denied?version=1"', 'secrets "KV/dir"', 'secrets "KV"', 'secret "KV/new" "key=x"'])
+def test_403_names_the_rule_that_fixes_it(host, call):
+    host.write("denied", "x")
+    agent = host.agent(template("out", f"{{{{ with {call.replace('KV', host.kv)} }}}}{{{{ end }}}}done")).start(ready=False)
+    agent.wait_log("(403)")
+    host.permit(re.search(r"policy needs (path .*? })", agent.log())[1])
+    assert agent.wait_file("out") == ["done"]
+
+
+def test_404_names_the_path(host):
+    agent = host.agent(template("out", host.value("absent"))).start(ready=False)
+    agent.wait_log("(404)")
+    assert f"{host.kv}/data/absent: there is nothing at this path" in agent.log()
+
+
+def test_login_at_a_missing_mount_names_it(scratch, pair):
+    agent = Agent(scratch, pair.bao.address, pair.bao.ca_file).configure(template("out", "x"))
+    agent.edit('"approle" {', '"approle" { mount_path = "auth/none"')
+    assert agent.run("-exit-after-auth") == 1 and "is enabled at auth/none" in agent.log()
+
+
+def test_no_value_causes_one_warning(host):
+    agent = host.agent(template("good", host.value("a")) + template("plain", '{{ (parseJSON "{}").key }}')
+                       + template("bad", host.value("a").replace(".data", "") + host.value("a"))).start()
+    host.write("a", "second-a")
+    agent.process.send(signal.SIGUSR1)
+    wait_until("a second rendering", lambda: agent.read("bad") == "<no value>second-a")
+    warnings = re.findall(r'/(\w+): the output contains "<no value>"(.*)', agent.log())
+    assert sorted((name, ".Data.data" in text) for name, text in warnings) == [("bad", True), ("plain", False)]
+
+
+def test_unknown_ca_names_ca_cert(scratch, pair):
+    Agent(scratch, pair.bao.address).configure(template("out", "x")).start(ready=False).wait_log("in ca_cert")
+
+
+def test_self_signed_certificate_names_ca_cert(scratch, tmp_path):
+    key, certificate, address = str(tmp_path / "key"), str(tmp_path / "certificate"), f"127.0.0.1:{free_port()}"
+    openssl("req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=vault", "-addext", "subjectAltName=IP:127.0.0.1",
+            "-keyout", key, "-out", certificate)
+    server = Process("openssl", ["openssl", "s_server", "-www", "-accept", address, "-key", key, "-cert", certificate],
+                     str(tmp_path / "log"))
+    try:
+        server.wait_for("the server to listen", lambda: "ACCEPT" in server.log_text())
+        Agent(scratch, f"https://{address}").configure(template("out", "x")).start(ready=False).wait_log("in ca_cert")
+    finally:
+        server.stop()
