@@ -13,7 +13,7 @@ DOC_DIR     := $(PREFIX)/share/doc/leasekeeper
 DOC_PAGES   := README.md $(wildcard docs/*.md)
 DOC_EXAMPLES := $(wildcard docs/examples/*.*) app/schema.sql compose/vault/provision.py compose/stack.yaml \
         $(wildcard compose/orchestrators/*.* compose/prometheus/rules/*.yml compose/grafana/dashboards/*.json) \
-        systemd/leasekeeper-hooks.rules systemd/leasekeeperd-hooks.conf
+        systemd/leasekeeper-hooks.rules systemd/leasekeeperd-hooks.conf systemd/vault-agent-switch.conf
 # The pages are installed side by side. A link to a shipped example follows it; any other link into the source tree becomes text.
 DOC_LINKS   := s,\]\(docs/,](,g; $(foreach f,$(DOC_EXAMPLES),s,\]\((\.\./)?$(f)\),](examples/$(notdir $(f))),g;) \
         s,\]\(\.\./README,](README,g; s,\[([^]]*)\]\(\.\./[^)]*\),\1,g

@@ -185,7 +185,7 @@ NIGHTLY = [
     alone("test-cluster", 30, "build deps", cluster("", "")),
     alone("test-cluster-real", 30, "build deps deps-vault deps-mysql", cluster(f"{VAULT} {MYSQL}", "vault or mysql")),
     alone("test-oldest", 30, "build deps", "tests/deploy/oldest/run.sh", f"BIN_DIR=\"$PWD/build/oldest/out\" {integration('smoke')}"),
-    alone("test-deploy-more", 60, "build deps", deploy("nightly and not sid")),
+    alone("test-deploy-more", 60, "build deps deps-vault", deploy("nightly and not sid")),
     alone("test-deploy-sid", 60, "build deps", deploy("sid")),
     alone("static-quick", 30, "build static-build deps",
           f"{MAKE} static-bin && BIN_DIR=\"$PWD/build/static/bin\" {integration('quick or real_time')}"),
@@ -203,7 +203,7 @@ NIGHTLY = [
 WHOLE = [
     suite("integration", 45, "build deps", integration("" if IS_PICKED else "not slow")),
     suite("test-pools", 60, "build deps-test", pools("")),
-    suite("test-deploy", 90, "build deps", deploy("")),
+    suite("test-deploy", 90, "build deps deps-vault", deploy("")),
     suite("test-static", 60, "static-build deps", static("")),
 ]
 
