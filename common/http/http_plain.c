@@ -37,14 +37,32 @@ static int plain_peek(struct transport *t)
         return errno == EAGAIN ? TRANSPORT_READABLE : -errno;
 }
 
+/* Shortens the message to at most max bytes. If its first part is longer, the message then points to `first`. */
+static void shorten(struct msghdr *msg, size_t max, struct iovec *first)
+{
+        size_t parts = 0;
+
+        while (parts < msg->msg_iovlen && msg->msg_iov[parts].iov_len <= max)
+                max -= msg->msg_iov[parts++].iov_len;
+        if (parts == 0) {
+                *first = (struct iovec){msg->msg_iov[0].iov_base, max};
+                msg->msg_iov = first;
+                parts = 1;
+        }
+        msg->msg_iovlen = parts;
+}
+
 static ssize_t plain_write(struct transport *t, const struct iovec *iov, int n)
 {
         struct msghdr msg = {.msg_iovlen = (size_t)n};
+        struct iovec first;
         ssize_t sent;
 
         memcpy(&msg.msg_iov, &iov, sizeof(iov)); /* sendmsg(2) only reads it */
+        if (t->piece_max > 0)
+                shorten(&msg, t->piece_max, &first);
         do
-                sent = sendmsg(t->fd, &msg, MSG_NOSIGNAL);
+                sent = sendmsg(t->fd, &msg, MSG_NOSIGNAL | (t->piece_max > 0 ? MSG_EOR : 0));
         while (sent < 0 && errno == EINTR);
         if (sent >= 0)
                 return sent;

@@ -141,14 +141,14 @@ static void note_address(struct http_conn *c, const struct sockaddr_storage *fro
 }
 
 /* Socket buffers count against the process's cgroup, and by default each connection can fill hundreds of KiB. */
-static void limit_send_buffer(const struct http_server *s, int fd, const struct sockaddr_storage *from)
+static void limit_send_buffer(struct http_conn *c, const struct sockaddr_storage *from)
 {
-        if (!s->limits.budget || s->conns <= ROOMY_CONNS)
+        if (!c->server->limits.budget || c->server->conns <= ROOMY_CONNS)
                 return;
-        if (from->ss_family == AF_UNIX)
-                (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &(int){SMALL_SEND_BUFFER}, sizeof(int));
-        else
-                (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){SMALL_SEND_BUFFER}, sizeof(int));
+        (void)setsockopt(c->io.transport.fd, SOL_SOCKET, SO_SNDBUF, &(int){SMALL_SEND_BUFFER}, sizeof(int));
+        /* TCP fills a packet of 64 KiB whatever the limit. Several must fit, or each would wait for a delayed ACK. */
+        if (from->ss_family != AF_UNIX)
+                c->io.transport.piece_max = SMALL_SEND_BUFFER / 2;
 }
 
 static bool is_shortage(int error)
@@ -180,7 +180,7 @@ static int accept_one(struct http_listener *l, int fd, const struct sockaddr_sto
         }
         c = conn_new(s, fd, l->tls, peer, rank, place == SHARE_KEPT);
         note_address(c, from);
-        limit_send_buffer(s, fd, from);
+        limit_send_buffer(c, from);
         c->on_loopback = l->on_loopback;
         c->data = l->data;
         if (place != SHARE_NONE && s->handler.on_accept)

@@ -40,6 +40,7 @@ struct transport_kind {
 struct transport { /* the server embeds one in each connection; transport_*() fills it in */
         const struct transport_kind *kind;
         int fd; /* -1: closed */
+        size_t piece_max; /* The most bytes in one packet of a plain socket; 0: no limit. */
 
         /* TLS alone */
         const struct http_tls *tls;

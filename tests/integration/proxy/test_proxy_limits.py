@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import http.client
 import json
 import os
 import re
@@ -12,6 +13,7 @@ from pathlib import Path
 
 import pytest
 from daemons import UnixConnection, ask
+from ports import free_port
 from scene import forever, secret
 from servers import wait_until
 
@@ -86,6 +88,21 @@ def test_largest_body_passes_and_a_larger_one_gets_413(scene, limits, size):
     assert [call(scene, "big", form).text == response for form in (body, iter([body.encode()]))] == [True] * 2
     assert [request.body in (body, body.encode()) for request in scene.vault.requests("kv/big")] == [True] * 2
     assert [call(scene, "big", form).status for form in (body + "x", iter([body.encode()] * 2))] == [413] * 2
+
+
+def test_unread_response_takes_little_kernel_memory_among_many_connections(scene):
+    port = free_port()
+    start(scene, f'listener "tcp" {{ address = "127.0.0.1:{port}" }}\n')
+    text = serve(scene, "file", document(MIB))
+    with contextlib.ExitStack() as stack:
+        assert {keep_open(scene, stack, "/v1/kv/sink") for _ in range(16)} == {204}
+        connection = stack.enter_context(contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)))
+        connection.request("GET", "/v1/kv/file")
+        response = connection.getresponse()
+        assert call(scene, "sink").status == 204  # The agent has now written all that the kernel takes at once.
+        queued = re.search(rf":{port:04X} \S+ 01 (\w+):", Path("/proc/net/tcp").read_text())[1]
+        assert int(queued, 16) < 16384
+        assert response.read().decode() == text
 
 
 def test_limits_are_checked_and_need_a_restart(scene):
