@@ -168,6 +168,12 @@ static void look_at_file(struct config_reader *r, const struct hcl_node *at, con
                             "%s %.200s: %s; the agent can start only with a login saved in state_dir, so put a new "
                             "file there",
                             s->name, path, file_trouble(found));
+        else if (found == -ENOENT && s->what & SETTING_CONSUMED)
+                config_warn(r, at,
+                            "%s %.200s: %s; unless Leasekeeper has saved a token, the login waits for it. Vault Agent "
+                            "deletes this file after reading it by default, so deliver a new one after stopping Vault "
+                            "Agent",
+                            s->name, path, file_trouble(found));
         else if (found < 0 && r->compat && found != -EINVAL)
                 config_warn(r, at, "%s %.200s: %s; the login waits for it", s->name, path, file_trouble(found));
         else if (found < 0)
