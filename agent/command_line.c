@@ -23,6 +23,11 @@ static const char usage[] =
         "  -config PATH       a file, or a directory of *.hcl and *.json files\n"
         "  -check             check the configuration and exit: 0 if it is valid, 1 if it has errors\n"
         "  -check=syntax      the same, without checking users, groups, tmpfs and credential files\n"
+        "  -check=live        also log in, which spends one use of a secret ID, and show how each output would "
+        "change;\n"
+        "                     nothing is written. Exit with 1 if something would fail, or 3 if something differs\n"
+        "  -check-token-file FILE\n"
+        "                     with -check=live: use this token instead of logging in\n"
         "  -exit-after-auth   exit with 0 once all required secrets are published, or with 1 if the login is refused\n"
         "  -log-level LEVEL   error, warn, info (default), debug, trace\n"
         "  -log-format FORMAT standard (default; plain text) or json\n"
@@ -41,6 +46,7 @@ static const char usage[] =
 enum {
         OPTION_CONFIG = 256,
         OPTION_CHECK,
+        OPTION_CHECK_TOKEN_FILE,
         OPTION_LOG_LEVEL,
         OPTION_LOG_FORMAT,
         OPTION_SELF,
@@ -51,6 +57,7 @@ enum {
 static const struct option options[] = {
         {"config", required_argument, NULL, OPTION_CONFIG},
         {"check", optional_argument, NULL, OPTION_CHECK},
+        {"check-token-file", required_argument, NULL, OPTION_CHECK_TOKEN_FILE},
         {"log-level", required_argument, NULL, OPTION_LOG_LEVEL},
         {"log-format", required_argument, NULL, OPTION_LOG_FORMAT},
         {"self", optional_argument, NULL, OPTION_SELF},
@@ -114,13 +121,15 @@ bool command_line_print_help(int argc, char **argv)
 
 static int set_check(struct command_line *cl, const char *value)
 {
-        if (value && strcmp(value, "syntax") != 0)
-                return usage_error("-check takes no value or =syntax, not =%s", value);
+        bool is_live = value && strcmp(value, "live") == 0;
+
+        if (value && !is_live && strcmp(value, "syntax") != 0)
+                return usage_error("-check takes no value, =syntax or =live, not =%s", value);
         if (cl->command == COMMAND_POLICY)
                 return usage_error("policy takes only -config PATH");
         if (cl->command == COMMAND_REVOKE)
                 return usage_error("token revoke does not take -check");
-        cl->command = value ? COMMAND_CHECK_SYNTAX : COMMAND_CHECK;
+        cl->command = is_live ? COMMAND_CHECK_LIVE : value ? COMMAND_CHECK_SYNTAX : COMMAND_CHECK;
         cl->flags.is_check = true;
         return 0;
 }
@@ -161,6 +170,7 @@ static int set_option(struct parser *p, const struct option *option, const char 
                 return 0; /* Vault Agent accepts -log-level=$UNSET_VARIABLE. */
         switch (option->val) {
         case OPTION_CONFIG: p->cl->paths[p->cl->paths_len++] = value; return 0;
+        case OPTION_CHECK_TOKEN_FILE: p->cl->check_token_file = value; return 0;
         case OPTION_LOG_LEVEL:
                 flags->has_log_level = log_level_parse(value, &flags->log_level) == 0;
                 return flags->has_log_level
@@ -248,6 +258,8 @@ int command_line_parse(int argc, char **argv, struct command_line *ret)
         code = parse_options(&p, argc - words, argv + words);
         if (code != 0)
                 return code;
+        if (ret->check_token_file && ret->command != COMMAND_CHECK_LIVE)
+                return usage_error("-check-token-file needs -check=live");
         if (ret->command == COMMAND_REVOKE)
                 return p.is_self ? 0 : usage_error("token revoke supports only -self");
         return ret->paths_len > 0 ? 0 : usage_error("-config PATH is missing");

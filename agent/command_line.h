@@ -10,6 +10,7 @@ enum command {
         COMMAND_RUN,
         COMMAND_CHECK,
         COMMAND_CHECK_SYNTAX,
+        COMMAND_CHECK_LIVE,
         COMMAND_POLICY,
         COMMAND_REVOKE, /* token revoke -self */
 };
@@ -18,6 +19,7 @@ struct command_line {
         enum command command;
         const char **paths; /* The array is new; the strings are borrowed from argv. */
         size_t paths_len;
+        const char *check_token_file; /* Borrowed from argv, or NULL. */
         struct config_flags flags;
 };
 

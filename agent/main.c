@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "agent/agent.h"
+#include "agent/check/check.h"
 #include "agent/command_line.h"
 #include "agent/config/config.h"
 #include "agent/config/config_environment.h"
@@ -58,7 +59,10 @@ static int check(const struct command_line *cl)
 
         print_findings(&findings);
         summary = config_findings_summary(&findings);
-        puts(summary);
+        if (code == 0 && cl->command == COMMAND_CHECK_LIVE)
+                code = check_live(config, cl->check_token_file);
+        else
+                puts(summary);
         config_findings_done(&findings);
         config_free(config);
         return code;

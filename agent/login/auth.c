@@ -634,6 +634,28 @@ void auth_start(struct auth *a)
         loop_defer(a->loop, tell_refused_before, a);
 }
 
+static void on_tried(const struct login_result *result, void *arg)
+{
+        struct auth *a = arg;
+
+        a->login = NULL;
+        if (result->end != LOGIN_OK)
+                set_error(a, "%s", result->error);
+        a->wake(a->wake_arg);
+}
+
+void auth_try_login(struct auth *a)
+{
+        bool unused;
+
+        a->login = login_start(a->loop, a->link, &a->record, on_tried, a, &unused);
+}
+
+struct token *auth_tried_token(const struct auth *a)
+{
+        return tokens_get(a->record.tokens, TOKEN_CANDIDATE);
+}
+
 void auth_load(struct auth *a)
 {
         auth_record_load(&a->record);

@@ -33,6 +33,12 @@ struct auth *auth_free(struct auth *a);
 void auth_load(struct auth *a);  /* what the state holds, before anything is asked */
 void auth_start(struct auth *a); /* the token of the state is used at once, and looked up; without one: logs in */
 /*
+ * Instead of auth_start(): logs in once, and then calls the function of auth_on_progress(), with auth_error() set after a failure.
+ * No credential file is removed, and the token is never renewed or replaced.
+ */
+void auth_try_login(struct auth *a);
+struct token *auth_tried_token(const struct auth *a); /* Borrowed: the token of that login, or NULL. */
+/*
  * Call it between auth_load() and auth_start(). An aged saved token is then renewed or replaced before auth_token() returns one.
  * Unless the identity changes, a token that is replaced is left to expire, because the leases of earlier runs depend on it.
  */

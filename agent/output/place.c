@@ -113,8 +113,7 @@ static int write_content(const struct place *p, const struct fs_file *files, siz
         return r < 0 ? r : write_directory(p, files, len);
 }
 
-/* Return: new, or NULL if the agent may give a file to this owner. */
-static char *explain_owner(const struct fs_owner *owner)
+char *place_explain_owner(const struct fs_owner *owner)
 {
         if (geteuid() == 0)
                 return NULL;
@@ -141,7 +140,7 @@ int place_write(const struct place *p, const struct fs_file *files, size_t len, 
                         err = write_content(p, files, len, ret_receipt, ret_error);
         }
         if (err == -EPERM)
-                *ret_error = explain_owner(&p->owner);
+                *ret_error = place_explain_owner(&p->owner);
         return err;
 }
 

@@ -30,6 +30,7 @@ struct place_receipt { /* What place_stamp() with PLACE_ALL would return just af
  * Return: 0; PLACE_SAME; -errno, with more about it in ret_error (new) or NULL there.
  */
 int place_write(const struct place *p, const struct fs_file *files, size_t len, struct place_receipt *ret_receipt, char **ret_error);
+char *place_explain_owner(const struct fs_owner *owner); /* New: why the agent cannot give a file to this owner, or NULL. */
 int place_remove(const char *path, bool is_directory); /* 0 also where there is nothing */
 /*
  * Return: a number that changes when the file, or a file in the directory, is replaced or modified, or when one of the given

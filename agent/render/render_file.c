@@ -208,11 +208,16 @@ static void warn_of_changes(const struct render_file *f, const struct old_file *
                          name);
 }
 
+static bool is_regular(const struct old_file *old)
+{
+        return old->kind == OLD_TRUSTED || old->kind == OLD_PLANTED;
+}
+
 static int replace(const struct render_file *f, const struct old_file *old, const void *bytes, size_t len,
                    char **ret_error)
 {
         const struct fs_owner owner = owner_of(f, old);
-        bool exists = old->kind == OLD_TRUSTED || old->kind == OLD_PLANTED;
+        bool exists = is_regular(old);
         int r = 0;
 
         if (exists && !f->append && is_same(f, &old->st, bytes, len))
@@ -237,18 +242,38 @@ static struct fs_owner complete_as_vault_agent(struct fs_owner owner)
         return both.uid != geteuid() || both.gid != getegid() ? both : owner;
 }
 
-int render_file_write(const struct render_file *f, const void *bytes, size_t len, char **ret_error)
+/* writeToFile also creates the directories that a link of root or the agent names. The result borrows ret_path (new or NULL). */
+static struct render_file resolve(const struct render_file *f, char **ret_path)
 {
-        /* writeToFile also creates the directories that a link of root or the agent names. */
-        cleanup_free char *behind = f->is_write_to_file ? fs_follow_links(f->path) : NULL;
-        struct old_file old = {.kind = OLD_NONE};
         struct render_file file = *f;
-        int r;
 
-        if (behind)
-                file.path = behind;
+        if (f->is_write_to_file)
+                file.path = *ret_path = fs_follow_links(f->path);
         if (f->is_write_to_file && config_flags()->compat)
                 file.owner = complete_as_vault_agent(f->owner);
+        return file;
+}
+
+int render_file_plan(const struct render_file *f, const void *bytes, size_t len, struct fs_owner *ret_owner)
+{
+        cleanup_free char *behind = NULL;
+        const struct render_file file = resolve(f, &behind);
+        struct old_file old = {.kind = OLD_NONE};
+        int r = examine(&file, &old);
+
+        if (r < 0)
+                return r;
+        *ret_owner = owner_of(&file, &old);
+        return is_regular(&old) && is_same(&file, &old.st, bytes, len) ? RENDER_FILE_SAME : 0;
+}
+
+int render_file_write(const struct render_file *f, const void *bytes, size_t len, char **ret_error)
+{
+        cleanup_free char *behind = NULL;
+        const struct render_file file = resolve(f, &behind);
+        struct old_file old = {.kind = OLD_NONE};
+        int r;
+
         if (fs_is_device(f->path)) {
                 if (fs_is_null(f->path))
                         return len > 0 ? 0 : RENDER_FILE_SAME;

@@ -20,5 +20,7 @@ struct render_file {
 
 /* Return: 0; RENDER_FILE_SAME; -errno, ret_error (new) says more. */
 int render_file_write(const struct render_file *f, const void *bytes, size_t len, char **ret_error);
+/* Writes nothing. Returns 0 with the owner and mode that the new file would have, RENDER_FILE_SAME or -errno. */
+int render_file_plan(const struct render_file *f, const void *bytes, size_t len, struct fs_owner *ret_owner);
 
 #endif

@@ -58,6 +58,17 @@ static void fill(const struct template_ask *ask, const struct store_version *v, 
         ret->data_len = secret_len(data);
 }
 
+static bool is_allowed(const struct template_ask *ask, const struct spec *spec, char **ret_error)
+{
+        if (spec->parameters && secret_len(spec->parameters) == 0)
+                *ret_error = mem_printf("%s: the arguments are longer than 1 MiB; shorten them", ask->path);
+        else if (spec_gives_token(spec))
+                *ret_error = mem_printf("%s returns a Vault token, and the agent never hands out tokens", ask->path);
+        else
+                return true;
+        return false;
+}
+
 /* Return: the secret that answers the request. NULL, with ret_error (new): no template may have that. */
 static struct store_secret *resolve(const struct render_pass *p, const struct template_ask *ask, char **ret_error)
 {
@@ -66,11 +77,7 @@ static struct store_secret *resolve(const struct render_pass *p, const struct te
         struct store_secret *s = NULL, *successor = NULL;
         struct spec spec = render_spec_of(ask);
 
-        if (spec.parameters && secret_len(spec.parameters) == 0)
-                *ret_error = mem_printf("%s: the arguments are longer than 1 MiB; shorten them", ask->path);
-        else if (spec_gives_token(&spec))
-                *ret_error = mem_printf("%s returns a Vault token, and the agent never hands out tokens", ask->path);
-        else
+        if (is_allowed(ask, &spec, ret_error))
                 s = control->resolve(&spec, &successor, arg);
         if (successor)
                 (void)dependency_add(&p->render->target, successor);
@@ -119,6 +126,23 @@ static int answer(void *context, const struct template_ask *ask, struct template
         return 1;
 }
 
+static int answer_preview(void *context, const struct template_ask *ask, struct template_reply *ret, char **ret_error)
+{
+        __attribute__((cleanup(spec_done))) struct spec spec = render_spec_of(ask);
+        struct render_pass *p = context;
+        const struct store_version *v;
+
+        p->preview->on_path(p, ask->path);
+        if (!is_allowed(ask, &spec, ret_error))
+                return -EACCES;
+        v = p->preview->secret(p, &spec);
+        if (!v)
+                return 0;
+        fill(ask, v, ret);
+        p->has_secret = true;
+        return 1;
+}
+
 /* --- files --- */
 
 bool render_refuses(const struct store *store, const void *bytes, size_t len)
@@ -151,7 +175,8 @@ static int file(void *context, const char *path, struct secret **ret_content, ch
         struct stat st;
         int fd, r;
 
-        p->before_read(p->render, path);
+        if (p->before_read)
+                p->before_read(p->render, path);
         add_path(&p->files, &p->files_len, path);
         r = fd = fs_open(path, O_RDONLY, FS_FOLLOW | FS_FOLLOW_OWNERS, &st);
         if (fd >= 0 && p->cfg->sandbox && !fs_is_inside(fd, path, p->cfg->sandbox))
@@ -197,6 +222,10 @@ static int write_file(void *context, const struct template_write *w, char **ret_
         if (*path != '/')
                 config_make_absolute(&path);
         f.path = path;
+        if (p->preview) {
+                p->preview->write(p, shown(p, w->path), &f, w->bytes, w->len);
+                return 0;
+        }
         behind = fs_follow_links(path);
         place_sweep(p->swept, behind);
         r = render_file_write(&f, w->bytes, w->len, shown(p, w->path) == w->path ? ret_error : &unused);
@@ -232,7 +261,7 @@ static uint64_t now(void *context)
 int render_pass_run(struct render_pass *p, struct secret **ret_output, char **ret_error)
 {
         const struct template_world world = {.context = p,
-                                             .answer = answer,
+                                             .answer = p->preview ? answer_preview : answer,
                                              .file = file,
                                              .environment = environment,
                                              .check_variable = check_variable,

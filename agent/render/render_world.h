@@ -7,10 +7,23 @@
 
 struct render;
 struct render_config;
+struct render_file;
+struct render_pass;
+struct spec;
 struct store;
+struct store_version;
+
+/* Replaces the two effects that a template can have: requests to Vault, and writeToFile. */
+struct render_preview {
+        void (*on_path)(struct render_pass *p, const char *path); /* A Vault path, as the template's errors would quote it. */
+        const struct store_version *(*secret)(struct render_pass *p, const struct spec *spec); /* Borrowed; NULL if it is missing. */
+        /* name is the file's path, unless that may be a secret. */
+        void (*write)(struct render_pass *p, const char *name, const struct render_file *f, const char *bytes, size_t len);
+};
 
 struct render_pass { /* one execution */
         struct store *store;
+        const struct render_preview *preview; /* If it is set, render, swept and before_read are NULL. */
         struct render *render;
         const struct render_config *cfg;
         json_t *swept; /* for place_sweep() */

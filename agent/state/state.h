@@ -18,6 +18,8 @@ char *state_find_later_format(const char *dir, uint64_t *ret_format);
  * Return: new: {"secrets":{NAME:SPEC}, "files":{PATH:true}, "role":TEXT}; NULL if it holds no login of this user and identity.
  */
 json_t *state_inventory(const char *dir, const char *identity);
+/* Returns what state_load_tokens() would (new), or NULL, without locking or changing dir, which must belong to this user. */
+json_t *state_peek_tokens(const char *dir, const char *identity);
 
 /*
  * Is what was saved for one identity good for another? All but the address is the same, and of the addresses one: the nodes of a cluster may

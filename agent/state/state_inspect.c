@@ -132,3 +132,17 @@ json_t *state_inventory(const char *dir, const char *identity)
         note_each(dir, "owed-", note_template, inventory);
         return inventory;
 }
+
+json_t *state_peek_tokens(const char *dir, const char *identity)
+{
+        cleanup_free char *path = mem_printf("%s/tokens.json", dir);
+        cleanup_json json_t *top = NULL;
+        const char *saved;
+        struct stat st;
+
+        if (stat(dir, &st) < 0 || st.st_uid != geteuid())
+                return NULL;
+        top = first_value(path);
+        saved = json_str(top, "identity");
+        return saved && state_identity_fits(saved, identity) ? json_incref(json_object_get(top, "content")) : NULL;
+}

@@ -1,0 +1,151 @@
+/*
+ * agent/check/check.c: -check=live. It starts none of the parts that act: no keeper, output, listener, runner, log file or
+ * state directory. Every request after the login passes check_session_send(), which refuses those that could change Vault.
+ */
+#include "agent/check/check.h"
+
+#include <string.h>
+
+#include "agent/api/listener.h"
+#include "agent/check/check_host.h"
+#include "agent/check/check_session.h"
+#include "agent/check/check_template.h"
+#include "agent/check/check_vault.h"
+#include "agent/format/format.h"
+#include "agent/login/entrance.h"
+#include "common/json/env_text.h"
+#include "common/mem.h"
+#include "common/secret.h"
+
+struct check {
+        const struct config *config;
+        struct check_session *session;
+        struct check_vault *vault;
+        struct check_report report;
+};
+
+/* Returns the secret's data, or NULL after noting why there is none. */
+static const struct secret *data_of(struct check *c, const struct config_secret *cfg, struct check_row *row)
+{
+        const struct check_secret *s = check_vault_secret(c->vault, cfg);
+
+        if (!s->version.data)
+                check_note(row, s->verdict, "%s%s%s", s->reason, s->detail ? "; " : "", s->detail ? s->detail : "");
+        return s->version.data;
+}
+
+static void compare(struct check_row *row, const char *path, const struct fs_owner *owner, const char *bytes,
+                    size_t len)
+{
+        bool is_same = false;
+
+        if (fs_same_content(path, bytes, len, owner, &is_same) == 0 && is_same)
+                row->verdict = CHECK_IDENTICAL;
+        else
+                check_difference(row, path, owner, bytes, len);
+}
+
+/* Only certificates have directory blocks, and they are never issued here. */
+static void check_file(struct check *c, const struct config_secret *cfg, const struct config_output *o)
+{
+        struct check_row *row = check_row_new(&c->report, "%s", o->path);
+        const struct format_settings settings = {o->field, o->password_file};
+        const struct fs_owner owner = {o->uid, o->gid, o->mode};
+        const struct secret *data = data_of(c, cfg, row);
+        cleanup_free char *error = NULL;
+        struct formatted text;
+        int r = data ? format_build(o->format, data, &settings, &text, &error) : 0;
+
+        if (r < 0) {
+                check_note(row, CHECK_FAILS, "%s", error ? error : fs_strerror(r));
+        } else if (data) {
+                compare(row, o->path, &owner, secret_bytes(text.files[0].text), secret_len(text.files[0].text));
+                formatted_done(&text);
+        }
+        check_writable(row, o->path, &owner, CHECK_CREATES_PARENTS | (o->is_directory ? CHECK_IS_DIRECTORY : 0));
+}
+
+static void check_credential(struct check *c, const struct config_secret *cfg, const struct credential_rule *rule)
+{
+        struct check_row *row = check_row_new(&c->report, "credential \"%s\"", rule->id);
+        const struct secret *data = data_of(c, cfg, row);
+        cleanup_secret struct secret *text = NULL;
+        struct json_text object, value;
+        char unused[1];
+
+        if (!data || !rule->field)
+                return;
+        if (json_text_read(secret_bytes(data), secret_len(data), &object, unused, 0) == 0 &&
+            json_text_find(object, rule->field, &value))
+                text = env_text_value(value);
+        if (secret_len(text) == 0)
+                check_note(row, CHECK_FAILS, "the field \"%s\" is missing or empty", rule->field);
+}
+
+static void check_block(struct check *c, const struct config_secret *cfg)
+{
+        const struct listeners *listeners = config_part(c->config, &listener_part);
+
+        if (cfg->allow_len > 0 || cfg->hooks.len > 0 || cfg->outputs_len == 0) {
+                struct check_row *row = check_row_new(&c->report, "%s \"%s\"",
+                                                      cfg->spec.certificate ? "certificate" : "secret", cfg->name);
+
+                (void)data_of(c, cfg, row);
+                check_hooks(row, &cfg->hooks);
+        }
+        for (size_t i = 0; i < cfg->outputs_len; i++)
+                check_file(c, cfg, &cfg->outputs[i]);
+        for (size_t i = 0; i < listeners->rules_len; i++)
+                if (strcmp(listeners->rules[i].secret, cfg->name) == 0)
+                        check_credential(c, cfg, &listeners->rules[i]);
+}
+
+static void check_sink(struct check *c, const struct config_sink *sink)
+{
+        const struct fs_owner owner = {sink->uid, sink->gid, sink->mode};
+        struct check_row *row;
+
+        if (fs_is_device(sink->path) || config_auth_uses_file(&c->config->auth, sink->path))
+                return;
+        row = check_row_new(&c->report, "%s", sink->path);
+        compare(row, sink->path, &owner, CONFIG_PLACEHOLDER, strlen(CONFIG_PLACEHOLDER));
+        if (row->verdict == CHECK_DIFFERS)
+                check_note(row, CHECK_DIFFERS, "the sink would hold a placeholder instead of a token");
+        check_writable(row, sink->path, &owner, 0);
+}
+
+static bool refuses(const void *bytes, size_t len, void *arg)
+{
+        const struct check *c = arg;
+
+        return entrance_refuses(check_session_auth(c->session), &c->config->auth, bytes, len);
+}
+
+int check_live(const struct config *config, const char *token_file)
+{
+        static const struct store_control control = {.refuses = refuses};
+        const char *pid_file = config->process.pid_file;
+        struct check c = {.config = config};
+        struct store *store = store_new();
+
+        fs_reserve(config->state_dir);
+        store_set_control(store, &control, &c);
+        c.session = check_session_open(config, token_file, check_row_new(&c.report, "login"));
+        c.vault = check_vault_new(c.session);
+        for (size_t i = 0; i < config->secrets_len; i++)
+                check_block(&c, &config->secrets[i]);
+        check_templates(config, c.vault, store, &c.report);
+        for (size_t i = 0; i < config->sinks_len; i++)
+                check_sink(&c, &config->sinks[i]);
+        if (pid_file)
+                check_writable(check_row_new(&c.report, "%s", pid_file), pid_file,
+                               &(struct fs_owner){(uid_t)-1, (gid_t)-1, 0}, 0);
+        for (size_t i = 0; i < config->proxies_len; i++)
+                check_vault_proxy(c.vault, &config->proxies[i],
+                                  check_row_new(&c.report, "proxy \"%s\"", config->proxies[i].name));
+        check_vault_leases(c.vault, &c.report);
+        check_vault_free(c.vault);
+        check_session_close(c.session);
+        store_free(store);
+        return check_report_finish(&c.report);
+}

@@ -1,0 +1,268 @@
+/* agent/check/check_session.c: gets a token for -check=live, and sends only the requests that change nothing. */
+#include "agent/check/check_session.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <string.h>
+
+#include "agent/check/check_report.h"
+#include "agent/keeper/mounts.h"
+#include "agent/login/auth.h"
+#include "agent/login/auth_method.h"
+#include "agent/rules/token.h"
+#include "agent/state/state.h"
+#include "common/clock.h"
+#include "common/loop/loop_signal.h"
+#include "common/mem.h"
+#include "common/metrics/metrics.h"
+#include "common/secret.h"
+
+#define WAIT_USEC (15 * USEC_PER_SEC)
+#define TIMED_OUT "there was no response within 15s"
+
+static const int stop_signals[] = {SIGINT, SIGTERM, SIGHUP};
+
+struct check_session {
+        const struct config *config;
+        struct check_row *row;
+        struct loop *loop;
+        struct loop_timer *deadline;
+        struct loop_signal *signals[array_len(stop_signals)];
+        struct metrics *metrics;
+        struct state *state; /* It has no directory, so nothing is saved. */
+        struct vault_link *link;
+        struct auth *auth;
+        struct config_auth token_file;
+        struct token *token; /* Borrowed from auth. */
+        bool owns_token;
+        bool is_awake;
+        const char *error;
+        link_fn fn;
+        void *arg;
+};
+
+static void wake(void *arg)
+{
+        struct check_session *s = arg;
+
+        s->is_awake = true;
+        loop_stop(s->loop);
+}
+
+static void on_deadline(void *arg)
+{
+        loop_stop(((struct check_session *)arg)->loop);
+}
+
+/* The request in flight is still awaited, because it may be a login whose token must be revoked. */
+static void on_signal(void *arg)
+{
+        struct check_session *s = arg;
+
+        s->error = "the check was interrupted";
+        check_note(s->row, CHECK_FAILS, "%s", s->error);
+}
+
+/* Returns false if the deadline passed before wake() was called. */
+static bool await(struct check_session *s)
+{
+        s->is_awake = false;
+        loop_timer_in(s->deadline, WAIT_USEC);
+        (void)loop_run(s->loop);
+        return s->is_awake;
+}
+
+/* Outside KV, even a GET may issue credentials. */
+static bool changes_nothing(const struct vault_request *request, const struct mount *mount)
+{
+        if (strcmp(request->method, "GET") != 0)
+                return strcmp(request->path, "/v1/" CHECK_CAPABILITIES) == 0;
+        return request->op == VAULT_MOUNT || request->op == VAULT_TOKEN_LOOKUP || (mount && mount->kv_version > 0);
+}
+
+static void on_response(const struct vault_reply *reply, void *arg)
+{
+        struct check_session *s = arg;
+
+        if (reply->outcome == VAULT_SEALED || (reply->outcome == VAULT_UNREACHABLE && reply->status == 0))
+                s->error = "Vault is unreachable or sealed";
+        else
+                s->fn(reply, s->arg);
+        wake(s);
+}
+
+int check_session_send(struct check_session *s, struct vault_request *request, const struct mount *mount, link_fn fn,
+                       void *arg)
+{
+        struct link_call *call;
+
+        if (s->error || !changes_nothing(request, mount)) {
+                vault_request_done(request);
+                return s->error ? -ENOTCONN : -EPERM;
+        }
+        s->fn = fn;
+        s->arg = arg;
+        call = vault_link_send(s->link, LINK_FIRST_READ, request, s->token, 0, on_response, s);
+        if (!await(s)) {
+                vault_link_cancel(call);
+                s->error = TIMED_OUT;
+        }
+        if (!s->error)
+                return 0;
+        check_note(s->row, CHECK_FAILS, "the check is incomplete: %s", s->error);
+        return -ENOTCONN;
+}
+
+static void use_method(struct check_session *s, const struct config_auth *config)
+{
+        auth_free(s->auth);
+        s->auth = auth_new(s->loop, s->link, s->state, config, s->metrics, &(struct auth_events){0}, NULL);
+        auth_on_progress(s->auth, wake, s);
+}
+
+static void log_in(struct check_session *s, const struct config_auth *config)
+{
+        use_method(s, config);
+        s->owns_token = auth_method_of(config)->login != NULL;
+        auth_try_login(s->auth);
+        if (!await(s))
+                check_note(s->row, CHECK_FAILS, TIMED_OUT);
+        else if (*auth_error(s->auth))
+                check_note(s->row, CHECK_FAILS, "%s", auth_error(s->auth));
+        else
+                s->token = auth_tried_token(s->auth);
+}
+
+static void use_token_file(struct check_session *s, const char *path)
+{
+        const struct config_method *method = &auth_token_file.config;
+        cleanup_secret struct secret *token = NULL;
+        char *copy = mem_strdup(path);
+
+        s->token_file = (struct config_auth){.method = method,
+                                             .mount_path = mem_strdup(method->mount_path),
+                                             .settings = mem_new(method->settings_size)};
+        memcpy((char *)s->token_file.settings + method->settings[0].offset, (const void *)&copy, sizeof(copy));
+        if (credential_read(path, CREDENTIAL_TOKEN, &token, NULL) == 0 &&
+            strcmp(secret_bytes(token), CONFIG_PLACEHOLDER) == 0)
+                check_note(s->row, CHECK_FAILS,
+                           "%s holds Leasekeeper's placeholder, not a token; omit -check-token-file", path);
+        else
+                log_in(s, &s->token_file);
+        check_note(s->row, CHECK_OK, "used the token in %s; the configured login was not tried", path);
+}
+
+/* Returns the token with which the agent would start, or NULL. */
+static struct token *load_saved_token(struct check_session *s, const char *identity)
+{
+        json_t *saved = s->config->state_dir ? state_peek_tokens(s->config->state_dir, identity) : NULL;
+
+        if (!saved || state_save_tokens(s->state, saved) < 0)
+                return NULL;
+        auth_load(s->auth);
+        return auth_token(s->auth);
+}
+
+static void on_saved_token(const struct vault_reply *reply, void *arg)
+{
+        struct check_session *s = arg;
+
+        if (reply->outcome == VAULT_OK || s->token->refused_lookup)
+                return;
+        check_note(s->row, CHECK_FAILS, "looking up the saved token failed: %s; provide new credentials", reply->error);
+        s->token = NULL;
+}
+
+static void get_token(struct check_session *s, const char *identity, const char *token_file)
+{
+        const struct config_auth *config = &s->config->auth;
+        const struct auth_method *method = auth_method_of(config);
+        struct auth_credentials credentials = {0};
+        cleanup_free char *error = NULL;
+        const char *wrapped_file = NULL;
+        bool is_missing = method->read(config, &credentials, &error) < 0;
+        bool is_wrapped = method->wrapped_by && method->wrapped_by(config, &wrapped_file);
+        bool spends_secret_id = method == &auth_approle && credentials.kept;
+        struct token *saved = is_missing || is_wrapped ? load_saved_token(s, identity) : NULL;
+        struct vault_request request;
+
+        auth_credentials_done(&credentials);
+        if (is_missing && !saved)
+                check_note(s->row, CHECK_FAILS, "%s%s", error,
+                           token_file ? "" : "; to check the outputs without it, use -check-token-file");
+        if (token_file) {
+                use_token_file(s, token_file);
+        } else if (saved) {
+                s->token = saved;
+                check_note(s->row, CHECK_OK, "used the token saved in state_dir; the configured login was not tried");
+                vault_request_simple(&request, VAULT_TOKEN_LOOKUP);
+                (void)check_session_send(s, &request, NULL, on_saved_token, s);
+        } else if (is_wrapped && !is_missing) {
+                check_note(s->row, CHECK_FAILS,
+                           "not tried, because %s can be unwrapped only once; use -check-token-file", wrapped_file);
+        } else if (!is_missing) {
+                log_in(s, config);
+                check_note(s->row, CHECK_OK, "%s%s", method->config.name,
+                           spends_secret_id ? ", with one use of the secret ID" : "");
+        }
+}
+
+struct check_session *check_session_open(const struct config *config, const char *token_file, struct check_row *row)
+{
+        struct check_session *s = mem_new(sizeof(*s));
+        cleanup_free char *identity = config_vault_identity(config), *error = NULL;
+
+        *s = (struct check_session){.config = config, .row = row, .loop = loop_new(), .metrics = metrics_new()};
+        s->deadline = loop_timer_new(s->loop, on_deadline, s);
+        for (size_t i = 0; i < array_len(stop_signals); i++)
+                s->signals[i] = loop_signal_new(s->loop, stop_signals[i], on_signal, s);
+        (void)state_open(NULL, identity, &s->state);
+        s->link = vault_link_new(s->loop, &config->vault, s->metrics, &error);
+        use_method(s, &config->auth);
+        if (s->link)
+                get_token(s, identity, token_file);
+        else
+                check_note(row, CHECK_FAILS, "%s", error);
+        if (!s->token)
+                s->error = "there is no token";
+        return s;
+}
+
+static void revoke_token(struct check_session *s)
+{
+        bool is_batch = s->token && s->token->is_batch;
+
+        auth_revoke_all(s->auth);
+        if (auth_is_busy(s->auth))
+                (void)await(s);
+        if (is_batch || auth_unrevoked(s->auth) > 0)
+                check_note(s->row, s->row->verdict, "the check's token could not be revoked, and is left to expire");
+        else
+                check_note(s->row, CHECK_OK, "the check's token was revoked");
+}
+
+void check_session_close(struct check_session *s)
+{
+        if (s->owns_token)
+                revoke_token(s);
+        auth_free(s->auth);
+        config_auth_done(&s->token_file);
+        vault_link_free(s->link);
+        state_free(s->state);
+        metrics_free(s->metrics);
+        for (size_t i = 0; i < array_len(stop_signals); i++)
+                loop_signal_free(s->signals[i]);
+        loop_timer_free(s->deadline);
+        loop_free(s->loop);
+        mem_free(s);
+}
+
+const struct auth *check_session_auth(const struct check_session *s)
+{
+        return s->auth;
+}
+
+const char *check_session_error(const struct check_session *s)
+{
+        return s->error;
+}

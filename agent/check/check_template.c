@@ -1,0 +1,215 @@
+/* agent/check/check_template.c: renders each template in memory, and compares the result with its files. */
+#include "agent/check/check_template.h"
+
+#include <string.h>
+
+#include "agent/check/check_host.h"
+#include "agent/check/check_vault.h"
+#include "agent/render/child.h"
+#include "agent/render/render.h"
+#include "agent/render/render_file.h"
+#include "agent/render/render_world.h"
+#include "common/mem.h"
+#include "common/name_map.h"
+#include "common/secret.h"
+
+#define QUOTED_MIN 8 /* An error may be truncated, so this much of a path segment counts as a quotation. */
+#define NO_VALUE   "<no value>"
+
+struct trial {
+        struct render_pass pass; /* The first field, so that the callbacks can find the rest. */
+        struct check_vault *vault;
+        struct check_report *report;
+        struct check_row *row;
+        json_t *computed; /* The path segments that may be secret values. */
+        bool has_values;
+};
+
+/* Returns whether any segment of the path may come from a secret or a file. */
+static bool remember_computed(struct trial *t, const char *path)
+{
+        size_t before = json_array_size(t->computed);
+
+        while (*path && (t->has_values || t->pass.files)) {
+                size_t len = strcspn(path, "/?");
+
+                if (len > 0 && !memmem(t->pass.cfg->text, t->pass.cfg->text_len, path, len))
+                        json_array_append_new(t->computed, json_stringn_nocheck(path, len));
+                path += len + (path[len] != '\0');
+        }
+        return json_array_size(t->computed) > before;
+}
+
+static size_t computed_len(const struct trial *t, const char *text)
+{
+        size_t longest = 0;
+
+        for (size_t i = 0; i < json_array_size(t->computed); i++) {
+                const char *segment = json_string_value(json_array_get(t->computed, i));
+                size_t len = 0;
+
+                while (segment[len] && segment[len] == text[len])
+                        len++;
+                if (len > longest && (!segment[len] || len >= QUOTED_MIN))
+                        longest = len;
+        }
+        return longest;
+}
+
+static void note_masked(struct trial *t, enum check_verdict verdict, const char *text)
+{
+        cleanup_buf struct buf masked = BUF_INIT;
+
+        while (*text) {
+                size_t len = computed_len(t, text);
+
+                if (len > 0)
+                        buf_str(&masked, "<computed>");
+                else
+                        buf_char(&masked, *text);
+                text += len > 0 ? len : 1;
+        }
+        check_note(t->row, verdict, "%s", buf_text(&masked));
+}
+
+static void on_path(struct render_pass *p, const char *path)
+{
+        (void)remember_computed((struct trial *)p, path);
+}
+
+static const struct store_version *on_secret(struct render_pass *p, const struct spec *spec)
+{
+        struct trial *t = (struct trial *)p;
+        const struct config_secret cfg = {.name = p->cfg->destination, .spec = *spec, .origin = ORIGIN_IMPLICIT};
+        const struct check_secret *s = check_vault_secret(t->vault, &cfg);
+        bool is_computed = remember_computed(t, spec->path);
+
+        if (s->version.data) {
+                t->has_values = t->has_values || !spec->list;
+                return &s->version;
+        }
+        note_masked(t, s->verdict, s->reason);
+        if (s->detail && !is_computed)
+                note_masked(t, s->verdict, s->detail);
+        return NULL;
+}
+
+/* bytes is NULL if the content is unknown. */
+static void compare(struct check_row *row, const struct render_file *f, const char *bytes, size_t len)
+{
+        cleanup_free char *path = f->is_write_to_file ? fs_follow_links(f->path) : mem_strdup(f->path);
+        struct fs_owner owner;
+        int r;
+
+        if (fs_is_device(f->path)) {
+                if (fs_is_null(f->path))
+                        check_note(row, CHECK_OK, "the output is discarded");
+                else
+                        check_note(row, CHECK_FAILS, "it is a device; specify a regular file or /dev/null");
+                return;
+        }
+        check_writable(row, path, &f->owner, f->create_folders ? CHECK_CREATES_PARENTS : 0);
+        if (!bytes || row->verdict == CHECK_FAILS)
+                return;
+        r = render_file_plan(f, bytes, len, &owner);
+        if (r < 0)
+                check_note(row, CHECK_FAILS, "it cannot be examined: %s", fs_strerror(r));
+        else if (f->append)
+                check_note(row, CHECK_DIFFERS, "writeToFile would append to it");
+        else if (r == RENDER_FILE_SAME)
+                row->verdict = CHECK_IDENTICAL;
+        else
+                check_difference(row, path, &owner, bytes, len);
+}
+
+static void on_write(struct render_pass *p, const char *name, const struct render_file *f, const char *bytes,
+                     size_t len)
+{
+        compare(check_row_new(((struct trial *)p)->report, "%s", name), f, bytes ? bytes : "", len);
+}
+
+/* An incomplete pass does not reach writeToFile, but the text still names most of its files. */
+static void list_unwritten(struct trial *t)
+{
+        struct template_findings findings = {0};
+        struct template *parsed = render_parse(t->pass.cfg, &findings);
+        size_t len = 0;
+        const struct template_call *calls = template_calls(parsed, &len);
+
+        for (size_t i = 0; i < len; i++) {
+                const struct render_file f = {.path = calls[i].literals[0],
+                                              .owner = {(uid_t)-1, (gid_t)-1, 0},
+                                              .create_folders = true,
+                                              .is_write_to_file = true};
+                struct check_row *row;
+
+                if (strcmp(calls[i].function, "writeToFile") != 0 || !f.path)
+                        continue;
+                row = check_row_new(t->report, "%s", f.path);
+                check_note(row, CHECK_NOT_RENDERED, "the template of %s writes it", t->pass.cfg->destination);
+                compare(row, &f, NULL, 0);
+        }
+        template_findings_done(&findings);
+        template_free(parsed);
+}
+
+static void check_variable(struct trial *t, const struct secret *output)
+{
+        struct render render = {.cfg = t->pass.cfg};
+        cleanup_free char *error = NULL;
+
+        if (child_set_variable(&render, output, &error) < 0)
+                check_note(t->row, CHECK_FAILS, "%s", error);
+        secret_free(render.variable);
+}
+
+static void check_one(struct trial *t)
+{
+        const struct render_config *c = t->pass.cfg;
+        const struct render_file f = {
+                .path = c->destination, .owner = {c->uid, c->gid, c->mode}, .create_folders = c->create_folders};
+        cleanup_secret struct secret *output = NULL;
+        cleanup_free char *error = NULL;
+        int r;
+
+        t->row = check_row_new(t->report, c->is_variable ? "env_template \"%s\"" : "%s", c->destination);
+        t->computed = json_array();
+        r = render_pass_run(&t->pass, &output, &error);
+        if (r < 0)
+                note_masked(t, CHECK_FAILS, error);
+        if (r == TEMPLATE_INCOMPLETE)
+                list_unwritten(t);
+        if (c->is_variable && r == 0)
+                check_variable(t, output);
+        if (c->is_variable || c->is_overruled)
+                check_note(t->row, CHECK_OK, "rendered");
+        else
+                compare(t->row, &f, r == 0 ? secret_bytes(output) : NULL, secret_len(output));
+        check_command(t->row, c->command, c->destination);
+        check_hooks(t->row, &c->hooks);
+        if (r == 0 && memmem(secret_bytes(output), secret_len(output), NO_VALUE, strlen(NO_VALUE)))
+                check_note(t->row, t->row->verdict, "it contains \"" NO_VALUE "\" because a key is missing");
+        render_pass_done(&t->pass);
+        json_decref(t->computed);
+}
+
+void check_templates(const struct config *config, struct check_vault *vault, struct store *store,
+                     struct check_report *report)
+{
+        static const struct render_preview preview = {.on_path = on_path, .secret = on_secret, .write = on_write};
+        const struct renders_config *all = config_part(config, &render_part);
+        cleanup_name_map struct name_map *last = name_map_new(all->len);
+
+        for (size_t i = 0; i < all->len; i++)
+                name_map_put(last, all->items[i].destination, &all->items[i]);
+        for (size_t i = 0; i < all->len; i++) {
+                struct trial t = {.pass = {.store = store, .cfg = &all->items[i], .preview = &preview},
+                                  .vault = vault,
+                                  .report = report};
+
+                if (name_map_get(last, all->items[i].destination) == &all->items[i])
+                        check_one(&t);
+        }
+        if (all->child.command)
+                check_command(check_row_new(report, "exec"), all->child.command, NULL);
+}

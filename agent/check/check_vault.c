@@ -1,0 +1,350 @@
+/* agent/check/check_vault.c: fetches a secret as a keeper does, and asks for the permission if the session refuses the request. */
+#include "agent/check/check_vault.h"
+
+#include <errno.h>
+#include <fnmatch.h>
+#include <string.h>
+
+#include "agent/check/check_session.h"
+#include "agent/keeper/fetch.h"
+#include "common/mem.h"
+#include "common/name_map.h"
+#include "common/secret.h"
+
+#define STEPS_MAX 6 /* A mount lookup, its recheck, and both meanings of MOUNT/config fit in this number. */
+#define BODY_MAX  ((size_t)64 << 10)
+
+struct entry {
+        struct entry *next;
+        char *identity;
+        struct check_secret secret;
+};
+
+struct check_vault {
+        struct check_session *session;
+        struct mounts mounts;
+        struct entry *entries;
+        struct name_map *by_identity;
+        json_t *lease_namespaces; /* The keys are "" or "team/". */
+};
+
+/* --- permissions --- */
+
+struct permission {
+        unsigned granted;
+        const char *unknown; /* Why Vault did not tell, or NULL. */
+};
+
+static void on_capabilities(const struct vault_reply *reply, void *arg)
+{
+        const json_t *list = json_object_get(reply->data, "capabilities");
+        struct permission *p = arg;
+
+        if (reply->outcome == VAULT_FORBIDDEN)
+                p->unknown = "the token may not use " CHECK_CAPABILITIES;
+        else if (reply->outcome != VAULT_OK || !json_is_array(list))
+                p->unknown = "the request to " CHECK_CAPABILITIES " failed";
+        for (size_t i = 0; i < json_array_size(list); i++) {
+                const char *name = json_string_value(json_array_get(list, i));
+
+                for (unsigned bit = 0; name && bit < CAPABILITIES; bit++)
+                        if (strcmp(name, config_capabilities[bit]) == 0 || strcmp(name, "root") == 0)
+                                p->granted |= 1U << bit;
+        }
+}
+
+static struct permission permission_for(struct check_vault *v, const char *path)
+{
+        cleanup_json json_t *object = json_pack("{s:[s]}", "paths", path);
+        cleanup_secret struct secret *body = secret_new(BODY_MAX);
+        struct permission p = {0};
+        struct vault_request request;
+
+        if (!object || json_write_secret(object, body) < 0)
+                return (struct permission){.unknown = "the path is too long or is not UTF-8"};
+        vault_request_write(&request, CHECK_CAPABILITIES, body);
+        if (check_session_send(v->session, &request, NULL, on_capabilities, &p) < 0)
+                p.unknown = check_session_error(v->session);
+        return p;
+}
+
+static char *missing_rule(const char *path, unsigned capabilities)
+{
+        cleanup_buf struct buf list = BUF_INIT;
+
+        for (unsigned bit = 0; bit < CAPABILITIES; bit++)
+                if (capabilities & 1U << bit)
+                        buf_printf(&list, "%s\"%s\"", list.len > 0 ? ", " : "", config_capabilities[bit]);
+        return mem_printf("the policy lacks path \"%s\" { capabilities = [%s] }", path, buf_text(&list));
+}
+
+static void require(struct check_vault *v, struct check_row *row, const char *path, unsigned needed,
+                    enum check_verdict if_denied)
+{
+        struct permission p = permission_for(v, path);
+        cleanup_free char *rule = missing_rule(path, needed & ~p.granted);
+
+        if (p.unknown)
+                check_note(row, CHECK_UNKNOWN, "%s", p.unknown);
+        else if (needed & ~p.granted)
+                check_note(row, if_denied, "%s", rule);
+}
+
+static bool issues_leases(const char *path, const struct mount *mount)
+{
+        if (mount && strcmp(mount->type, "gcp") == 0)
+                return strstr(path, "/key") != NULL;
+        return !mount_is_static(mount) && !strstr(path, "/data/") && (strstr(path, "/creds/") || strstr(path, "/sts/"));
+}
+
+/* Vault serves these paths without a token, but reports them as denied. */
+static bool may_be_public(const char *path)
+{
+        static const char *const patterns[] = {"*/cert/*",         "*/issuer/*/json", "*/issuers",  "*/.well-known/*",
+                                               "*/acme/directory", "sys/health",      "sys/leader", "sys/seal-status"};
+
+        for (size_t i = 0; i < array_len(patterns); i++)
+                if (fnmatch(patterns[i], path, 0) == 0)
+                        return true;
+        return false;
+}
+
+/* --- one secret --- */
+
+struct attempt {
+        struct fetch fetch;
+        struct fetch_secret of;
+        struct check_secret *result;
+        bool is_done;
+        bool is_mount_denied; /* Vault denies the lookup of a permitted path only if nothing is mounted there. */
+};
+
+/* Returns a new string: the path as a policy names it. */
+static char *policy_path(const struct attempt *a)
+{
+        const struct spec *spec = &a->of.cfg->spec;
+        char *path = mount_api_path(fetch_mount(&a->fetch, a->of.mounts, a->of.cfg), spec->path,
+                                    spec->list ? "metadata" : "data");
+        char *query = strstr(path, "?version=");
+
+        if (query)
+                *query = '\0';
+        return path;
+}
+
+static unsigned capability_for(const struct spec *spec)
+{
+        if (spec->list)
+                return CAN_LIST;
+        return spec_is_read(spec) ? CAN_READ : CAN_UPDATE;
+}
+
+/* Steals reason and detail. */
+static void conclude(struct attempt *a, enum check_verdict verdict, char *reason, char *detail)
+{
+        mem_free(a->result->reason);
+        mem_free(a->result->detail);
+        a->result->verdict = verdict;
+        a->result->reason = reason;
+        a->result->detail = detail;
+        a->is_done = true;
+}
+
+static void fail(struct attempt *a, const struct vault_reply *reply, const char *error)
+{
+        cleanup_free char *path = policy_path(a);
+
+        if (reply->outcome == VAULT_FORBIDDEN && !strstr(reply->error, "invalid token"))
+                conclude(a, CHECK_FAILS, missing_rule(path, capability_for(a->fetch.spec)), NULL);
+        else if (reply->outcome == VAULT_NOT_FOUND)
+                conclude(a, CHECK_FAILS, mem_printf("there is no secret at %s", path), NULL);
+        else
+                conclude(a, CHECK_FAILS, mem_printf("reading %s failed (%ld)", path, reply->status),
+                         fetch_redact(&a->fetch, a->of.auth, error));
+}
+
+static void on_mount(const struct vault_reply *reply, void *arg)
+{
+        struct attempt *a = arg;
+
+        a->is_mount_denied = reply->outcome == VAULT_FORBIDDEN && strstr(reply->error, "preflight capability check");
+        if (fetch_on_mount(&a->fetch, &a->of, reply).outcome == FETCH_FAILED)
+                fail(a, reply, reply->error);
+}
+
+static char *warnings_of(const struct vault_reply *reply)
+{
+        cleanup_secret struct secret *text = secret_new(BODY_MAX);
+
+        return reply->warnings && json_write_secret(reply->warnings, text) == 0 ? mem_strdup(secret_bytes(text)) : NULL;
+}
+
+static void on_secret(const struct vault_reply *response, void *arg)
+{
+        struct attempt *a = arg;
+        struct vault_reply reply = *response;
+        struct fetch_result r;
+
+        if (a->fetch.spec->optional && reply.outcome == VAULT_NOT_FOUND)
+                reply.outcome = VAULT_OK;
+        r = fetch_on_response(&a->fetch, &a->of, &reply);
+        if (r.outcome == FETCH_CONTENT)
+                a->result->version = (struct store_version){.data = r.content.data,
+                                                            .envelope = r.content.envelope,
+                                                            .request_id = mem_strdup(reply.request_id),
+                                                            .warnings = warnings_of(&reply),
+                                                            .lease_usec = r.content.grant.duration_usec};
+        else if (r.error)
+                fail(a, &reply, r.error);
+        a->is_done = r.outcome != FETCH_AGAIN && !r.has_detour;
+        mem_free(r.error);
+}
+
+static const char *action_of(const struct spec *spec, const struct mount *mount)
+{
+        if (issues_leases(spec->path, mount))
+                return "issue credentials at";
+        if (spec->certificate || (spec->parameters && mount && strcmp(mount->type, "pki") == 0))
+                return "issue a certificate at";
+        return spec->parameters ? "write to" : "read";
+}
+
+/* Vault hides a mount from a token without any rule for it, so a short KV path could not be completed. */
+static char *kv2_hint(const struct spec *spec, const struct mount *mount)
+{
+        if (!mount || !mount->hidden || spec->parameters || issues_leases(spec->path, mount) ||
+            strstr(spec->path, "/data/") || strstr(spec->path, "/metadata"))
+                return NULL;
+        return mem_printf("on KV version 2, the rule needs %s/ after the mount", spec->list ? "metadata" : "data");
+}
+
+static void predict(struct check_vault *v, struct attempt *a, const struct mount *mount)
+{
+        const struct config_secret *cfg = a->of.cfg;
+        cleanup_free char *path = policy_path(a), *asked = mem_printf("%s%s", path, cfg->spec.list ? "/" : "");
+        cleanup_free char *top = mem_strndup(path, cfg->namespace_len > 0 ? cfg->namespace_len + 1 : 0);
+        const char *action = action_of(&cfg->spec, mount);
+        unsigned any_of =
+                capability_for(&cfg->spec) | (cfg->spec.parameters && mount_is_static(mount) ? CAN_CREATE : 0);
+        struct permission p = permission_for(v, asked);
+
+        if (issues_leases(path, mount))
+                json_object_set_new(v->lease_namespaces, top, json_true());
+        if (!p.unknown && !(p.granted & any_of) && !(any_of & CAN_UPDATE) && may_be_public(path))
+                p.unknown = "the policy does not grant it, but such paths are usually public";
+        if (p.unknown)
+                conclude(a, CHECK_NOT_RENDERED,
+                         mem_printf("it would %s %s (permission unknown: %s)", action, path, p.unknown), NULL);
+        else if (!(p.granted & any_of))
+                conclude(a, CHECK_FAILS, missing_rule(path, any_of), kv2_hint(&cfg->spec, mount));
+        else if (a->is_mount_denied)
+                conclude(a, CHECK_FAILS, mem_printf("Vault reports no secrets engine at %s; correct the path", path),
+                         NULL);
+        else
+                conclude(a, CHECK_NOT_RENDERED, mem_printf("it would %s %s (permitted)", action, path), NULL);
+}
+
+static void step(struct check_vault *v, struct attempt *a)
+{
+        enum fetch_step next = fetch_begin(&a->fetch, &a->of);
+        const struct mount *mount = fetch_mount(&a->fetch, &v->mounts, a->of.cfg);
+        cleanup_free char *error = NULL;
+        struct vault_request request;
+        int r = -EPERM; /* A request that needs a private key is not even built. */
+
+        if (next == FETCH_LOOK_UP) {
+                vault_request_mount(&request, a->fetch.spec->path);
+                r = check_session_send(v->session, &request, NULL, on_mount, a);
+        } else if (fetch_build(&a->fetch, &a->of, &request, &error) == 0) {
+                r = check_session_send(v->session, &request, mount, on_secret, a);
+        }
+        if (r == -EPERM)
+                predict(v, a, mount);
+        else if (r < 0)
+                conclude(a, CHECK_NOT_RENDERED, mem_strdup(check_session_error(v->session)), NULL);
+        fetch_end(&a->fetch, &v->mounts);
+}
+
+const struct check_secret *check_vault_secret(struct check_vault *v, const struct config_secret *cfg)
+{
+        cleanup_free char *identity = spec_identity(&cfg->spec);
+        struct entry *e = name_map_get(v->by_identity, identity);
+        struct attempt a = {.of = {.name = cfg->name,
+                                   .cfg = cfg,
+                                   .auth = check_session_auth(v->session),
+                                   .mounts = &v->mounts,
+                                   .is_new = true}};
+
+        if (e)
+                return &e->secret;
+        e = mem_new(sizeof(*e));
+        *e = (struct entry){.next = v->entries,
+                            .identity = mem_strdup(identity),
+                            .secret = {.verdict = CHECK_FAILS,
+                                       .reason = mem_strdup("Vault's responses contradict the type of the mount")}};
+        v->entries = e;
+        name_map_put(v->by_identity, e->identity, e);
+        a.result = &e->secret;
+        for (unsigned i = 0; i < STEPS_MAX && !a.is_done; i++)
+                step(v, &a);
+        return &e->secret;
+}
+
+/* A policy may deliberately grant only a part of what a wildcard matches. */
+void check_vault_proxy(struct check_vault *v, const struct config_proxy *proxy, struct check_row *row)
+{
+        if (proxy->allows_anybody) {
+                check_note(row, CHECK_UNKNOWN, "it forwards whatever the policy allows");
+                return;
+        }
+        for (size_t i = 0; i < proxy->paths_len; i++) {
+                const char *pattern = proxy->paths[i].pattern;
+
+                require(v, row, pattern, proxy->paths[i].capabilities,
+                        strpbrk(pattern, "*+") ? CHECK_UNKNOWN : CHECK_FAILS);
+                if (issues_leases(pattern, mounts_find(&v->mounts, pattern)))
+                        json_object_set_new(v->lease_namespaces, "", json_true());
+        }
+        check_note(row, CHECK_OK, "the policy grants its paths");
+}
+
+void check_vault_leases(struct check_vault *v, struct check_report *report)
+{
+        const char *top;
+        json_t *unused;
+
+        json_object_foreach (v->lease_namespaces, top, unused) {
+                struct check_row *row = check_row_new(report, "leases%s%s", *top ? " in " : "", top);
+                cleanup_free char *renew = mem_printf("%ssys/leases/renew", top),
+                                  *revoke = mem_printf("%ssys/leases/revoke", top);
+
+                require(v, row, renew, CAN_UPDATE, CHECK_FAILS);
+                require(v, row, revoke, CAN_UPDATE, CHECK_FAILS);
+                check_note(row, CHECK_OK, "they may be renewed and revoked");
+        }
+}
+
+struct check_vault *check_vault_new(struct check_session *session)
+{
+        struct check_vault *v = mem_new(sizeof(*v));
+
+        *v = (struct check_vault){
+                .session = session, .by_identity = name_map_new(1), .lease_namespaces = json_object()};
+        return v;
+}
+
+void check_vault_free(struct check_vault *v)
+{
+        name_map_free(v->by_identity);
+        for (struct entry *e = v->entries, *next; e; e = next) {
+                next = e->next;
+                store_version_done(&e->secret.version);
+                mem_free(e->secret.reason);
+                mem_free(e->secret.detail);
+                mem_free(e->identity);
+                mem_free(e);
+        }
+        mounts_done(&v->mounts);
+        json_decref(v->lease_namespaces);
+        mem_free(v);
+}

@@ -1,0 +1,26 @@
+/* agent/check/check_vault.h: what -check=live learns from Vault: the content of KV secrets, and the permissions for other paths. */
+#ifndef AGENT_CHECK_VAULT_H
+#define AGENT_CHECK_VAULT_H
+
+#include "agent/check/check_report.h"
+#include "agent/store/store.h"
+
+struct check_session;
+struct check_vault;
+struct config_proxy;
+
+struct check_secret {
+        struct store_version version; /* It has data only if the secret was read. The other fields say why it was not. */
+        enum check_verdict verdict;
+        char *reason;
+        char *detail; /* A hint, or Vault's error, which may quote the path in any encoding. May be NULL. */
+};
+
+struct check_vault *check_vault_new(struct check_session *session); /* Borrows session. */
+void check_vault_free(struct check_vault *v);
+/* The result is borrowed until check_vault_free(). Each secret is requested once. */
+const struct check_secret *check_vault_secret(struct check_vault *v, const struct config_secret *cfg);
+void check_vault_proxy(struct check_vault *v, const struct config_proxy *proxy, struct check_row *row);
+void check_vault_leases(struct check_vault *v, struct check_report *report); /* Adds a row if any path so far issues leases. */
+
+#endif

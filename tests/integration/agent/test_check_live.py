@@ -1,0 +1,232 @@
+"""-check=live on the real server: what it reports, and that it changes nothing."""
+
+import json
+import os
+import re
+import signal
+import uuid
+
+import cases
+import pytest
+from daemons import Agent, approle
+from servers import wait_until
+from vault import FakeVault
+
+pytestmark = pytest.mark.vault
+VALUE = "Zq7-secret-value"
+
+
+def template(name, text, keys=""):
+    return f'template {{\n destination = "@/{name}"\n contents = {json.dumps(text)}\n {keys}\n}}\n'
+
+
+def files_of(agent):
+    """A directory's change time reveals even a file that was created and removed again."""
+    return {path: (path.lstat().st_ctime_ns, path.is_file() and path.read_bytes())
+            for path in [agent.dir, *agent.dir.rglob("*")] if path.name != "log"}
+
+
+def rows_of(agent, output):
+    assert VALUE not in output
+    return dict(re.findall(r"^(\S.*?)  +(.*)$", output.replace(f"{agent.dir}/", ""), re.MULTILINE))
+
+
+def check(agent, status, *flags):
+    before = files_of(agent)
+    run = agent.check("-check=live", "-log-level=trace", *flags)
+    print(run.stdout)
+    assert (run.returncode, files_of(agent)) == (status, before)
+    return rows_of(agent, run.stdout)
+
+
+class Site:
+    """A role with its own mounts. In configurations and policies, TAG stands for their common prefix."""
+
+    def __init__(self, scratch, server):
+        self.scratch, self.server, self.root, self.tag = scratch, server, server.vault(), f"live{uuid.uuid4().hex[:8]}"
+        self.role = f"auth/{self.tag}/role/r"
+        for name, kind in (("kv", "kv-v2"), ("db", "database"), ("pki", "pki")):
+            self.root.write(f"sys/mounts/{self.tag}/{name}", {"type": kind})
+        self.root.write(f"sys/auth/{self.tag}", {"type": "approle"})
+        self.root.write(self.role, {"token_policies": self.tag, "role_id": self.tag})
+        self.grant("TAG/*", "sys/leases/revoke")
+        cases.send(self.root, "POST", f"{self.tag}/kv/data/app", {"data": {"p": VALUE}})
+
+    def grant(self, *paths):
+        rules = "".join(f'path "{path}" {{ capabilities = ["create", "read", "update", "list"] }}\n' for path in paths)
+        self.root.write(f"sys/policies/acl/{self.tag}", {"policy": rules.replace("TAG", self.tag)})
+
+    def secret_id(self, is_wrapped):
+        response = self.root.write(f"{self.role}/secret-id", {}, {"X-Vault-Wrap-TTL": "10m"} if is_wrapped else None)
+        return response["wrap_info"]["token"] if is_wrapped else response["data"]["secret_id"]
+
+    def agent(self, text, is_wrapped=False, **options):
+        login = approle(lambda: self.tag, lambda: self.secret_id(is_wrapped), f"{self.role}/secret-id" if is_wrapped else "",
+                        f'mount_path = "auth/{self.tag}"')
+        login.block = login.block.replace("reading = false", "reading = true")
+        agent = Agent(self.scratch, self.server.address, login=login, **options)
+        agent.write_ca(self.server.ca_file)
+        return agent.configure(text.replace("TAG", self.tag))
+
+    def requests(self):
+        """Return what the audit log has of the role's logins and tokens, except for mount lookups."""
+        entries = [e["request"] for e in self.server.audit_entries(self.tag)
+                   if e["type"] == "request" and "root" not in e.get("auth", {}).get("policies", [])]
+        return [f"{r['operation']} {r['path']}".replace(self.tag, "TAG") for r in entries if "/ui/mounts/" not in r["path"]]
+
+
+@pytest.fixture
+def site(scratch, pair):
+    return Site(scratch, pair.bao)
+
+
+KV = '{{ (secret "TAG/kv/app").Data.data.p }}'
+DATABASE = '{{ (secret "TAG/db/creds/app").Data.password }}'
+CERTIFICATE = '{{ with pkiCert "TAG/pki/issue/web" "common_name=a" }}{{ .Key | writeToFile "@/key" "" "" "0600" }}{{ end }}'
+BLOCKS = """
+pid_file = "@/pid"
+log_file = "@/agent.log"
+listener "unix" { address = "@/agent.sock" }
+listener "credential" { address = "@/credential.sock" }
+credential "p" { unit = "a.service" secret = "kv" field = "p" }
+proxy "app" {
+  allow { user = "@UID" }
+  path "TAG/kv/data/*" { capabilities = ["read"] }
+}
+secret "kv" {
+  path = "TAG/kv/app"
+  file "@/kv.json" {}
+  on_change { exec = ["touch", "@/hook-ran"] }
+}
+certificate "tls" {
+  path = "TAG/pki/sign/web"
+  common_name = "a"
+  directory "@/tls" {}
+}
+"""
+
+
+@pytest.mark.parametrize("mode", ["", "agent"])
+def test_nothing_changes_in_vault_or_in_the_file_system(site, mode):
+    agent = site.agent(BLOCKS + template("same", KV) + template("new/file", KV, 'command = "touch @/ran"')
+                       + template("other", "a\nb\n" + KV, 'perms = "0644" backup = true')
+                       + template("db", DATABASE) + template("pem", CERTIFICATE)
+                       + template("put", '{{ secret "TAG/kv/app" "p=new" }}')
+                       + template("writer", '{{ "x" | writeToFile "@/sub/written" "" "" "0600" }}'), mode=mode)
+    agent.edit("auto_auth {", 'auto_auth {\n sink "file" { config = { path = "@/sink" } }')
+    cases.write(agent.dir / "same", VALUE)
+    cases.write(agent.dir / "other", {"text": "a\nb\nold", "mode": "0640"})
+    rows = check(agent, 3)
+    assert {name: text.split(":")[0] for name, text in rows.items()} == {
+        **dict.fromkeys(["login", 'secret "kv"', 'credential "p"', 'proxy "app"', "pid", "leases"], "ok"), "same": "identical",
+        **dict.fromkeys(["kv.json", "new/file", "other", "writer", "sub/written", *(["sink"] if mode else [])], "differs"),
+        **dict.fromkeys(["tls", "db", "pem", "key", "put"], "not rendered")}
+    assert rows["other"] == "differs: line 3; the mode would change from 0640 to 0644"
+    assert rows["db"] == f"not rendered: it would issue credentials at {site.tag}/db/creds/app (permitted)"
+    assert [request for request in site.requests() if request != "update sys/capabilities-self"] == [
+        "update auth/TAG/login", "read auth/token/lookup-self", "read TAG/kv/data/app", "update auth/token/revoke-self"]
+
+
+def test_missing_permissions_are_named_until_they_are_granted(site):
+    agent = site.agent(template("kv", KV) + template("db", DATABASE) + template("pem", CERTIFICATE))
+    site.grant("other")
+    assert "on KV version 2" in check(agent, 1)["kv"]
+    site.grant("TAG/kv/data/other")
+    rows = check(agent, 1)
+    for name, path, capability in (("kv", f"{site.tag}/kv/data/app", "read"), ("db", f"{site.tag}/db/creds/app", "read"),
+                                   ("pem", f"{site.tag}/pki/issue/web", "update"), ("leases", "sys/leases/revoke", "update")):
+        assert rows[name] == f'fails: the policy lacks path "{path}" {{ capabilities = ["{capability}"] }}'
+    site.grant("TAG/*", "sys/leases/revoke")
+    check(agent, 3)
+    site.root.write(site.role, {"token_no_default_policy": True})
+    rows = check(agent, 3)
+    assert "the token may not use sys/capabilities-self" in rows["db"] and rows["leases"].startswith("not checked")
+    assert "left to expire" in rows["login"]
+
+
+def test_failures_are_reported_without_secret_values(site):
+    value = '{{ $p := (secret "TAG/kv/app").Data.data.p }}'
+    site.root.write(f"{site.tag}/kv/data/there/{VALUE}", {"data": {"a": "b"}})
+    wrong = {"path": (value + '{{ secret (print "TAG/kv/" $p) }}', "", "/kv/data/<computed>"),
+             "key": (value + '{{ (secret (print "TAG/kv/there/" $p)).Data.x }}', "error_on_missing_key = true", 'no key "x"'),
+             "number": (value + "{{ parseInt $p }}", "", "parseInt"),
+             "file": (value + "{{ file $p }}", "", "(a computed value)"),
+             "mount": ('{{ secret "TAG/typo/app" }}', "", "no secrets engine"),
+             "command": (KV, 'command = "no-such-program reload"', "the command no-such-program is missing"),
+             "no/directory": (KV, "create_dest_dirs = false", "its directory does not exist")}
+    agent = site.agent("".join(template(name, text, keys) for name, (text, keys, _) in wrong.items())
+                       + template("fine", value + '{{ "x" | writeToFile $p "" "" "0600" }}', 'command = "cd / && true"'))
+    rows = check(agent, 1)
+    for name, (_, _, reason) in wrong.items():
+        assert rows[name].startswith("fails") and reason in rows[name]
+    assert rows["fine"].startswith("differs")
+
+
+def test_exec_program_is_not_started(site):
+    agent = site.agent(f'env_template "P" {{ contents = {json.dumps(KV)} }}\nexec {{ command = ["touch", "@/ran"] }}', mode="agent")
+    assert check(agent, 0)['env_template "P"'] == "ok: rendered"
+    assert check(agent.edit('"touch"', '"no-such-program"'), 1)["exec"].startswith("fails")
+
+
+def test_unwritable_destination_fails_until_it_is_writable(site, scratch):
+    agent = site.agent(template("closed/out", KV), user=scratch.ids.agent)
+    (agent.dir / "closed").mkdir(0o555)
+    assert agent.run("-check=live") == 1 and "cannot write it: Permission denied" in agent.log()
+    os.chown(agent.dir / "closed", agent.uid, -1)
+    (agent.dir / "closed").chmod(0o755)
+    assert agent.run("-check=live") == 3
+
+
+def test_wrapped_secret_id_is_left_for_the_agent_whose_token_then_serves(site):
+    agent = site.agent(template("out", KV) + 'secret "kv" {\n path = "TAG/kv/app"\n file "@/kv.json" {}\n}', is_wrapped=True)
+    assert "use -check-token-file" in check(agent, 1)["login"]
+    agent.start()
+    run = agent.check("-check=live")
+    rows = rows_of(agent, run.stdout)
+    assert (run.returncode, rows["out"], rows["kv.json"]) == (0, "identical", "identical") and "state_dir" in rows["login"]
+    agent.stop()
+    assert check(agent, 0) == rows
+    assert [request for request in site.requests() if request.startswith("update auth/")] == ["update auth/TAG/login"]
+
+
+def test_beside_the_reference_agent_which_has_deleted_the_secret_id(site):
+    reference = site.agent(template("out", KV), program=site.server.program, mode="agent")
+    reference.edit("auto_auth {", 'auto_auth {\n sink "file" { config = { path = "@/sink" } }').start()
+    reference.wait_file("out")
+    token = reference.wait_file("sink")[0]
+    agent = site.agent("", mode="agent")
+    agent.dir, agent.config_file = reference.dir, reference.config_file
+    plain = agent.check()
+    assert plain.returncode == 0 and "deliver a new one" in plain.stdout
+    rows = check(agent, 1, "-check-token-file=sink")
+    assert "put a fresh secret-id there" in rows["login"] and rows["out"] == "identical"
+    reference.write_credentials()
+    check(agent, 0, "-check-token-file=sink")
+    assert site.root.with_token(token).read("auth/token/lookup-self")
+    assert site.requests().count("update auth/TAG/login") == 1
+    assert "put a Vault token there" in check(agent, 1, "-check-token-file=none")["login"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("path", "revocations"), [("*", 0), ("kv/*", 1)])
+def test_it_ends_if_vault_hangs(scratch, path, revocations):
+    """A wait for each of the ten secrets would outlast the time limit of Agent.check()."""
+    with FakeVault(tls=False) as vault:
+        vault.script(path, [{"half_open": True, "forever": True}])
+        agent = Agent(scratch, vault.address).configure("".join(template(i, f'{{{{ secret "kv/{i}" }}}}') for i in range(10)))
+        assert "no response within 15s" in check(agent, 1)["login"]
+        assert len(vault.requests("auth/token/revoke-self")) == revocations
+
+
+def test_interrupted_check_revokes_its_token(scratch):
+    with FakeVault(tls=False) as vault:
+        agent = Agent(scratch, vault.address).configure(template("out", '{{ secret "kv/notes/dbinfo" }}'))
+
+        def interrupt(response):
+            wait_until("the process to be known", lambda: agent.process)
+            agent.process.popen.send_signal(signal.SIGINT)
+            return response
+
+        vault.script("auth/approle/login", [{"usual": True, "edit": interrupt}])
+        assert agent.run("-check=live") == 1 and "interrupted" in agent.log()
+        assert len(vault.requests("auth/token/revoke-self")) == 1
