@@ -39,9 +39,11 @@ FLOORS = {
     "agent/output": "common agent/rules agent/format agent/config agent/state agent/store agent/runner",
     "agent/api": "common common/http agent/rules agent/format agent/config agent/store agent/output agent/proxy",
     "agent/render": "common agent/vault agent/rules agent/template agent/config agent/state agent/store agent/runner agent/output",
+    "agent/check": "common agent/vault agent/rules agent/format agent/config agent/state agent/client agent/login agent/keeper "
+                   "agent/store agent/output agent/api agent/render",
     "agent/ctl": "common common/client",
     "agent": "common common/http agent/vault agent/rules agent/config agent/state agent/client agent/login agent/keeper agent/store "
-             "agent/runner agent/output agent/api agent/template agent/render agent/proxy",
+             "agent/runner agent/output agent/api agent/template agent/render agent/proxy agent/check",
     "app/db": "common",
     "app/service": "common common/http common/client app/db",
     "app/http": "common common/http app/db app/service",
@@ -68,7 +70,8 @@ LIBRARY_USERS = {
 TOKEN_HEADERS = ["agent/client/*.h", "agent/login/*.h", "agent/rules/token.h", "agent/keeper/keeper.h", "agent/state/*.h",
                  "agent/proxy/proxy_queue.h", "agent/proxy/proxy_parts.h"]
 TOKEN_FREE_HEADERS = ["agent/state/records.h"]
-TOKEN_FOLDERS = ["agent/client", "agent/login", "agent/state", "agent/keeper", "agent/proxy", "agent/rules", "agent", "tests"]
+TOKEN_FOLDERS = ["agent/client", "agent/login", "agent/state", "agent/keeper", "agent/proxy", "agent/rules", "agent/check", "agent",
+                 "tests"]
 
 # Calls that open, create or remove a path without the checks of PATH_GUARD. Each word in PATH_USERS exempts one call, which it names
 # by the function and the start of its first argument.
