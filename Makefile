@@ -4,7 +4,7 @@ PREFIX  ?= /usr/local
 SAN     ?=
 WERROR  ?= -Werror
 PYTHON  ?= /usr/bin/python3
-VERSION := 0.5.0
+VERSION := 0.6.0
 MAKEFLAGS += --no-builtin-rules
 
 VARIANT := $(if $(SAN),san,$(if $(findstring clang,$(CC)),clang,release))

@@ -20,7 +20,7 @@ x-hardened: &hardened
 services:
   agent:
     <<: *hardened
-    image: ${LEASEKEEPER_IMAGES:-leasekeeper}/agent:${LEASEKEEPER_TAG:-0.5.0}
+    image: ${LEASEKEEPER_IMAGES:-leasekeeper}/agent:${LEASEKEEPER_TAG:-0.6.0}
     # Swarm adds no groups: the app's, to which the agent hands the socket, is its own here.
     user: "64013:64014"
     networks: [vault]
@@ -38,7 +38,7 @@ services:
 
   app:
     <<: *hardened
-    image: ${LEASEKEEPER_IMAGES:-leasekeeper}/app-mariadb:${LEASEKEEPER_TAG:-0.5.0}
+    image: ${LEASEKEEPER_IMAGES:-leasekeeper}/app-mariadb:${LEASEKEEPER_TAG:-0.6.0}
     user: "64014:64014"
     command: [--listen, "http://0.0.0.0:5000", --listen, "https://0.0.0.0:5443", --consumer, app]
     # Set NOTES_ALLOWED_HOSTS to the names that clients use, separated by spaces, to stop DNS rebinding. If empty, any name is served.
