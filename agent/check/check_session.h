@@ -1,4 +1,4 @@
-/* agent/check/check_session.h: the token of -check=live, and its only way to Vault. Each call blocks until a response or a deadline. */
+/* agent/check/check_session.h: the token of -check=live, and its only way to Vault. Calls block, up to a deadline. */
 #ifndef AGENT_CHECK_SESSION_H
 #define AGENT_CHECK_SESSION_H
 

@@ -56,14 +56,15 @@ _leasekeeperd() {
                 prev=${COMP_WORDS[COMP_CWORD - 2]}
         fi
         case $prev in
-        -config | --config | *-log-file | *-ca-cert | *-ca-path | *-client-cert | *-client-key)
+        -config | --config | *-log-file | *-ca-cert | *-ca-path | *-client-cert | *-client-key | *-check-token-file)
                 _leasekeeper_files "$cur" && return
                 ;;
         *-address | *-namespace | *-tls-server-name | *-log-rotate-*) return ;;
         -log-level | --log-level) words='error warn info debug' ;;
         -log-format | --log-format) words='standard json' ;;
         *)
-                words='-config -check -check=syntax -exit-after-auth -log-level -log-format -log-file -log-rotate-bytes
+                words='-config -check -check=syntax -check=live -check-token-file -exit-after-auth -log-level -log-format
+                       -log-file -log-rotate-bytes
                        -log-rotate-duration -log-rotate-max-files -address -namespace -ca-cert -ca-path -client-cert -client-key
                        -tls-server-name -tls-skip-verify --help --version'
                 case ${COMP_WORDS[*]:1:COMP_CWORD-1} in
