@@ -223,3 +223,12 @@ def test_self_signed_certificate_names_ca_cert(scratch, tmp_path):
         Agent(scratch, f"https://{address}").configure(template("out", "x")).start(ready=False).wait_log("in ca_cert")
     finally:
         server.stop()
+
+
+@pytest.mark.slow
+def test_denied_renewal_names_the_rule(host, stand):
+    stand.provision(default_ttl="16s")
+    host.permit(f'path "{stand.names.creds_path}" {{ capabilities = ["read"] }}\n'
+                'path "sys/leases/renew" { capabilities = ["deny"] }')
+    agent = host.agent(template("out", f'{{{{ (secret "{stand.names.creds_path}").Data.username }}}}')).start()
+    agent.wait_log('policy needs path "sys/leases/renew" { capabilities = ["update"] }')
