@@ -67,12 +67,12 @@ def running(server):
 
 @pytest.fixture(scope="session")
 def bao(scratch):
-    yield from running(servers.OpenBao(scratch))
+    yield from running(servers.OpenBao(scratch, "openbao-single"))
 
 
 @pytest.fixture(scope="session")
 def mysql(scratch):
-    yield from running(servers.new_database(scratch))
+    yield from running(servers.new_database(scratch, "mariadb-single"))
 
 
 @pytest.fixture(scope="session")
