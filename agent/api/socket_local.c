@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "agent/config/config.h"
+#include "agent/proxy/proxy_lease_call.h"
 #include "agent/proxy/proxy_version.h"
 #include "agent/rules/instant.h"
 #include "agent/store/policy.h"
@@ -129,24 +130,6 @@ static void refuse_child_token(const struct socket_call *call)
 
 /* --- leases --- */
 
-#define LEASE_ID_MAX 8192 /* The ID is copied outside the byte budget. */
-
-/* Return: new: the lease ID in the body, or else in the rest of the path; NULL if there is none. */
-static char *lease_id_of(const struct socket_call *call, const char *rest)
-{
-        struct json_text body, id;
-        char unused[1], *text;
-        size_t len;
-        const char *bytes = http_request_body(call->req, &len);
-
-        if (json_text_read(bytes, len, &body, unused, 0) < 0 || !json_text_find(body, "lease_id", &id) ||
-            id.kind != JSON_TEXT_STRING || id.len <= 2 || id.len > LEASE_ID_MAX)
-                return *rest == '/' && rest[1] ? mem_strdup(rest + 1) : NULL;
-        text = mem_new(id.len);
-        (void)json_text_decode(id, text);
-        return text;
-}
-
 /* The agent renews and revokes a configured secret's lease itself, so a client's request changes nothing. */
 static bool reply_configured_lease(const struct socket_call *call, struct policy_view *view, enum proxy_lease_call what,
                                    const char *id)
@@ -178,7 +161,9 @@ static bool reply_configured_lease(const struct socket_call *call, struct policy
 static void serve_lease(const struct socket_call *call, struct policy_view *view, enum proxy_lease_call what,
                         const char *rest)
 {
-        cleanup_free char *id = lease_id_of(call, rest);
+        size_t len;
+        const char *body = http_request_body(call->req, &len);
+        cleanup_free char *id = proxy_lease_call_id(body, len, rest);
 
         if (!id)
                 socket_reply_error(call, 400, "missing lease ID");

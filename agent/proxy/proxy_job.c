@@ -14,6 +14,7 @@
 #include "agent/login/entrance.h"
 #include "agent/proxy/proxy_audit.h"
 #include "agent/proxy/proxy_cache.h"
+#include "agent/proxy/proxy_lease_call.h"
 #include "agent/proxy/proxy_leases.h"
 #include "agent/proxy/proxy_mount_list.h"
 #include "agent/proxy/proxy_queue.h"
@@ -30,7 +31,6 @@
 
 #define UNKNOWN_LEASE_USEC (86400 * USEC_PER_SEC) /* how long to try to revoke a lease of unknown duration */
 #define TOO_MANY_LEASES    "the proxy has reached max_leases; revoke some leases, let them expire, or raise the limit"
-#define INCREMENT_MAX      64 /* No duration is longer. */
 #define NOT_AN_ENGINE      "permission denied: the proxy reaches only secrets engines"
 
 enum job_kind {
@@ -76,48 +76,22 @@ struct proxy_job { /* It copies what it needs of the configuration, which a relo
         void *arg;
 };
 
-/* --- what the rules grant. Each returns the first block that does, or NULL. --- */
-
-/* Every block is asked, so that the caller's unit is looked up now if any of them needs it. */
-static const struct config_proxy *block_with_rule_in(const struct config *c, struct policy_view *caller,
-                                                     const char *prefix)
-{
-        const struct config_proxy *first = NULL;
-
-        for (size_t i = c->proxies_len; i-- > 0;)
-                if (proxy_has_rule_in(&c->proxies[i], prefix) && policy_view_may_use(caller, &c->proxies[i]))
-                        first = &c->proxies[i];
-        return first;
-}
-
-/* A caller may revoke its lease even if the path is no longer granted. */
-static const struct config_proxy *block_for_lease(const struct proxy_job *job, struct policy_view *caller)
-{
-        const struct config *c = job->proxy->ctx.config;
-        const struct config_proxy *block = proxy_block_for(c, caller, PROXY_READ, job->lease_path);
-
-        if (!block)
-                block = proxy_block_for(c, caller, PROXY_WRITE, job->lease_path);
-        for (size_t i = 0; !block && job->lease_call == PROXY_LEASE_REVOKE && i < c->proxies_len; i++)
-                if (policy_view_may_use(caller, &c->proxies[i]))
-                        block = &c->proxies[i];
-        return block;
-}
-
+/* Return: the first block that grants the job, or NULL. */
 static const struct config_proxy *block_for(const struct proxy_job *job, struct policy_view *caller)
 {
         const struct config *c = job->proxy->ctx.config;
         const char *path = job->request.path;
+        bool is_revocation = job->lease_call == PROXY_LEASE_REVOKE;
         cleanup_free char *top = NULL;
 
         if (job->kind == JOB_REQUEST)
                 return proxy_block_for(c, caller, job->request.operation, path);
         if (job->kind == JOB_MOUNT_LIST)
-                return proxy_mount_list_block(c, caller);
+                return proxy_block_of_caller(c, caller);
         if (job->kind == JOB_LEASE)
-                return job->lease_path ? block_for_lease(job, caller) : NULL;
+                return job->lease_path ? proxy_block_for_lease(c, caller, job->lease_path, is_revocation) : NULL;
         top = mem_printf("%.*s/", (int)strcspn(path, "/"), path); /* Only Vault knows where the mount's name ends. */
-        return block_with_rule_in(c, caller, top);
+        return proxy_block_with_rule_in(c, caller, top);
 }
 
 /* --- the end of a job --- */
@@ -275,7 +249,7 @@ static void describe_mount(struct proxy_job *job, const struct mount *mount)
 {
         size_t skip = job->request.namespace_len, len = strlen(mount->path);
 
-        if (len > skip && block_with_rule_in(job->proxy->ctx.config, identity_view(job->caller), mount->path))
+        if (len > skip && proxy_block_with_rule_in(job->proxy->ctx.config, identity_view(job->caller), mount->path))
                 finish_with_text(
                         job, PROXY_FROM_AGENT,
                         proxy_response_of_mount(mount->path + skip, len - skip, mount->type, mount->kv_version));
@@ -846,13 +820,6 @@ void proxy_serve(struct proxy *p, const struct proxy_call *call, struct proxy_re
 
 /* --- renewals, lookups and revocations --- */
 
-static bool is_unknown_lease(const struct http_client_reply *http)
-{
-        const char *body = secret_bytes(http->body);
-
-        return http->status == 400 && (strstr(body, "[\"lease not found") || strstr(body, "[\"invalid lease\""));
-}
-
 static void on_lease_response(const struct proxy_result *result, void *arg)
 {
         struct proxy_job *job = arg;
@@ -864,30 +831,11 @@ static void on_lease_response(const struct proxy_result *result, void *arg)
         lease = proxy_leases_find(job->proxy->leases, job->uid, job->lease_id);
         if (lease && result->http->status < 300 && job->lease_call == PROXY_LEASE_RENEW)
                 proxy_lease_renewed(lease, usec_add(clock_boottime_usec(), response.lease_usec));
-        else if (lease &&
-                 (result->http->status < 300 ? job->lease_call == PROXY_LEASE_REVOKE : is_unknown_lease(result->http)))
+        else if (lease && (result->http->status < 300 ? job->lease_call == PROXY_LEASE_REVOKE
+                                                      : proxy_lease_call_is_unknown(result->http)))
                 proxy_lease_revoked(lease);
         proxy_response_done(&response);
         pass_on(job, result->http);
-}
-
-/* Vault would prefer a lease ID in the client's body to the one that was checked, so only the increment is taken from there. */
-static struct secret *lease_body(const struct proxy_call *call, const char *id)
-{
-        cleanup_buf struct buf text = BUF_INIT;
-        struct json_text body, increment;
-        char unused[1];
-
-        buf_str(&text, "{\"lease_id\":");
-        buf_json_str(&text, id, strlen(id));
-        if (json_text_read(secret_bytes(call->body), secret_len(call->body), &body, unused, 0) == 0 &&
-            json_text_find(body, "increment", &increment) && increment.len <= INCREMENT_MAX &&
-            (increment.kind == JSON_TEXT_NUMBER || increment.kind == JSON_TEXT_STRING)) {
-                buf_str(&text, ",\"increment\":");
-                buf_add(&text, increment.p, increment.len);
-        }
-        buf_char(&text, '}');
-        return secret_new_from(text.data, text.len);
 }
 
 void proxy_serve_lease(struct proxy *p, const struct proxy_call *call, enum proxy_lease_call what, const char *id)
@@ -921,7 +869,7 @@ void proxy_serve_lease(struct proxy *p, const struct proxy_call *call, enum prox
         } else if (admit(job, block)) {
                 job->lease_id = mem_strdup(id);
                 job->target = mem_printf("/v1/%s", paths[what]);
-                job->body = lease_body(call, id);
+                job->body = proxy_lease_call_body(call->body, id);
                 enqueue(job, "PUT", job->target, true, on_lease_response);
         }
 }

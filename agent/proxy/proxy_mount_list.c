@@ -3,10 +3,8 @@
 
 #include <string.h>
 
-#include "agent/config/config.h"
 #include "agent/proxy/proxy_response.h"
 #include "agent/proxy/proxy_rules.h"
-#include "agent/store/policy.h"
 #include "common/buf.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -18,27 +16,12 @@ bool proxy_is_mount_list(const struct proxy_request *r)
                (strcmp(r->path, "sys/mounts") == 0 || strcmp(r->path, "sys/internal/ui/mounts") == 0);
 }
 
-/* Every block is asked, so that the caller's unit is looked up now if any of them needs it. */
-const struct config_proxy *proxy_mount_list_block(const struct config *c, struct policy_view *caller)
-{
-        const struct config_proxy *first = NULL;
-
-        for (size_t i = c->proxies_len; i-- > 0;)
-                if (policy_view_may_use(caller, &c->proxies[i]))
-                        first = &c->proxies[i];
-        return first;
-}
-
 static bool is_visible(const struct config *c, struct policy_view *caller, const char *path, const json_t *mount)
 {
         const char *type = json_str(mount, "type");
 
-        if (!*path || !type || !proxy_mount_is_engine(type, json_str(mount, "accessor")))
-                return false;
-        for (size_t i = 0; i < c->proxies_len; i++)
-                if (proxy_has_rule_in(&c->proxies[i], path) && policy_view_may_use(caller, &c->proxies[i]))
-                        return true;
-        return false;
+        return *path && type && proxy_mount_is_engine(type, json_str(mount, "accessor")) &&
+               proxy_block_with_rule_in(c, caller, path);
 }
 
 static char *describe(const json_t *mount)

@@ -7,13 +7,11 @@
 #define PROXY_MOUNT_LIST_TARGET "/v1/sys/internal/ui/mounts" /* Unlike sys/mounts, it needs no policy. */
 
 struct config;
-struct config_proxy;
 struct policy_view;
 struct proxy_request;
 struct secret;
 
 bool proxy_is_mount_list(const struct proxy_request *r);
-const struct config_proxy *proxy_mount_list_block(const struct config *c, struct policy_view *caller); /* its first block, or NULL */
 
 /* body is Vault's response to PROXY_MOUNT_LIST_TARGET. Return: new: the response to r; NULL if body has no list. */
 char *proxy_mount_list(const struct config *c, struct policy_view *caller, const struct proxy_request *r, const struct secret *body);

@@ -59,6 +59,38 @@ bool proxy_has_rule_in(const struct config_proxy *block, const char *prefix)
         return false;
 }
 
+/* Every block is asked, so that the caller's unit is looked up now if any of them needs it. */
+const struct config_proxy *proxy_block_with_rule_in(const struct config *c, struct policy_view *caller,
+                                                    const char *prefix)
+{
+        const struct config_proxy *first = NULL;
+
+        for (size_t i = c->proxies_len; i-- > 0;)
+                if (proxy_has_rule_in(&c->proxies[i], prefix) && policy_view_may_use(caller, &c->proxies[i]))
+                        first = &c->proxies[i];
+        return first;
+}
+
+const struct config_proxy *proxy_block_of_caller(const struct config *c, struct policy_view *caller)
+{
+        const struct config_proxy *first = NULL;
+
+        for (size_t i = c->proxies_len; i-- > 0;)
+                if (policy_view_may_use(caller, &c->proxies[i]))
+                        first = &c->proxies[i];
+        return first;
+}
+
+const struct config_proxy *proxy_block_for_lease(const struct config *c, struct policy_view *caller, const char *path,
+                                                 bool is_revocation)
+{
+        const struct config_proxy *block = proxy_block_for(c, caller, PROXY_READ, path);
+
+        if (!block)
+                block = proxy_block_for(c, caller, PROXY_WRITE, path);
+        return !block && is_revocation ? proxy_block_of_caller(c, caller) : block;
+}
+
 bool proxy_mount_is_engine(const char *type, const char *accessor)
 {
         static const char *const closed[] = {"", "system", "token", "identity", "cubbyhole", "agent_registry"};

@@ -20,6 +20,11 @@ const struct config_proxy_path *proxy_rule_for(const struct config_proxy *block,
  */
 const struct config_proxy *proxy_block_for(const struct config *c, struct policy_view *caller, enum proxy_operation operation,
                                            const char *path);
+const struct config_proxy *proxy_block_with_rule_in(const struct config *c, struct policy_view *caller, const char *prefix);
+const struct config_proxy *proxy_block_of_caller(const struct config *c, struct policy_view *caller); /* whatever its rules are */
+/* path is where the lease was issued. A caller may revoke its lease even if that path is no longer granted. */
+const struct config_proxy *proxy_block_for_lease(const struct config *c, struct policy_view *caller, const char *path,
+                                                 bool is_revocation);
 bool proxy_is_placeholder_login(const struct config *c, struct policy_view *caller, const struct proxy_request *r);
 bool proxy_has_rule_in(const struct config_proxy *block, const char *prefix); /* Can a rule match below prefix, which ends in a slash? */
 
