@@ -9,6 +9,7 @@
 #include "agent/config/config.h"
 #include "agent/config/config_pattern.h"
 #include "agent/proxy/proxy_cache.h"
+#include "agent/proxy/proxy_lease_call.h"
 #include "agent/proxy/proxy_response.h"
 #include "agent/proxy/proxy_rules.h"
 #include "common/http/budget.h"
@@ -195,6 +196,31 @@ static void full_cache_evicts_the_least_recently_used_entry(void **state)
         (void)state;
 }
 
+static void lease_call_keeps_only_its_id_and_increment(void **state)
+{
+        static const struct {
+                const char *rest, *sent, *forwarded;
+        } cases[] = {
+                {"/b", "{\"lease_id\":\"a\",\"increment\":5,\"x\":1}", "{\"lease_id\":\"a\",\"increment\":5}"},
+                {"/a", "{\"x\":\"&lease_id=b&increment=5&\"}", "{\"lease_id\":\"a\"}"},
+                {"/a", "", "{\"lease_id\":\"a\"}"},
+                {"/a", "increment=1h", "{\"lease_id\":\"a\",\"increment\":\"1h\"}"},
+                {"/b", "x=1&lease_id=%61&increment=%22", "{\"lease_id\":\"a\",\"increment\":\"\\\"\"}"},
+                {"", "lease_id=a%00b", NULL},
+                {"", "lease_id=%", NULL},
+                {"/", "lease_id=", NULL},
+        };
+
+        (void)state;
+        for (size_t i = 0; i < array_len(cases); i++) {
+                cleanup_secret struct secret *sent = secret_new_from(cases[i].sent, strlen(cases[i].sent));
+                cleanup_free char *id = proxy_lease_call_id(secret_bytes(sent), secret_len(sent), cases[i].rest);
+                cleanup_secret struct secret *body = id ? proxy_lease_call_body(sent, id) : NULL;
+
+                assert_string_equal(body ? secret_bytes(body) : "", cases[i].forwarded ? cases[i].forwarded : "");
+        }
+}
+
 #define T(test) cmocka_unit_test(test)
 
 int main(void)
@@ -205,6 +231,7 @@ int main(void)
                 T(each_operation_needs_its_capability),
                 T(only_secrets_engines_can_be_reached),
                 T(response_is_judged_by_its_shape),
+                T(lease_call_keeps_only_its_id_and_increment),
                 T(full_cache_evicts_the_least_recently_used_entry),
         };
 

@@ -93,6 +93,7 @@ SCENARIOS = {
         Step(200, f"GET public/{path}") for path in ("ca/pem", "ca_chain", "cert/ca", "crl/pem", "issuer/default/json",
                                                      "issuer/default/crl/pem")],
     "spellings": [
+        Step(204, "PUT sys/leases/revoke", "lease_id=database/creds/none/a", FORM),
         Step(204, "POST @/kv/form/", "a=1&a=2&b=%26+", FORM), Step(200, "GET @/kv/form/", observe=data),
         Step(204, "POST @/kv/form", '{"a":"+"}', FORM), Step(200, "GET /@/kv//form", observe=data),
         Step(200, "GET @/kv/form", headers={"Host": "vault"}), Step(204, "DELETE @/kv/form/"), Step(404, "GET @/kv/form")],
@@ -119,7 +120,6 @@ DIFFERENCES = {
     "Another `Host`": [Step(403, "GET @/kv-v2/config", headers={"Host": "other"})],
     "Mounts, the token and the server's status": [
         Step(200, f"GET {path}") for path in ("sys/mounts", "sys/mounts/@/kv", "auth/token/lookup-self", "sys/health")],
-    "A form sent to `sys/leases`": [Step(400, "PUT sys/leases/revoke", "lease_id=database/creds/none/a", FORM)],
     "`lookup` of an unknown lease": [Step(400, "PUT sys/leases/lookup", {"lease_id": "database/creds/none/a"})],
     "An OCSP request": [Step(502, "GET @/pki/ocsp/a")],
 }
