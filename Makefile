@@ -57,7 +57,7 @@ BIN        := $(BUILD)/leasekeeperd $(BUILD)/leasekeeper $(BUILD)/notesd
 LIB        := $(BUILD)/libleasekeeper.so.0
 SRC_LIB    := $(wildcard common/client/*.c) common/backoff.c
 
-.PHONY: all binaries deps deps-build deps-demo demo install install-agent uninstall deb help map format clean \
+.PHONY: all binaries deps deps-build deps-demo demo install install-agent uninstall deb help man map format clean \
         up down images base-image logs db-users db-query-logs vault-revoke rotate
 .DEFAULT_GOAL := all
 EXAMPLES   := $(patsubst %.c,$(BUILD)/%,$(wildcard docs/examples/*.c))
@@ -206,6 +206,7 @@ Development
   scale             regenerate the figures of docs/SCALE.md
   screenshots       regenerate the screenshots in docs/
   format            format the C sources
+  man               regenerate leasekeeperd.hcl(5) from docs/CONFIGURATION.md (needs lowdown)
   map               print the purpose of each header
   help              print this list
 endef
@@ -213,6 +214,8 @@ help:
 	$(info $(HELP))@:
 format:
 	clang-format -i $(call below,common agent app tests,*.c)
+man:
+	docs/man.sh
 map:
 	$(Q)awk 'FNR == 1 || (FNR == 2 && !done) { line = $$0; gsub("^/?[*]+ ?| ?[*]/$$| [*] ", "", line); done = FNR == 1 ? 0 : done; \
 	        if (line ~ /^[a-z_\/]+\.h: /) { print line; done = 1 } }' $(call below,common agent app,*.h)

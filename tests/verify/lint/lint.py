@@ -1,6 +1,7 @@
 """The rules of docs/ARCHITECTURE.md that a machine can check. Each check is counted as one test."""
 
 import fnmatch
+import hashlib
 import os
 import re
 import shutil
@@ -137,7 +138,10 @@ ALERTS = "compose/prometheus/rules/alerts.yml"
 MANUALS = {"docs/leasekeeperd.8": ["agent/command_line.c"],
            "docs/leasekeeper.1": ["agent/ctl/ctl_main.c", "agent/ctl/ctl_exec_options.c"],
            "docs/notesd.8": ["app/service/config.c"]}
-KEYS_PAGE = "docs/leasekeeperd.hcl.5"
+KEYS_PAGE = "docs/CONFIGURATION.md"
+KEYS_MAN_PAGE = "docs/leasekeeperd.hcl.5"
+# Names on that page that look like keys, but are values or belong to Vault or Google.
+NOT_KEYS = {"authorized_user", "external_account", "pg_service", "token_num_uses", "token_uri"}
 KEYS_SOURCES = ["agent/render/*.c", "agent/config/*.c", "agent/login/auth_*.c", "agent/output/*.c", "agent/api/*.c"]
 
 # Written in two halves, so that this file does not break its own rule.
@@ -480,17 +484,25 @@ def check_manual_options(tree):
 
 
 def check_manual_keys(tree):
-    """leasekeeperd.hcl(5) names each key that the configuration has, and none that it has not."""
+    """The configuration reference names each key that the configuration has, and none that it has not."""
     if KEYS_PAGE not in tree.all:
         return
     sources = "".join(read(name) for name in tree.c if matches(name, KEYS_SOURCES))
-    page = read(KEYS_PAGE).partition(".SH EXAMPLE")[0].replace("\\-", "-").replace("\\(dq", '"')
+    page = re.sub(r"^## Example\n.*?(?=^## )", "", read(KEYS_PAGE), flags=re.M | re.S)
     for key in sorted(set(re.findall(r'\{\s*"(\w+)",\s*(?:CONFIG_KEY_(?:BUILT|REPEATS)|config_read_)', sources))):
         if not re.search(rf"(?<![\w-]){key}(?![\w-])", page):
             yield f"{KEYS_PAGE}: does not name the key {key}"
-    for key in sorted(set(re.findall(r"(?<![\w/$-])[a-z]+(?:_[a-z]+)+(?![\w-])", page))):
+    for key in sorted(set(re.findall(r"(?<![\w/$-])[a-z]+(?:_[a-z]+)+(?![\w-])", page)) - NOT_KEYS):
         if f'"{key}"' not in sources:
             yield f"{KEYS_PAGE}: names {key}, which the configuration does not know"
+
+
+def check_generated_manual(tree: Tree) -> list[str]:
+    """Neither leasekeeperd.hcl(5) nor its source has changed since docs/man.sh wrote their checksum."""
+    stamp, _, page = read(KEYS_MAN_PAGE).partition("\n")
+    if stamp.endswith(hashlib.sha256((read(KEYS_PAGE) + page).encode()).hexdigest()):
+        return []
+    return [f"{KEYS_MAN_PAGE}: does not match {KEYS_PAGE}; edit only that page, and run make man"]
 
 
 def code_texts(tree):
@@ -544,7 +556,7 @@ def check_library(tree):
 CHECKS = [check_format, check_floors, check_include_cycles, check_libraries, check_threads, check_token, check_paths, check_circles,
           check_dead_code, check_function_length, check_first_comment, check_typedefs, check_words, check_whitespace,
           check_shell, check_python, check_cited_tests, check_links, check_monitoring, check_quoted_messages,
-          check_manual_options, check_manual_keys, check_library, check_version, check_subject]
+          check_manual_options, check_manual_keys, check_generated_manual, check_library, check_version, check_subject]
 
 
 def main():

@@ -1,5 +1,6 @@
 """The checks of lint.py refuse what they are there for: each case is a small tree of its own."""
 
+import hashlib
 import subprocess
 import sys
 
@@ -88,6 +89,10 @@ CODE += [({**DOCUMENTED, **changes}, check, bool(changes)) for check, changes in
     (lint.check_monitoring, {lint.ALERTS: "- alert: Down\n- alert: Slow\n"}),
     (lint.check_quoted_messages, {lint.TROUBLESHOOTING: "| `the disk is empty` | x |\n"}),
 ]]
+
+STAMP = hashlib.sha256(b"source\npage\n").hexdigest()
+CODE += [({lint.KEYS_PAGE: f"{source}\n", lint.KEYS_MAN_PAGE: f"{STAMP}\n{page}\n"}, lint.check_generated_manual, is_refused)
+         for source, page, is_refused in [("source", "page", False), ("edited", "page", True), ("source", "edited", True)]]
 
 SUBJECTS = [  # of the newest commit, is it refused?
     ("loop: a turn's length is a metric", False),
