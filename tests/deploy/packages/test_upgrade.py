@@ -12,8 +12,9 @@ from daemons import App
 from load import Load
 from stand import Stand
 
-COMMITS = {"0.1.0": "8118b35", "0.2.0": "7358c2c", "0.4.0": "3791e38"}
-# CI builds one release. tests/integration/agent/test_released_state.py covers the saved state of all three.
+COMMITS = {"0.1.0": "8118b35", "0.2.0": "7358c2c", "0.4.0": "3791e38", "0.5.0": "90f5fa4e"}
+SINGLE_PACKAGE = ("0.1.0", "0.2.0")
+# CI builds one release. tests/integration/agent/test_released_state.py covers the saved state of all four.
 RELEASES = [version if version == "0.2.0" else pytest.param(version, marks=pytest.mark.nightly) for version in COMMITS]
 # The packaged /etc/default/notesd has changed since, so dpkg would ask whether to keep the edited one.
 APT_INSTALL = "apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-confold"
@@ -31,7 +32,7 @@ def build_released_debs(version):
         pytest.skip(f"this checkout lacks commit {COMMITS[version]}; run: git fetch --unshallow")
     tree = os.path.join(TOP, "build", "deploy", f"release-{version}")
     architecture = run("dpkg", "--print-architecture").strip()
-    names = ["leasekeeper", "leasekeeper-agent"] if version == "0.4.0" else ["leasekeeper"]
+    names = ["leasekeeper"] if version in SINGLE_PACKAGE else ["leasekeeper", "leasekeeper-agent"]
     debs = [os.path.join(os.path.dirname(tree), f"{name}_{version}_{architecture}.deb") for name in names]
     if all(os.path.exists(deb) for deb in debs):
         return debs
@@ -136,7 +137,7 @@ def test_upgrade_needs_no_login_no_lease_and_repeats_no_command(stand, version, 
         agent.launch(env=env)
         agent.wait_ready()
         assert agent.status()["version"] != version
-        assert ("moved the state" in agent.process.log_text()) == (version != "0.4.0")
+        assert ("moved the state" in agent.process.log_text()) == (version in ("0.1.0", "0.2.0"))
         carry_load(load, 25)
         assert (logins(stand), stand.mints(), agent.versions(), stand.users(), outputs.checksums()) == before
         # The old notesd follows a rotation by the new agent, which then revokes the adopted lease.
