@@ -17,17 +17,8 @@ def shell_steps(text):
 
 
 def readme_steps():
-    """Return the README's three scripts: the installation from the tarball, the first secret, and the make targets."""
-    readme = re.sub(r"^```text\n.*?^```$", "", pathlib.Path(TOP, "README.md").read_text(), flags=re.M | re.S)
-    return [script for script, _ in shell_steps(readme)]
-
-
-def getting_started(page, route):
-    """Return the steps of GETTING-STARTED.md: either the numbered ones, or the shortcut followed by the last numbered one."""
-    numbered, shortcut = page.split("\n## Shortcut")
-    if route == "steps":
-        return shell_steps(numbered)
-    return shell_steps(shortcut) + shell_steps(numbered[numbered.rindex("\n## "):])
+    """Return the README's three scripts: the make targets, the live check, and the installation from the tarball."""
+    return [script for script, _ in shell_steps(pathlib.Path(TOP, "README.md").read_text())]
 
 
 def check_step(script, expected, done):

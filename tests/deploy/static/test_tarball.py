@@ -11,6 +11,21 @@ from roots import BUILD, TOP, VERSION, output, run, tarball
 UNPACKED = f"/leasekeeper-{VERSION}-linux-amd64"
 INSTALL = f"{UNPACKED}/install.sh"
 USER = 1000
+FIRST_SECRET = """
+cat >agent.hcl <<EOF
+vault { address = "$VAULT_ADDR" }
+auto_auth {
+  method "token_file" { config { token_file_path = "$HOME/.vault-token" } }
+}
+listener "unix" { address = "$PWD/agent.sock" }
+secret "app" {
+  path = "secret/app"
+  allow { user = "$(id -u)" }
+}
+EOF
+/usr/local/sbin/leasekeeperd -config agent.hcl &
+leasekeeper -socket agent.sock exec -env PASSWORD=app.password -- sh -c 'echo "$PASSWORD"'
+"""
 
 
 def files_below(directory):
@@ -30,15 +45,15 @@ def unpacked(root):
 def test_readme_leads_from_the_tarball_to_the_first_secret(root, server, system):
     getattr(root, f"add_{system}")()
     assert system == "debian" or not list(root.path.rglob("*.so*"))
-    install, first_secret, _ = readme_steps()
-    root.copy(tarball(), tarball().name)
+    _, _, install = readme_steps()
+    root.copy(tarball(), os.path.relpath(tarball(), TOP))
     output(root.sh(install))
 
     # This is what `vault login` and its environment leave behind. Debian's ordinary users have no sbin in their PATH.
     root.copy(server.ca_file, "/vault-ca.pem")
     root.write("/users/reader/.vault-token", server.vault().token)
     os.chown(root.at("/users/reader"), USER, USER)
-    done = root.sh('cd; PATH=/usr/local/bin:/usr/bin:/bin\n' + first_secret, user=USER, HOME="/users/reader",
+    done = root.sh('cd; PATH=/usr/local/bin:/usr/bin:/bin\n' + FIRST_SECRET, user=USER, HOME="/users/reader",
                    VAULT_ADDR=server.address, VAULT_CACERT="/vault-ca.pem")
     assert output(done) == "hunter2\n"
 

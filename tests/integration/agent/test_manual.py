@@ -1,4 +1,4 @@
-"""README.md and the installed GETTING-STARTED.md, followed on an empty Vault. tests/deploy follows the latter under systemd."""
+"""README.md and the installed tutorials, followed on an empty Vault. tests/deploy follows the tutorials under systemd."""
 
 import os
 import pathlib
@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from manual import check_step, empty_servers, getting_started, readme_steps, replace_all
+from manual import check_step, empty_servers, readme_steps, replace_all, shell_steps
 from servers import Process, free_port
 from stand import TOP
 
@@ -16,6 +16,8 @@ from stand import TOP
 WITHOUT_SYSTEMD = """
 systemd-creds() { cat >"$HOME/secret-id"; }
 runuser() { shift 3; "$@"; }
+useradd() { :; }
+usermod() { :; }
 """
 
 
@@ -43,6 +45,9 @@ class Reader:
             "/etc/leasekeeper": self.home / "etc", "/etc/credstore": self.home / "credstore",
             "/run/leasekeeper": self.home / "run", "/run/credentials/leasekeeperd.service": self.home,
             'user = "notes"': f'user = "{os.geteuid()}"', 'group = "notes"': f'group = "{os.getegid()}"',
+            'user = "myapp"': f'user = "{os.geteuid()}"', 'group = "myapp"': f'group = "{os.getegid()}"',
+            "-g leasekeeper": f"-g {os.getegid()}", "/opt/myapp": self.home / "myapp",
+            "/etc/systemd": self.home / "systemd", "systemctl daemon-reload": "",
             **{f":{usual}": f":{ours}" for usual, ours in self.ports.items()}})
 
     def run(self, script):
@@ -87,17 +92,17 @@ def reader(request, scratch, pair, prefix):
 
 @pytest.mark.vault
 @pytest.mark.mysql
-@pytest.mark.parametrize("route", ["steps", "shortcut"])
-def test_getting_started_leads_to_a_running_agent_and_app(reader, route):
+@pytest.mark.parametrize("name", ["GETTING-STARTED", "EXAMPLE"])
+def test_tutorial_leads_to_a_running_agent_and_program(reader, name):
     doc = reader.prefix / "share/doc/leasekeeper"
     example = "$HOME/example.hcl"  # The full path may begin with /run/leasekeeper, which localize() would replace.
     (reader.home / "example.hcl").write_text(reader.localize((doc / "examples/agent.hcl").read_text()))
-    page = (doc / "GETTING-STARTED.md").read_text().replace("$examples/agent.hcl", example)
+    page = (doc / f"{name}.md").read_text().replace("$examples/agent.hcl", example)
 
-    reader.follow(getting_started(page, route))
-    assert set(reader.daemons) == {"leasekeeperd", "notesd"}
+    reader.follow(shell_steps(page))
+    assert set(reader.daemons) == ({"leasekeeperd", "notesd"} if name == "EXAMPLE" else {"leasekeeperd"})
 
-    if route == "steps":  # which leave Vault's defaults alone; the example configuration must work there too
+    if name == "GETTING-STARTED":  # It leaves Vault's defaults alone; the example configuration must work there too
         reader.daemons["leasekeeperd"].stop()
         reader.follow([(f'sed "s,https://vault.example.org:8200,$VAULT_ADDR," {example} >/etc/leasekeeper/agent.hcl\n'
                         "rm -r /run/leasekeeper/state*\nsystemctl start leasekeeperd", None),
@@ -106,8 +111,8 @@ def test_getting_started_leads_to_a_running_agent_and_app(reader, route):
 
 @pytest.mark.vault
 @pytest.mark.quick
-def test_readme_reads_a_secret_from_an_existing_vault(reader):
-    install, script, make = readme_steps()
+def test_readme_previews_a_switch_on_an_existing_vault(reader):
+    make, check, install = readme_steps()
     # tests/deploy/static runs the installation, test_demo.py runs make demo, and this test is a part of make test.
     version = reader.run("leasekeeper -version").stdout.split()[1]
     assert set(re.findall(r"leasekeeper-(.*?)-linux", install)) == {version}
@@ -115,8 +120,19 @@ def test_readme_reads_a_secret_from_an_existing_vault(reader):
 
     (reader.home / ".vault-token").write_text(reader.env.pop("VAULT_TOKEN"))
     assert reader.run("vault secrets enable -path=secret kv && vault kv put secret/app password=hunter2").returncode == 0
-    done = reader.run("trap 'kill $!; wait' EXIT\n" + script.replace("/usr/local", str(reader.prefix)))
-    assert (done.returncode, done.stdout) == (0, "hunter2\n"), done.stderr
+    (reader.home / "build").symlink_to(reader.prefix / "sbin")
+    (reader.home / "app.conf").write_text("hunter2")
+    (reader.home / "vault-agent.hcl").write_text("""
+        auto_auth {
+          method "token_file" { config { token_file_path = ".vault-token" } }
+        }
+        template {
+          destination = "app.conf"
+          contents = "{{ (secret `secret/app`).Data.password }}"
+        }""")
+    done = reader.run(check.replace("/etc/", ""))
+    check_step(check, None, done)
+    check_step(check, "...app.conf  identical...Result: 1 identical...", done)
 
 
 @pytest.mark.quick
