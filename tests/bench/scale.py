@@ -123,8 +123,8 @@ def measured():
             if done["bad_status"] or done["errors"]:
                 raise SystemExit(f"{path}: {done}")
             rows.append(f"| {what} | {number(done['per_second'])} | {done['p99_us'] / 1000:.0f} ms |")
-        rows.append(f"\nThe server shared {os.cpu_count()} cores with the client and the database. "
-                    f"Other programs used {100 * noise:.0f} % of the machine.")
+        rows.append(f"\nThe server shared {os.cpu_count()} cores with the client and the database.")
+        print(f"Other programs used {100 * noise:.0f} % of the machine.")
         return "\n".join(rows)
     finally:
         ground.stop()

@@ -1,6 +1,7 @@
 """Dynamic PostgreSQL roles: ownership, revocation and the pg_service format."""
 
 import ctypes
+import os
 import subprocess
 
 import pytest
@@ -100,7 +101,7 @@ def test_value_that_libpq_would_misread_gives_an_error_and_no_file(pg_pool):
 
 
 def test_psql_follows_a_rotation_through_the_service_file(pg_pool):
-    hcl, console = blocks(pg_pool, "A service file for libpq")
+    hcl, console = blocks(pg_pool, "A service file for libpq", myapp=str(os.getgid()))
     pg_pool.start_agent(hcl)
 
     def user():

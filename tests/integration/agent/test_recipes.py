@@ -38,7 +38,7 @@ def check(heading, changes):
 @pytest.mark.quick
 def test_the_mariadb_client_reads_its_login(stand):
     agent = stand.provision(**CALM).make_agent()
-    agent.config.db_extra = outputs("The mariadb client", agent)
+    agent.config.db_extra = outputs("The mariadb client", agent).replace("myapp", str(stand.ids.app_group))
     agent.start()
     check("The mariadb client", {"/run/leasekeeper/out": agent.out, "/run/mysqld/mysqld.sock": stand.mariadb.socket})
 
@@ -50,7 +50,7 @@ def test_java_reads_its_keystore(stand):
     password = os.path.join(agent.conf, "keystore-password")
     write_private(password, "changeit\n")
     stand.ids.give(password, stand.ids.agent, 0o400)
-    agent.config.tls_extra = outputs("Java", agent)
+    agent.config.tls_extra = outputs("Java", agent).replace("myapp", str(stand.ids.app_group))
     agent.start()
     check("Java", {"/run/leasekeeper/out": agent.out, "/etc/leasekeeper": agent.conf})
 

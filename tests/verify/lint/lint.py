@@ -134,10 +134,11 @@ CITING_DOCUMENTS = ["README.md", "docs/*.md", "tests/README.md", "tests/security
 PROMISES = ["security-promises.md"]
 MONITORING = "docs/MONITORING.md"
 TROUBLESHOOTING = "docs/TROUBLESHOOTING.md"
+NOTESD_PAGE = "docs/notesd.8"
 ALERTS = "compose/prometheus/rules/alerts.yml"
 MANUALS = {"docs/leasekeeperd.8": ["agent/command_line.c"],
            "docs/leasekeeper.1": ["agent/ctl/ctl_main.c", "agent/ctl/ctl_exec_options.c"],
-           "docs/notesd.8": ["app/service/config.c"]}
+           NOTESD_PAGE: ["app/service/config.c"]}
 KEYS_PAGE = "docs/CONFIGURATION.md"
 KEYS_MAN_PAGE = "docs/leasekeeperd.hcl.5"
 # Names on that page that look like keys, but are values or belong to Vault or Google.
@@ -448,13 +449,19 @@ def check_links(tree):
                     yield f"{document}:{number}: links to {link}, but there is no such heading"
 
 
+def notesd_terms(heading: str) -> list[str]:
+    """Return the bold terms that a section of notesd(8) defines."""
+    section = read(NOTESD_PAGE).replace("\\-", "-").partition(f".SH {heading}\n")[2].partition("\n.SH ")[0]
+    return re.findall(r"\\fB(.*?)\\fR", " ".join(re.findall(r"^\.TP\n(.*)", section, re.M)))
+
+
 def check_monitoring(tree):
-    """docs/MONITORING.md describes every metric and alert, and no metric that does not exist."""
+    """docs/MONITORING.md and notesd(8) describe every metric and alert, and no metric that does not exist."""
     sources = "".join(read(name) for name in tree.c if not name.startswith("tests/"))
     metrics = set(re.findall(r'(?:METRIC_(?:COUNTER|GAUGE|HISTOGRAM)|loop_stall_metric\([^"()]*),\s*"(\w+)"', sources))
     page = read(MONITORING)
     section = page.partition("\n## Metrics\n")[2].partition("\n## ")[0]
-    described = set(re.findall(r"`([a-z]+_\w+)[`{]", section))
+    described = set(re.findall(r"`([a-z]+_\w+)[`{]", section)) | {term.partition("{")[0] for term in notesd_terms("METRICS")}
     yield from (f"{MONITORING}: the metric {name} is missing" for name in sorted(metrics - described))
     yield from (f"{MONITORING}: there is no metric {name}" for name in sorted(described - metrics))
     alerts, headings = re.findall(r"- alert: (\w+)", read(ALERTS)), re.findall(r"^### (\w+)$", page, re.M)
@@ -516,13 +523,16 @@ def code_texts(tree):
 
 
 def check_quoted_messages(tree):
-    """Each message in the first column of a table in docs/TROUBLESHOOTING.md is in the code; "..." stands for any text."""
+    """Each message that docs/TROUBLESHOOTING.md or notesd(8) explains is in the code; "..." stands for any text."""
     known = code_texts(tree)
     for number, line in enumerate(read(TROUBLESHOOTING).splitlines(), 1):
         for message in re.findall(r"`([^`]+)`", line.split("|")[1] if line.startswith("|") else ""):
             for part in message.split("..."):
                 if part.strip() not in known:
                     yield f"{TROUBLESHOOTING}:{number}: no message in the code contains '{part.strip()}'"
+    for part in "...".join(notesd_terms("DIAGNOSTICS")).split("..."):
+        if part.strip() not in known:
+            yield f"{NOTESD_PAGE}: no message in the code contains '{part.strip()}'"
 
 
 def check_version(tree):
