@@ -33,10 +33,6 @@ type Client struct {
 
 	// Logger receives reports of background failures, which never contain a secret. The default is [slog.Default].
 	Logger *slog.Logger
-
-	// LockoutLimit is the number of failed logins that locks a MySQL account. A pool whose secret has no lease stops one short
-	// of it, and waits for a new version. By default, the pool never stops retrying.
-	LockoutLimit uint
 }
 
 // Secret is one version of a secret. Printing or logging it shows the names of its fields, but not their values.

@@ -136,3 +136,10 @@ func Unwrap(ctx context.Context, raw any) (any, error) {
 	}
 	return raw, nil
 }
+
+// WithLockoutLimit returns a context for [Client.OpenDB] or [Client.Connector] that states how many failed logins lock the MySQL
+// account. If the secret has no lease, the pool stops one short of that limit and waits for a new version. By default, the pool
+// never stops retrying.
+func WithLockoutLimit(ctx context.Context, limit uint) context.Context {
+	return context.WithValue(ctx, rotation.LockoutLimitKey{}, limit)
+}

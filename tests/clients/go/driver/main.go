@@ -4,7 +4,6 @@ package main
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -82,8 +81,7 @@ func newPool(open func(*leasekeeper.Client, map[string]string) (pool, error), ar
 		settings[key] = value
 	}
 	p = &namedPool{
-		client: &leasekeeper.Client{Socket: settings["socket"], Consumer: settings["consumer"], Timeout: time.Minute,
-			LockoutLimit: uint(number(cmp.Or(settings["lockout_limit"], "0")))},
+		client: &leasekeeper.Client{Socket: settings["socket"], Consumer: settings["consumer"], Timeout: time.Minute},
 		secret: settings["secret"], transactions: map[string]transaction{},
 	}
 	p.ctx, p.abort = context.WithCancel(context.Background())

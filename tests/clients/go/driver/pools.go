@@ -60,7 +60,8 @@ func openSQL(client *leasekeeper.Client, settings map[string]string) (pool, erro
 	if driverName, dsn := dsn(settings); settings["fixed_user"] != "" {
 		db, err = sql.Open(driverName, dsn)
 	} else {
-		db, err = client.OpenDB(context.Background(), settings["secret"], driverName, dsn)
+		ctx := leasekeeper.WithLockoutLimit(context.Background(), uint(number(cmp.Or(settings["lockout_limit"], "0"))))
+		db, err = client.OpenDB(ctx, settings["secret"], driverName, dsn)
 	}
 	if err != nil {
 		return nil, err

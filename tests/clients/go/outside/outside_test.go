@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"net"
 	"net/http"
@@ -37,6 +38,13 @@ var (
 	url      = "postgres://127.0.0.1:" + address + "/" + database + "?sslmode=disable"
 	mysqlDSN = "unix(" + address + ")/" + database
 )
+
+// A program written for 0.5.0 may have an unkeyed literal, so Client must keep exactly these fields.
+var _ = leasekeeper.Client(struct {
+	Socket, Consumer string
+	Timeout          time.Duration
+	Logger           *slog.Logger
+}{})
 
 func must[T any](value T, err error) T {
 	check(err)

@@ -34,8 +34,6 @@ type Client struct {
 	Consumer string
 	Timeout  time.Duration
 	Logger   *slog.Logger
-
-	LockoutLimit uint
 }
 
 // Secret is one version of a secret, as the agent sends it.

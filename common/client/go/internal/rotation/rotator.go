@@ -50,6 +50,9 @@ type Session struct {
 	isSuspicious bool // The test was caused by a failed statement.
 }
 
+// LockoutLimitKey is the context key of a pool's lockout limit. A new field in Client would break unkeyed literals.
+type LockoutLimitKey struct{}
+
 // Start begins to follow a secret. The function test must close its connection before it returns.
 func Start(ctx context.Context, client agent.Client, name string, isPostgreSQL bool, test Login) (*Rotator, error) {
 	client = client.WithDefaults()
@@ -57,8 +60,9 @@ func Start(ctx context.Context, client agent.Client, name string, isPostgreSQL b
 	if err != nil {
 		return nil, err
 	}
+	lockoutLimit, _ := ctx.Value(LockoutLimitKey{}).(uint)
 	r := &Rotator{
-		stream: stream, timeout: client.Timeout, test: test, state: newState(stream.Log, client.LockoutLimit),
+		stream: stream, timeout: client.Timeout, test: test, state: newState(stream.Log, lockoutLimit),
 		tested: make(chan struct{}), reported: make(chan struct{}), changed: make(chan struct{}), cancelTest: func() {},
 	}
 	r.state.isPostgreSQL = isPostgreSQL

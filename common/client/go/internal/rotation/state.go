@@ -282,7 +282,7 @@ func (s *state) countWrongPassword(now time.Time, v *version) {
 	if v == s.current && s.working.isUsable() && s.working.user == v.user {
 		s.working.testAt = now // A successful login resets the server's count.
 	} else if s.isAtLimit(v) {
-		s.log.Error("leasekeeper: another failed login would reach LockoutLimit; waiting for a new version; "+
+		s.log.Error("leasekeeper: another failed login would reach the lockout limit; waiting for a new version; "+
 			"correct the secret, or repair the account and restart the program", "version", v.id)
 	}
 }
