@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "agent/check/check_report.h"
+#include "agent/config/config_read.h"
 #include "agent/keeper/mounts.h"
 #include "agent/login/auth.h"
 #include "agent/login/auth_method.h"
@@ -173,6 +174,15 @@ static void on_saved_token(const struct vault_reply *reply, void *arg)
         s->token = NULL;
 }
 
+/* Such a file must not be sent as a token: even a denied lookup spends the only use of a wrapping token. */
+static bool is_login_credential(const struct config_auth *config, const char *file)
+{
+        cleanup_free char *path = mem_strdup(file);
+
+        config_make_absolute(&path);
+        return auth_method_of(config)->login && config_auth_uses_file(config, path);
+}
+
 static void get_token(struct check_session *s, const char *identity, const char *token_file)
 {
         const struct config_auth *config = &s->config->auth;
@@ -190,7 +200,11 @@ static void get_token(struct check_session *s, const char *identity, const char 
         if (is_missing && !saved)
                 check_note(s->row, CHECK_FAILS, "%s%s", error,
                            token_file ? "" : "; to check the outputs without it, use -check-token-file");
-        if (token_file) {
+        if (token_file && is_login_credential(config, token_file)) {
+                check_note(s->row, CHECK_FAILS,
+                           "%s holds a login credential; give -check-token-file a Vault token, such as a sink",
+                           token_file);
+        } else if (token_file) {
                 use_token_file(s, token_file);
         } else if (saved) {
                 s->token = saved;

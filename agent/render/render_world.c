@@ -191,6 +191,8 @@ static int file(void *context, const char *path, struct secret **ret_content, ch
                 *ret_error = mem_printf("%s " REFUSAL, shown(p, path));
         if (*ret_error)
                 return r < 0 ? r : -EACCES;
+        if (p->preview) /* Its report also names the files that cause no error. */
+                p->has_secret = true;
         *ret_content = content;
         content = NULL;
         return 1;

@@ -162,6 +162,12 @@ def test_failures_are_reported_without_secret_values(site):
     assert rows["fine"].startswith("differs")
 
 
+def test_content_of_a_file_does_not_become_the_name_of_a_row(site):
+    agent = site.agent(template("out", '{{ writeToFile (file "@/password") "" "" "0600" "copy" }}'))
+    cases.write(agent.dir / "password", VALUE)
+    assert "(a computed value)" in check(agent, 3)
+
+
 def test_exec_program_is_not_started(site):
     agent = site.agent(f'env_template "P" {{ contents = {json.dumps(KV)} }}\nexec {{ command = ["touch", "@/ran"] }}', mode="agent")
     assert check(agent, 0)['env_template "P"'] == "ok: rendered"
@@ -180,6 +186,9 @@ def test_unwritable_destination_fails_until_it_is_writable(site, scratch):
 def test_wrapped_secret_id_is_left_for_the_agent_whose_token_then_serves(site):
     agent = site.agent(template("out", KV) + 'secret "kv" {\n path = "TAG/kv/app"\n file "@/kv.json" {}\n}', is_wrapped=True)
     assert "use -check-token-file" in check(agent, 1)["login"]
+    mistaken = check(agent, 1, "-check-token-file=secret-id")
+    assert site.root.write("sys/wrapping/lookup", {"token": agent.read("secret-id").strip()})
+    assert "holds a login credential" in mistaken["login"]
     agent.start()
     run = agent.check("-check=live")
     rows = rows_of(agent, run.stdout)
