@@ -62,12 +62,17 @@ static void stop_waiting(struct budget_claim *c)
         c->wanted = 0;
 }
 
+static size_t user_max(const struct budget *b)
+{
+        return b->pool_max - b->pool_max / RESERVE_PARTS;
+}
+
 static bool fits(const struct budget_claim *c, size_t more, size_t evicted)
 {
         const struct budget *b = c->budget;
         size_t own = c->user->used - (c->user == b->cache ? evicted : 0);
 
-        return b->pool_used - evicted + more <= b->pool_max && own + more <= b->pool_max - b->pool_max / RESERVE_PARTS;
+        return b->pool_used - evicted + more <= b->pool_max && own + more <= user_max(b);
 }
 
 /* Nothing is evicted unless that can make enough room. */
@@ -92,10 +97,21 @@ static bool grow_in_overflow(struct budget_claim *c, size_t size)
         return true;
 }
 
-/* Only a user that stays within the reserve passes those that wait. Otherwise small claims would starve a large one. */
+/*
+ * A claim passes those that wait only if its user stays within the reserve, and keeps room for its own oldest waiting body.
+ * Otherwise small claims would starve a large one.
+ */
 static bool may_overtake(const struct budget_claim *c, size_t size)
 {
-        return c->user->used + size - c->size <= c->budget->pool_max / RESERVE_PARTS;
+        const struct budget *b = c->budget;
+        size_t used = c->user->used + size - c->size;
+
+        if (used > b->pool_max / RESERVE_PARTS)
+                return false;
+        for (const struct budget_claim *w = TAILQ_FIRST(&b->waiting); w && w != c; w = TAILQ_NEXT(w, link))
+                if (w->user == c->user && w->kind == BUDGET_BODY)
+                        return used + w->wanted - w->size <= user_max(b);
+        return true;
 }
 
 /* Returns the oldest waiting claim of the user that has the least. */

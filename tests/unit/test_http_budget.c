@@ -19,6 +19,7 @@
 #define SHARE        (POOL - RESERVE)
 #define ALICE        70001
 #define BOB          70002
+#define CAROL        70003
 #define POST(fields) "POST /echo HTTP/1.1\r\nHost: a\r\n" fields "\r\n\r\n"
 
 static struct budget_claim *claims[8];
@@ -116,6 +117,22 @@ static void small_claims_do_not_starve_a_large_one(void **state)
         assert_false(claim(s, 2, BUDGET_BODY, ALICE, 1));
         release(s, 0);
         assert_false(budget_claim_waits(claims[1]));
+}
+
+/* The largest body and a full reserve do not fit into one share, and steady traffic would keep the reserve full. */
+static void small_claims_overtake_only_if_they_leave_room_for_their_users_body(void **state)
+{
+        struct http_scene *s = *state;
+
+        assert_true(claim(s, 0, BUDGET_BODY, BOB, POOL / 2));
+        assert_false(claim(s, 1, BUDGET_BODY, ALICE, BODY_MAX));
+        assert_true(claim(s, 2, BUDGET_BODY, ALICE, RESERVE / 2));
+        assert_false(claim(s, 3, BUDGET_BODY, ALICE, RESERVE / 2));
+        assert_true(claim(s, 4, BUDGET_BODY, CAROL, RESERVE));
+        release(s, 0);
+        assert_false(budget_claim_waits(claims[1]));
+        release(s, 1);
+        assert_false(budget_claim_waits(claims[3]));
 }
 
 static void one_response_can_finish_when_bodies_fill_the_pool(void **state)
@@ -263,6 +280,7 @@ int main(void)
         const struct CMUnitTest tests[] = {
                 T(user_leaves_a_reserve_and_waits_behind_lighter_users),
                 T(small_claims_do_not_starve_a_large_one),
+                T(small_claims_overtake_only_if_they_leave_room_for_their_users_body),
                 T(one_response_can_finish_when_bodies_fill_the_pool),
                 T(cache_is_evicted_only_if_that_makes_room),
                 T(body_waits_for_room_but_a_small_one_does_not),
