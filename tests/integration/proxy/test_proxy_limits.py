@@ -27,12 +27,12 @@ def _descriptors():
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 
 
-def start(scene, *blocks):
+def start(scene, *blocks, env=None):
     scene.start(f"""proxy "all" {{
         allow {{ user = "{os.geteuid()}" }}
         path "kv/*" {{ capabilities = ["read", "update"] }}
         path "kv/cached/*" {{ capabilities = ["read"]  cache = "1h" }}
-    }}\n""", *blocks)
+    }}\n""", *blocks, env=env)
     scene.vault.script("kv/sink", forever({"status": 204}))
     assert call(scene, "sink", "{}").status == 204
 
@@ -103,6 +103,22 @@ def test_unread_response_takes_little_kernel_memory_among_many_connections(scene
         queued = re.search(rf":{port:04X} \S+ 01 (\w+):", Path("/proc/net/tcp").read_text())[1]
         assert int(queued, 16) < 16384
         assert response.read().decode() == text
+
+
+@pytest.mark.slow
+def test_response_that_times_out_waiting_for_room_gets_503_and_loses_its_lease(scene):
+    # The timeout must expire before the client that does not read is disconnected, which takes 5 s.
+    start(scene, f"limits {{ max_body_bytes = 65536  max_buffer_bytes = {2 * MIB} }}\n", env={"VAULT_CLIENT_TIMEOUT": "3s"})
+    text = serve(scene, "file", document(MIB - 1000))
+    serve(scene, "leased", '{"request_id":"1","lease_id":"kv/leased/1",' + text[1:])
+    with contextlib.ExitStack() as stack:
+        assert keep_open(scene, stack, "/v1/kv/file") == 200
+        response = call(scene, "leased", "{}")
+    assert response.status == 503 and "raise max_buffer_bytes" in response.text
+    wait_until("the revocation", lambda: scene.vault.requests("sys/leases/revoke*"))
+    assert len(scene.vault.requests("kv/leased")) == 1
+    assert call(scene, "file").text == text
+    scene.stop()
 
 
 def test_limits_are_checked_and_need_a_restart(scene):
