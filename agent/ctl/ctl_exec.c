@@ -168,8 +168,10 @@ static json_t *fetch_list(const struct exec *x, const char *path, const char *fi
         struct ctl_reply r = {0};
         char error[128];
 
+        exec_signals_exit_at_once(true); /* The agent may hang, and there is no child to pass a signal to. */
         if (ctl_call(x->socket, "GET", path, &r) == 0 && secret_len(r.body))
                 body = json_read(secret_bytes(r.body), secret_len(r.body), error, sizeof(error));
+        exec_signals_exit_at_once(false);
         ctl_reply_done(&r);
         return json_incref(json_object_get(body, field));
 }

@@ -63,6 +63,7 @@ int exec_signals_open(int *ret_fd, sigset_t *ret_before);
 int exec_child_start(char *const *command, const char *const *environment, const sigset_t *before, pid_t *ret_pid);
 int exec_child_code(int status);                   /* as a shell has it: 128 + signal */
 bool exec_signal_ends(int signo);                  /* us, while there is no child; not what our caller ignored */
+void exec_signals_exit_at_once(bool is_on);        /* for those signals, around a call that blocks */
 bool exec_signal_reached_all(int signo, int code); /* from the terminal's keys: the child has it already */
 void exec_stop_ourselves(void); /* as SIGTSTP does where nothing is done about it; returns when we are continued */
 

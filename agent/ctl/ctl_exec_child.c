@@ -73,6 +73,30 @@ bool exec_signal_ends(int signo)
         return sigaction(signo, NULL, &now) < 0 || now.sa_handler != SIG_IGN;
 }
 
+static void exit_at_once(int signo)
+{
+        _exit(128 + signo);
+}
+
+/* This needs a handler, because the default action does not terminate process 1 of a container. */
+void exec_signals_exit_at_once(bool is_on)
+{
+        const struct sigaction action = {.sa_handler = is_on ? exit_at_once : SIG_DFL};
+
+        for (int signo = 1; signo < NSIG; signo++) {
+                sigset_t set;
+
+                if (!exec_signal_ends(signo))
+                        continue;
+                sigemptyset(&set);
+                sigaddset(&set, signo);
+                sigprocmask(SIG_BLOCK, &set, NULL);
+                sigaction(signo, &action, NULL);
+                if (is_on)
+                        sigprocmask(SIG_UNBLOCK, &set, NULL);
+        }
+}
+
 bool exec_signal_reached_all(int signo, int code)
 {
         return code == SI_KERNEL && (signo == SIGINT || signo == SIGQUIT || signo == SIGTSTP || signo == SIGWINCH);

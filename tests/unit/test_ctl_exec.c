@@ -226,8 +226,9 @@ static void the_secrets_variables_replace_inherited_ones(void **state)
 /* The command runs in a child process. Its clock is in shared memory and moves only when the test moves it. */
 struct shared_clock {
         _Atomic uint64_t now_usec;
-        _Atomic uint64_t due_usec; /* when the command's poll() times out; USEC_NEVER if it has no timeout */
-        atomic_uint idle_polls;    /* how often the command has found nothing to do */
+        _Atomic uint64_t due_usec;         /* when the command's poll() times out; USEC_NEVER if it has no timeout */
+        atomic_uint idle_polls;            /* how often the command has found nothing to do */
+        atomic_bool hangs_calls, has_hung; /* A request to the agent gets no response and does not time out. */
 };
 
 static struct shared_clock *command_clock;
@@ -252,6 +253,11 @@ int __wrap_poll(struct pollfd *fds, nfds_t len, int timeout_ms)
 {
         uint64_t due_usec = timeout_ms < 0 ? USEC_NEVER : last_reading_usec + (uint64_t)timeout_ms * USEC_PER_MSEC;
 
+        if (is_command && len == 1 && timeout_ms > 0 && command_clock->hangs_calls) {
+                command_clock->hangs_calls = false;
+                command_clock->has_hung = true;
+                return __real_poll(fds, 0, -1);
+        }
         if (!is_command || len != 2)
                 return __real_poll(fds, len, timeout_ms);
         while (command_clock->now_usec < due_usec) {
@@ -521,6 +527,42 @@ static void a_signal_ends_the_wait(void **state)
         run_done(&r);
 }
 
+static void signal_ends_a_request_to_a_hung_agent(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+
+        world_add(w, "db", "database/creds/notes", getuid());
+        BEGIN(w, &r, "-env", "U=db.username", "--", "true");
+        wait_for_note(w, &r, "waiting for the next version");
+        wait_until_idle(w);
+        command_clock->hangs_calls = true;
+        command_clock->now_usec = command_clock->due_usec;
+        for (uint64_t end = give_up_time(); !command_clock->has_hung; poll(NULL, 0, 5))
+                assert_false(has_given_up(end));
+        kill(r.pid, SIGTERM);
+        finish(w, &r);
+        assert_int_equal(r.code, 128 + SIGTERM);
+        run_done(&r);
+}
+
+static void signal_reaches_a_program_that_started_after_a_wait(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+
+        world_add(w, "db", "database/creds/notes", getuid());
+        BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", SERVICE);
+        wait_for_note(w, &r, "waiting for the next version");
+        wait_until_idle(w);
+        world_publish(w, "db", "{\"username\":\"u1\"}", 60);
+        wait_for_text(w, &r, "user u1\n");
+        kill(r.pid, SIGTERM);
+        finish(w, &r);
+        assert_int_equal(r.code, 7);
+        run_done(&r);
+}
+
 static void changes_that_come_together_are_one_restart(void **state)
 {
         struct world *w = *state;
@@ -767,6 +809,8 @@ int main(void)
                 on_a_world(keep_holds_the_version_and_does_not_restart),
                 on_a_world(keep_moves_to_the_new_version_after_a_restart),
                 on_a_world(a_signal_ends_the_wait),
+                on_a_world(signal_ends_a_request_to_a_hung_agent),
+                on_a_world(signal_reaches_a_program_that_started_after_a_wait),
                 on_a_world(changes_that_come_together_are_one_restart),
                 on_a_world(short_grace_period_shortens_the_wait_for_further_changes),
                 on_a_world(equal_content_restarts_nothing),
