@@ -10,11 +10,12 @@
  * "dbinfo" has one host and port, or a socket; a database; and optionally ca_cert. With ca_cert the connection requires TLS and a
  * certificate that names the host. Without it, the connection may be unencrypted.
  *
- * A static account that allows five failed logins still locks if its password stays wrong for 145 s. The pool rules in PROTOCOL.md
- * say how to prevent that too.
+ * If a static account locks after N failed logins, set DB_LOCKOUT_LIMIT=N in the environment. The program then stops one failure
+ * short of that, until the secret changes. By default it never stops, and a password that stays wrong fails five times in 145 s.
  */
 #define _POSIX_C_SOURCE 200809L
 #include <leasekeeper.h>
+#include <limits.h>
 #include <mysql.h>
 #include <signal.h>
 #include <stdio.h>
@@ -28,6 +29,7 @@
 static struct {
         const char *login, *place;                 /* the names of the two secrets */
         char user[256], password[256];             /* the newest login, until a session has it */
+        char working_password[256];                /* the last one that worked for this user, or "" */
         char host[256], socket[256], database[256];
         unsigned port;
         FILE *ca;                                  /* ca_cert, in a file without a name; NULL: none */
@@ -119,8 +121,8 @@ static int is_denied(unsigned code)
         return 0;
 }
 
-/* Return: a session with the newest login; NULL: *ret_code is the error. */
-static MYSQL *dial(unsigned *ret_code)
+/* Return: a session of the newest user; NULL: *ret_code is the error. */
+static MYSQL *dial(const char *password, unsigned *ret_code)
 {
         MYSQL *session = mysql_init(NULL);
         unsigned seconds = 3;
@@ -131,7 +133,7 @@ static MYSQL *dial(unsigned *ret_code)
         mysql_options(session, MYSQL_OPT_CONNECT_TIMEOUT, &seconds);
         mysql_options(session, MYSQL_OPT_READ_TIMEOUT, &seconds);
         set_tls(session);
-        if (mysql_real_connect(session, app.host[0] ? app.host : NULL, app.user, app.password, app.database, app.port,
+        if (mysql_real_connect(session, app.host[0] ? app.host : NULL, app.user, password, app.database, app.port,
                                app.socket[0] ? app.socket : NULL, 0) &&
             mysql_query(session, "DO (SELECT 1 FROM notes LIMIT 1)") == 0) /* A user can log in and still lack a grant. */
                 return session;
@@ -141,13 +143,47 @@ static MYSQL *dial(unsigned *ret_code)
         return NULL;
 }
 
-/* The server may lock a static account after a few wrong passwords, so those are retried slowly. */
-static long long pause_ms(unsigned code)
+static bool is_wrong_password(unsigned code)
 {
-        if (!app.is_static || (code != 1045 && code != 1698))
-                return RETRY_MS;
+        return code == 1045 || code == 1698;
+}
+
+static bool is_at_lockout_limit(void)
+{
+        const char *text = getenv("DB_LOCKOUT_LIMIT");
+        unsigned long limit = text ? strtoul(text, NULL, 10) : 0;
+
+        return limit > 0 && app.wrong_passwords + 1 >= limit;
+}
+
+/* A new password may reach Vault before the database. A login with the previous one then resets the server's count. */
+static void reset_wrong_passwords(void)
+{
+        unsigned code;
+        MYSQL *session;
+
+        if (!app.working_password[0] || strcmp(app.working_password, app.password) == 0 || is_at_lockout_limit())
+                return;
+        session = dial(app.working_password, &code);
+        if (session) {
+                mysql_close(session);
+                app.wrong_passwords = 0;
+        } else if (is_wrong_password(code)) {
+                memset(app.working_password, 0, sizeof(app.working_password));
+                app.wrong_passwords++;
+        }
+}
+
+/* The server may lock a static account after a few wrong passwords, so those are retried slowly. */
+static void on_wrong_password(void)
+{
         app.wrong_passwords++;
-        return app.wrong_passwords == 1 ? 10000 : app.wrong_passwords == 2 ? 15000 : 60000;
+        reset_wrong_passwords();
+        app.retry_ms = now_ms() + (app.wrong_passwords < 2 ? 10000 : app.wrong_passwords == 2 ? 15000 : 60000);
+        if (is_at_lockout_limit()) {
+                fprintf(stderr, "another wrong password would reach DB_LOCKOUT_LIMIT; waiting for a new version\n");
+                app.retry_ms = LLONG_MAX;
+        }
 }
 
 /* The order that keeps every query alive: dial with the new login, use it, close the old session, and only then say so. */
@@ -162,12 +198,15 @@ static void swap(struct lk *lk)
         }
         if (app.version == 0 || app.database[0] == '\0' || (app.in_use == app.version && !app.has_moved) || now_ms() < app.retry_ms)
                 return;
-        session = dial(&code);
-        app.retry_ms = now_ms() + pause_ms(code); /* also after a success, in case the session fails at once */
+        session = dial(app.password, &code);
+        app.retry_ms = now_ms() + RETRY_MS; /* also after a success, in case the session fails at once */
         app.is_denied = is_denied(code);
+        if (app.is_static && is_wrong_password(code))
+                on_wrong_password();
         if (!session) /* The old session stays in use. */
                 return;
         app.wrong_passwords = 0;
+        memcpy(app.working_password, app.password, sizeof(app.password));
         app.has_moved = false;
         app.session = session;
         app.in_use = app.version;
@@ -180,7 +219,13 @@ static void swap(struct lk *lk)
 static void on_secret(struct lk *lk, const struct lk_event *e)
 {
         if (strcmp(e->name, app.login) == 0) {
-                copy(app.user, sizeof(app.user), lk_text(e, lk_text(e, "username") ? "username" : "user"));
+                const char *user = lk_text(e, lk_text(e, "username") ? "username" : "user");
+
+                if (!user || strcmp(user, app.user) != 0) {
+                        memset(app.working_password, 0, sizeof(app.working_password));
+                        app.wrong_passwords = 0;
+                }
+                copy(app.user, sizeof(app.user), user);
                 copy(app.password, sizeof(app.password), lk_text(e, "password"));
                 app.version = e->version;
                 app.is_static = strcmp(e->kind, "static") == 0;
@@ -256,6 +301,7 @@ int main(int argc, char **argv)
         if (app.session)
                 mysql_close(app.session);
         memset(app.password, 0, sizeof(app.password));
+        memset(app.working_password, 0, sizeof(app.working_password));
         lk_close(lk);
         return 0;
 }

@@ -7,6 +7,9 @@ $(THREAD_CLOCK_BIN): $(BUILD)/tests/unit/thread_clock.o
 $(THREAD_CLOCK_BIN): LDFLAGS += $(call unit_wrap,clock_boottime_usec clock_monotonic_usec timerfd_settime thread_new thread_join \
                 pthread_cond_wait pthread_cond_timedwait pthread_cond_signal pthread_clockjoin_np backoff_random)
 
+# The example includes the library's header by its installed name.
+$(BUILD)/tests/unit/test_minimal.o: CPPFLAGS += -Icommon/client
+
 # The test moves the clock of `leasekeeper exec`.
 $(BUILD)/tests/unit/test_ctl_exec: LDFLAGS += $(call unit_wrap,clock_boottime_usec poll)
 
