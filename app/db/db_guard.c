@@ -1,6 +1,7 @@
 /* app/db/db_guard.c: counts wrong passwords as the servers do, for each host and user, and enforces the pauses. */
 #include "app/db/db_guard.h"
 
+#include <pthread.h>
 #include <string.h>
 
 #include "app/db/db_login.h"
@@ -21,6 +22,7 @@ struct refusal { /* of one version's password by one host */
 
 struct db_guard {
         unsigned lockout_limit;
+        pthread_mutex_t lock; /* for the refusals */
         struct refusal *refusals;
 };
 
@@ -29,6 +31,7 @@ struct db_guard *db_guard_new(unsigned lockout_limit)
         struct db_guard *g = mem_new(sizeof(*g));
 
         g->lockout_limit = lockout_limit;
+        pthread_mutex_init(&g->lock, NULL);
         return g;
 }
 
@@ -44,7 +47,10 @@ static void drop(struct refusal **at)
 
 struct db_guard *db_guard_free(struct db_guard *g)
 {
-        while (g && g->refusals)
+        if (!g)
+                return NULL;
+        pthread_mutex_destroy(&g->lock);
+        while (g->refusals)
                 drop(&g->refusals);
         return mem_free(g);
 }
@@ -91,12 +97,16 @@ static void count(struct db_guard *g, const struct db_login *login, const char *
                         r->retry_usec = USEC_NEVER;
 }
 
+/* Releases the lock during the login, so any refusal may be freed. */
 static int attempt(struct db_guard *g, const struct db_login *login, const struct db_place *place, size_t host,
                    char error[DB_ERROR_LEN], struct db_conn **ret_conn)
 {
         cleanup_free char *name = db_place_host_name(place, host);
-        int fault = db_conn_open(login, place, host, error, ret_conn);
+        int fault;
 
+        pthread_mutex_unlock(&g->lock);
+        fault = db_conn_open(login, place, host, error, ret_conn);
+        pthread_mutex_lock(&g->lock);
         if (fault == DB_WRONG_PASSWORD && login->is_static)
                 count(g, login, name, error);
         for (struct refusal **at = &g->refusals; fault == 0 && *at;)
@@ -111,38 +121,45 @@ int db_guard_open(struct db_guard *g, const struct db_login *login, const struct
                   const struct db_place *place, size_t host, char error[DB_ERROR_LEN], struct db_conn **ret_conn)
 {
         cleanup_free char *name = db_place_host_name(place, host);
-        const struct refusal *r = find(g, login, name);
+        const struct refusal *r;
         char ignored[DB_ERROR_LEN];
-        struct db_conn *reset;
+        struct db_conn *reset = NULL;
         int fault;
 
+        pthread_mutex_lock(&g->lock);
+        r = find(g, login, name);
         if (r && r->retry_usec > clock_monotonic_usec()) {
                 memcpy(error, r->error, DB_ERROR_LEN);
+                pthread_mutex_unlock(&g->lock);
                 return DB_WRONG_PASSWORD;
         }
         fault = attempt(g, login, place, host, error, ret_conn);
         r = fault == DB_WRONG_PASSWORD ? find(g, login, name) : NULL;
-        if (r && working && is_account(r, working, name) && !find(g, working, name) &&
-            attempt(g, working, place, host, ignored, &reset) == 0)
-                db_conn_close(reset);
-        else if (r && r->retry_usec == USEC_NEVER)
+        if (r && working && is_account(r, working, name) && !find(g, working, name)) {
+                (void)attempt(g, working, place, host, ignored, &reset);
+                r = find(g, login, name);
+        }
+        if (r && r->retry_usec == USEC_NEVER)
                 log_error("db: another wrong password would lock the account on %s (--db-lockout-limit is %u); waiting "
                           "for a new version. Correct the secret, or repair the account and restart notesd",
                           name, g->lockout_limit);
+        pthread_mutex_unlock(&g->lock);
+        db_conn_close(reset);
         return fault;
 }
 
-uint64_t db_guard_paused_until(const struct db_guard *g, const struct db_login *login, const struct db_place *place)
+uint64_t db_guard_paused_until(struct db_guard *g, const struct db_login *login, const struct db_place *place)
 {
         uint64_t usec = USEC_NEVER;
 
+        pthread_mutex_lock(&g->lock);
         for (size_t host = 0; host < place->hosts; host++) {
                 cleanup_free char *name = db_place_host_name(place, host);
                 const struct refusal *r = find(g, login, name);
 
-                if (!r)
-                        return 0;
-                usec = r->retry_usec < usec ? r->retry_usec : usec;
+                if (!r || r->retry_usec < usec)
+                        usec = r ? r->retry_usec : 0;
         }
+        pthread_mutex_unlock(&g->lock);
         return usec;
 }

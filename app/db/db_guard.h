@@ -1,4 +1,4 @@
-/* app/db/db_guard.h: keeps logins from locking a static account. Every login passes through it, on the connector thread. */
+/* app/db/db_guard.h: keeps logins from locking a static account. Every login passes through it. It is thread-safe. */
 #ifndef APP_DB_GUARD_H
 #define APP_DB_GUARD_H
 
@@ -17,6 +17,6 @@ int db_guard_open(struct db_guard *g, const struct db_login *login, const struct
                   size_t host, char error[DB_ERROR_LEN], struct db_conn **ret_conn);
 
 /* Returns the monotonic time until which every host is paused for this version, or 0. */
-uint64_t db_guard_paused_until(const struct db_guard *g, const struct db_login *login, const struct db_place *place);
+uint64_t db_guard_paused_until(struct db_guard *g, const struct db_login *login, const struct db_place *place);
 
 #endif

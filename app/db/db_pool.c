@@ -22,6 +22,9 @@
 
 #define DIAL_END_USEC        (2 * USEC_PER_SEC) /* how long a shutdown waits for a login */
 #define SEARCH_INTERVAL_USEC USEC_PER_SEC       /* between searches for a writable host */
+#define TURN_USEC            USEC_PER_SEC       /* how long a job delays the next one */
+#define SUPPLIES_MAX         2
+#define CONNECTORS           (SUPPLIES_MAX + 1) /* one more, for the probe */
 #define SPARES_MAX           4
 #define ROOM_USEC            (100 * USEC_PER_MSEC) /* for the server to notice that idle sessions have closed */
 
@@ -35,10 +38,10 @@ struct attempts {
         uint64_t retry_usec;
 };
 
-/* Sessions with the same credentials and host. A generation is freed when it is not in use and its last session has closed. */
+/* Sessions with the same credentials and host. A generation is freed when it is not in use and has no session or job. */
 struct generation {
         struct db_target target;
-        unsigned sessions;
+        unsigned sessions, jobs;
         bool is_left;          /* Its host cannot do the work, so the others are tried. */
         bool lacked_privilege; /* A statement has failed for that reason since the last login. */
         struct attempts attempts;
@@ -47,6 +50,15 @@ struct generation {
 struct session {
         struct db_conn *conn;
         struct generation *generation;
+};
+
+/* One call of probe() or supply(). Jobs overlap only if one is slow. */
+struct job {
+        struct db_pool *pool;
+        bool is_probe;
+        struct generation *generation;     /* in use when the job began, or NULL */
+        unsigned offers, successes;        /* the pool's counts when the job began */
+        struct session spares[SPARES_MAX]; /* Those that no worker gets are closed. */
 };
 
 struct db_checkout {
@@ -70,29 +82,34 @@ struct view { /* a status and its strings */
 
 struct db_pool {
         /* Only the loop uses these. */
-        struct thread *connector;
+        struct thread *connectors[CONNECTORS];
         db_pool_fn on_change;
         void *arg;
         struct metric_series *current_gauge, *old_gauge, *read_only_gauge;
         struct view told, asked; /* for on_change; for db_pool_status() */
 
-        struct db_guard *guard; /* Only the connector uses this. */
+        struct db_guard *guard; /* It has its own lock. */
+        bool is_serial;         /* Overlapping logins could exceed the lockout limit. */
 
         /* The lock protects the rest. It is never held while a thread talks to a server. */
         pthread_mutex_t lock;
-        pthread_cond_t cond; /* wakes the connector */
-        unsigned refs;     /* The connector can outlive db_pool_free(), because a name lookup cannot be interrupted. */
-        struct loop *loop; /* NULL from db_pool_free() on */
+        pthread_cond_t cond; /* wakes a connector */
+        unsigned refs;       /* A connector can outlive db_pool_free(), because a name lookup cannot be interrupted. */
+        struct loop *loop;   /* NULL from db_pool_free() on */
+
+        unsigned probes, supplies; /* the running jobs */
+        unsigned successes;        /* Counts the jobs that have provided a session. */
+        uint64_t turn_usec;        /* No job begins before this time. */
 
         struct db_login *login; /* the last offers */
         struct db_place *place;
-        bool has_new_offer; /* since the connector began its current job */
-        bool again;         /* Probe the offers even if they are in use. */
+        unsigned offers; /* Counts them. */
+        bool again;      /* Probe the offers even if they are in use. */
         struct attempts probe;
         bool login_denied;
         unsigned suspicions;
 
-        struct generation *generation; /* in use; only the connector replaces it */
+        struct generation *generation; /* in use; only a connector replaces it */
         unsigned sessions;             /* of all generations */
         struct db_checkout *checkouts;
         uint64_t search_usec; /* the next search for a writable host */
@@ -152,7 +169,7 @@ static void look(struct db_pool *p, struct view *ret_view)
                 status->login_version = g->target.login->version;
                 status->place_version = g->target.place->version;
                 status->working = !g->attempts.fault;
-                status->old_closed = old == 0;
+                status->old_closed = old == 0 && g->jobs == p->probes + p->supplies;
                 snprintf(ret_view->username, sizeof(ret_view->username), "%s", secret_bytes(g->target.login->username));
         }
         status->offered_login = p->login ? p->login->version : 0;
@@ -214,18 +231,18 @@ static void set_write_fault(struct db_pool *p, int fault, const char *error)
 
 static void free_if_unused(struct db_pool *p, struct generation *g)
 {
-        if (!g || g == p->generation || g->sessions > 0)
+        if (!g || g == p->generation || g->sessions > 0 || g->jobs > 0)
                 return;
         db_login_unref(g->target.login);
         db_place_unref(g->target.place);
         mem_free(g);
 }
 
-static struct session add_session(struct db_pool *p, struct db_conn *conn)
+static struct session add_session(struct db_pool *p, struct generation *g, struct db_conn *conn)
 {
-        p->generation->sessions++;
+        g->sessions++;
         p->sessions++;
-        return (struct session){conn, p->generation};
+        return (struct session){conn, g};
 }
 
 /* Releases the lock meanwhile. The session counts until it has closed, because its user may then be revoked. */
@@ -256,27 +273,39 @@ static void give(struct db_checkout *c, struct session *session)
         c->wake(c->arg);
 }
 
-/* --- the connector thread, which holds the lock except while it logs in --- */
+/* --- the connector threads, which hold the lock except while they log in --- */
+
+static bool has_newest_offers(const struct job *job)
+{
+        return job->pool->loop && job->offers == job->pool->offers;
+}
+
+/* The result of a slow supply() must not undo what another job has achieved meanwhile. */
+static bool is_overtaken(const struct job *job)
+{
+        return !job->is_probe && job->successes != job->pool->successes;
+}
 
 static bool is_outdated(void *arg)
 {
-        struct db_pool *p = arg;
+        const struct job *job = arg;
         bool outdated;
 
-        pthread_mutex_lock(&p->lock);
-        outdated = !p->loop || p->has_new_offer;
-        pthread_mutex_unlock(&p->lock);
+        pthread_mutex_lock(&job->pool->lock);
+        outdated = !has_newest_offers(job) || is_overtaken(job);
+        pthread_mutex_unlock(&job->pool->lock);
         return outdated;
 }
 
-static struct db_search search(struct db_pool *p, struct db_login *login, struct db_place *place, bool is_exhaustive)
+static struct db_search search(struct job *job, struct db_login *login, struct db_place *place, bool is_exhaustive)
 {
+        struct db_pool *p = job->pool;
         struct db_search s = {.target = {.login = login, .place = place},
                               .is_exhaustive = is_exhaustive,
                               .guard = p->guard,
-                              .working = p->generation ? p->generation->target.login : NULL,
+                              .working = job->generation ? job->generation->target.login : NULL,
                               .is_outdated = is_outdated,
-                              .arg = p};
+                              .arg = job};
         const char *end;
 
         if (p->generation && p->generation->target.place == place)
@@ -369,13 +398,14 @@ static void report_fallback(struct db_pool *p, const struct db_target *to)
 
 /*
  * Starts a generation with what the search found. It first logs in for each worker, so that none waits; supply() repeats a login
- * that fails here. The caller closes the sessions that remain in spares.
+ * that fails here.
  */
-static void switch_to(struct db_pool *p, const struct db_search *s, struct session spares[SPARES_MAX])
+static void switch_to(struct job *job, const struct db_search *s)
 {
+        struct db_pool *p = job->pool;
         struct db_conn *conns[SPARES_MAX] = {s->conn};
         const struct db_target *to = &s->target;
-        struct generation *old = p->generation;
+        struct generation *old;
         size_t workers = 0, len = 1, next = 0;
         char error[DB_ERROR_LEN];
 
@@ -385,6 +415,13 @@ static void switch_to(struct db_pool *p, const struct db_search *s, struct sessi
         while (len < workers && db_guard_open(p->guard, to->login, NULL, to->place, to->host, error, &conns[len]) == 0)
                 len++;
         pthread_mutex_lock(&p->lock);
+        if (is_overtaken(job)) {
+                for (size_t i = 0; i < len; i++)
+                        job->spares[i] = add_session(p, job->generation, conns[i]);
+                return;
+        }
+        p->successes++;
+        old = p->generation;
         log_switch(p, to);
         report_fallback(p, to);
         db_login_ref(to->login);
@@ -393,10 +430,10 @@ static void switch_to(struct db_pool *p, const struct db_search *s, struct sessi
         *p->generation = (struct generation){.target = *to};
         free_if_unused(p, old);
         for (size_t i = 0; i < len; i++)
-                spares[i] = add_session(p, conns[i]);
+                job->spares[i] = add_session(p, p->generation, conns[i]);
         for (struct db_checkout *c = p->checkouts; c; c = c->next)
                 if (next < len)
-                        give(c, &spares[next++]);
+                        give(c, &job->spares[next++]);
                 else
                         c->wake(c->arg);
 }
@@ -415,26 +452,27 @@ static void probe_failed(struct db_pool *p, const struct db_search *s)
 }
 
 /* Tests the offers. If both are new and fail together, each is tested with the other's working version. */
-static void probe(struct db_pool *p, struct session spares[SPARES_MAX])
+static void probe(struct job *job)
 {
+        struct db_pool *p = job->pool;
         struct db_login *login = db_login_ref(p->login);
         struct db_place *place = db_place_ref(p->place);
         const struct db_target *old = p->generation ? &p->generation->target : NULL;
         bool are_both_new = old && old->login != login && old->place != place;
-        struct db_search newest = search(p, login, place, false), s = newest;
+        struct db_search newest = search(job, login, place, false), s = newest;
         bool is_denied;
 
-        if (!s.conn && are_both_new && p->loop && !p->has_new_offer)
-                s = search(p, login, old->place, false);
+        if (!s.conn && are_both_new && has_newest_offers(job))
+                s = search(job, login, old->place, false);
         is_denied = s.conn ? s.target.is_denied : db_fault_is_denial(newest.fault) || db_fault_is_denial(s.fault);
         /* If only the endpoint is new, its database name may be wrong, and replacing the user would never end. */
         if (!s.conn && s.fault == DB_NO_ACCESS && old && old->login == login && old->place != place)
                 is_denied = db_fault_is_denial(p->generation->attempts.fault);
-        if (!s.conn && are_both_new && p->loop && !p->has_new_offer)
-                s = search(p, old->login, place, false);
+        if (!s.conn && are_both_new && has_newest_offers(job))
+                s = search(job, old->login, place, false);
         if (s.conn)
-                switch_to(p, &s, spares);
-        if (p->loop && !p->has_new_offer) {
+                switch_to(job, &s);
+        if (has_newest_offers(job)) {
                 p->login_denied = is_denied;
                 if (newest.conn) {
                         p->again = false;
@@ -472,7 +510,9 @@ static uint64_t supply_usec(const struct db_pool *p)
         const struct db_checkout *next = next_checkout(p);
         uint64_t usec = g->is_left ? 0 : next ? next->ready_usec : USEC_NEVER;
 
-        if (g->target.is_fallback && p->search_usec < usec)
+        if (p->supplies == SUPPLIES_MAX)
+                return USEC_NEVER;
+        if (g->target.is_fallback && p->supplies == 0 && p->search_usec < usec)
                 usec = p->search_usec;
         return usec > g->attempts.retry_usec ? usec : g->attempts.retry_usec;
 }
@@ -493,14 +533,20 @@ static void supply_failed(struct db_pool *p, const struct db_search *s)
 }
 
 /* Logs in for a worker that has no session. If that leads to another host, all workers move there. */
-static void supply(struct db_pool *p, struct session spares[SPARES_MAX])
+static void supply(struct job *job)
 {
+        struct db_pool *p = job->pool;
         struct generation *g = p->generation;
         /* The periodic search may wait for hosts that hang, so workers without a session come first. */
         bool is_periodic = g->target.is_fallback && p->search_usec <= clock_monotonic_usec() && !due_checkout(p);
-        struct db_search s = search(p, g->target.login, g->target.place, is_periodic);
+        struct db_search s = search(job, g->target.login, g->target.place, is_periodic);
         struct db_checkout *c = due_checkout(p);
 
+        if (is_overtaken(job)) {
+                if (s.conn)
+                        job->spares[0] = add_session(p, g, s.conn);
+                return;
+        }
         if (is_periodic)
                 p->search_usec = clock_monotonic_usec() + SEARCH_INTERVAL_USEC;
         if (g->lacked_privilege && s.target.login == p->login && (s.conn || s.fault == DB_REFUSED))
@@ -513,7 +559,7 @@ static void supply(struct db_pool *p, struct session spares[SPARES_MAX])
         if (s.target.login == p->login)
                 p->login_denied = s.target.is_denied;
         if (s.target.host != g->target.host) {
-                switch_to(p, &s, spares);
+                switch_to(job, &s);
                 return;
         }
         report_fallback(p, &s.target);
@@ -524,9 +570,10 @@ static void supply(struct db_pool *p, struct session spares[SPARES_MAX])
         g->target.is_fallback = s.target.is_fallback;
         g->is_left = false;
         g->attempts = (struct attempts){0};
-        spares[0] = add_session(p, s.conn);
+        p->successes++;
+        job->spares[0] = add_session(p, g, s.conn);
         if (c)
-                give(c, &spares[0]);
+                give(c, &job->spares[0]);
 }
 
 static void wait_until(struct db_pool *p, uint64_t usec)
@@ -561,6 +608,34 @@ static void unref(struct db_pool *p)
         mem_free(p);
 }
 
+static void run_job(struct db_pool *p, bool is_probe)
+{
+        struct generation *g = p->generation;
+        struct job job = {
+                .pool = p, .is_probe = is_probe, .generation = g, .offers = p->offers, .successes = p->successes};
+        uint64_t turn_usec = p->is_serial ? USEC_NEVER : clock_monotonic_usec() + TURN_USEC;
+        unsigned *running = is_probe ? &p->probes : &p->supplies;
+
+        ++*running;
+        if (g)
+                g->jobs++;
+        p->turn_usec = turn_usec;
+        pthread_cond_signal(&p->cond); /* Another connector now waits for the next job. */
+        if (is_probe)
+                probe(&job);
+        else
+                supply(&job);
+        for (size_t i = 0; i < SPARES_MAX; i++)
+                close_session(p, &job.spares[i]);
+        if (p->turn_usec == turn_usec)
+                p->turn_usec = 0;
+        --*running;
+        if (g)
+                g->jobs--;
+        free_if_unused(p, g);
+        notify(p);
+}
+
 static void *run_connector(void *arg)
 {
         struct db_pool *p = arg;
@@ -569,23 +644,18 @@ static void *run_connector(void *arg)
         pthread_mutex_lock(&p->lock);
         while (p->loop) {
                 uint64_t now = clock_monotonic_usec(), supply_due = p->generation ? supply_usec(p) : USEC_NEVER;
-                uint64_t probe_due =
-                        p->login && p->place && (p->again || !is_newest(p)) ? p->probe.retry_usec : USEC_NEVER;
-                struct session spares[SPARES_MAX] = {0};
+                bool needs_probe = p->login && p->place && p->probes == 0 && (p->again || !is_newest(p));
+                uint64_t probe_due = needs_probe ? p->probe.retry_usec : USEC_NEVER;
+                uint64_t due = probe_due < supply_due ? probe_due : supply_due;
 
-                p->has_new_offer = false;
-                if (probe_due <= now) {
-                        probe(p, spares);
-                } else if (p->generation && supply_due <= now) {
-                        supply(p, spares);
-                } else {
-                        wait_until(p, probe_due < supply_due ? probe_due : supply_due);
-                        continue;
-                }
-                for (size_t i = 0; i < SPARES_MAX; i++)
-                        close_session(p, &spares[i]);
-                notify(p);
+                if (due < p->turn_usec)
+                        due = p->turn_usec;
+                if (due <= now)
+                        run_job(p, probe_due <= now || !p->generation);
+                else
+                        wait_until(p, due);
         }
+        pthread_cond_signal(&p->cond); /* The next connector exits too. */
         pthread_mutex_unlock(&p->lock);
         db_conn_thread_end();
         unref(p);
@@ -615,7 +685,8 @@ struct db_pool *db_pool_new(struct loop *loop, struct metrics *metrics, unsigned
         struct db_pool *p = mem_new(sizeof(*p));
         pthread_condattr_t attr;
 
-        *p = (struct db_pool){.loop = loop, .on_change = on_change, .arg = arg, .refs = 2};
+        *p = (struct db_pool){.loop = loop, .on_change = on_change, .arg = arg, .refs = CONNECTORS + 1};
+        p->is_serial = lockout_limit > 0;
         p->guard = db_guard_new(lockout_limit);
         point_at_texts(&p->told);
         add_metrics(p, metrics);
@@ -624,12 +695,15 @@ struct db_pool *db_pool_new(struct loop *loop, struct metrics *metrics, unsigned
         pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
         pthread_cond_init(&p->cond, &attr);
         pthread_condattr_destroy(&attr);
-        p->connector = thread_new("db-connector", run_connector, p);
+        for (size_t i = 0; i < CONNECTORS; i++)
+                p->connectors[i] = thread_new("db-connector", run_connector, p);
         return p;
 }
 
 struct db_pool *db_pool_free(struct db_pool *p)
 {
+        uint64_t end_usec = clock_monotonic_usec() + DIAL_END_USEC;
+        bool have_exited = true;
         struct loop *loop;
 
         if (!p)
@@ -639,7 +713,13 @@ struct db_pool *db_pool_free(struct db_pool *p)
         p->loop = NULL;
         pthread_cond_signal(&p->cond);
         pthread_mutex_unlock(&p->lock);
-        if (!thread_join(p->connector, DIAL_END_USEC))
+        for (size_t i = 0; i < CONNECTORS; i++) {
+                uint64_t now = clock_monotonic_usec();
+
+                if (!thread_join(p->connectors[i], now < end_usec ? end_usec - now : 0))
+                        have_exited = false;
+        }
+        if (!have_exited)
                 log_warn("db: a connection attempt is still in progress (a name lookup or the server hangs); not "
                          "waiting for it");
         loop_defer_cancel(loop, report_change, p);
@@ -649,7 +729,7 @@ struct db_pool *db_pool_free(struct db_pool *p)
 
 static void offered(struct db_pool *p, bool again)
 {
-        p->has_new_offer = true;
+        p->offers++;
         p->again = p->again || again;
         p->probe = (struct attempts){0};
         pthread_cond_signal(&p->cond);

@@ -1,6 +1,6 @@
 /*
- * app/db/db_pool.h: the pool of database sessions. The loop offers new credentials or a new endpoint. The connector thread, which
- * does all logins, tests the offer and opens a session for each worker. Each worker takes that session before its next statement
+ * app/db/db_pool.h: the pool of database sessions. The loop offers new credentials or a new endpoint. A connector thread
+ * tests the offer and opens a session for each worker. Each worker takes that session before its next statement
  * and closes its old one. The status then has old_closed, and the old credentials may be revoked.
  */
 #ifndef APP_DB_POOL_H

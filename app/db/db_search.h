@@ -1,4 +1,4 @@
-/* app/db/db_search.h: finds the host of an endpoint that can do the work. It blocks, and only the pool's connector thread calls it. */
+/* app/db/db_search.h: finds the host of an endpoint that can do the work. It blocks, and only the pool's connector threads call it. */
 #ifndef APP_DB_SEARCH_H
 #define APP_DB_SEARCH_H
 

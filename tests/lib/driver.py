@@ -36,7 +36,6 @@ class Driver:
     env: dict[str, str] = dataclasses.field(default_factory=dict)
     ci: tuple[str, ...] = ()  # the servers on which it runs with --ci
     is_library: bool = True  # False: an application, which has no URL and does not let its caller hold a transaction open.
-    hung_login_seconds: int = 1  # how long a login that hangs delays the next one
     has_get: bool = False
     overrides_url: bool = False  # It ignores credentials in the URL with a warning, instead of failing.
     closes_idle: bool = True  # False: an idle connection closes only when its thread next uses it.

@@ -485,6 +485,75 @@ static void work_goes_on_where_new_connections_hang(void **state)
         desk_end(&d);
 }
 
+/* Ends the pool's sessions, and leaves one login without a response: the test of a new version, or a worker's. */
+static void hang_one_login(struct desk *d, bool is_test, struct outcome *ret_write)
+{
+        char host[32];
+
+        mariadb_add_user(server, "u2", "q");
+        relay = relay_new(mariadb_port(server));
+        desk_begin(d, server, &config);
+        snprintf(host, sizeof(host), "127.0.0.1:%u", relay_port(relay));
+        desk_hosts(d, 1, host, false);
+        desk_login(d, 1, "app", "p", false);
+        desk_until_version(d, 1, 1);
+        assert_int_equal(desk_add(d, "before", NULL).outcome, NOTE_CREATED);
+        relay_pass(relay, 0);
+        if (is_test) {
+                desk_login(d, 2, "u2", "q", false);
+                desk_until(d, hangs, relay);
+        }
+        mariadb_sql(server, "KILL USER app");
+        notes_add(d->notes, "after", 5, NULL, on_outcome, ret_write);
+        desk_until(d, hangs, relay);
+        relay_pass(relay, UINT32_MAX);
+}
+
+static void check_delay_of_a_hung_login(bool is_test)
+{
+        struct desk d;
+        struct outcome o = {0};
+        uint64_t begin_usec;
+
+        hang_one_login(&d, is_test, &o);
+        begin_usec = clock_monotonic_usec();
+        desk_until_done(&d, &o, 1);
+        assert_int_equal(o.outcome, NOTE_CREATED);
+        assert_in_range(o.done_usec - begin_usec, 0, USEC_PER_SEC);
+        desk_turn(&d, 5 * USEC_PER_SEC);
+        assert_true(d.status.working); /* The late timeout does not count against the sessions that work. */
+        assert_string_equal(d.error, "");
+        desk_end(&d);
+}
+
+static void hung_login_delays_the_next_for_one_second(void **state)
+{
+        need_server();
+        check_delay_of_a_hung_login(false);
+}
+
+static void hung_test_delays_a_login_for_one_second(void **state)
+{
+        need_server();
+        check_delay_of_a_hung_login(true);
+}
+
+static void version_is_in_use_until_its_hung_login_ends(void **state)
+{
+        struct desk d;
+        struct outcome o = {0};
+
+        need_server();
+        hang_one_login(&d, false, &o);
+        desk_login(&d, 2, "u2", "q", false);
+        desk_turn(&d, 2 * USEC_PER_SEC);
+        assert_int_equal(d.status.login_version, 2);
+        assert_false(d.status.old_closed);
+        desk_until_version(&d, 2, 1);
+        assert_int_equal(o.outcome, NOTE_CREATED);
+        desk_end(&d);
+}
+
 static atomic_bool is_looking_up;
 
 /* Before the C library's: the look-up of one name hangs, as one does whose servers do not answer. */
@@ -544,6 +613,9 @@ int main(void)
                 cmocka_unit_test_setup(the_old_login_moves_while_a_new_one_desk_is_denied, fresh),
                 cmocka_unit_test_setup(the_old_pair_moves_while_the_new_one_does_not_work, fresh),
                 cmocka_unit_test_setup(work_goes_on_where_new_connections_hang, fresh),
+                cmocka_unit_test_setup(hung_login_delays_the_next_for_one_second, fresh),
+                cmocka_unit_test_setup(hung_test_delays_a_login_for_one_second, fresh),
+                cmocka_unit_test_setup(version_is_in_use_until_its_hung_login_ends, fresh),
                 cmocka_unit_test_setup(the_end_does_not_wait_for_a_name, fresh),
         };
         int failed = cmocka_run_group_tests(tests, set_up, tear_down);

@@ -50,4 +50,4 @@ class Scenario(scenario.Scenario):
 
 
 DRIVERS = [Driver("notesd", [sys.executable, "-B", str(TOP / "tests/clients/pools/notesd/main.py"), f"{bin_dir()}/notesd"], ("mysql",),
-                  is_library=False, parallel_logins=False, hung_login_seconds=4)]
+                  is_library=False)]

@@ -386,7 +386,7 @@ def check_pool_passes_a_hung_login(scenario, time_limit, is_test):
         assert scenario.wait_for_commit() == user
         seconds = time.monotonic() - start
     assert seconds < 20  # The libraries abandon the hung login after 30 s at the earliest.
-    time_limit("the delay", seconds, scenario.program.driver.hung_login_seconds + 2)
+    time_limit("the delay", seconds, 3)
 
 
 @pytest.mark.only(condition=lambda driver, server: driver.parallel_logins)
