@@ -49,6 +49,7 @@ FLOORS = {
     "app/service": "common common/http common/client app/db",
     "app/http": "common common/http app/db app/service",
     "app": "common common/http app/db app/service app/http",
+    "docs/examples": "",
     "tests": "*",
 }
 # These subdirectories only group files by subject. They belong to their parent's layer.
