@@ -33,6 +33,7 @@ FIRST_REQUEST_SECONDS = 10  # receive_usec in app/http/http_front.c
 REST_SECONDS = 2  # until the CPU is at rest
 BACK_SECONDS = 5  # until the descriptors are back
 STOP_SECONDS = 14
+STATUS_LINE = re.compile(rb"HTTP/1\.1 \d{3} ")
 WAITS = (BlockingIOError, InterruptedError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
 
@@ -255,7 +256,15 @@ class Honest:
         self.cut = rng.choice((50, 1500, 1 << 14, 1 << 20))
         self.half_closes = rng.random() < 0.3
         self.until = time.monotonic() + HONEST_SECONDS
+        self.answers = self.counted_len = 0
         self.is_over = False
+
+    def count_answers(self):
+        """Searching everything at each step would slow this client down until the server times its request out."""
+        for status_line in STATUS_LINE.finditer(self.wire.got, self.counted_len):
+            self.answers += 1
+            self.counted_len = status_line.end()
+        return self.answers
 
     def step(self):
         if self.is_over:
@@ -267,7 +276,7 @@ class Honest:
             self.wire.shut(True)
         if moved:
             self.until = time.monotonic() + HONEST_SECONDS
-        answers = len(re.findall(rb"HTTP/1\.1 \d{3} ", self.wire.got))
+        answers = self.count_answers()
         # On a busy machine this client may itself be so slow that the server rightly stops waiting for its first request.
         was_too_slow = self.wire.ended and not answers and time.monotonic() > self.began + FIRST_REQUEST_SECONDS
         if answers >= self.count or was_too_slow:
