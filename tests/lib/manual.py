@@ -16,6 +16,14 @@ def shell_steps(text):
     return steps
 
 
+def tutorial_steps(text):
+    """Like shell_steps(), but each script repeats the exports of earlier ones, because a reader stays in one shell."""
+    exports = ""
+    for script, expected in shell_steps(text):
+        yield exports + script, expected
+        exports += "".join(re.findall(r"^export .*\n", script, re.M))
+
+
 def readme_steps():
     """Return the README's three scripts: the make targets, the live check, and the installation from the tarball."""
     return [script for script, _ in shell_steps(pathlib.Path(TOP, "README.md").read_text())]

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from box import INSTALL, TOP, derive_image, run
-from manual import check_step, empty_servers, replace_all, shell_steps
+from manual import check_step, empty_servers, replace_all, tutorial_steps
 from servers import free_port
 
 DOC = "/usr/share/doc/leasekeeper"
@@ -23,11 +23,13 @@ def follow(page, box, scratch, pair, name):
         box.copy_in(server.program, "/usr/local/bin/vault")
         box.copy_in(server.ca_file, "/etc/vault-ca.pem")
         box.sh("cat >~/.my.cnf", option_file)
+        token = variables.pop("VAULT_TOKEN")
         exports = "export " + shlex.join(f"{k}={v}" for k, v in {**variables, "VAULT_CACERT": "/etc/vault-ca.pem"}.items())
-        for script, expected in shell_steps(page):
+        box.sh(f"({exports}; vault login -no-print -)", token)
+        for script, expected in tutorial_steps(page):
             done = box.try_sh(f"cd && timeout 120 bash -euo pipefail -c {shlex.quote(exports + ';' + script)}")
             check_step(script, expected, done)
-            assert " -check" not in script or "Valid: 3 warnings" in done.stdout, done.stderr
+            assert "(warning)" not in done.stderr, f"{script}\n{done.stderr}"
 
 
 @pytest.mark.parametrize("way", ["deb", *(pytest.param(way, marks=pytest.mark.nightly) for way in ("tarball", "rpm", "source"))])

@@ -8,13 +8,13 @@ import subprocess
 
 import pytest
 
-from manual import check_step, empty_servers, readme_steps, replace_all, shell_steps
+from manual import check_step, empty_servers, readme_steps, replace_all, tutorial_steps
 from servers import Process, free_port
 from stand import TOP
 
 # There is no service manager and only one user here. Reader.systemctl() starts the daemons.
 WITHOUT_SYSTEMD = """
-systemd-creds() { cat >"$HOME/secret-id"; }
+systemd-creds() { (umask 077; cat >"$HOME/secret-id"); }
 runuser() { shift 3; "$@"; }
 useradd() { :; }
 usermod() { :; }
@@ -99,7 +99,9 @@ def test_tutorial_leads_to_a_running_agent_and_program(reader, name):
     (reader.home / "example.hcl").write_text(reader.localize((doc / "examples/agent.hcl").read_text()))
     page = (doc / f"{name}.md").read_text().replace("$examples/agent.hcl", example)
 
-    reader.follow(shell_steps(page))
+    reader.follow([('printf %s "$VAULT_TOKEN" | vault login -no-print -', None)])
+    del reader.env["VAULT_TOKEN"]
+    reader.follow(tutorial_steps(page))
     assert set(reader.daemons) == ({"leasekeeperd", "notesd"} if name == "EXAMPLE" else {"leasekeeperd"})
 
     if name == "GETTING-STARTED":  # It leaves Vault's defaults alone; the example configuration must work there too
