@@ -14,6 +14,7 @@ pytestmark = pytest.mark.nightly
 UNIT = """[Service]
 Type=notify
 ExecStart=/usr/local/bin/vault agent -config=/etc/vault-agent.hcl
+ExecReload=/bin/kill -HUP $MAINPID
 KillSignal=SIGINT
 """
 SANDBOX = """User=daemon
@@ -24,6 +25,11 @@ PrivateDevices=yes
 NoNewPrivileges=yes
 ReadWritePaths=/run/app
 """
+# The name sorts before that of the drop-in's directory, so it comes first in $RUNTIME_DIRECTORY in every version of systemd.
+# Each stop of Vault Agent removes the directory, so such a unit keeps its secret ID elsewhere.
+OWN_DIRECTORY = SANDBOX.replace("/run/app", "/run/app-login") + """RuntimeDirectory=app
+RuntimeDirectoryMode=0750
+"""
 # The template's command restarts a unit that waits for the agent's own start.
 APP = """[Unit]
 After=vault-agent.service
@@ -33,7 +39,7 @@ ExecStart=/bin/cp /run/app/db.env /run/app/in-use
 """
 
 
-@pytest.mark.parametrize("sandbox", ["", SANDBOX], ids=["root", "sandboxed"])
+@pytest.mark.parametrize("sandbox", ["", SANDBOX, OWN_DIRECTORY], ids=["root", "sandboxed", "own-runtime-directory"])
 def test_switch_and_way_back(own_box, debs, sandbox):
     box, names, bao = own_box.box, own_box.stand.names, own_box.bao
     own_box.provision()
@@ -43,6 +49,8 @@ def test_switch_and_way_back(own_box, debs, sandbox):
     page = box.sh("cat /usr/share/doc/leasekeeper/MIGRATING.md")
     page = page.replace("auth/approle/role/app/secret-id", names.secret_id_path).replace("database/creds/app", names.creds_path)
     page = page.replace('"https://vault.example:8200"', f'"{bao.address}"  ca_cert = "/etc/vault-ca.pem"')
+    login_dir = "/run/app-login" if sandbox == OWN_DIRECTORY else "/run/app"
+    page = page.replace("/run/app/secret-id", f"{login_dir}/secret-id")
     if sandbox:
         page = page.replace("systemctl restart app", "cp /run/app/db.env /run/app/in-use")
     prelude, check, switch, back = re.findall(r"```sh\n(.*?)```", page, re.S)
@@ -59,22 +67,29 @@ def test_switch_and_way_back(own_box, debs, sandbox):
         users.extend(new_user())
         assert users[-1] in own_box.stand.users()
         assert box.sh(f"cat /proc/{box.pid('vault-agent')}/comm").strip() == program
-        box.sh("test ! -e /run/app/secret-id")
+        box.sh(f"test ! -e {login_dir}/secret-id")
 
     box.put("/etc/vault-agent.hcl", re.search(r"```hcl\n(.*?)```", page, re.S)[1])
     box.put("/etc/app/role-id", provision.role_id(own_box.vault, names))
     box.put("/etc/systemd/system/vault-agent.service", UNIT + sandbox)
     box.put("/etc/systemd/system/app.service", APP)
-    box.sh(f"install -d -o {'daemon' if sandbox else 'root'} /run/app && systemctl daemon-reload")
+    box.sh(f"install -d -o {'daemon' if sandbox else 'root'} {login_dir} && systemctl daemon-reload")
     paste("deliver && systemctl start vault-agent")
     expect_new_credentials_from("vault")
 
     assert "/run/app/db.env" in paste(check)
+    if sandbox == OWN_DIRECTORY:
+        box.sh("""echo 'state_dir = "/run/leasekeeper-vault-agent/state"' >>/etc/vault-agent.hcl""")
     assert names.creds_path in paste(switch)
     expect_new_credentials_from("leasekeeperd")
     assert "timed out" not in box.messages("-u vault-agent")
+    (tokens,) = box.sh("find /run /dev/shm -name tokens.json").split()
+    assert tokens.startswith("/run/leasekeeper-vault-agent/")
+    assert box.sh(f"stat -c %a {Path(tokens).parent} /run/app").split() == ["700", "750" if sandbox == OWN_DIRECTORY else "755"]
 
     logins, versions = own_box.logins(), own_box.versions()
+    box.sh("systemctl reload vault-agent")
+    wait_until("the reload", lambda: "configuration reloaded" in box.messages("-u vault-agent"))
     box.sh("systemctl restart vault-agent")
     assert (own_box.logins(), own_box.versions()) == (logins, versions)
     assert json.loads(box.sh("leasekeeper status -json"))["pid"] == box.pid("vault-agent")
