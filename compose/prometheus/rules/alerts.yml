@@ -1,4 +1,4 @@
-# What somebody should hear of. docs/MONITORING.md says for each what it means and what to do.
+# The runbook of each alert names the page that says what it means and what to do.
 #
 # To Prometheus a counter that begins above 0 has not risen. What a process has counted that is younger than the span counts as
 # risen in it; and of counters that do not begin at 0, what was not there a span ago.
@@ -34,7 +34,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: the certificate that notesd serves expires within an hour"
-          runbook: docs/MONITORING.md#servedcertificateabouttoend
+          runbook: docs/notesd.8
       - alert: AgentDown
         expr: up{job="leasekeeperd"} == 0
         for: 1m
@@ -92,7 +92,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: a new {{ $labels.secret }} could not be used ({{ $labels.outcome }})"
-          runbook: docs/MONITORING.md#credentialrefused
+          runbook: docs/notesd.8
 
   - name: vault
     rules:
@@ -128,32 +128,32 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: notesd is not responding"
-          runbook: docs/MONITORING.md#notesdown
+          runbook: docs/notesd.8
       - alert: NotesNoDatabase
         expr: sum by (instance) (notesd_db_connections) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: notesd has no database connection"
-          runbook: docs/MONITORING.md#notesnodatabase
+          runbook: docs/notesd.8
       - alert: NotesReadOnly
         expr: notesd_db_read_only == 1 and on (instance) sum by (instance) (notesd_db_connections) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: notes can be read but not written"
-          runbook: docs/MONITORING.md#notesreadonly
+          runbook: docs/notesd.8
       - alert: NotesErrors
         expr: notesd:http_errors:ratio5m > 0.01
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the requests fail"
-          runbook: docs/MONITORING.md#noteserrors
+          runbook: docs/notesd.8
       - alert: NotesSlow
         expr: notesd:http_request_duration_seconds:p99_5m > 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: one request in a hundred takes longer than {{ $value | humanizeDuration }}"
-          runbook: docs/MONITORING.md#notesslow
+          runbook: docs/notesd.8

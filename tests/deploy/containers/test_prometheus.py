@@ -94,14 +94,6 @@ def test_each_alert_fires_when_it_should_and_is_silent_when_it_should(scraped):
     assert tested == set(re.findall(r"- alert: (\w+)", ALERTS))
 
 
-def test_each_alert_is_explained(scraped):
-    with open(os.path.join(TOP, "docs", "MONITORING.md"), encoding="utf-8") as f:
-        explained = re.findall(r"^### (\w+)$", f.read(), re.M)
-    alerts = re.findall(r"- alert: (\w+)", ALERTS)
-    assert explained == alerts
-    assert re.findall(r"runbook: docs/MONITORING.md#(\w+)", ALERTS) == [name.lower() for name in alerts]
-
-
 def test_a_healthy_stack_is_silent(scraped):
     # What says how things are now; others remember for some minutes what tests have done.
     now = ("SecretAboutToEnd|AgentDown|AgentFailing|VaultDown|VaultSealed|NotesDown|NotesNoDatabase|NotesReadOnly|"

@@ -465,9 +465,11 @@ def check_monitoring(tree):
     described = set(re.findall(r"`([a-z]+_\w+)[`{]", section)) | {term.partition("{")[0] for term in notesd_terms("METRICS")}
     yield from (f"{MONITORING}: the metric {name} is missing" for name in sorted(metrics - described))
     yield from (f"{MONITORING}: there is no metric {name}" for name in sorted(described - metrics))
-    alerts, headings = re.findall(r"- alert: (\w+)", read(ALERTS)), re.findall(r"^### (\w+)$", page, re.M)
-    if alerts != headings:
-        yield f"{MONITORING}: needs one heading per alert of {ALERTS}, in order; {sorted(set(alerts) ^ set(headings))} differ"
+    runbooks = set(re.findall(r"- alert: (\w+)(?:(?:(?!- alert:).)*?runbook: (\S+))?", read(ALERTS), re.S))
+    explained = {(name, f"{MONITORING}#{name.lower()}") for name in re.findall(r"^### (\w+)$", page, re.M)}
+    explained |= {(name, NOTESD_PAGE) for name in notesd_terms("ALERTS")}
+    yield from (f"{ALERTS}: {name} needs a runbook that explains it" for name, _ in sorted(runbooks - explained))
+    yield from (f"{link}: explains {name}, but is not the runbook of such an alert" for name, link in sorted(explained - runbooks))
 
 
 def options_of(source):

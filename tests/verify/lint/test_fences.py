@@ -75,9 +75,11 @@ CODE += [({name: text}, lint.check_paths, is_refused) for name, text, is_refused
 ]]
 
 METRIC = 'metrics_add(m, METRIC_GAUGE,\n "app_up", "Help.");\nlog_warn("%s: the disk is " "full", path);\n'
-DOCUMENTED = {"app/a.c": METRIC, lint.ALERTS: "- alert: Down\n  runbook: docs/MONITORING.md#down\n",
+ALERTS = "- alert: Down\n  runbook: docs/MONITORING.md#down\n- alert: Full\n  runbook: docs/notesd.8\n"
+NOTESD = ".SH ALERTS\n.TP\n\\fBFull\\fR\n.SH DIAGNOSTICS\n.TP\n\\fBdisk is full\\fR\n"
+DOCUMENTED = {"app/a.c": METRIC, lint.ALERTS: ALERTS,
               lint.MONITORING: "# M\n## Metrics\n`app_up{job}`\n## Alerts\n### Down\n",
-              lint.NOTESD_PAGE: ".SH DIAGNOSTICS\n.TP\n\\fBdisk is full\\fR\n",
+              lint.NOTESD_PAGE: NOTESD,
               lint.TROUBLESHOOTING: "| `...: the disk is full` | [See](MONITORING.md#down) |\n"}
 CODE += [({**DOCUMENTED, **changes}, check, bool(changes)) for check, changes in [
     (lint.check_links, {}), (lint.check_monitoring, {}), (lint.check_quoted_messages, {}),
@@ -87,8 +89,11 @@ CODE += [({**DOCUMENTED, **changes}, check, bool(changes)) for check, changes in
     (lint.check_links, {lint.ALERTS: "runbook: docs/MONITORING.md#up\n"}),
     (lint.check_monitoring, {"app/b.c": METRIC.replace("app_up", "app_other")}),
     (lint.check_monitoring, {"app/a.c": ""}),
-    (lint.check_monitoring, {lint.ALERTS: "- alert: Down\n- alert: Slow\n"}),
-    (lint.check_monitoring, {lint.NOTESD_PAGE: ".SH METRICS\n.TP\n\\fBapp_other{job}\\fR\n"}),
+    (lint.check_monitoring, {lint.ALERTS: "- alert: Slow\n" + ALERTS}),
+    (lint.check_monitoring, {lint.ALERTS: ALERTS.replace("notesd.8", "MONITORING.md#down")}),
+    (lint.check_monitoring, {lint.ALERTS: ALERTS.partition("- alert: Full")[0]}),
+    (lint.check_monitoring, {lint.NOTESD_PAGE: ""}),
+    (lint.check_monitoring, {lint.NOTESD_PAGE: NOTESD + ".SH METRICS\n.TP\n\\fBapp_other{job}\\fR\n"}),
     (lint.check_quoted_messages, {lint.NOTESD_PAGE: ".SH DIAGNOSTICS\n.TP\n\\fBdisk is empty\\fR\n"}),
     (lint.check_quoted_messages, {lint.TROUBLESHOOTING: "| `the disk is empty` | x |\n"}),
 ]]
