@@ -6,6 +6,7 @@ PYTHONPATH would also reach the Python programs that the script starts.
 
 import configparser
 import runpy
+import signal
 import sys
 from pathlib import Path
 
@@ -20,6 +21,8 @@ def main() -> None:
     settings = configparser.ConfigParser()
     settings.read(TESTS / "pytest.ini")
     sys.path[:1] = [str(script.parent), *(str((TESTS / name).resolve()) for name in settings["pytest"]["pythonpath"].split())]
+    # Servers run in their own sessions, so the script must unwind to stop them.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     runpy.run_path(str(script), run_name="__main__")
 
 

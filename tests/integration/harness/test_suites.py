@@ -4,6 +4,7 @@ import concurrent.futures
 import os
 import re
 import signal
+import subprocess
 import sys
 from pathlib import Path
 
@@ -73,6 +74,12 @@ def test_signal_ends_the_running_suite_and_fails_the_run(tmp_path):
         run.result()
     assert [result.verdict for result in runner.runs.values()] == ["FAILED", "not run"]
     assert runner.report() == 1 and not (tmp_path / "second").exists()
+
+
+def test_terminated_script_can_stop_its_servers(tmp_path):
+    (tmp_path / "script.py").write_text("import signal\ntry: signal.raise_signal(signal.SIGTERM)\nfinally: print('stopped')")
+    result = subprocess.run([f"{TOP}/tests/lib/launch.py", tmp_path / "script.py"], capture_output=True, text=True, check=False)
+    assert result.returncode != 0 and result.stdout == "stopped\n"
 
 
 def test_unknown_nightly_suite_is_refused_with_the_choices():
