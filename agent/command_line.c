@@ -35,7 +35,7 @@ static const char usage[] =
         "  -log-rotate-bytes N, -log-rotate-duration DURATION, -log-rotate-max-files N\n"
         "                     when to archive that file, and how many archives to keep\n"
         "  -address URL, -namespace NAME, -ca-cert FILE, -ca-path DIR, -client-cert FILE, -client-key FILE,\n"
-        "  -tls-server-name NAME, -tls-skip-verify\n"
+        "  -tls-server-name NAME, -tls-skip-verify, -disable-redirects\n"
         "                     override the vault block and the VAULT_* variables\n"
         "\n"
         "SIGHUP reloads the configuration; without `agent` it also rotates every secret (see on_hup). SIGUSR1 only "
