@@ -178,8 +178,9 @@ class AppReport:
                 failed = sum(r["bad_status"] + r["errors"] + r.get("unsent", 0) for r in runs)
                 p99 = self.value(cell, "notesd", "p99_us")
                 rows.append([label, number(sum(r["requests"] for r in runs)), failed,
-                             sum(r.get("rotations", 0) for r in runs), number(p99 / 1e3 if p99 else None, 2)])
-        return table(["notesd in rotation", "requests", "failed", "rotations", "p99 ms"], rows)
+                             *(sum(r.get(key, 0) for r in runs) for key in ("rotations", "versions")),
+                             number(p99 / 1e3 if p99 else None, 2)])
+        return table(["notesd in rotation", "requests", "failed", "rotations requested", "new database users", "p99 ms"], rows)
 
     def _ratio(self, cell, best=max):
         ours, (theirs, name) = self.value(cell, "notesd"), self.best_peer(cell, best=best)
@@ -222,7 +223,7 @@ class AppReport:
         million = self.results.runs.get(("million", "notesd"))
         if million:
             failed = million[0]["bad_status"] + million[0]["errors"]
-            goals.append(Goal(f"failures under rotation ({million[0]['requests']:,} requests, {million[0]['rotations']} rotations)",
+            goals.append(Goal(f"failures under rotation ({million[0]['requests']:,} requests, {million[0]['versions']} rotations)",
                               "0", failed, 0))
         return goals
 
