@@ -6,6 +6,7 @@
 
 #include "agent/config/config.h"
 #include "agent/config/config_method.h"
+#include "agent/config/config_namespace.h"
 #include "agent/config/config_pattern.h"
 #include "agent/render/render_config.h"
 #include "agent/template/template.h"
@@ -370,30 +371,13 @@ static void write_rules(struct buf *b, const struct needs *n)
         }
 }
 
-/* Appends the parts of a path, each with one slash after it. */
-static void add_namespace(struct buf *b, const char *path, size_t len)
-{
-        cleanup_free char *copy = mem_strndup(path, len);
-        char *rest = copy;
-
-        for (const char *part = strsep(&rest, "/"); part; part = strsep(&rest, "/"))
-                if (*part)
-                        buf_printf(b, "%s/", part);
-}
-
 /* A policy is written in the login's namespace. Return: new: the way from there to the secrets' namespace, "" or "team/". */
 static char *namespace_below_login(const struct config *c, struct buf *notes)
 {
-        const char *of_secrets = c->vault.namespace_ ? c->vault.namespace_ : "", *mount = c->auth.mount_path;
-        const char *of_login = c->vault.login_namespace ? c->vault.login_namespace : of_secrets;
-        const char *auth = strncmp(mount, "auth/", 5) == 0 ? mount : strstr(mount, "/auth/");
-        cleanup_buf struct buf login = BUF_INIT, secrets = BUF_INIT;
+        char *base = config_path_from_login(c, "");
 
-        add_namespace(&login, of_login, strlen(of_login));
-        add_namespace(&login, mount, (size_t)(auth - mount));
-        add_namespace(&secrets, of_secrets, strlen(of_secrets));
-        if (strncmp(buf_text(&secrets), buf_text(&login), login.len) == 0)
-                return mem_strdup(buf_text(&secrets) + login.len);
+        if (base)
+                return base;
         buf_str(notes,
                 "# The login's namespace does not contain vault.namespace. The paths of secrets above are relative to "
                 "vault.namespace.\n");

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "agent/config/config.h"
+#include "agent/config/config_namespace.h"
 #include "agent/login/entrance.h"
 #include "agent/pki/keymaker.h"
 #include "agent/pki/keypair.h"
@@ -309,7 +310,7 @@ static const char *missing_data_segment(const struct fetch *f, const struct fetc
 
         if (!fetch_is_wanted(f, s->cfg) || !mount || !mount->hidden || !spec_is_read(f->spec))
                 return NULL;
-        rest = strchr(f->spec->path + s->cfg->namespace_len, '/');
+        rest = strchr(f->spec->path + s->cfg->namespace_len + (s->cfg->namespace_len > 0), '/');
         return rest && !strstr(rest, "/data/") && !strstr(rest, "/metadata/") && !strstr(rest, "creds/") ? rest : NULL;
 }
 
@@ -328,6 +329,7 @@ static char *explain_path(const struct fetch *f, const struct fetch_secret *s, c
         const struct mount *mount = fetch_is_wanted(f, s->cfg) ? mount_for_source(f, s) : NULL;
         cleanup_free char *path = mount_api_path(mount, f->spec->path, f->spec->list ? "metadata" : "data");
         cleanup_free char *error = fetch_redact(f, s->auth, reply->error);
+        cleanup_free char *rule = config_policy_path(s->config, path);
         const char *rest = missing_data_segment(f, s);
         struct buf text = BUF_INIT;
 
@@ -335,10 +337,14 @@ static char *explain_path(const struct fetch *f, const struct fetch_secret *s, c
                 buf_printf(&text, "%s: %s", path, error);
         else
                 buf_printf(&text, "%s; the token's policy needs path \"%.*s\" { capabilities = [%s] }", error,
-                           (int)strcspn(path, "?"), path, capabilities_for(f->spec, mount));
-        if (rest)
-                buf_printf(&text, "; on KV version 2 the path is %.*s/data%s", (int)(rest - f->spec->path),
-                           f->spec->path, rest);
+                           (int)strcspn(rule, "?"), rule, capabilities_for(f->spec, mount));
+        if (rest) {
+                cleanup_free char *longer = mem_printf("%.*s/data%s", (int)(rest - f->spec->path), f->spec->path, rest);
+                cleanup_free char *longer_rule = config_policy_path(s->config, longer);
+
+                buf_printf(&text, "; on KV version 2 the path is %s",
+                           reply->outcome == VAULT_NOT_FOUND ? longer : longer_rule);
+        }
         return buf_take(&text);
 }
 

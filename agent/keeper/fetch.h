@@ -37,6 +37,7 @@ struct fetch_secret { /* What a fetch needs to know of its secret. All is borrow
         const struct config_secret *cfg;     /* NULL: the secret is leaving */
         const struct store_version *current; /* NULL: there is none */
         struct token *token;                 /* that the request was sent with */
+        const struct config *config;
         const struct auth *auth;
         struct mounts *mounts;
         bool is_new; /* Vault has never returned it */

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/config/config_namespace.h"
 #include "agent/keeper/keeper_certificate.h"
 #include "agent/keeper/keeper_record.h"
 #include "agent/login/auth.h"
@@ -86,6 +87,7 @@ static struct fetch_secret subject_of(const struct keeper *k)
                                      .cfg = k->cfg,
                                      .current = current_of(k),
                                      .token = k->request.token,
+                                     .config = k->all->config,
                                      .auth = k->all->ctx.auth,
                                      .mounts = &k->all->mounts,
                                      .is_new = !k->life.has_current && k->refreshed_usec == 0};
@@ -700,16 +702,35 @@ static void report_failure(struct keeper *k, const char *what, const struct vaul
 
 /* --- renewals, lookups and revocations --- */
 
-static void report_failed_renewal(struct keeper *k, const struct vault_reply *reply, uint64_t next_usec)
+/*
+ * Return: new: the rule that permits sys/leases/CALL in the namespace of the lease, which may be NULL. A lease ID begins with the
+ * secret's path inside that namespace, so whatever precedes it in the configured path is the namespace.
+ */
+static char *lease_rule(const struct keeper *k, const struct lease *lease, const char *call)
 {
-        cleanup_free char *error = NULL;
+        const char *path = k->cfg ? k->cfg->spec.path : "";
+        size_t len = k->cfg && k->cfg->namespace_len > 0 ? k->cfg->namespace_len + 1 : 0;
+        cleanup_free char *endpoint = NULL, *rule_path = NULL;
+
+        for (size_t at = len; lease && path[at]; at++) {
+                if ((at == 0 || path[at - 1] == '/') && strncmp(lease->id, path + at, strlen(path + at)) == 0) {
+                        len = at;
+                        break;
+                }
+        }
+        endpoint = mem_printf("%.*ssys/leases/%s", (int)len, path, call);
+        rule_path = config_policy_path(k->all->config, endpoint);
+        return mem_printf("path \"%s\" { capabilities = [\"update\"] }", rule_path);
+}
+
+static void report_failed_renewal(struct keeper *k, const struct vault_reply *reply, const struct lease *lease)
+{
+        cleanup_free char *error = NULL, *rule = lease_rule(k, lease, "renew");
         struct vault_reply explained = *reply;
 
         if (reply->outcome == VAULT_FORBIDDEN && !strstr(reply->error, "invalid token"))
-                explained.error = error = mem_printf(
-                        "%s; the token's policy needs path \"sys/leases/renew\" { capabilities = [\"update\"] }",
-                        reply->error);
-        report_failure(k, "renewing the lease", &explained, next_usec);
+                explained.error = error = mem_printf("%s; the token's policy needs %s", reply->error, rule);
+        report_failure(k, "renewing the lease", &explained, lease->renew_usec);
 }
 
 /* Readers keep a published version until the next one arrives, because it may still be better than none. */
@@ -751,7 +772,7 @@ static void renewed(struct keeper *k, const struct vault_reply *reply)
         if (lease == &k->life.current && reports_dropped_user(k, reply))
                 replace_broken(k, "its database user no longer exists");
         else if (lease && reply->outcome != VAULT_OK && lease->failing)
-                report_failed_renewal(k, reply, lease->renew_usec);
+                report_failed_renewal(k, reply, lease);
         else if (lease && reply->outcome != VAULT_OK)
                 log_info("%s: the saved lease stays in use, although renewing it failed: %s", k->name, reply->error);
         if (lease == &k->life.current && reply->warnings && !lease->warned) {
@@ -772,10 +793,12 @@ static void looked_up(struct keeper *k, const struct vault_reply *reply)
                 fail(k, "Vault no longer knows the lease of version %llu", (unsigned long long)number);
                 life_on_looked_up(&k->life, keeper_now(), reply->asked_usec, 0);
         } else if (reply->outcome == VAULT_FORBIDDEN && auth_token(k->all->ctx.auth) == k->request.token) {
+                cleanup_free char *rule = lease_rule(k, life_find(&k->life, number), "lookup");
+
                 if (!k->all->said_no_look_up)
                         log_warn("the policy forbids sys/leases/lookup, so a revoked lease is detected only when it is "
-                                 "renewed or a consumer rejects it; add: path \"sys/leases/lookup\" { capabilities = "
-                                 "[\"update\"] }");
+                                 "renewed or a consumer rejects it; add: %s",
+                                 rule);
                 k->all->said_no_look_up = true;
                 life_on_look_up_forbidden(&k->life, keeper_now());
         } else {
@@ -790,9 +813,12 @@ static void revoke_failed(struct keeper *k, uint64_t number, const struct vault_
         life_on_revoke_failed(&k->life, keeper_now(), reply->outcome, reply->retry_after_usec);
         lease = life_find(&k->life, number);
         if (lease && lease->revoke_refused) {
+                cleanup_free char *rule = lease_rule(k, lease, "revoke");
+
                 if (!k->all->said_no_revoke)
                         log_warn("the policy forbids sys/leases/revoke, so replaced leases stay valid until they "
-                                 "expire; add: path \"sys/leases/revoke\" { capabilities = [\"update\"] }");
+                                 "expire; add: %s",
+                                 rule);
                 k->all->said_no_revoke = true;
         } else if (lease) {
                 mem_free(k->revoke_error);
