@@ -27,7 +27,7 @@ struct check {
 /* Returns the secret's data, or NULL after noting why there is none. */
 static const struct secret *data_of(struct check *c, const struct config_secret *cfg, struct check_row *row)
 {
-        const struct check_secret *s = check_vault_secret(c->vault, cfg);
+        const struct check_secret *s = check_vault_secret(c->vault, cfg, false);
 
         if (!s->version.data)
                 check_note(row, s->verdict, "%s%s%s", s->reason, s->detail ? "; " : "", s->detail ? s->detail : "");
@@ -131,7 +131,7 @@ int check_live(const struct config *config, const char *token_file)
         fs_reserve(config->state_dir);
         store_set_control(store, &control, &c);
         c.session = check_session_open(config, token_file, check_row_new(&c.report, "login"));
-        c.vault = check_vault_new(c.session);
+        c.vault = check_vault_new(config, c.session);
         for (size_t i = 0; i < config->secrets_len; i++)
                 check_block(&c, &config->secrets[i]);
         check_templates(config, c.vault, store, &c.report);

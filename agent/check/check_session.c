@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "agent/check/check_report.h"
+#include "agent/config/config_namespace.h"
 #include "agent/config/config_read.h"
 #include "agent/keeper/mounts.h"
 #include "agent/login/auth.h"
@@ -77,7 +78,7 @@ static bool await(struct check_session *s)
 static bool changes_nothing(const struct vault_request *request, const struct mount *mount)
 {
         if (strcmp(request->method, "GET") != 0)
-                return strcmp(request->path, "/v1/" CHECK_CAPABILITIES) == 0;
+                return request->is_about_token && strstr(request->path, "/" CHECK_CAPABILITIES);
         return request->op == VAULT_MOUNT || request->op == VAULT_TOKEN_LOOKUP || (mount && mount->kv_version > 0);
 }
 
@@ -112,6 +113,17 @@ int check_session_send(struct check_session *s, struct vault_request *request, c
                 return 0;
         check_note(s->row, CHECK_FAILS, "the check is incomplete: %s", s->error);
         return -ENOTCONN;
+}
+
+/* The default policy grants the endpoint only in the token's own namespace. */
+int check_session_capabilities(struct check_session *s, const struct secret *body, link_fn fn, void *arg)
+{
+        cleanup_free char *top = config_mount_namespace(s->config), *path = mem_printf("%s" CHECK_CAPABILITIES, top);
+        struct vault_request request;
+
+        vault_request_write(&request, path, body);
+        request.is_about_token = true;
+        return check_session_send(s, &request, NULL, fn, arg);
 }
 
 static void use_method(struct check_session *s, const struct config_auth *config)

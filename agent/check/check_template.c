@@ -81,8 +81,8 @@ static const struct store_version *on_secret(struct render_pass *p, const struct
 {
         struct trial *t = (struct trial *)p;
         const struct config_secret cfg = {.name = p->cfg->destination, .spec = *spec, .origin = ORIGIN_IMPLICIT};
-        const struct check_secret *s = check_vault_secret(t->vault, &cfg);
         bool is_computed = remember_computed(t, spec->path);
+        const struct check_secret *s = check_vault_secret(t->vault, &cfg, is_computed);
 
         if (s->version.data) {
                 t->has_values = t->has_values || !spec->list;

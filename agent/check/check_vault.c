@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "agent/check/check_session.h"
+#include "agent/config/config_namespace.h"
 #include "agent/keeper/fetch.h"
 #include "common/mem.h"
 #include "common/name_map.h"
@@ -21,6 +22,7 @@ struct entry {
 };
 
 struct check_vault {
+        const struct config *config;
         struct check_session *session;
         struct mounts mounts;
         struct entry *entries;
@@ -41,7 +43,7 @@ static void on_capabilities(const struct vault_reply *reply, void *arg)
         struct permission *p = arg;
 
         if (reply->outcome == VAULT_FORBIDDEN)
-                p->unknown = "the token may not use " CHECK_CAPABILITIES;
+                p->unknown = "the check needs path \"" CHECK_CAPABILITIES "\" { capabilities = [\"update\"] }";
         else if (reply->outcome != VAULT_OK || !json_is_array(list))
                 p->unknown = "the request to " CHECK_CAPABILITIES " failed";
         for (size_t i = 0; i < json_array_size(list); i++) {
@@ -55,39 +57,41 @@ static void on_capabilities(const struct vault_reply *reply, void *arg)
 
 static struct permission permission_for(struct check_vault *v, const char *path)
 {
-        cleanup_json json_t *object = json_pack("{s:[s]}", "paths", path);
+        cleanup_free char *from_login = config_path_from_login(v->config, path);
+        cleanup_json json_t *object = json_pack("{s:[s]}", "paths", from_login);
         cleanup_secret struct secret *body = secret_new(BODY_MAX);
         struct permission p = {0};
-        struct vault_request request;
 
+        if (!from_login)
+                return (struct permission){.unknown = "the path is outside the login's namespace"};
         if (!object || json_write_secret(object, body) < 0)
                 return (struct permission){.unknown = "the path is too long or is not UTF-8"};
-        vault_request_write(&request, CHECK_CAPABILITIES, body);
-        if (check_session_send(v->session, &request, NULL, on_capabilities, &p) < 0)
+        if (check_session_capabilities(v->session, body, on_capabilities, &p) < 0)
                 p.unknown = check_session_error(v->session);
         return p;
 }
 
-static char *missing_rule(const char *path, unsigned capabilities)
+static char *missing_rule(const struct config *config, const char *path, unsigned capabilities)
 {
+        cleanup_free char *rule_path = config_policy_path(config, path);
         cleanup_buf struct buf list = BUF_INIT;
 
         for (unsigned bit = 0; bit < CAPABILITIES; bit++)
                 if (capabilities & 1U << bit)
                         buf_printf(&list, "%s\"%s\"", list.len > 0 ? ", " : "", config_capabilities[bit]);
-        return mem_printf("the policy lacks path \"%s\" { capabilities = [%s] }", path, buf_text(&list));
+        return mem_printf("the policy lacks path \"%s\" { capabilities = [%s] }", rule_path, buf_text(&list));
 }
 
 static void require(struct check_vault *v, struct check_row *row, const char *path, unsigned needed,
-                    enum check_verdict if_denied)
+                    enum check_verdict if_denied, const char *consequence)
 {
         struct permission p = permission_for(v, path);
-        cleanup_free char *rule = missing_rule(path, needed & ~p.granted);
+        cleanup_free char *rule = missing_rule(v->config, path, needed & ~p.granted);
 
         if (p.unknown)
                 check_note(row, CHECK_UNKNOWN, "%s", p.unknown);
         else if (needed & ~p.granted)
-                check_note(row, if_denied, "%s", rule);
+                check_note(row, if_denied, "%s%s", rule, consequence);
 }
 
 static bool issues_leases(const char *path, const struct mount *mount)
@@ -109,17 +113,81 @@ static bool may_be_public(const char *path)
         return false;
 }
 
+/* --- where leases would be --- */
+
+struct lookup {
+        struct mounts *mounts;
+        const char *path;
+};
+
+static void on_lookup(const struct vault_reply *reply, void *arg)
+{
+        const struct lookup *l = arg;
+
+        if (reply->outcome == VAULT_OK)
+                (void)mounts_learn(l->mounts, l->path, reply->mount_path, reply->mount_type, reply->kv_version);
+}
+
+/* Looks up the mount of path in the namespace that its first top_len bytes name. The result is borrowed from mounts, or NULL. */
+static const struct mount *look_up(struct check_vault *v, struct mounts *mounts, const char *path, size_t top_len)
+{
+        cleanup_free char *endpoint = mem_printf("%.*ssys/internal/ui/mounts/%s", (int)top_len, path, path + top_len);
+        struct lookup l = {mounts, path + top_len};
+        struct vault_request request;
+
+        vault_request_read(&request, endpoint);
+        request.op = VAULT_MOUNT;
+        (void)check_session_send(v->session, &request, NULL, on_lookup, &l);
+        return mounts_find(mounts, l.path);
+}
+
+/*
+ * Records the namespace of a path that issues leases; its first top_len bytes are known to be one. "team/db/" may be a mount's name
+ * or a mount in the namespace "team". Only a namespace answers a lookup, and no engine receives it, because mounts cannot nest.
+ */
+static void expect_leases(struct check_vault *v, const char *path, size_t top_len, const struct mount *mount)
+{
+        cleanup_free char *top = NULL, *from_login = config_policy_path(v->config, path);
+        struct mounts found = {0};
+
+        if (top_len + strlen(from_login) < strlen(path)) /* The path begins with the login's namespace. */
+                top_len = strlen(path) - strlen(from_login);
+        for (size_t len = mount && !mount->hidden ? strlen(mount->path) - 1 : 0; len > top_len; len--)
+                if (path[len - 1] == '/' && look_up(v, &found, path, len))
+                        top_len = len;
+        mounts_done(&found);
+        top = mem_strndup(path, top_len);
+        json_object_set_new(v->lease_namespaces, top, json_true());
+}
+
+/*
+ * OpenBao denies a lookup that leads from vault.namespace into a child namespace, so a permitted path is looked up in each namespace
+ * that it could name. The shortest comes first, because its denial shows that the next segment is not a mount.
+ * Returns the length of the namespace that has the mount, or 0.
+ */
+static size_t find_child_namespace(struct check_vault *v, const char *path)
+{
+        const char *slash = v->config->vault.namespace_ ? strchr(path, '/') : NULL;
+        struct mounts found = {0};
+
+        while (slash && !look_up(v, &found, path, (size_t)(slash - path) + 1))
+                slash = strchr(slash + 1, '/');
+        mounts_done(&found);
+        return slash ? (size_t)(slash - path) + 1 : 0;
+}
+
 /* --- one secret --- */
 
 struct attempt {
         struct fetch fetch;
         struct fetch_secret of;
         struct check_secret *result;
+        bool is_computed;
         bool is_done;
-        bool is_mount_denied; /* Vault denies the lookup of a permitted path only if nothing is mounted there. */
+        bool is_mount_denied; /* For a permitted path, this means that the namespace has no such mount. */
 };
 
-/* Returns a new string: the path as a policy names it. */
+/* Returns a new string: the path as Vault receives it. */
 static char *policy_path(const struct attempt *a)
 {
         const struct spec *spec = &a->of.cfg->spec;
@@ -155,7 +223,7 @@ static void fail(struct attempt *a, const struct vault_reply *reply, const char 
         cleanup_free char *path = policy_path(a);
 
         if (reply->outcome == VAULT_FORBIDDEN && !strstr(reply->error, "invalid token"))
-                conclude(a, CHECK_FAILS, missing_rule(path, capability_for(a->fetch.spec)), NULL);
+                conclude(a, CHECK_FAILS, missing_rule(a->of.config, path, capability_for(a->fetch.spec)), NULL);
         else if (reply->outcome == VAULT_NOT_FOUND)
                 conclude(a, CHECK_FAILS, mem_printf("there is no secret at %s", path), NULL);
         else
@@ -222,22 +290,25 @@ static void predict(struct check_vault *v, struct attempt *a, const struct mount
 {
         const struct config_secret *cfg = a->of.cfg;
         cleanup_free char *path = policy_path(a), *asked = mem_printf("%s%s", path, cfg->spec.list ? "/" : "");
-        cleanup_free char *top = mem_strndup(path, cfg->namespace_len > 0 ? cfg->namespace_len + 1 : 0);
         const char *action = action_of(&cfg->spec, mount);
         unsigned any_of =
                 capability_for(&cfg->spec) | (cfg->spec.parameters && mount_is_static(mount) ? CAN_CREATE : 0);
         struct permission p = permission_for(v, asked);
+        size_t child_len = a->is_mount_denied && p.granted & any_of ? find_child_namespace(v, path) : 0;
+        size_t top_len = cfg->namespace_len > 0 ? cfg->namespace_len + 1 : 0;
 
-        if (issues_leases(path, mount))
-                json_object_set_new(v->lease_namespaces, top, json_true());
+        if (issues_leases(path, mount) && a->is_computed)
+                expect_leases(v, "", 0, NULL); /* The row would print the namespace. */
+        else if (issues_leases(path, mount))
+                expect_leases(v, path, child_len > 0 ? child_len : top_len, mount);
         if (!p.unknown && !(p.granted & any_of) && !(any_of & CAN_UPDATE) && may_be_public(path))
                 p.unknown = "the policy does not grant it, but such paths are usually public";
         if (p.unknown)
                 conclude(a, CHECK_NOT_RENDERED,
                          mem_printf("it would %s %s (permission unknown: %s)", action, path, p.unknown), NULL);
         else if (!(p.granted & any_of))
-                conclude(a, CHECK_FAILS, missing_rule(path, any_of), kv2_hint(&cfg->spec, mount));
-        else if (a->is_mount_denied)
+                conclude(a, CHECK_FAILS, missing_rule(v->config, path, any_of), kv2_hint(&cfg->spec, mount));
+        else if (a->is_mount_denied && child_len == 0)
                 conclude(a, CHECK_FAILS, mem_printf("Vault reports no secrets engine at %s; correct the path", path),
                          NULL);
         else
@@ -265,15 +336,17 @@ static void step(struct check_vault *v, struct attempt *a)
         fetch_end(&a->fetch, &v->mounts);
 }
 
-const struct check_secret *check_vault_secret(struct check_vault *v, const struct config_secret *cfg)
+const struct check_secret *check_vault_secret(struct check_vault *v, const struct config_secret *cfg, bool is_computed)
 {
         cleanup_free char *identity = spec_identity(&cfg->spec);
         struct entry *e = name_map_get(v->by_identity, identity);
         struct attempt a = {.of = {.name = cfg->name,
                                    .cfg = cfg,
+                                   .config = v->config,
                                    .auth = check_session_auth(v->session),
                                    .mounts = &v->mounts,
-                                   .is_new = true}};
+                                   .is_new = true},
+                            .is_computed = is_computed};
 
         if (e)
                 return &e->secret;
@@ -299,11 +372,14 @@ void check_vault_proxy(struct check_vault *v, const struct config_proxy *proxy, 
         }
         for (size_t i = 0; i < proxy->paths_len; i++) {
                 const char *pattern = proxy->paths[i].pattern;
+                const struct mount *mount = mounts_find(&v->mounts, pattern);
 
                 require(v, row, pattern, proxy->paths[i].capabilities,
-                        strpbrk(pattern, "*+") ? CHECK_UNKNOWN : CHECK_FAILS);
-                if (issues_leases(pattern, mounts_find(&v->mounts, pattern)))
-                        json_object_set_new(v->lease_namespaces, "", json_true());
+                        strpbrk(pattern, "*+") ? CHECK_UNKNOWN : CHECK_FAILS, "");
+                if (!mount && issues_leases(pattern, NULL))
+                        mount = look_up(v, &v->mounts, pattern, 0);
+                if (issues_leases(pattern, mount))
+                        expect_leases(v, pattern, 0, mount);
         }
         check_note(row, CHECK_OK, "the policy grants its paths");
 }
@@ -318,18 +394,22 @@ void check_vault_leases(struct check_vault *v, struct check_report *report)
                 cleanup_free char *renew = mem_printf("%ssys/leases/renew", top),
                                   *revoke = mem_printf("%ssys/leases/revoke", top);
 
-                require(v, row, renew, CAN_UPDATE, CHECK_FAILS);
-                require(v, row, revoke, CAN_UPDATE, CHECK_FAILS);
+                require(v, row, renew, CAN_UPDATE, CHECK_FAILS,
+                        ", so credentials would be replaced instead of renewed");
+                require(v, row, revoke, CAN_UPDATE, CHECK_FAILS,
+                        ", so replaced credentials would stay valid until they expire, as with Vault Agent");
                 check_note(row, CHECK_OK, "they may be renewed and revoked");
         }
 }
 
-struct check_vault *check_vault_new(struct check_session *session)
+struct check_vault *check_vault_new(const struct config *config, struct check_session *session)
 {
         struct check_vault *v = mem_new(sizeof(*v));
 
-        *v = (struct check_vault){
-                .session = session, .by_identity = name_map_new(1), .lease_namespaces = json_object()};
+        *v = (struct check_vault){.config = config,
+                                  .session = session,
+                                  .by_identity = name_map_new(1),
+                                  .lease_namespaces = json_object()};
         return v;
 }
 

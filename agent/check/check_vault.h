@@ -7,6 +7,7 @@
 
 struct check_session;
 struct check_vault;
+struct config;
 struct config_proxy;
 
 struct check_secret {
@@ -16,10 +17,10 @@ struct check_secret {
         char *detail; /* A hint, or Vault's error, which may quote the path in any encoding. May be NULL. */
 };
 
-struct check_vault *check_vault_new(struct check_session *session); /* Borrows session. */
+struct check_vault *check_vault_new(const struct config *config, struct check_session *session); /* Borrows both. */
 void check_vault_free(struct check_vault *v);
-/* The result is borrowed until check_vault_free(). Each secret is requested once. */
-const struct check_secret *check_vault_secret(struct check_vault *v, const struct config_secret *cfg);
+/* The result is borrowed until check_vault_free(). Each secret is requested once. A computed path may hold a secret value. */
+const struct check_secret *check_vault_secret(struct check_vault *v, const struct config_secret *cfg, bool is_computed);
 void check_vault_proxy(struct check_vault *v, const struct config_proxy *proxy, struct check_row *row);
 void check_vault_leases(struct check_vault *v, struct check_report *report); /* Adds a row if any path so far issues leases. */
 

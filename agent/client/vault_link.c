@@ -94,9 +94,11 @@ static bool is_about_new(enum vault_op op)
         return op == VAULT_LOGIN || op == VAULT_WRAP_LOOKUP || op == VAULT_UNWRAP;
 }
 
-static const char *namespace_header_for(const struct vault_link *link, enum vault_op op)
+static const char *namespace_header_for(const struct vault_link *link, const struct vault_request *request)
 {
-        bool is_about_token = op == VAULT_TOKEN_LOOKUP || op == VAULT_TOKEN_RENEW || op == VAULT_TOKEN_REVOKE;
+        enum vault_op op = request->op;
+        bool is_about_token = request->is_about_token || op == VAULT_TOKEN_LOOKUP || op == VAULT_TOKEN_RENEW ||
+                              op == VAULT_TOKEN_REVOKE;
 
         return link->login_namespace_header && (is_about_new(op) || is_about_token) ? link->login_namespace_header
                                                                                     : link->namespace_header;
@@ -136,7 +138,7 @@ static void send_now(struct vault_link *link, struct link_call *c)
                 .once = c->request.once,
         };
 
-        c->route.namespace_header = namespace_header_for(link, c->request.op);
+        c->route.namespace_header = namespace_header_for(link, &c->request);
         c->route.by_leader = is_about_new(c->request.op) && vault_nodes_has_cluster(link->nodes);
         if (c->proxied && vault_nodes_len(link->nodes) > 1) /* The queue watches the other calls. */
                 set_timer(c, QUEUE_LATE_USEC, on_proxied_late);

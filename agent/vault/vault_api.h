@@ -41,6 +41,7 @@ struct vault_request {
         char *path;         /* "/v1/..." */
         struct secret *body; /* NULL: none */
         struct secret *identity; /* PEM of a client certificate and its key, to be shown in place of the vault block's; NULL */
+        bool is_about_token; /* It is sent to the login's namespace, as the VAULT_TOKEN_ operations always are. */
         bool once; /* sent twice it would make two, or use up what is good for one use: LOGIN, UNWRAP, WRITE, ISSUE; a READ that mints, by the keeper */
 };
 
