@@ -196,3 +196,18 @@ def under_load(stand, name, app=None, each=1, pause=0.1):
 
 def unix_time(text):
     return datetime.datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp()
+
+
+def make_database(stand, namespace):
+    """A database engine in a namespace, with short leases. Return: its role's path there, the beginning of its users' names."""
+    admin = f"{stand.tag}-admin"
+    stand.mariadb.sql(f"CREATE USER `{admin}`@localhost IDENTIFIED BY 'admin'; "
+                      f"GRANT ALL ON *.* TO `{admin}`@localhost WITH GRANT OPTION")
+    stand.vault.write(f"{namespace}/sys/mounts/db", {"type": "database"})
+    stand.vault.write(f"{namespace}/db/config/x", {
+        "plugin_name": "mysql-database-plugin", "allowed_roles": "*", "username": admin, "password": "admin",
+        "connection_url": "{{username}}:{{password}}@" + stand.mariadb.connection + "/"})
+    stand.vault.write(f"{namespace}/db/roles/{stand.tag}in", {
+        "db_name": "x", "default_ttl": "16s", "max_ttl": "1h",
+        "creation_statements": ["CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}'"]})
+    return f"db/creds/{stand.tag}in", f"{stand.tag}in"

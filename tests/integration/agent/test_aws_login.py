@@ -13,6 +13,7 @@ import threading
 import pytest
 
 from daemons import Agent
+from live_check import count_revocations, run_check
 import servers
 
 import aws as fake_aws
@@ -415,3 +416,17 @@ def test_token_saved_under_the_id_of_temporary_keys_is_adopted(agent, aws):
     keys.token = agent.env["AWS_SESSION_TOKEN"] = aws.issue("unused").token
     assert agent.keeps_token()
     assert [agent.provide("environment").keeps_token() for _ in range(2)] == [False, True]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", SOURCES)
+def test_live_check_predicts_the_login(agent, vault, source):
+    revocations = count_revocations(vault.server)
+    agent.provide(source).keys["header_value"] = "another server"
+    assert run_check(agent, 1)["login"].startswith("fails")
+    assert agent.run("-exit-after-auth") == 1
+    agent.keys["header_value"] = SERVER_ID
+    assert run_check(agent, 3)["login"].startswith("ok")
+    assert agent.logs_in_as() == source
+    assert run_check(agent, 0)["out"] == "identical"
+    assert count_revocations(vault.server) == revocations + 2

@@ -2,13 +2,13 @@
 
 import json
 import os
-import re
 import signal
 import uuid
 
 import cases
 import pytest
 from daemons import Agent, approle
+from live_check import files_of, parse_rows
 from servers import wait_until
 from vault import FakeVault
 
@@ -20,15 +20,9 @@ def template(name, text, keys=""):
     return f'template {{\n destination = "@/{name}"\n contents = {json.dumps(text)}\n {keys}\n}}\n'
 
 
-def files_of(agent):
-    """A directory's change time reveals even a file that was created and removed again."""
-    return {path: (path.lstat().st_ctime_ns, path.is_file() and path.read_bytes())
-            for path in [agent.dir, *agent.dir.rglob("*")] if path.name != "log"}
-
-
 def rows_of(agent, output):
     assert VALUE not in output
-    return dict(re.findall(r"^(\S.*?)  +(.*)$", output.replace(f"{agent.dir}/", ""), re.MULTILINE))
+    return parse_rows(agent, output)
 
 
 def check(agent, status, *flags):
@@ -134,14 +128,71 @@ def test_missing_permissions_are_named_until_they_are_granted(site):
     site.grant("TAG/kv/data/other")
     rows = check(agent, 1)
     for name, path, capability in (("kv", f"{site.tag}/kv/data/app", "read"), ("db", f"{site.tag}/db/creds/app", "read"),
-                                   ("pem", f"{site.tag}/pki/issue/web", "update"), ("leases", "sys/leases/revoke", "update")):
+                                   ("pem", f"{site.tag}/pki/issue/web", "update")):
         assert rows[name] == f'fails: the policy lacks path "{path}" {{ capabilities = ["{capability}"] }}'
     site.grant("TAG/*", "sys/leases/revoke")
     check(agent, 3)
+
+
+def test_role_with_the_printed_policy_is_told_what_the_check_needs(site):
+    agent = site.agent(template("kv", KV) + template("db", DATABASE))
+    policy = agent.command("policy", f"-config={agent.config_file}").stdout
+    rule = 'path "sys/capabilities-self" { capabilities = ["update"] }'
     site.root.write(site.role, {"token_no_default_policy": True})
+    assert "left to expire" in check(agent, 3)["login"]
+    site.root.write(f"sys/policies/acl/{site.tag}", {"policy": policy})
     rows = check(agent, 3)
-    assert "the token may not use sys/capabilities-self" in rows["db"] and rows["leases"].startswith("not checked")
-    assert "left to expire" in rows["login"]
+    assert rule in rows["db"] and rule in rows["leases"] and rows["leases"].startswith("not checked")
+    assert rows["kv"].startswith("differs") and rows["login"].endswith("was revoked")
+    site.root.write(f"sys/policies/acl/{site.tag}", {"policy": policy + rule})
+    rows = check(agent, 3)
+    assert rows["db"].endswith("(permitted)") and rows["leases"].startswith("ok")
+
+
+def test_role_that_may_not_revoke_is_told_the_consequence(site):
+    site.grant("TAG/*")
+    assert check(site.agent(template("db", DATABASE), mode="agent"), 1)["leases"] == (
+        'fails: the policy lacks path "sys/leases/revoke" { capabilities = ["update"] }, '
+        "so replaced credentials would stay valid until they expire, as with Vault Agent")
+
+
+def test_role_that_may_not_revoke_passes_without_leases(site):
+    site.grant("TAG/*")
+    site.root.write(f"sys/mounts/{site.tag}/kv1", {"type": "kv"})
+    site.root.write(f"{site.tag}/kv1/creds/app", {"p": VALUE, "ttl": "1h"})
+    agent = site.agent(template("kv", KV) + template("kv1", '{{ (secret "TAG/kv1/creds/app").Data.p }}') + template("pem", CERTIFICATE)
+                       + template("static", DATABASE.replace("creds", "static-creds")), mode="agent")
+    assert "leases" not in check(agent, 3)
+    proxy = site.agent(BLOCKS.replace("kv/data/*", "kv1/creds/*"))
+    assert "leases" not in check(proxy, 3)
+    assert check(proxy.edit("kv1/creds", "db/creds"), 1)["leases"].startswith("fails")
+
+
+def test_batch_token_works_and_is_left_to_expire(site):
+    site.root.write(site.role, {"token_type": "batch"})
+    assert check(site.agent(template("db", DATABASE)), 0)["db"].endswith("(permitted)")
+    agent = site.agent(template("out", KV))
+    login = check(agent, 3)["login"]
+    assert login.startswith("ok") and login.endswith("left to expire")
+    assert agent.run("-exit-after-auth") == 0
+    assert check(agent, 0)["out"] == "identical"
+
+
+@pytest.mark.parametrize("uses", [1, 5])
+def test_token_with_limited_uses_is_refused_as_by_the_agent(site, uses):
+    site.root.write(site.role, {"token_num_uses": uses})
+    agent = site.agent(template("out", KV))
+    assert "set token_num_uses = 0" in check(agent, 1)["login"]
+    assert site.requests() == ["update auth/TAG/login", "update auth/token/revoke-self"]
+    assert agent.run("-exit-after-auth") == 1 and "set token_num_uses = 0" in agent.log()
+
+
+def test_token_file_with_limited_uses_loses_only_one(site):
+    token = site.root.write("auth/token/create", {"policies": [site.tag], "num_uses": 5})["auth"]["client_token"]
+    agent = site.agent(template("out", KV))
+    cases.write(agent.dir / "sink", token)
+    assert "set token_num_uses = 0" in check(agent, 1, "-check-token-file=sink")["login"]
+    assert site.root.write("auth/token/lookup", {"token": token})["data"]["num_uses"] == 4
 
 
 def test_failures_are_reported_without_secret_values(site):

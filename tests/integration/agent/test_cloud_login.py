@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from daemons import Agent
+from live_check import count_revocations, run_check
 import servers
 
 import aws as fake_aws
@@ -318,3 +319,20 @@ def test_agent_responds_and_stops_while_the_metadata_service_hangs(agent, cloud)
     agent.azure().launch().process.wait_for("the token request", lambda: fake.AZURE_TOKEN in cloud.paths)
     assert agent.ask("GET", "status").json()["token"]["method"] == "azure"
     assert agent.stop() == 0
+
+
+@pytest.mark.parametrize("set_up", [lambda a: a.gcp("gce"), lambda a: a.gcp("iam").provide_key("application"), CloudAgent.azure,
+                                    CloudAgent.workload], ids=["gce", "iam", "managed-identity", "workload-identity"])
+def test_live_check_predicts_the_login(agent, vault, set_up):
+    set_up(agent)
+    role, revocations = agent.keys["role"], count_revocations(vault.server)
+    agent.keys["role"] = "unknown"
+    if programs.is_vault():  # The fake has no roles.
+        assert run_check(agent, 1)["login"].startswith("fails")
+        agent.failure()
+    agent.keys["role"] = role
+    assert run_check(agent, 3)["login"].startswith("ok")
+    agent.assert_nothing_leaked()
+    assert agent.logs_in_as()
+    assert run_check(agent, 0)["out"] == "identical"
+    assert count_revocations(vault.server) == revocations + 2

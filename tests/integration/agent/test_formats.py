@@ -14,6 +14,7 @@ import threading
 
 import pytest
 from daemons import policy_of, policy_text
+from lease_support import make_database
 from servers import TOP, is_vault, wait_until
 
 CALM = {"default_ttl": "1h", "max_ttl": "24h"}
@@ -213,21 +214,6 @@ def test_any_name_can_stand_in_a_path(stand, version):
     wall.add("encoded", f"{wall.mount}/{wall.data}a%20b", ("encoded", 'format = "raw"  field = "name"'))
     wall.agent.start()
     assert (wall.read("odd"), wall.read("encoded")) == ("odd", "encoded")
-
-
-def make_database(stand, namespace):
-    """A database engine in a namespace, with short leases. Return: its role's path there, the beginning of its users' names."""
-    admin = f"{stand.tag}-admin"
-    stand.mariadb.sql(f"CREATE USER `{admin}`@localhost IDENTIFIED BY 'admin'; "
-                      f"GRANT ALL ON *.* TO `{admin}`@localhost WITH GRANT OPTION")
-    stand.vault.write(f"{namespace}/sys/mounts/db", {"type": "database"})
-    stand.vault.write(f"{namespace}/db/config/x", {
-        "plugin_name": "mysql-database-plugin", "allowed_roles": "*", "username": admin, "password": "admin",
-        "connection_url": "{{username}}:{{password}}@" + stand.mariadb.connection + "/"})
-    stand.vault.write(f"{namespace}/db/roles/{stand.tag}in", {
-        "db_name": "x", "default_ttl": "16s", "max_ttl": "1h",
-        "creation_statements": ["CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}'"]})
-    return f"db/creds/{stand.tag}in", f"{stand.tag}in"
 
 
 @pytest.mark.skipif(is_vault(), reason="namespaces need Vault Enterprise")

@@ -1,0 +1,137 @@
+"""A rule that -check=live or the log prints works when it is pasted into the role's policy, in every layout of namespaces."""
+
+import json
+import re
+import signal
+
+import cases
+import pytest
+from daemons import Agent, approle
+from lease_support import make_database
+from live_check import count_revocations, run_check
+from servers import is_vault, wait_until
+
+pytestmark = pytest.mark.skipif(is_vault(), reason="namespaces are an Enterprise feature")
+
+# The secrets are in TOP/team. Each layout has the login's namespace, the keys of vault and of the method, and the paths' prefix.
+LAYOUTS = {
+    "same": ("TOP/team/", 'namespace = "TOP/team"', 'mount_path = "auth/TOP"', ""),
+    "login-in-parent": ("TOP/", 'namespace = "TOP/team"', 'namespace = "TOP" mount_path = "auth/TOP"', ""),
+    "login-in-root": ("", 'namespace = "TOP"', 'namespace = "root" mount_path = "auth/TOP"', "team/"),
+    "in-secret-path": ("", "", 'mount_path = "auth/TOP"', "TOP/team/"),
+    "below-login": ("TOP/", 'namespace = "TOP"', 'mount_path = "auth/TOP"', "team/"),
+    "in-mount-path": ("TOP/team/", 'namespace = "TOP"', 'mount_path = "team/auth/TOP"', "team/"),
+}
+
+
+class Team:
+    """An agent whose role has only the rules that were pasted."""
+
+    def __init__(self, stand, layout):
+        self.stand, self.root, self.top, self.rules = stand, stand.vault, f"{stand.names.prefix}top", set()
+        self.login, vault_keys, method_keys, self.prefix = (text.replace("TOP", self.top) for text in LAYOUTS[layout])
+        self.root.write(f"sys/namespaces/{self.top}")
+        self.root.write(f"{self.top}/sys/namespaces/team")
+        self.root.write(f"{self.top}/team/sys/mounts/kv", {"type": "kv-v2"})
+        cases.send(self.root, "POST", f"{self.top}/team/kv/data/app", {"data": {"p": "value"}})
+        self.creds, _ = make_database(stand, f"{self.top}/team")
+        self.role = f"{self.login}auth/{self.top}/role/r"
+        self.root.write(f"{self.login}sys/auth/{self.top}", {"type": "approle"})
+        self.root.write(self.role, {"token_policies": self.top, "role_id": "r", "token_no_default_policy": True})
+        login = approle(lambda: "r", lambda: self.root.write(f"{self.role}/secret-id")["data"]["secret_id"], keys=method_keys)
+        self.agent = Agent(stand.scratch, stand.bao.address, stand.bao.ca_file, login=login)
+        self.agent.vault_lines.append(vault_keys)
+
+    def configure(self, text):
+        return self.agent.configure(f'template {{\n destination = "@/out"\n contents = {json.dumps(text)}\n}}')
+
+    def paste(self, text):
+        rules = set(re.findall(r'path "[^"]+" { capabilities = .*? }', text))
+        assert rules, text
+        self.rules |= rules
+        self.root.write(f"{self.login}sys/policies/acl/{self.top}", {"policy": "\n".join(self.rules)})
+
+    def wait_until_granted(self, call):
+        wait_until(f"a successful {call}", lambda: any(
+            e["type"] == "response" and not e.get("error") and self.top in e["auth"].get("policies", [])
+            for e in self.stand.bao.audit_entries("sys/leases/") if e["request"]["path"].endswith(f"sys/leases/{call}")))
+
+
+def follow_the_check(team):
+    paths = ("kv/data/app", team.creds)
+    agent = team.configure("".join(f'{{{{ with secret "{team.prefix}{path}" }}}}x{{{{ end }}}}' for path in paths))
+    team.root.write(team.role, {"token_no_default_policy": False})
+    team.paste(run_check(agent, 1)["out"])
+    agent.run("-check=live")  # Only now does Vault show the mount, and so the namespace of the leases.
+    team.paste(agent.log())
+    return agent
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_check_passes_with_the_rules_that_it_printed(stand, layout):
+    team = Team(stand, layout)
+    agent, revocations = follow_the_check(team), count_revocations(stand.bao)
+    assert run_check(agent, 0)["out"].endswith("(permitted)")
+    assert count_revocations(stand.bao) == revocations + 1
+    below_login = f"{team.top}/team/".removeprefix(team.login)
+    assert f'path "{below_login}sys/leases/revoke" {{ capabilities = ["update"] }}' in team.rules
+    assert agent.run("-exit-after-auth") == 0
+    team.paste(f'path "{below_login}typo/app" {{ capabilities = ["read"] }}')
+    assert "no secrets engine" in run_check(agent.edit("kv/data/app", "typo/app"), 1)["out"]
+    agent.write_config()
+
+    team.root.write(team.role, {"token_no_default_policy": True})
+    team.paste(run_check(agent, 0)["out"])
+    agent.run("-check=live")
+    assert "(permitted)" in agent.log()
+
+
+@pytest.mark.parametrize("layout", ["login-in-parent", "in-secret-path"])
+def test_logged_kv2_path_works(stand, layout):
+    team = Team(stand, layout)
+    namespace = f'namespace = "{team.prefix}"' if team.prefix else ""
+    agent = team.agent.configure(f'secret "kv" {{ path = "kv/app" {namespace} file "@/kv" {{}} }}')
+    agent.launch().wait_log("on KV version 2")
+    agent.stop()
+    path = re.search(r"on KV version 2 the path is ([\w/-]+)", agent.log())[1]
+    team.paste(f'path "{path}" {{ capabilities = ["read"] }}')
+    run_check(agent, 3)
+    assert agent.run("-exit-after-auth") == 0
+
+
+def test_namespace_from_a_secret_is_not_printed(stand):
+    team = Team(stand, "in-secret-path")
+    team.paste('path "*" { capabilities = ["read", "update"] }')
+    team.root.write(f"sys/mounts/{stand.tag}paths", {"type": "kv"})
+    team.root.write(f"{stand.tag}paths/app", {"path": team.prefix + team.creds})
+    agent = team.configure(f'{{{{ secret (secret "{stand.tag}paths/app").Data.path }}}}')
+    assert "<computed>" in run_check(agent, 0)["out"] and team.top not in agent.log()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_agent_renews_with_the_rules_of_the_check(stand, layout):
+    team = Team(stand, layout)
+    follow_the_check(team).start()
+    team.wait_until_granted("renew")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_agent_works_with_the_rules_that_it_logged(stand, layout):
+    team = Team(stand, layout)
+    keys = f'path = "{team.creds}" namespace = "team"' if layout == "below-login" else f'path = "{team.prefix}{team.creds}"'
+    agent = team.agent.configure(f'secret "db" {{ {keys} grace = "1s" verify = "1s" file "@/db" {{}} }}')
+    agent.launch().wait_log("policy needs")
+    team.paste(agent.log())
+    agent.stop()
+    agent.start().process.popen.send_signal(signal.SIGUSR1)
+    for call in ("lookup", "revoke", "renew"):
+        agent.wait_log(f'sys/leases/{call}" {{')
+    team.paste(agent.log())
+    agent.stop()
+    agent.start()
+    for call in ("lookup", "renew"):
+        team.wait_until_granted(call)
+    agent.process.popen.send_signal(signal.SIGUSR1)
+    team.wait_until_granted("revoke")
