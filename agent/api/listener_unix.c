@@ -125,6 +125,10 @@ static int take_over(const struct listener *l, int *ret_fd)
                 log_warn("%s: the service manager created the socket with mode %04o, not %04o; SocketMode= in the "
                          ".socket unit takes precedence",
                          l->where, (unsigned)(st.st_mode & 07777), (unsigned)l->socket_mode);
+        if (l->socket_gid != (gid_t)-1 && stat(l->address, &st) == 0 && st.st_gid != l->socket_gid)
+                log_warn("%s: the service manager created the socket with group %u, not %u; SocketGroup= in the "
+                         ".socket unit takes precedence",
+                         l->where, (unsigned)st.st_gid, (unsigned)l->socket_gid);
         log_info("listening on %s (socket passed by the service manager)", l->address);
         return 0;
 }

@@ -76,6 +76,16 @@ def test_closed_listener_disconnects_the_clients_of_its_socket_unit(agent):
     assert status_of(agent, KV) == 200
 
 
+@pytest.mark.parametrize(("key", "is_overridden"), [
+    ("", False), (f'socket_group = "{os.getegid()}"', False), (f'socket_group = "{os.getegid() + 1}"', True)])
+def test_group_that_the_socket_unit_overrides_causes_a_warning(agent, key, is_overridden):
+    agent.configure(TEMPLATE + PROXY + SOCKET.replace("}", key + " }"))
+    agent.prefix += ["systemd-socket-activate", "-l", f"{agent.dir}/agent.sock"]
+    agent.launch().wait_log("agent.sock as 3")
+    assert status_of(agent, KV) == 200
+    assert ("SocketGroup= in the .socket unit takes precedence" in agent.log()) == is_overridden
+
+
 def test_proxy_block_starts_although_its_only_listener_is_closed(agent):
     agent.configure(TEMPLATE + PROXY + SOCKET.replace("}", 'owner = "app" }')).start()
     assert "ready: degraded" in agent.log() and agent.read("out") and not (agent.dir / "agent.sock").exists()
