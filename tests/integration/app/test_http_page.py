@@ -15,7 +15,7 @@ from webdriver import Browser
 CALM = {"default_ttl": "1h", "max_ttl": "24h"}
 TAB, ENTER = "\ue004", "\ue007"
 PHONE, DESKTOP = (360, 740), (1280, 900)
-NOTES = ["Renew the passport", "Ask Mira whether the key of the cellar is with her; if not, the caretaker has a second one.",
+NOTES = ["Renew the passport", "Look for the key to the cellar; if it is not in the drawer, the caretaker has a second one.",
          "Milch für 3 € kaufen ✓", "Water the plants\n - the fig\n - the lemon tree", "https://example.org/" + "a-long-path/" * 12]
 
 
