@@ -12,6 +12,7 @@
 #include "common/name_map.h"
 #include "common/secret.h"
 
+#define COMPUTED  "<computed>"
 #define STEPS_MAX 6 /* A mount lookup, its recheck, and both meanings of MOUNT/config fit in this number. */
 #define BODY_MAX  ((size_t)64 << 10)
 
@@ -27,7 +28,7 @@ struct check_vault {
         struct mounts mounts;
         struct entry *entries;
         struct name_map *by_identity;
-        json_t *lease_namespaces; /* The keys are "" or "team/". */
+        json_t *lease_namespaces; /* The keys are "", "team/" or COMPUTED. */
 };
 
 /* --- permissions --- */
@@ -118,46 +119,57 @@ static bool may_be_public(const char *path)
 struct lookup {
         struct mounts *mounts;
         const char *path;
+        const struct mount *mount; /* It is borrowed from mounts, or NULL. */
+        bool is_denied;
 };
+
+static bool is_lookup_denied(const struct vault_reply *reply)
+{
+        return reply->outcome == VAULT_FORBIDDEN && strstr(reply->error, "preflight capability check");
+}
 
 static void on_lookup(const struct vault_reply *reply, void *arg)
 {
-        const struct lookup *l = arg;
+        struct lookup *l = arg;
 
+        l->is_denied = is_lookup_denied(reply);
         if (reply->outcome == VAULT_OK)
                 (void)mounts_learn(l->mounts, l->path, reply->mount_path, reply->mount_type, reply->kv_version);
 }
 
-/* Looks up the mount of path in the namespace that its first top_len bytes name. The result is borrowed from mounts, or NULL. */
-static const struct mount *look_up(struct check_vault *v, struct mounts *mounts, const char *path, size_t top_len)
+/* Looks up the mount of path in the namespace that its first top_len bytes name. */
+static struct lookup look_up(struct check_vault *v, struct mounts *mounts, const char *path, size_t top_len)
 {
         cleanup_free char *endpoint = mem_printf("%.*ssys/internal/ui/mounts/%s", (int)top_len, path, path + top_len);
-        struct lookup l = {mounts, path + top_len};
+        struct lookup l = {.mounts = mounts, .path = path + top_len};
         struct vault_request request;
 
         vault_request_read(&request, endpoint);
         request.op = VAULT_MOUNT;
         (void)check_session_send(v->session, &request, NULL, on_lookup, &l);
-        return mounts_find(mounts, l.path);
+        l.mount = mounts_find(mounts, l.path);
+        return l;
 }
 
 /*
  * Records the namespace of a path that issues leases; its first top_len bytes are known to be one. "team/db/" may be a mount's name
  * or a mount in the namespace "team". Only a namespace answers a lookup, and no engine receives it, because mounts cannot nest.
  */
-static void expect_leases(struct check_vault *v, const char *path, size_t top_len, const struct mount *mount)
+static void expect_leases(struct check_vault *v, const char *path, size_t top_len, const struct mount *mount,
+                          bool is_computed)
 {
         cleanup_free char *top = NULL, *from_login = config_policy_path(v->config, path);
+        size_t login_len = strlen(from_login) < strlen(path) ? strlen(path) - strlen(from_login) : 0;
         struct mounts found = {0};
 
-        if (top_len + strlen(from_login) < strlen(path)) /* The path begins with the login's namespace. */
-                top_len = strlen(path) - strlen(from_login);
+        if (top_len < login_len) /* The path begins with the login's namespace. */
+                top_len = login_len;
         for (size_t len = mount && !mount->hidden ? strlen(mount->path) - 1 : 0; len > top_len; len--)
-                if (path[len - 1] == '/' && look_up(v, &found, path, len))
+                if (path[len - 1] == '/' && look_up(v, &found, path, len).mount)
                         top_len = len;
         mounts_done(&found);
         top = mem_strndup(path, top_len);
-        json_object_set_new(v->lease_namespaces, top, json_true());
+        json_object_set_new(v->lease_namespaces, is_computed && top_len > login_len ? COMPUTED : top, json_true());
 }
 
 /*
@@ -170,8 +182,13 @@ static size_t find_child_namespace(struct check_vault *v, const char *path)
         const char *slash = v->config->vault.namespace_ ? strchr(path, '/') : NULL;
         struct mounts found = {0};
 
-        while (slash && !look_up(v, &found, path, (size_t)(slash - path) + 1))
-                slash = strchr(slash + 1, '/');
+        while (slash) {
+                struct lookup l = look_up(v, &found, path, (size_t)(slash - path) + 1);
+
+                if (l.mount)
+                        break;
+                slash = l.is_denied ? strchr(slash + 1, '/') : NULL;
+        }
         mounts_done(&found);
         return slash ? (size_t)(slash - path) + 1 : 0;
 }
@@ -235,7 +252,7 @@ static void on_mount(const struct vault_reply *reply, void *arg)
 {
         struct attempt *a = arg;
 
-        a->is_mount_denied = reply->outcome == VAULT_FORBIDDEN && strstr(reply->error, "preflight capability check");
+        a->is_mount_denied = is_lookup_denied(reply);
         if (fetch_on_mount(&a->fetch, &a->of, reply).outcome == FETCH_FAILED)
                 fail(a, reply, reply->error);
 }
@@ -297,10 +314,8 @@ static void predict(struct check_vault *v, struct attempt *a, const struct mount
         size_t child_len = a->is_mount_denied && p.granted & any_of ? find_child_namespace(v, path) : 0;
         size_t top_len = cfg->namespace_len > 0 ? cfg->namespace_len + 1 : 0;
 
-        if (issues_leases(path, mount) && a->is_computed)
-                expect_leases(v, "", 0, NULL); /* The row would print the namespace. */
-        else if (issues_leases(path, mount))
-                expect_leases(v, path, child_len > 0 ? child_len : top_len, mount);
+        if (issues_leases(path, mount))
+                expect_leases(v, path, child_len > 0 ? child_len : top_len, mount, a->is_computed);
         if (!p.unknown && !(p.granted & any_of) && !(any_of & CAN_UPDATE) && may_be_public(path))
                 p.unknown = "the policy does not grant it, but such paths are usually public";
         if (p.unknown)
@@ -373,13 +388,19 @@ void check_vault_proxy(struct check_vault *v, const struct config_proxy *proxy, 
         for (size_t i = 0; i < proxy->paths_len; i++) {
                 const char *pattern = proxy->paths[i].pattern;
                 const struct mount *mount = mounts_find(&v->mounts, pattern);
+                size_t top_len = 0;
 
                 require(v, row, pattern, proxy->paths[i].capabilities,
                         strpbrk(pattern, "*+") ? CHECK_UNKNOWN : CHECK_FAILS, "");
-                if (!mount && issues_leases(pattern, NULL))
-                        mount = look_up(v, &v->mounts, pattern, 0);
+                if (!mount && issues_leases(pattern, NULL)) {
+                        struct lookup l = look_up(v, &v->mounts, pattern, 0);
+
+                        mount = l.mount;
+                        if (l.is_denied && permission_for(v, pattern).granted)
+                                top_len = find_child_namespace(v, pattern);
+                }
                 if (issues_leases(pattern, mount))
-                        expect_leases(v, pattern, 0, mount);
+                        expect_leases(v, pattern, top_len, mount, false);
         }
         check_note(row, CHECK_OK, "the policy grants its paths");
 }
@@ -394,6 +415,10 @@ void check_vault_leases(struct check_vault *v, struct check_report *report)
                 cleanup_free char *renew = mem_printf("%ssys/leases/renew", top),
                                   *revoke = mem_printf("%ssys/leases/revoke", top);
 
+                if (strcmp(top, COMPUTED) == 0) {
+                        check_note(row, CHECK_UNKNOWN, "the name of the namespace may come from a secret");
+                        continue;
+                }
                 require(v, row, renew, CAN_UPDATE, CHECK_FAILS,
                         ", so credentials would be replaced instead of renewed");
                 require(v, row, revoke, CAN_UPDATE, CHECK_FAILS,

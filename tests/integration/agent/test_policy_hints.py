@@ -10,6 +10,7 @@ from daemons import Agent, approle
 from lease_support import make_database
 from live_check import count_revocations, run_check
 from servers import is_vault, wait_until
+from vault import FakeVault
 
 pytestmark = pytest.mark.skipif(is_vault(), reason="namespaces are an Enterprise feature")
 
@@ -106,6 +107,34 @@ def test_namespace_from_a_secret_is_not_printed(stand):
     team.root.write(f"{stand.tag}paths/app", {"path": team.prefix + team.creds})
     agent = team.configure(f'{{{{ secret (secret "{stand.tag}paths/app").Data.path }}}}')
     assert "<computed>" in run_check(agent, 0)["out"] and team.top not in agent.log()
+    team.paste(f'path "{team.prefix}sys/leases/revoke" {{ capabilities = ["deny"] }}')
+    rows = run_check(agent, 0)
+    assert "leases" not in rows and rows["leases in <computed>"].startswith("not checked")
+
+
+def test_leases_of_a_proxy_are_checked_in_the_child_namespace(stand):
+    team = Team(stand, "below-login")
+    for path in (f"team/{team.creds}", "sys/*"):
+        team.paste(f'path "{path}" {{ capabilities = ["read", "update"] }}')
+    agent = team.agent.configure(f'listener "unix" {{ address = "@/proxy.sock" }}\nproxy "app" {{ allow {{ user = "root" }}\n'
+                                 f'path "team/{team.creds}" {{ capabilities = ["read"] }} }}')
+    assert "leases in team/" in run_check(agent, 1), agent.log()
+    team.paste(agent.log())
+    assert run_check(agent, 0)["leases in team/"].startswith("ok")
+
+
+@pytest.mark.parametrize("status", [403, 500])
+def test_search_for_a_namespace_continues_only_after_a_denial(scratch, status):
+    """After any other failure, team/db/ may be a mount, whose engine would receive the next lookup."""
+    denial = {"status": 403, "body": {"errors": ["preflight capability check returned 403"]}, "forever": True}
+    with FakeVault(tls=False) as vault:
+        vault.script("sys/internal/ui/mounts/*", [denial])
+        vault.script("team/sys/internal/ui/mounts/*", [{**denial, "status": status}])
+        vault.script("sys/capabilities-self", [{"status": 200, "body": {"data": {"capabilities": ["read"]}}, "forever": True}])
+        agent = Agent(scratch, vault.address)
+        agent.vault_lines.append('namespace = "top"')
+        run_check(agent.configure('secret "db" { path = "team/db/creds/app" file "@/db" {} }'), 1)
+        assert vault.requests("team/sys/*") and bool(vault.requests("team/db/*")) == (status == 403)
 
 
 @pytest.mark.slow
@@ -135,3 +164,14 @@ def test_agent_works_with_the_rules_that_it_logged(stand, layout):
         team.wait_until_granted(call)
     agent.process.popen.send_signal(signal.SIGUSR1)
     team.wait_until_granted("revoke")
+
+
+@pytest.mark.slow
+def test_mount_two_namespaces_below_the_login_is_found(stand):
+    team = Team(stand, "below-login")
+    team.root.write(f"{team.top}/team/sys/namespaces/sub")
+    team.root.write(f"{team.top}/team/sub/sys/mounts/db", {"type": "database"})
+    for path in ("team/sub/db/creds/app", "sys/capabilities-self"):
+        team.paste(f'path "{path}" {{ capabilities = ["read", "update"] }}')
+    rows = run_check(team.configure('{{ secret "team/sub/db/creds/app" }}'), 1)
+    assert rows["out"].endswith("(permitted)") and rows["leases in team/sub/"].startswith("fails")
