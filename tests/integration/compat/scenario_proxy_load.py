@@ -41,8 +41,8 @@ def proxy_reads_beside_a_slow_engine(f: Fixture) -> None:
 
 @case
 def proxy_decrypts_a_large_batch(f: Fixture) -> None:
-    """The requests and responses have about 6 MB each."""
-    request, mount, plaintexts = proxy(f), f"{f.name}-transit", [f"{i:04}" * 500 for i in range(3000)]
+    """The requests and responses have about 6 MB each. The items are few, because OpenBao limits the number of JSON strings."""
+    request, mount, plaintexts = proxy(f), f"{f.name}-transit", [f"{i:04}" * 10000 for i in range(150)]
     f.post(f"sys/mounts/{mount}", type="transit")
     wait_for_proxy(f, request)
     batch = [{"plaintext": text} for text in plaintexts]
