@@ -66,7 +66,7 @@ _leasekeeperd() {
                 words='-config -check -check=syntax -check=live -check-token-file -exit-after-auth -log-level -log-format
                        -log-file -log-rotate-bytes
                        -log-rotate-duration -log-rotate-max-files -address -namespace -ca-cert -ca-path -client-cert -client-key
-                       -tls-server-name -tls-skip-verify --help --version'
+                       -tls-server-name -tls-skip-verify -disable-redirects --help --version'
                 case ${COMP_WORDS[*]:1:COMP_CWORD-1} in
                 '') words="agent policy token $words" ;;
                 agent) words="policy $words" ;;
