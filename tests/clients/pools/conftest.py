@@ -100,6 +100,8 @@ def scenario(request, scratch, bao, program, language, server):
         scenario.stop()
         log = scenario.driver_log()
         print(f"--- the driver's log\n{log[-6000:]}\n--- the agent's log\n{scenario.agent.read('log')[-4000:]}")
+    # Each mount keeps an idle connection, and a hundred of them would fill the server.
+    scenario.vault.call("DELETE", f"{scenario.mount}/config/db")
     assert not PASSWORD.search(log)
     assert not CRASH.search(log)
 
