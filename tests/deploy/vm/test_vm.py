@@ -41,7 +41,7 @@ def test_swap_is_told(deployed):
     try:
         assert deployed.status()["kernel"]["swap"] is True
         deployed.box.sh("systemctl restart leasekeeperd")
-        assert any(" /run/leasekeeper/state: " in line for line in warnings()), warnings()
+        assert any(line.startswith("/run/leasekeeper/state: ") for line in warnings()), warnings()
     finally:
         deployed.box.sh("swapoff /swap && rm /swap")
 
