@@ -8,6 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include <jansson.h>
+
 struct store;
 struct store_control;
 struct store_version;
@@ -71,6 +73,8 @@ struct world {
         struct world_lease lease[1024];
         unsigned leases;
         void (*on_revoke)(unsigned lease); /* one that lives is about to be; may be NULL */
+        /* A further secrets engine, which may be NULL. It returns the HTTP status and a new body, or 0 for another engine's path. */
+        int (*engine)(const char *method, const char *path, const json_t *body, json_t **ret_body);
         struct world_token token[256];
         unsigned tokens;
         unsigned content; /* of the KV secrets */

@@ -306,6 +306,7 @@ static struct answer secret_id(const char *path)
 static struct answer usual(struct http_call *c)
 {
         const char *path = c->path;
+        struct answer other = {0};
 
         if (!is_right_method(c))
                 return refuse(405, "1 error occurred:\n\t* unsupported operation\n\n");
@@ -322,6 +323,9 @@ static struct answer usual(struct http_call *c)
                 return token_call(path, c->token);
         if (strncmp(path, "sys/leases/", strlen("sys/leases/")) == 0)
                 return lease_call(path, c->body);
+        other.status = world.engine ? world.engine(c->method, path, c->body, &other.body) : 0;
+        if (other.status != 0)
+                return other;
         if (strcmp(path, "database/static-creds/fixed") == 0)
                 return static_role();
         if (strcmp(path, "auth/approle/role/child/secret-id") == 0)
