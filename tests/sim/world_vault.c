@@ -252,6 +252,8 @@ static bool is_right_method(const struct http_call *c)
                      strncmp(c->path, "kv/", strlen("kv/")) == 0 || strcmp(c->path, "auth/token/lookup-self") == 0 ||
                      strncmp(c->path, MOUNTS, strlen(MOUNTS)) == 0;
 
+        if (world.engine && !reads && strcmp(c->method, "GET") == 0) /* The further engine checks its own methods. */
+                return strncmp(c->path, "sys/", 4) != 0 && strncmp(c->path, "auth/", 5) != 0;
         return reads == (strcmp(c->method, "GET") == 0);
 }
 
