@@ -69,6 +69,14 @@ void render_offer_certificate(const struct render *r, struct store_secret *s)
                 store_control(r->target.group->all->ctx.store, &arg)->adopt_certificate(s, &found);
 }
 
+bool render_awaits(const struct render *r, struct store_secret *s)
+{
+        void *arg;
+
+        return r->wants_fresh && store_control(r->target.group->all->ctx.store, &arg)->refetch_saved(s) &&
+               renders_of(&r->target)->fallback;
+}
+
 bool render_refuses_adopted(const struct render *r, struct store_secret *s)
 {
         const struct store_version *v = store_usable(s);

@@ -13,5 +13,7 @@ void render_offer_certificate(const struct render *r, struct store_secret *s);
  * Return: true if r must wait for a new certificate, which has then been requested.
  */
 bool render_refuses_adopted(const struct render *r, struct store_secret *s);
+/* Must the template wait for the next version of s, although it could read the current one? */
+bool render_awaits(const struct render *r, struct store_secret *s);
 
 #endif

@@ -85,14 +85,6 @@ static struct store_secret *resolve(const struct render_pass *p, const struct te
         return s;
 }
 
-static bool awaits_fresh(const struct render_pass *p, struct store_secret *s)
-{
-        void *arg;
-
-        return p->render->wants_fresh && store_control(p->store, &arg)->refetch_saved(s) &&
-               renders_of(&p->render->target)->fallback;
-}
-
 /*
  * A saved version that is being replaced counts as missing, so nothing is written. The template still gets it, because the saved
  * secrets that it asks for next would otherwise count as unused, and be lost if Vault is unreachable.
@@ -112,7 +104,7 @@ static int answer(void *context, const struct template_ask *ask, struct template
         if (!v && ask->kind == TEMPLATE_PKI)
                 render_offer_certificate(p->render, s);
         is_usable = v && (ask->kind == TEMPLATE_PKI || !render_refuses_adopted(p->render, s));
-        if (awaits_fresh(p, s) || !is_usable) {
+        if (render_awaits(p->render, s) || !is_usable) {
                 p->missing += !d->is_missing;
                 d->is_missing = true;
         }

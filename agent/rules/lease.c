@@ -198,6 +198,16 @@ uint64_t lease_replace_usec(const struct lease *l, struct instant now, uint64_t 
         return l->movable ? due : usec_min(due, l->renew_usec);
 }
 
+uint64_t lease_check_usec(const struct lease *l)
+{
+        return l->verify_usec;
+}
+
+bool lease_check_renews(const struct lease *l)
+{
+        return l->unconfirmed && !l->doubtful;
+}
+
 void lease_renewed(struct lease *l, struct instant now, uint64_t asked_usec, uint64_t duration_usec, bool renewable)
 {
         uint64_t end = usec_add(asked_usec, duration_usec);

@@ -493,7 +493,7 @@ static void use_lease(void)
         case 0: lease_begin(&l, now, &grant, any_verify()); break;
         case 1: lease_set_verify(&l, now, any_verify()); break;
         case 2: lease_set_renew_at(&l, now, any_renew_at()); break;
-        case 3: lease_end_usec(&l, now); break;
+        case 3: (void)(lease_end_usec(&l, now) && lease_check_usec(&l) && lease_check_renews(&l)); break;
         case 4: lease_boot_end_usec(&l); break;
         case 5: lease_last_usec(&l, now); break;
         case 6: lease_last_tenth_usec(&l, now); break;
