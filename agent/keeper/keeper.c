@@ -657,11 +657,17 @@ static void send_request(struct keeper *k, enum link_class class, struct vault_r
         k->request.call = vault_link_send(k->all->ctx.link, class, request, t, timeout_of(k), on_answer, k);
 }
 
-/* We send key_type and key_bits to issue/ in case the role accepts any type. Every other role warns about them. */
-static bool is_about_our_key_type(const struct keeper *k, const char *warning)
+/*
+ * The agent cannot read a role, so its requests suit every role: issue/ gets a key type, and sign/ gets the names in both the
+ * CSR and the body. Vault warns about the part that the role does not use.
+ */
+static bool is_about_our_request(const struct keeper *k, const char *warning)
 {
-        return k->cfg && source_of(&k->cfg->spec) == &source_issue && strstr(warning, "key_type") &&
-               strstr(warning, "ignored");
+        const struct source *source = k->cfg ? source_of(&k->cfg->spec) : NULL;
+
+        if (source == &source_sign)
+                return strstr(warning, "field was provided but the role is set with \"use_csr_");
+        return source == &source_issue && strstr(warning, "key_type") && strstr(warning, "ignored");
 }
 
 static void log_warnings(const struct keeper *k, const struct vault_reply *reply)
@@ -670,7 +676,7 @@ static void log_warnings(const struct keeper *k, const struct vault_reply *reply
                 cleanup_free char *line = vault_error_line(json_string_value(json_array_get(reply->warnings, i)));
                 cleanup_free char *redacted = fetch_redact(&k->fetch, k->all->ctx.auth, line);
 
-                if (*line && !is_about_our_key_type(k, line))
+                if (*line && !is_about_our_request(k, line))
                         log_warn("%s: warning from Vault: %s", k->name, redacted);
         }
 }
