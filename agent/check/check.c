@@ -13,6 +13,7 @@
 #include "agent/check/check_vault.h"
 #include "agent/format/format.h"
 #include "agent/login/entrance.h"
+#include "agent/output/place.h"
 #include "common/json/env_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -45,7 +46,18 @@ static void compare(struct check_row *row, const char *path, const struct fs_own
                 check_difference(row, path, owner, bytes, len);
 }
 
-/* Only certificates have directory blocks, and they are never issued here. */
+static void compare_directory(struct check_row *row, const struct config_output *o, const struct formatted *text)
+{
+        const struct place place = {
+                .path = o->path, .owner = {o->uid, o->gid, o->mode}, .names_vary = o->format->names_vary};
+        cleanup_free struct fs_file *files = formatted_files(text);
+
+        if (place_has_files(&place, files, text->len))
+                row->verdict = CHECK_IDENTICAL;
+        else
+                check_note(row, CHECK_DIFFERS, "it would get a new set of files, one for each field");
+}
+
 static void check_file(struct check *c, const struct config_secret *cfg, const struct config_output *o)
 {
         struct check_row *row = check_row_new(&c->report, "%s", o->path);
@@ -58,6 +70,9 @@ static void check_file(struct check *c, const struct config_secret *cfg, const s
 
         if (r < 0) {
                 check_note(row, CHECK_FAILS, "%s", error ? error : fs_strerror(r));
+        } else if (data && o->is_directory) {
+                compare_directory(row, o, &text);
+                formatted_done(&text);
         } else if (data) {
                 compare(row, o->path, &owner, secret_bytes(text.files[0].text), secret_len(text.files[0].text));
                 formatted_done(&text);

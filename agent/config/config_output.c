@@ -162,13 +162,18 @@ static void check_format(struct config_reader *r, const struct hcl_node *body, c
                 check_password(r, config_member(body, "password_file"), title, o->password_file);
 }
 
+static const struct format *default_format(const struct config_secret *s, bool is_directory)
+{
+        if (s->spec.certificate)
+                return is_directory ? &format_pem_directory : &format_pem;
+        return is_directory ? &format_fields : &format_json;
+}
+
 static void read_output(struct config_reader *r, const char *label, const struct hcl_node *body,
                         struct config_secret *s, bool is_directory)
 {
         struct config_output o = {.is_directory = is_directory,
-                                  .format = is_directory          ? &format_pem_directory
-                                            : s->spec.certificate ? &format_pem
-                                                                  : &format_json,
+                                  .format = default_format(s, is_directory),
                                   .uid = (uid_t)-1,
                                   .gid = (gid_t)-1,
                                   .mode = MODE_UNSET,
@@ -180,8 +185,6 @@ static void read_output(struct config_reader *r, const char *label, const struct
                 config_error(r, body, "the %s has no path; write %s \"/run/...\" { ... }", word, word);
                 return;
         }
-        if (is_directory && !s->spec.certificate)
-                config_error(r, body, "a directory block is only for certificates; use a file block");
         title = mem_printf("%s \"%s\"", word, label);
         o.path = mem_strdup(label);
         o.where = config_where(body);

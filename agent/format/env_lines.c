@@ -42,7 +42,7 @@ int env_lines_build(struct json_text data, env_lines_fn add_value, struct format
                 if (err < 0)
                         return err;
         }
-        ret->files[ret->len++].text = out;
+        formatted_add(ret, NULL, out);
         out = NULL;
         return 0;
 }

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "common/fs/fs.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
@@ -19,7 +20,7 @@ static int build_json(struct json_text data, const struct format_settings *setti
         (void)ret_error;
         (void)secret_append(text, data.p, data.len);
         (void)secret_append(text, "\n", 1);
-        ret->files[ret->len++].text = text;
+        formatted_add(ret, NULL, text);
         return 0;
 }
 
@@ -30,10 +31,14 @@ int format_build(const struct format *f, const struct secret *data, const struct
 {
         struct json_text object = {0};
         char unused[1];
+        int r;
 
         *ret = (struct formatted){0};
         (void)json_text_read(secret_bytes(data), secret_len(data), &object, unused, 0);
-        return f->build(object, settings, ret, ret_error);
+        r = f->build(object, settings, ret, ret_error);
+        if (r < 0)
+                formatted_done(ret);
+        return r;
 }
 
 int format_refuse(char **ret_error, char *error)
@@ -42,9 +47,28 @@ int format_refuse(char **ret_error, char *error)
         return -EINVAL;
 }
 
+void formatted_add(struct formatted *f, const char *name, struct secret *text)
+{
+        f->files = mem_resize(f->files, f->len + 1, sizeof(*f->files));
+        f->files[f->len++] = (struct formatted_file){name ? mem_strdup(name) : NULL, text};
+}
+
+struct fs_file *formatted_files(const struct formatted *f)
+{
+        struct fs_file *files = mem_array(f->len + 1, sizeof(*files));
+
+        for (size_t i = 0; i < f->len; i++)
+                files[i] = (struct fs_file){f->files[i].name, secret_bytes(f->files[i].text),
+                                            secret_len(f->files[i].text)};
+        return files;
+}
+
 void formatted_done(struct formatted *f)
 {
-        for (size_t i = 0; i < f->len; i++)
+        for (size_t i = 0; i < f->len; i++) {
+                mem_free(f->files[i].name);
                 secret_free(f->files[i].text);
+        }
+        mem_free(f->files);
         *f = (struct formatted){0};
 }

@@ -9,16 +9,16 @@
 
 #include "common/json/json_text.h"
 
-#define FORMAT_FILES_MAX 3
-#define FORMAT_TEXT_MAX  ((size_t)128 << 20) /* A response has at most 32 MiB, and quoting can quadruple it. */
+#define FORMAT_TEXT_MAX ((size_t)128 << 20) /* A response has at most 32 MiB, and quoting can quadruple it. */
 
+struct fs_file;
 struct secret;
 
 struct formatted { /* one file without a name, or those of a directory */
-        struct {
-                const char *name;
+        struct formatted_file {
+                char *name;
                 struct secret *text;
-        } files[FORMAT_FILES_MAX];
+        } *files;
         size_t len;
 };
 
@@ -32,19 +32,22 @@ struct format {
         const char *not_for_secrets;      /* why, and what to use instead; NULL: it is for them */
         const char *not_for_certificates; /* the same */
         bool takes_field, takes_password_file; /* it needs that setting; no other format has it */
+        bool names_vary;                       /* The names of a directory's files depend on the secret. */
         /* data: an object; ret: zeroed. -errno: ret_error (new) says what does not fit and what to do, and nothing of the values. */
         int (*build)(struct json_text data, const struct format_settings *settings, struct formatted *ret, char **ret_error);
 };
 
 extern const struct format format_json, format_env, format_docker_env, format_my_cnf, format_pg_service, format_raw, format_pem, format_pkcs12;
-extern const struct format format_pem_directory; /* of a directory block, which has no other */
-extern const struct format *const formats[];     /* of file blocks */
+extern const struct format format_pem_directory, format_fields; /* of the directory block of a certificate, and of a secret */
+extern const struct format *const formats[];                    /* of file blocks */
 extern const size_t formats_len;
 
 /* data: a JSON object that was checked when it came. Return and ret_error: as build() has them. */
 int format_build(const struct format *f, const struct secret *data, const struct format_settings *settings, struct formatted *ret,
                  char **ret_error);
 int format_refuse(char **ret_error, char *error); /* for build(): steals error; returns -EINVAL */
+void formatted_add(struct formatted *f, const char *name, struct secret *text); /* copies name, which may be NULL; steals text */
+struct fs_file *formatted_files(const struct formatted *f); /* new: an array of f->len items that borrow from f */
 void formatted_done(struct formatted *f); /* wipes and frees */
 
 #endif

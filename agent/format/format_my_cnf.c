@@ -77,7 +77,7 @@ static int build(struct json_text data, const struct format_settings *settings, 
                 r = add_member(data, places[i], places[i], out, ret_error);
         if (r < 0)
                 return r;
-        ret->files[ret->len++].text = out;
+        formatted_add(ret, NULL, out);
         out = NULL;
         return 0;
 }

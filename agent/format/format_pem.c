@@ -48,8 +48,7 @@ static struct secret *add_file(struct formatted *f, const char *name)
 {
         struct secret *text = secret_new(FORMAT_TEXT_MAX);
 
-        f->files[f->len].name = name;
-        f->files[f->len++].text = text;
+        formatted_add(f, name, text);
         return text;
 }
 

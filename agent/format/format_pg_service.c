@@ -84,7 +84,7 @@ static int build(struct json_text data, const struct format_settings *settings, 
                 if (r < 0)
                         return r;
         }
-        ret->files[ret->len++].text = out;
+        formatted_add(ret, NULL, out);
         out = NULL;
         return 0;
 }

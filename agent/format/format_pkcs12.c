@@ -30,14 +30,15 @@ static int build(struct json_text data, const struct format_settings *settings, 
 {
         cleanup_secret struct secret *password = NULL;
         struct formatted pem = {0};
+        struct secret *der = NULL;
         int err = read_password(settings->password_file, &password, ret_error);
 
         if (err == 0)
                 err = format_pem.build(data, settings, &pem, ret_error);
         if (err == 0)
-                err = pkcs12_from_pem(pem.files[0].text, password, &ret->files[0].text, ret_error);
+                err = pkcs12_from_pem(pem.files[0].text, password, &der, ret_error);
         if (err == 0)
-                ret->len = 1;
+                formatted_add(ret, NULL, der);
         formatted_done(&pem);
         return err;
 }

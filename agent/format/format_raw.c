@@ -11,7 +11,7 @@ static int build(struct json_text data, const struct format_settings *settings, 
         if (!json_text_find(data, settings->field, &value) || value.kind == JSON_TEXT_NULL)
                 return format_refuse(ret_error,
                                      mem_printf("the secret has no field \"%s\"; correct the name", settings->field));
-        ret->files[ret->len++].text = env_text_value(value);
+        formatted_add(ret, NULL, env_text_value(value));
         return 0;
 }
 

@@ -30,16 +30,15 @@ static int write_content(const struct config_output *cfg, const struct store_ver
                          struct place_receipt *ret_receipt, char **ret_error)
 {
         const struct format_settings settings = {cfg->field, cfg->password_file};
-        const struct place place = {cfg->path, {cfg->uid, cfg->gid, cfg->mode}, cfg->allow_disk, cfg->in_place};
-        struct fs_file files[FORMAT_FILES_MAX];
+        const struct place place = {
+                cfg->path, {cfg->uid, cfg->gid, cfg->mode}, cfg->allow_disk, cfg->in_place, cfg->format->names_vary};
+        cleanup_free struct fs_file *files = NULL;
         struct formatted text;
         int err = format_build(cfg->format, v->data, &settings, &text, ret_error);
 
         if (err < 0)
                 return err;
-        for (size_t i = 0; i < text.len; i++)
-                files[i] = (struct fs_file){text.files[i].name, secret_bytes(text.files[i].text),
-                                            secret_len(text.files[i].text)};
+        files = formatted_files(&text);
         err = place_write(&place, files, text.len, ret_receipt, ret_error);
         formatted_done(&text);
         return err;

@@ -84,7 +84,21 @@ static int write_file(const struct place *p, const struct fs_file *file, struct 
                        : r;
 }
 
-static int write_directory(const struct place *p, const struct fs_file *files, size_t len)
+/* Return: SIZE_MAX if the directory cannot be listed. */
+static size_t count_files(const char *path)
+{
+        DIR *dir = fs_open_directory(path);
+        size_t count = 0;
+
+        if (!dir)
+                return SIZE_MAX;
+        for (const struct dirent *entry; (entry = readdir(dir));)
+                count += entry->d_name[0] != '.';
+        closedir(dir);
+        return count;
+}
+
+bool place_has_files(const struct place *p, const struct fs_file *files, size_t len)
 {
         const struct fs_owner file_owner = {p->owner.uid, p->owner.gid, p->owner.mode & 0666};
         struct stat st;
@@ -98,7 +112,7 @@ static int write_directory(const struct place *p, const struct fs_file *files, s
                 if (fs_same_content(file, files[i].bytes, files[i].len, &file_owner, &same) < 0)
                         same = false;
         }
-        return same ? PLACE_SAME : fs_swap_directory(p->path, files, len, &p->owner);
+        return same && (!p->names_vary || count_files(p->path) == len);
 }
 
 static int write_content(const struct place *p, const struct fs_file *files, size_t len,
@@ -107,10 +121,12 @@ static int write_content(const struct place *p, const struct fs_file *files, siz
         int r;
 
         *ret_receipt = (struct place_receipt){0};
-        if (!files[0].name)
+        if (len == 1 && !files[0].name)
                 return write_file(p, files, ret_receipt, ret_error);
         r = check_memory(p, &FS_PLACE_NONE, ret_error);
-        return r < 0 ? r : write_directory(p, files, len);
+        if (r < 0)
+                return r;
+        return place_has_files(p, files, len) ? PLACE_SAME : fs_swap_directory(p->path, files, len, &p->owner);
 }
 
 char *place_explain_owner(const struct fs_owner *owner)

@@ -18,6 +18,7 @@ struct place {
         struct fs_owner owner; /* of a directory: its files get the mode without the x bits */
         bool allow_disk;       /* else it must lie on a tmpfs or ramfs */
         bool in_place;         /* an existing file is overwritten, not replaced */
+        bool names_vary;       /* Any other file in the directory may be a removed field, so it counts as a difference. */
 };
 
 struct place_receipt { /* What place_stamp() with PLACE_ALL would return just after a write. */
@@ -30,6 +31,7 @@ struct place_receipt { /* What place_stamp() with PLACE_ALL would return just af
  * Return: 0; PLACE_SAME; -errno, with more about it in ret_error (new) or NULL there.
  */
 int place_write(const struct place *p, const struct fs_file *files, size_t len, struct place_receipt *ret_receipt, char **ret_error);
+bool place_has_files(const struct place *p, const struct fs_file *files, size_t len); /* Is the directory up to date? */
 char *place_explain_owner(const struct fs_owner *owner); /* New: why the agent cannot give a file to this owner, or NULL. */
 int place_remove(const char *path, bool is_directory); /* 0 also where there is nothing */
 /*

@@ -509,6 +509,105 @@ static void directories_are_swapped_as_a_whole(void **state)
         assert_false(exists(w, "tls"));
 }
 
+static void start_with_fields(struct world *w)
+{
+        set_output(w, 0, "db", &format_fields);
+        w->outputs[0].is_directory = true;
+        w->outputs[0].mode = 0700;
+        start(w);
+}
+
+static void directory_of_a_secret_has_one_file_for_each_field(void **state)
+{
+        struct world *w = *state;
+        ino_t before;
+
+        start_with_fields(w);
+        publish(w, "{\"a b\":\"x\\n\",\"port\":1.50,\"list\":[1, {\"k\":true}],\"none\":null,\"\\u00e4\":\"\"}");
+        assert_content(w, "db/a b", "x\n");
+        assert_content(w, "db/port", "1.50");
+        assert_content(w, "db/list", "[1,{\"k\":true}]");
+        assert_content(w, "db/none", "");
+        assert_content(w, "db/\xc3\xa4", "");
+        publish(w, "{\"port\":1.50}"); /* Only the removal of fields is new. */
+        assert_false(exists(w, "db/list"));
+        before = inode(w, "db");
+        publish(w, "{\"port\":1.50}");
+        assert_int_equal(inode(w, "db"), before);
+        publish(w, "{}");
+        assert_true(exists(w, "db"));
+        assert_false(exists(w, "db/port"));
+        assert_true(output_file.is_current(w->self));
+}
+
+static void assert_fields_are_refused(struct world *w, const char *data, const char *reason)
+{
+        const struct target_group *g = w->self;
+
+        publish(w, "{\"good\":\"old\"}");
+        assert_null(g->items[0]->error);
+        publish(w, data);
+        assert_non_null(g->items[0]->error);
+        assert_non_null(strstr(g->items[0]->error, reason));
+        assert_content(w, "db/good", "old");
+}
+
+static void unsafe_field_name_keeps_the_old_files(void **state)
+{
+        static const char *const cases[][2] = {
+                {"", "\"\" cannot be a file, because its name is empty"},
+                {"..", "begins with a dot"},
+                {".dockerconfigjson", "begins with a dot"},
+                {"a/b", "\"a/b\" cannot be a file, because its name contains a slash"},
+                {"a\\u002fb", "contains a slash"},
+                {"a\\u0000b", "\"a\\u0000b\" cannot be a file, because its name contains a control character"},
+                {"good", "appears twice"}};
+        cleanup_free char *longest = mem_printf("{\"%0255d\":1}", 0), *too_long = mem_printf("{\"%0256d\":1}", 0);
+        struct world *w = *state;
+
+        start_with_fields(w);
+        for (size_t i = 0; i < array_len(cases); i++) {
+                cleanup_free char *data = mem_printf("{\"good\":\"new\",\"%s\":\"x\"}", cases[i][0]);
+
+                assert_fields_are_refused(w, data, cases[i][1]);
+        }
+        assert_fields_are_refused(w, too_long, "0...\" cannot be a file, because its name is longer than 255 bytes");
+        publish(w, longest);
+        assert_false(exists(w, "db/good"));
+}
+
+static void directory_has_at_most_1000_fields(void **state)
+{
+        struct world *w = *state;
+        char data[16000] = "{\"good\":\"new\"";
+        size_t len = strlen(data);
+
+        start_with_fields(w);
+        for (int i = 1; i < 1000; i++)
+                len += (size_t)snprintf(data + len, sizeof(data) - len, ",\"%d\":1", i);
+        snprintf(data + len, sizeof(data) - len, ",\"more\":1}");
+        assert_fields_are_refused(w, data, "more than 1000 fields");
+        snprintf(data + len, sizeof(data) - len, "}");
+        publish(w, data);
+        assert_content(w, "db/999", "1");
+}
+
+static void added_file_does_not_replace_the_directory_of_a_certificate(void **state)
+{
+        struct world *w = *state;
+        cleanup_free char *added = mem_printf("%s/tls/combined.pem", w->folder);
+
+        set_output(w, 0, "tls", &format_pem_directory);
+        w->outputs[0].is_directory = true;
+        w->outputs[0].mode = 0700;
+        start(w);
+        publish(w, CERTIFICATE);
+        assert_int_equal(fs_append(added, "x", 1), 0);
+        stop(w);
+        start(w);
+        assert_content(w, "tls/combined.pem", "x");
+}
+
 static void pem_of_something_else_is_an_error(void **state)
 {
         struct world *w = *state;
@@ -735,6 +834,10 @@ int main(void)
                 T(a_file_that_was_never_written_is_not_removed),
                 T(pem_bundles_hold_key_certificate_chain),
                 T(directories_are_swapped_as_a_whole),
+                T(directory_of_a_secret_has_one_file_for_each_field),
+                T(unsafe_field_name_keeps_the_old_files),
+                T(directory_has_at_most_1000_fields),
+                T(added_file_does_not_replace_the_directory_of_a_certificate),
                 T(pem_of_something_else_is_an_error),
                 T(a_failed_first_write_is_not_remembered),
                 T(a_removed_file_is_forgotten),

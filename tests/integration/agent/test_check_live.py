@@ -121,6 +121,21 @@ def test_nothing_changes_in_vault_or_in_the_file_system(site, mode):
         "update auth/TAG/login", "read auth/token/lookup-self", "read TAG/kv/data/app", "update auth/token/revoke-self"]
 
 
+def test_directory_of_a_secret_is_compared_field_by_field(site):
+    text = 'secret "kv" {\n path = "TAG/kv/app"\n directory "@/kv" {}\n}\n'
+    agent = site.agent(text)
+    agent.edit("reading = true", "reading = false")
+    cases.send(site.root, "POST", f"{site.tag}/kv/data/app", {"data": {"p": VALUE, "port": 5432}})
+    assert check(agent, 3)["kv"].startswith("differs")
+    assert agent.command(*agent.words, f"-config={agent.config_file}", "-exit-after-auth").returncode == 0
+    assert {path.name: path.read_text() for path in (agent.dir / "kv").iterdir()} == {"p": VALUE, "port": "5432"}
+    assert check(agent, 0)["kv"] == "identical"
+    cases.send(site.root, "POST", f"{site.tag}/kv/data/app", {"data": {"p": VALUE}})
+    assert check(agent, 3)["kv"].startswith("differs")
+    cases.send(site.root, "POST", f"{site.tag}/kv/data/app", {"data": {"a/b": VALUE}})
+    assert "its name contains a slash" in check(agent, 1)["kv"]
+
+
 def test_missing_permissions_are_named_until_they_are_granted(site):
     agent = site.agent(template("kv", KV) + template("db", DATABASE) + template("pem", CERTIFICATE))
     site.grant("other")

@@ -3,7 +3,7 @@
 # expect error 22: the path of file, "/run/a/../x", is invalid because it has a . or .. component
 # expect error 23: file "/run/x1": perms 0644 give every user access; set a group and use 0440
 # expect error 24: "perms" is not a file mode; write it in octal and in quotes, like "0440"
-# expect error 25: a directory block is only for certificates; use a file block
+# expect error 25: unknown key "field" in directory "/run/d"
 # expect error 26: file "/run/x3": format "pem" is for certificates
 # expect error 27: "format" is yaml; it must be "json", "env", "docker-env", "my.cnf",
 # expect error 29: file "/run/x5" is also file (
@@ -22,7 +22,7 @@ secret "f2" { path = "kv/x" mint_burst = 13 file "/run//x" {} }
 secret "f3" { path = "kv/x" file "/run/a/../x" {} }
 secret "f4" { path = "kv/x" file "/run/x1" { perms = 0644 } }
 secret "f5" { path = "kv/x" file "/run/x2" { perms = 440 } }
-secret "f6" { path = "kv/x" directory "/run/d" {} }
+secret "f6" { path = "kv/x" directory "/run/d" { field = "x" } }
 secret "f7" { path = "kv/x" file "/run/x3" { format = "pem" } }
 secret "f8" { path = "kv/x" file "/run/x4" { format = "yaml" } }
 secret "f9" { path = "kv/x" file "/run/x5" {}

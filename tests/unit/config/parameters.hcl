@@ -3,11 +3,11 @@
 # expect error 16: "parameters" is a string; it must be a block: parameters { ... }
 # expect error 17: unknown key "parameters" in certificate "tls"
 # expect error 18: "parameters" in secret "blocks" appears twice
-# expect error 19: a directory block is only for certificates; use a file block
 # expect error 20: path "auth/approle/login" returns a Vault token
 # expect error 21: path "auth/userpass/login/me" returns a Vault token
 # expect error 22: path "auth/token/create-orphan" returns a Vault token
 # expect error 25: path "auth/token/lookup-self" returns a Vault token
+
 secret "fine" { path = "ssh/sign/ops" parameters { public_key = "ssh-ed25519 AAAA" extensions { permit-pty = "" } } allow { user = 1 } }
 secret "none" { path = "transit/random" parameters {} allow { user = 1 } }
 secret "lead" { path = "/ssh/sign/a" parameters {} allow { user = 1 } }

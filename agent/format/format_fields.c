@@ -1,0 +1,75 @@
+/* agent/format/format_fields.c: the directory of a secret, with one file for each field. */
+#include "agent/format/format.h"
+
+#include <limits.h>
+#include <string.h>
+
+#include "common/json/env_text.h"
+#include "common/mem.h"
+#include "common/secret.h"
+
+#define FIELDS_MAX 1000
+#define SHOWN_MAX  80
+
+/* Return: why a field's name cannot be a file's name; NULL if it can. */
+static const char *check_name(const char *name, size_t len)
+{
+        if (len == 0)
+                return "is empty";
+        if (len > NAME_MAX)
+                return "is longer than 255 bytes";
+        if (name[0] == '.')
+                return "begins with a dot";
+        for (size_t i = 0; i < len; i++) {
+                if (name[i] == '/')
+                        return "contains a slash";
+                if ((unsigned char)name[i] < 0x20 || name[i] == 0x7f)
+                        return "contains a control character";
+        }
+        return NULL;
+}
+
+/* The name is shown as JSON, in which control characters are escaped. A long name is cut between two characters. */
+static char *explain(struct json_text key, const char *problem)
+{
+        size_t len = key.len < SHOWN_MAX ? key.len : SHOWN_MAX;
+
+        while (len < key.len && (key.p[len] & 0xc0) == 0x80)
+                len--;
+        return mem_printf("the field %.*s%s cannot be a file, because its name %s; rename it, or use file blocks",
+                          (int)len, key.p, len < key.len ? "...\"" : "", problem);
+}
+
+static bool has_file(const struct formatted *f, const char *name)
+{
+        for (size_t i = 0; i < f->len; i++)
+                if (strcmp(f->files[i].name, name) == 0)
+                        return true;
+        return false;
+}
+
+static int build(struct json_text data, const struct format_settings *settings, struct formatted *ret, char **ret_error)
+{
+        struct json_text key, value;
+        const char *pos = NULL;
+
+        (void)settings;
+        while (json_text_next(data, &pos, &key, &value)) {
+                cleanup_secret struct secret *name = env_text_value(key);
+                const char *problem = check_name(secret_bytes(name), secret_len(name));
+
+                if (!problem && has_file(ret, secret_bytes(name)))
+                        problem = "appears twice";
+                if (problem)
+                        return format_refuse(ret_error, explain(key, problem));
+                if (ret->len == FIELDS_MAX)
+                        return format_refuse(
+                                ret_error,
+                                mem_printf("the secret has more than %d fields; split it, or use a file block",
+                                           FIELDS_MAX));
+                formatted_add(ret, secret_bytes(name), env_text_value(value));
+        }
+        return 0;
+}
+
+const struct format format_fields = {.name = "fields", .names_vary = true, .build = build};
