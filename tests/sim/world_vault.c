@@ -305,6 +305,13 @@ static struct answer secret_id(const char *path)
                                                  (int)world.lease_s)};
 }
 
+/* The PKI engine serves these paths to anybody, and ignores the token. */
+static bool is_public(const char *path)
+{
+        return strncmp(path, "pki/cert/", strlen("pki/cert/")) == 0 ||
+               strncmp(path, "pki/issuers/", strlen("pki/issuers/")) == 0;
+}
+
 static struct answer usual(struct http_call *c)
 {
         const char *path = c->path;
@@ -319,7 +326,7 @@ static struct answer usual(struct http_call *c)
                 return issue_token();
         if (strncmp(path, MOUNTS, strlen(MOUNTS)) == 0)
                 return mount_of(path + strlen(MOUNTS), c->token);
-        if (!use_token(c->token) || c->token <= world_at(path)->denied_tokens)
+        if (!is_public(path) && (!use_token(c->token) || c->token <= world_at(path)->denied_tokens))
                 return refuse(403, "permission denied");
         if (strncmp(path, "auth/token/", strlen("auth/token/")) == 0)
                 return token_call(path, c->token);
