@@ -439,7 +439,7 @@ static void agent_main(void)
 
         enter_stack(NULL, &test_stack, &test_stack_size);
         snprintf(path, sizeof(path), "%s/agent.hcl", world.dir);
-        config = config_load(paths, 1, CONFIG_FULL, &findings);
+        config = config_load_for_start(paths, 1, CONFIG_FULL, &findings);
         for (size_t i = 0; i < findings.len; i++)
                 if (!config || !findings.items[i].is_warning)
                         print_error("%s\n", findings.items[i].text);

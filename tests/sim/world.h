@@ -18,6 +18,8 @@ struct world_path {    /* what stands at one path of Vault */
         char path[64]; /* "database/creds/notes" */
         int status;    /* 0: as a Vault in good health; -1: no answer; else this HTTP status */
         const char *error;
+        unsigned times;        /* The status is reset after that many responses; 0: never. */
+        bool issues_bad_users; /* The database refuses the users that this role issues. */
         bool unusable; /* it does what it is asked, and its answer is such that nobody can use it */
         unsigned denied_tokens; /* The policies of that many first tokens do not allow the path. */
         double retry_after_s;
@@ -29,11 +31,16 @@ struct world_path {    /* what stands at one path of Vault */
 struct world_lease {
         unsigned token;
         double end_s, max_end_s, revoked_s; /* revoked_s < 0: not */
+        double issued_s, renewed_s;
+        double served_s; /* when a read last returned it, from Vault or from the cache */
+        bool is_bad_user, is_cached;
         char path[64];
 };
 
 struct world_token {
         double end_s, max_end_s;
+        double served_s; /* when a login last returned it, from Vault or from the cache */
+        bool is_of_other_role, is_cached;
         unsigned uses; /* left; 0: without limit */
         bool revoked;
 };
@@ -65,6 +72,7 @@ struct world {
         bool hashicorp;             /* Behave like HashiCorp Vault: 400 for X-Vault-Inconsistent and for unclean paths. */
         unsigned refused_headers;   /* Requests that were refused because of X-Vault-Inconsistent. */
         const char *other_role_id;  /* A second role that accepts the same secret-id; may be NULL. */
+        bool has_cache;             /* See world_use_cache(). */
         bool leases_not_renewable;
         bool token_batch; /* logins give batch tokens */
         bool token_file; /* method "token_file", of a file "token"; else approle */
@@ -114,5 +122,7 @@ bool world_lease_lives(const struct world_lease *l);
 unsigned world_live(void);      /* leases alive at Vault */
 void world_revoke_tokens(void); /* by hand */
 unsigned world_all_requests(void);
+/* Puts an empty caching Vault Proxy in front of Vault, or removes it. It repeats responses to AppRole logins and to reads of leases. */
+void world_use_cache(bool has_cache);
 
 #endif

@@ -103,6 +103,15 @@ void world_revoke_tokens(void)
                 world.token[i].revoked = true;
 }
 
+void world_use_cache(bool has_cache)
+{
+        world.has_cache = has_cache;
+        for (unsigned i = 0; i < world.tokens; i++)
+                world.token[i].is_cached = false;
+        for (unsigned i = 0; i < world.leases; i++)
+                world.lease[i].is_cached = false;
+}
+
 #define MOUNTS "sys/internal/ui/mounts/"
 
 /* --- the answers: each as OpenBao 2.7 gives it --- */
@@ -120,6 +129,7 @@ unsigned world_add_token(void)
         assert_in_range(world.tokens, 0, array_len(world.token) - 1);
         world.token[world.tokens] = (struct world_token){.end_s = world.now_s + world.token_s,
                                                          .max_end_s = world.now_s + world.token_max_s,
+                                                         .served_s = world.now_s,
                                                          .uses = world.token_uses};
         return ++world.tokens;
 }
@@ -129,12 +139,24 @@ static const char *token_type(void)
         return world.token_batch ? "batch" : "service";
 }
 
-static struct answer issue_token(void)
+/*
+ * The cache renews what it holds, which is modelled as a renewal at each hit, and drops it in the last third of a TTL before its
+ * maximum. A hit repeats the first response, including the duration. Returns whether this is a hit.
+ */
+static bool cache_serves(bool is_cached, double ttl_s, double max_end_s, double *ret_end_s)
+{
+        if (!is_cached || max_end_s - world.now_s < ttl_s / 3)
+                return false;
+        *ret_end_s = world.now_s + ttl_s < max_end_s ? world.now_s + ttl_s : max_end_s;
+        return true;
+}
+
+static struct answer token_answer(unsigned number)
 {
         char name[16];
 
-        world.logins++;
-        snprintf(name, sizeof(name), "t%u", world_add_token());
+        world.token[number - 1].served_s = world.now_s;
+        snprintf(name, sizeof(name), "t%u", number);
         return (struct answer){.status = 200,
                                .body = json_pack("{s:{s:s, s:s, s:I, s:b, s:s, s:i}}", "auth", "client_token", name,
                                                  "accessor", name, "lease_duration", (json_int_t)world.token_s,
@@ -142,20 +164,47 @@ static struct answer issue_token(void)
                                                  "num_uses", (int)world.token_uses)};
 }
 
+static struct answer issue_token(bool is_of_other_role)
+{
+        unsigned number = world_add_token();
+
+        world.logins++;
+        world.token[number - 1].is_of_other_role = is_of_other_role;
+        world.token[number - 1].is_cached = world.has_cache;
+        return token_answer(number);
+}
+
+/* Returns the number of the role's token in the cache, or 0. */
+static unsigned cached_token(bool is_of_other_role)
+{
+        for (unsigned number = world.tokens; number > 0; number--) {
+                struct world_token *t = &world.token[number - 1];
+
+                if (t->is_of_other_role == is_of_other_role && token_lives(number) &&
+                    cache_serves(t->is_cached, world.token_s, t->max_end_s, &t->end_s))
+                        return number;
+        }
+        return 0;
+}
+
 static struct answer log_in(const json_t *body)
 {
         const char *role_id = json_str(body, "role_id"), *secret_id = json_str(body, "secret_id");
+        bool is_other_role = role_id && world.other_role_id && strcmp(role_id, world.other_role_id) == 0;
+        unsigned cached;
 
         if (!role_id || *role_id == '\0')
                 return refuse(500, "missing role_id");
         if (!secret_id || *secret_id == '\0')
                 return refuse(400, "missing secret_id");
-        if ((strcmp(role_id, "role") != 0 && !(world.other_role_id && strcmp(role_id, world.other_role_id) == 0)) ||
-            strcmp(secret_id, world.secret_id) != 0) {
+        cached = cached_token(is_other_role);
+        if (cached > 0)
+                return token_answer(cached);
+        if ((strcmp(role_id, "role") != 0 && !is_other_role) || strcmp(secret_id, world.secret_id) != 0) {
                 world.refused_logins++;
                 return refuse(400, "invalid role or secret ID");
         }
-        return issue_token();
+        return issue_token(is_other_role);
 }
 
 static struct answer token_call(const char *path, unsigned number)
@@ -197,22 +246,43 @@ static double lease_end_s(const struct world_lease *l)
         return end_s < l->max_end_s ? end_s : l->max_end_s;
 }
 
-static struct answer mint(const char *path, unsigned token)
+static struct answer lease_answer(unsigned number)
 {
-        struct world_lease *l = &world.lease[world.leases];
+        struct world_lease *l = &world.lease[number - 1];
+        double ttl_s = l->max_end_s - l->issued_s < world.lease_s ? l->max_end_s - l->issued_s : world.lease_s;
         char id[32], user[16];
 
-        assert_in_range(world.leases, 0, array_len(world.lease) - 1);
-        *l = (struct world_lease){.token = token, .max_end_s = world.now_s + world.max_s, .revoked_s = -1};
-        l->end_s = lease_end_s(l);
-        snprintf(l->path, sizeof(l->path), "%s", path);
-        snprintf(id, sizeof(id), "lease/%u", ++world.leases);
-        snprintf(user, sizeof(user), "u%u", world.leases);
+        l->served_s = world.now_s;
+        snprintf(id, sizeof(id), "lease/%u", number);
+        snprintf(user, sizeof(user), "u%u", number);
         return (struct answer){.status = 200,
                                .body = json_pack("{s:s, s:s, s:I, s:b, s:{s:s, s:s}}", "request_id", "r", "lease_id",
-                                                 id, "lease_duration", (json_int_t)(l->end_s - world.now_s + 1e-6),
-                                                 "renewable", !world.leases_not_renewable, "data", "username", user,
-                                                 "password", "p")};
+                                                 id, "lease_duration", (json_int_t)(ttl_s + 1e-6), "renewable",
+                                                 !world.leases_not_renewable, "data", "username", user, "password",
+                                                 "p")};
+}
+
+static struct answer mint(const char *path, unsigned token)
+{
+        struct world_lease *l;
+
+        for (unsigned number = world.leases; number > 0; number--) {
+                l = &world.lease[number - 1];
+                if (l->token == token && strcmp(l->path, path) == 0 && world_lease_lives(l) &&
+                    cache_serves(l->is_cached, world.lease_s, l->max_end_s, &l->end_s))
+                        return lease_answer(number);
+        }
+        assert_in_range(world.leases, 0, array_len(world.lease) - 1);
+        l = &world.lease[world.leases];
+        *l = (struct world_lease){.token = token,
+                                  .max_end_s = world.now_s + world.max_s,
+                                  .revoked_s = -1,
+                                  .issued_s = world.now_s,
+                                  .is_bad_user = world_at(path)->issues_bad_users,
+                                  .is_cached = world.has_cache && !world.leases_not_renewable};
+        l->end_s = lease_end_s(l);
+        snprintf(l->path, sizeof(l->path), "%s", path);
+        return lease_answer(++world.leases);
 }
 
 static struct answer lease_call(const char *path, const json_t *body)
@@ -236,6 +306,7 @@ static struct answer lease_call(const char *path, const json_t *body)
                 return refuse(400, strcmp(path, "sys/leases/lookup") == 0 ? "invalid lease" : "lease not found");
         if (strcmp(path, "sys/leases/renew") == 0) {
                 l->end_s = lease_end_s(l);
+                l->renewed_s = world.now_s;
                 return (struct answer){.status = 200,
                                        .body = json_pack("{s:s, s:I, s:b}", "lease_id", id, "lease_duration",
                                                          (json_int_t)(l->end_s - world.now_s + 1e-6), "renewable", 1)};
@@ -323,7 +394,7 @@ static struct answer usual(struct http_call *c)
         if (strcmp(path, "auth/approle/login") == 0 || strcmp(path, "plugin/token") == 0)
                 return log_in(c->body);
         if (strcmp(path, "auth/jwt/login") == 0 || strcmp(path, "auth/kubernetes/login") == 0)
-                return issue_token();
+                return issue_token(false);
         if (strncmp(path, MOUNTS, strlen(MOUNTS)) == 0)
                 return mount_of(path + strlen(MOUNTS), c->token);
         if (!is_public(path) && (!use_token(c->token) || c->token <= world_at(path)->denied_tokens))
@@ -455,6 +526,8 @@ static struct answer answer_of(struct http_call *c)
                 struct answer a = refuse(p->status, p->error ? p->error : "so it was scripted");
 
                 a.retry_after_s = p->retry_after_s;
+                if (p->times > 0 && --p->times == 0)
+                        p->status = 0;
                 return a;
         }
         return p->unusable ? spoil(usual(c)) : usual(c);
