@@ -1,6 +1,6 @@
 #!/bin/sh
-# make man: generates leasekeeperd.hcl.5 from CONFIGURATION.md. The result is committed, so that a build needs no converter.
-# Its first line has a checksum of the source and of its other lines, with which the lint notices an edit to either.
+# make man: generates the manual pages from their Markdown sources. The results are committed, so that a build needs no converter.
+# A page's first line has a checksum of its source and of its other lines, with which the lint notices an edit to either.
 set -eu
 cd "$(dirname "$0")"
 
@@ -9,29 +9,42 @@ if ! command -v lowdown >/dev/null; then
         exit 1
 fi
 
-# A terminal cannot follow links, so a link to another page becomes that page's name.
-body=$(sed -E '
-        1d
-        s/^## (.*)/# \U\1/
-        s/^### /## /
-        /^- \*\*`/s/\\$//
-        s/\[([^]]*)\]\(#[^)]*\)/"\1"/g
-        s/\[([^]]*\.md)\]\([^)]*\)/\1/g
-        s/\[([^]]*)\]\(([^)#]*)[^)]*\)/\1 (\2)/g
-' CONFIGURATION.md | lowdown -Tman --out-no-smarty --parse-no-metadata --parse-no-autolink)
+# generate SOURCE PAGE VOLUME [SUMMARY]: the summary defaults to the source's title, "NAME(SECTION): SUMMARY".
+generate() {
+        source=$1 target=$2 name=${2%.*}
+        summary=${4:-$(sed -n '1s/^[^:]*: //p' "$source")}
 
-# Keys become tagged paragraphs, list items keep their spacing, and code is bold, because a terminal has only one typeface.
-page=$(
-        printf '%s\n' '.TH LEASEKEEPERD.HCL 5 "" "leasekeeper" "Leasekeeper"' .nh '.ad l' \
-                '.SH NAME' 'leasekeeperd.hcl \- configuration of leasekeeperd' '.SH DESCRIPTION'
-        printf '%s\n' "$body" | sed -E '
-                /^\.if [nt] \\$/ { N; d; }
-                /^\.ft( CR)?$/d
-                /^\.IP "\\\(bu"/ { N; s/^.*(\n\\f(B\\f|[[(]CB))/.TP 2\1/; }
-                s/\\f(C|\(C[RB]|\[C[RB]\])/\\fB/g
-                s/^\.EE$/&\n.nh/
-                s/\\?-/\\-/g
-        '
-)
-sum=$(printf '%s\n' "$page" | cat CONFIGURATION.md - | sha256sum)
-printf '.\\" Do not edit: "make man" generates this from CONFIGURATION.md. %s\n%s\n' "${sum%% *}" "$page" >leasekeeperd.hcl.5
+        # A terminal cannot follow links, so a link to another page becomes that page's name.
+        # shellcheck disable=SC2016  # the backquotes are Markdown
+        body=$(sed -E '
+                1d
+                s/^## (.*)/# \U\1/
+                s/^### /## /
+                /^- \*\*`/s/\\$//
+                s/\[([^]]*)\]\((AGENT\.md|CLI\.md|NOTESD\.md)?#[^)]*\)/"\1"/g
+                s/\[([^]]*\.md|`[^]]*\([0-9]\)`)\]\([^)]*\)/\1/g
+                s/\[([^]]*)\]\(([^)#]*)[^)]*\)/\1 (\2)/g
+        ' "$source" | lowdown -Tman --out-no-smarty --parse-no-metadata --parse-no-autolink)
+
+        # Keys become tagged paragraphs, list items keep their spacing, and code is bold, because a terminal has only one typeface.
+        page=$(
+                printf '.TH %s %s "" "leasekeeper" "%s"\n' "$(echo "$name" | tr '[:lower:]' '[:upper:]')" "${target##*.}" "$3"
+                printf '%s\n' .nh '.ad l' '.SH NAME' "$name \\- $summary"
+                grep -qx '## Description' "$source" || echo '.SH DESCRIPTION'
+                printf '%s\n' "$body" | sed -E '
+                        /^\.if [nt] \\$/ { N; d; }
+                        /^\.ft( CR)?$/d
+                        /^\.IP "\\\(bu"/ { N; s/^.*(\n\\f(B\\f|[[(]CB))/.TP 2\1/; }
+                        s/\\f(C|\(C[RB]|\[C[RB]\])/\\fB/g
+                        s/^\.EE$/&\n.nh/
+                        s/\\?-/\\-/g
+                '
+        )
+        sum=$(printf '%s\n' "$page" | cat "$source" - | sha256sum)
+        printf '.\\" Do not edit: "make man" generates this from %s. %s\n%s\n' "$source" "${sum%% *}" "$page" >"$target"
+}
+
+generate AGENT.md leasekeeperd.8 "System Administration"
+generate CLI.md leasekeeper.1 "User Commands"
+generate CONFIGURATION.md leasekeeperd.hcl.5 Leasekeeper "configuration of leasekeeperd"
+generate NOTESD.md notesd.8 Leasekeeper

@@ -197,7 +197,7 @@ tests:
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, job: notesd, instance: n}
-            exp_annotations: {summary: "n: notesd is not responding", runbook: "docs/notesd.8"}
+            exp_annotations: {summary: "n: notesd is not responding", runbook: "docs/NOTESD.md#alerts"}
       - alertname: VaultSealed
         eval_time: 130s
         exp_alerts:
@@ -221,7 +221,7 @@ tests:
           - exp_labels: {severity: warning, instance: n, secret: db, outcome: denied}
             exp_annotations:
               summary: "n: a new db could not be used (denied)"
-              runbook: docs/notesd.8
+              runbook: docs/NOTESD.md#alerts
       - alertname: VaultRateLimit
         eval_time: 130s
         exp_alerts:
@@ -235,21 +235,21 @@ tests:
           - exp_labels: {severity: critical, instance: n}
             exp_annotations:
               summary: "n: notesd has no database connection"
-              runbook: docs/notesd.8
+              runbook: docs/NOTESD.md#alerts
       - alertname: NotesReadOnly
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, instance: r}
             exp_annotations:
               summary: "r: notes can be read but not written"
-              runbook: docs/notesd.8
+              runbook: docs/NOTESD.md#alerts
       - alertname: ServedCertificateAboutToEnd
         eval_time: 130s
         exp_alerts:
           - exp_labels: {severity: critical, instance: n}
             exp_annotations:
               summary: "n: the certificate that notesd serves expires within an hour"
-              runbook: docs/notesd.8
+              runbook: docs/NOTESD.md#alerts
 
   # What an agent and a notesd have counted by their first scrape is heard of while they are young, also where the process before
   # them had counted as much. A Prometheus that meets old ones learns of no rise.
@@ -292,7 +292,7 @@ tests:
           - exp_labels: {severity: warning, instance: n, secret: db, outcome: denied}
             exp_annotations:
               summary: "n: a new db could not be used (denied)"
-              runbook: docs/notesd.8
+              runbook: docs/NOTESD.md#alerts
 
   # Two requests in a hundred fail, and three in a hundred are slow. What asks for readiness does not count.
   - interval: 5s
@@ -317,14 +317,14 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: {severity: critical, instance: n}
-            exp_annotations: {summary: "n: 2% of the requests fail", runbook: "docs/notesd.8"}
+            exp_annotations: {summary: "n: 2% of the requests fail", runbook: "docs/NOTESD.md#alerts"}
       - alertname: NotesSlow
         eval_time: 10m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n}
             exp_annotations:
               summary: "n: one request in a hundred takes longer than 2s"
-              runbook: docs/notesd.8
+              runbook: docs/NOTESD.md#alerts
 
   # A revocation fails for five minutes. Another one succeeds after a minute, and the policy forbids a third.
   - interval: 5s

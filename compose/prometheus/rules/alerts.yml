@@ -34,7 +34,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: the certificate that notesd serves expires within an hour"
-          runbook: docs/notesd.8
+          runbook: docs/NOTESD.md#alerts
       - alert: AgentDown
         expr: up{job="leasekeeperd"} == 0
         for: 1m
@@ -92,7 +92,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: a new {{ $labels.secret }} could not be used ({{ $labels.outcome }})"
-          runbook: docs/notesd.8
+          runbook: docs/NOTESD.md#alerts
 
   - name: vault
     rules:
@@ -128,32 +128,32 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: notesd is not responding"
-          runbook: docs/notesd.8
+          runbook: docs/NOTESD.md#alerts
       - alert: NotesNoDatabase
         expr: sum by (instance) (notesd_db_connections) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: notesd has no database connection"
-          runbook: docs/notesd.8
+          runbook: docs/NOTESD.md#alerts
       - alert: NotesReadOnly
         expr: notesd_db_read_only == 1 and on (instance) sum by (instance) (notesd_db_connections) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: notes can be read but not written"
-          runbook: docs/notesd.8
+          runbook: docs/NOTESD.md#alerts
       - alert: NotesErrors
         expr: notesd:http_errors:ratio5m > 0.01
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the requests fail"
-          runbook: docs/notesd.8
+          runbook: docs/NOTESD.md#alerts
       - alert: NotesSlow
         expr: notesd:http_request_duration_seconds:p99_5m > 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: one request in a hundred takes longer than {{ $value | humanizeDuration }}"
-          runbook: docs/notesd.8
+          runbook: docs/NOTESD.md#alerts

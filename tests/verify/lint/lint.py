@@ -135,13 +135,15 @@ CITING_DOCUMENTS = ["README.md", "docs/*.md", "tests/README.md", "tests/security
 PROMISES = ["security-promises.md"]
 MONITORING = "docs/MONITORING.md"
 TROUBLESHOOTING = "docs/TROUBLESHOOTING.md"
-NOTESD_PAGE = "docs/notesd.8"
+NOTESD_PAGE = "docs/NOTESD.md"
 ALERTS = "compose/prometheus/rules/alerts.yml"
-MANUALS = {"docs/leasekeeperd.8": ["agent/command_line.c"],
-           "docs/leasekeeper.1": ["agent/ctl/ctl_main.c", "agent/ctl/ctl_exec_options.c"],
+MANUALS = {"docs/AGENT.md": ["agent/command_line.c"],
+           "docs/CLI.md": ["agent/ctl/ctl_main.c", "agent/ctl/ctl_exec_options.c"],
            NOTESD_PAGE: ["app/service/config.c"]}
 KEYS_PAGE = "docs/CONFIGURATION.md"
-KEYS_MAN_PAGE = "docs/leasekeeperd.hcl.5"
+# The manual pages that docs/man.sh generates, by their source.
+MAN_PAGES = {"docs/AGENT.md": "docs/leasekeeperd.8", "docs/CLI.md": "docs/leasekeeper.1", KEYS_PAGE: "docs/leasekeeperd.hcl.5",
+             NOTESD_PAGE: "docs/notesd.8"}
 # Names on that page that look like keys, but are values or belong to Vault or Google.
 NOT_KEYS = {"authorized_user", "external_account", "pg_service", "token_num_uses", "token_uri"}
 KEYS_SOURCES = ["agent/render/*.c", "agent/config/*.c", "agent/login/auth_*.c", "agent/output/*.c", "agent/api/*.c"]
@@ -452,8 +454,8 @@ def check_links(tree):
 
 def notesd_terms(heading: str) -> list[str]:
     """Return the bold terms that a section of notesd(8) defines."""
-    section = read(NOTESD_PAGE).replace("\\-", "-").partition(f".SH {heading}\n")[2].partition("\n.SH ")[0]
-    return re.findall(r"\\fB(.*?)\\fR", " ".join(re.findall(r"^\.TP\n(.*)", section, re.M)))
+    section = read(NOTESD_PAGE).partition(f"## {heading}\n")[2].partition("\n## ")[0]
+    return re.findall(r"\*\*`(.*?)`\*\*", section)
 
 
 def check_monitoring(tree):
@@ -462,12 +464,12 @@ def check_monitoring(tree):
     metrics = set(re.findall(r'(?:METRIC_(?:COUNTER|GAUGE|HISTOGRAM)|loop_stall_metric\([^"()]*),\s*"(\w+)"', sources))
     page = read(MONITORING)
     section = page.partition("\n## Metrics\n")[2].partition("\n## ")[0]
-    described = set(re.findall(r"`([a-z]+_\w+)[`{]", section)) | {term.partition("{")[0] for term in notesd_terms("METRICS")}
+    described = set(re.findall(r"`([a-z]+_\w+)[`{]", section)) | {term.partition("{")[0] for term in notesd_terms("Metrics")}
     yield from (f"{MONITORING}: the metric {name} is missing" for name in sorted(metrics - described))
     yield from (f"{MONITORING}: there is no metric {name}" for name in sorted(described - metrics))
     runbooks = set(re.findall(r"- alert: (\w+)(?:(?:(?!- alert:).)*?runbook: (\S+))?", read(ALERTS), re.S))
     explained = {(name, f"{MONITORING}#{name.lower()}") for name in re.findall(r"^### (\w+)$", page, re.M)}
-    explained |= {(name, NOTESD_PAGE) for name in notesd_terms("ALERTS")}
+    explained |= {(name, f"{NOTESD_PAGE}#alerts") for name in notesd_terms("Alerts")}
     yield from (f"{ALERTS}: {name} needs a runbook that explains it" for name, _ in sorted(runbooks - explained))
     yield from (f"{link}: explains {name}, but is not the runbook of such an alert" for name, link in sorted(explained - runbooks))
 
@@ -486,8 +488,8 @@ def check_manual_options(tree):
     for page, sources in MANUALS.items():
         if page not in tree.all:
             continue
-        sections = re.split(r"^\.SH ", read(page).replace("\\-", "-"), flags=re.M)
-        text = "".join(s for s in sections if s.startswith(("SYNOPSIS", "OPTIONS", "COMMANDS")))
+        sections = re.split(r"^## ", re.sub(r"\]\([^)]*\)", "]", read(page)), flags=re.M)
+        text = "".join(s for s in sections if s.startswith(("Synopsis", "Options", "Commands")))
         known, named = options_of("".join(map(read, sources))), set(re.findall(r"(?<![\w-])--?([a-z][a-z-]+)", text))
         yield from (f"{page}: does not name the option {name} of {' or '.join(sources)}" for name in sorted(known - named))
         yield from (f"{page}: names an option {name}, which {' or '.join(sources)} does not have" for name in sorted(named - known))
@@ -508,11 +510,13 @@ def check_manual_keys(tree):
 
 
 def check_generated_manual(tree: Tree) -> list[str]:
-    """Neither leasekeeperd.hcl(5) nor its source has changed since docs/man.sh wrote their checksum."""
-    stamp, _, page = read(KEYS_MAN_PAGE).partition("\n")
-    if stamp.endswith(hashlib.sha256((read(KEYS_PAGE) + page).encode()).hexdigest()):
-        return []
-    return [f"{KEYS_MAN_PAGE}: does not match {KEYS_PAGE}; edit only that page, and run make man"]
+    """Neither a generated manual page nor its source has changed since docs/man.sh wrote their checksum."""
+    stale = []
+    for source, generated in MAN_PAGES.items():
+        stamp, _, page = read(generated).partition("\n")
+        if not stamp.endswith(hashlib.sha256((read(source) + page).encode()).hexdigest()):
+            stale.append(f"{generated}: does not match {source}; edit only that page, and run make man")
+    return stale
 
 
 def code_texts(tree):
@@ -533,7 +537,7 @@ def check_quoted_messages(tree):
             for part in message.split("..."):
                 if part.strip() not in known:
                     yield f"{TROUBLESHOOTING}:{number}: no message in the code contains '{part.strip()}'"
-    for part in "...".join(notesd_terms("DIAGNOSTICS")).split("..."):
+    for part in "...".join(notesd_terms("Diagnostics")).split("..."):
         if part.strip() not in known:
             yield f"{NOTESD_PAGE}: no message in the code contains '{part.strip()}'"
 

@@ -75,8 +75,8 @@ CODE += [({name: text}, lint.check_paths, is_refused) for name, text, is_refused
 ]]
 
 METRIC = 'metrics_add(m, METRIC_GAUGE,\n "app_up", "Help.");\nlog_warn("%s: the disk is " "full", path);\n'
-ALERTS = "- alert: Down\n  runbook: docs/MONITORING.md#down\n- alert: Full\n  runbook: docs/notesd.8\n"
-NOTESD = ".SH ALERTS\n.TP\n\\fBFull\\fR\n.SH DIAGNOSTICS\n.TP\n\\fBdisk is full\\fR\n"
+ALERTS = "- alert: Down\n  runbook: docs/MONITORING.md#down\n- alert: Full\n  runbook: docs/NOTESD.md#alerts\n"
+NOTESD = "## Alerts\n- **`Full`**\n## Diagnostics\n- **`disk is full`**\n"
 DOCUMENTED = {"app/a.c": METRIC, lint.ALERTS: ALERTS,
               lint.MONITORING: "# M\n## Metrics\n`app_up{job}`\n## Alerts\n### Down\n",
               lint.NOTESD_PAGE: NOTESD,
@@ -90,17 +90,18 @@ CODE += [({**DOCUMENTED, **changes}, check, bool(changes)) for check, changes in
     (lint.check_monitoring, {"app/b.c": METRIC.replace("app_up", "app_other")}),
     (lint.check_monitoring, {"app/a.c": ""}),
     (lint.check_monitoring, {lint.ALERTS: "- alert: Slow\n" + ALERTS}),
-    (lint.check_monitoring, {lint.ALERTS: ALERTS.replace("notesd.8", "MONITORING.md#down")}),
+    (lint.check_monitoring, {lint.ALERTS: ALERTS.replace("NOTESD.md#alerts", "MONITORING.md#down")}),
     (lint.check_monitoring, {lint.ALERTS: ALERTS.partition("- alert: Full")[0]}),
     (lint.check_monitoring, {lint.NOTESD_PAGE: ""}),
-    (lint.check_monitoring, {lint.NOTESD_PAGE: NOTESD + ".SH METRICS\n.TP\n\\fBapp_other{job}\\fR\n"}),
-    (lint.check_quoted_messages, {lint.NOTESD_PAGE: ".SH DIAGNOSTICS\n.TP\n\\fBdisk is empty\\fR\n"}),
+    (lint.check_monitoring, {lint.NOTESD_PAGE: NOTESD + "## Metrics\n- **`app_other{job}`**\n"}),
+    (lint.check_quoted_messages, {lint.NOTESD_PAGE: "## Diagnostics\n- **`disk is empty`**\n"}),
     (lint.check_quoted_messages, {lint.TROUBLESHOOTING: "| `the disk is empty` | x |\n"}),
 ]]
 
 STAMP = hashlib.sha256(b"source\npage\n").hexdigest()
-CODE += [({lint.KEYS_PAGE: f"{source}\n", lint.KEYS_MAN_PAGE: f"{STAMP}\n{page}\n"}, lint.check_generated_manual, is_refused)
-         for source, page, is_refused in [("source", "page", False), ("edited", "page", True), ("source", "edited", True)]]
+GENERATED = {**dict.fromkeys(lint.MAN_PAGES, "source\n"), **dict.fromkeys(lint.MAN_PAGES.values(), f"{STAMP}\npage\n")}
+CODE += [(GENERATED, lint.check_generated_manual, False)]
+CODE += [({**GENERATED, name: text + "edited\n"}, lint.check_generated_manual, True) for name, text in GENERATED.items()]
 
 SUBJECTS = [  # of the newest commit, is it refused?
     ("loop: a turn's length is a metric", False),
