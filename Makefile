@@ -206,7 +206,7 @@ Development
   scale             regenerate the figures of docs/SCALE.md
   screenshots       regenerate the screenshots in docs/
   format            format the C sources
-  man               regenerate leasekeeperd.hcl(5) from docs/CONFIGURATION.md (needs lowdown)
+  man               regenerate the manual pages from their Markdown sources (needs lowdown)
   map               print the purpose of each header
   help              print this list
 endef
