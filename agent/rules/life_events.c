@@ -156,7 +156,7 @@ static uint64_t time_to_next(const struct life *l, struct instant now)
 uint64_t life_on_content(struct life *l, struct instant now, const struct lease_grant *grant)
 {
         minted(l);
-        if (l->wish == LIFE_WHY_REJECTED) /* meant the version that goes */
+        if (l->wish == LIFE_WHY_REJECTED || l->wish == LIFE_WHY_GONE) /* meant the version that goes */
                 l->wish = LIFE_WHY_NONE;
         if (l->has_current)
                 retire_current(l, now);
@@ -487,7 +487,7 @@ void life_on_abandoned(struct life *l)
 
 void life_on_broken(struct life *l)
 {
-        l->current.failing = true;
+        l->current.failing = l->current.broken = true;
         life_wish(l, LIFE_WHY_GONE, 0);
 }
 

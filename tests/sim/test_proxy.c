@@ -772,6 +772,23 @@ static void read_outlives_the_denied_read_that_it_waits_for(void **state)
         (void)state;
 }
 
+static void rule_10_lease_whose_user_was_dropped_is_not_offered(void **state)
+{
+        start("");
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/1");
+        *world_at("sys/leases/renew") = (struct world_path){
+                .path = "sys/leases/renew", .status = 400, .error = "ERROR: role \"u1\" does not exist"};
+        restart_after(SIGTERM);
+        world_run_for(1);
+        world_at(DB)->status = 500;
+        assert_int_equal(get(ALICE, DB).status, 500);
+        world_at(DB)->status = world_at("sys/leases/renew")->status = 0;
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/2");
+        restart_after(SIGTERM);
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/2");
+        (void)state;
+}
+
 #define T(test) cmocka_unit_test_setup_teardown(test, world_setup, world_teardown)
 
 static void start_on_two_nodes(void)
@@ -1106,6 +1123,7 @@ int main(void)
                 T(rule_that_was_removed_while_the_agent_was_stopped_ends_its_lease),
                 T(replaced_token_lives_as_long_as_a_lease_that_was_handed_out),
                 T(lease_that_vault_has_lost_is_replaced_by_the_next_read),
+                T(rule_10_lease_whose_user_was_dropped_is_not_offered),
                 T(signal_gives_new_readers_a_new_lease_and_revokes_none),
                 T(on_stop_revokes_the_leases_of_callers_too),
                 T(shutdown_waits_for_a_request_in_flight),
