@@ -1092,6 +1092,8 @@ static void take_same(struct keeper *k, const struct source_content *c)
         take_lifetime(k, c);
         secret_free(c->data);
         take_metadata(k, c->envelope);
+        if (k->is_awaited)
+                store_tell_usable(k->all->ctx.store, k->secret);
         if (note_identity(k))
                 keeper_save(k);
 }
@@ -1180,6 +1182,7 @@ static void on_fetched(struct keeper *k, const struct vault_reply *reply)
                             "processing Vault's response");
                 break;
         }
+        k->is_awaited = k->is_awaited && k->is_saved;
         mem_free(r.error);
         settle_invalidation(k, r.outcome);
         if (k->life.kind == KIND_STATIC && !k->fetch.tries_config) /* Otherwise the settings are read next. */

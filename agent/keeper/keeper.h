@@ -65,6 +65,7 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
         bool kind_known;          /* a response has shown the kind of what is configured */
         bool said_budget;         /* the wait for the budget was logged */
         bool is_saved;            /* The current version was loaded, and has not been fetched since. */
+        bool is_awaited;          /* A template waits for the next fetch. */
         bool in_template;         /* a template has asked for it */
 };
 

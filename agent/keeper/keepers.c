@@ -388,19 +388,21 @@ void keepers_wake(struct keepers *all, const char *name)
                         wake(k);
 }
 
-/* Every start repeats the plain reads anyway. */
+/* Every start repeats the plain reads anyway, so they are only waited for. */
 bool keepers_refetch_saved(struct store_secret *s)
 {
         struct keeper *k = store_tag(s);
 
-        if (!k->is_saved || !k->life.has_current || !(life_mints(&k->life) || k->life.config.writes))
+        if (!k->is_saved || !k->life.has_current)
                 return false;
-        if (k->life.in_flight != LIFE_MINT && k->life.wish == LIFE_WHY_NONE) {
+        if ((life_mints(&k->life) || k->life.config.writes) && k->life.in_flight != LIFE_MINT &&
+            k->life.wish == LIFE_WHY_NONE) {
                 log_info("%s: replacing the saved version, because the destination of a template is missing", k->name);
                 life_wish(&k->life, LIFE_WHY_ROTATE, 0);
                 wake(k);
         }
-        return life_mints(&k->life) && !k->error;
+        k->is_awaited = !k->error;
+        return k->is_awaited;
 }
 
 bool keepers_await_confirmation(const struct keepers *all)

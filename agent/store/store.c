@@ -318,6 +318,11 @@ void store_tell_failing(struct store *st, struct store_secret *s)
         tell(st, s, STORE_FAILING);
 }
 
+void store_tell_usable(struct store *st, struct store_secret *s)
+{
+        tell(st, s, STORE_METADATA);
+}
+
 void store_set_control(struct store *st, const struct store_control *control, void *arg)
 {
         st->control = *control;

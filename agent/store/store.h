@@ -78,7 +78,7 @@ enum store_change {
         STORE_LOST,   /* it ended and none follows yet, or the secret was removed */
         STORE_RIGHTS, /* the rules of the secret changed (reload) */
         STORE_FAILING, /* a request for it failed, the first one since the last good answer */
-        STORE_METADATA, /* only the envelope changed: KV v2 has the same content with other metadata */
+        STORE_METADATA, /* The content is the same, but KV v2 has other metadata, or a template no longer has to wait for it. */
 };
 
 struct store *store_new(void);
@@ -107,6 +107,7 @@ void store_update_envelope(struct store *st, struct store_secret *s, struct secr
 /* Copies reason, wipes the data. Tells STORE_LOST. */
 void store_lose(struct store *st, struct store_secret *s, enum store_loss loss, const char *reason);
 void store_tell_failing(struct store *st, struct store_secret *s); /* STORE_FAILING */
+void store_tell_usable(struct store *st, struct store_secret *s);  /* STORE_METADATA */
 
 /* Readers of one version (rule 3). */
 /* Was every read of `replaced` a named consumer's, and has each acknowledged a later version? */

@@ -224,6 +224,28 @@ static void rule_10_missing_destination_gets_the_saved_lease_while_the_database_
         (void)state;
 }
 
+static void rule_10_missing_destination_waits_for_a_changed_value(void **state)
+{
+        run_then_delete(true, TEMPLATE("out", KV, ""));
+        world.content = 1;
+        world_at("kv/a")->back_s = 1;
+        world_start();
+        world_run_for(0.9);
+        assert_file("out", "(missing)");
+        world_run_for(0.2);
+        assert_file("out", "1");
+        (void)state;
+}
+
+static void rule_10_missing_destination_gets_an_unchanged_value_right_after_the_read(void **state)
+{
+        run_then_delete(true, TEMPLATE("out", KV, ""));
+        world_start();
+        world_run_for(0.1);
+        assert_file("out", "0");
+        (void)state;
+}
+
 static void assert_start_writes_the_saved_lease(void)
 {
         world_start();
@@ -264,6 +286,8 @@ int main(void)
                 world_test(rule_10_missing_destination_gets_nested_saved_leases_during_an_outage),
                 world_test(rule_10_missing_destination_gets_the_saved_lease_while_the_database_is_down),
                 world_test(rule_10_missing_destination_keeps_its_lease_outside_compatibility_mode),
+                world_test(rule_10_missing_destination_waits_for_a_changed_value),
+                world_test(rule_10_missing_destination_gets_an_unchanged_value_right_after_the_read),
                 world_test(rule_10_consumed_destination_keeps_its_lease),
         };
 
