@@ -33,7 +33,9 @@
 #define STEPS_MAX           16                 /* of one secret at once; more would be an endless loop */
 #define WARNINGS_MAX        10                 /* log lines for one response */
 #define REFUSALS_MAX        2                  /* A single 403 may only mean that the token has died. */
-#define EARLIER_IDENTITY    1                  /* Stands for an earlier identity whose fingerprint was not saved. */
+#define CHECKS_MAX          12
+#define WITHHELD_CHECKS_MAX 3
+#define EARLIER_IDENTITY    1 /* Stands for an earlier identity whose fingerprint was not saved. */
 
 static void on_answer(const struct vault_reply *reply, void *arg);
 
@@ -867,20 +869,35 @@ static char *first_issuer_path(const struct keeper *k)
         return v && !v->made_for ? keeper_certificate_issuer_path(&k->cfg->spec, v->data) : NULL;
 }
 
-/* A gateway's refusal of one of these paths is final, like a denial by the policy. */
+/* A gateway's refusal of one of these paths counts as a denial by the policy, and so does an error that persists. */
 static void on_issuer(struct keeper *k, const struct vault_reply *reply)
 {
+        bool is_temporary = reply->status == 0 || reply->status == 429 || reply->status >= 500 ||
+                            (reply->outcome == VAULT_FORBIDDEN && k->request.token != auth_token(k->all->ctx.auth));
         const char *why;
 
-        if (reply->outcome == VAULT_SEALED || reply->outcome == VAULT_THROTTLED || reply->status == 0) {
+        if (is_temporary && ++k->failed_checks < (keeper_is_withheld(k) ? WITHHELD_CHECKS_MAX : CHECKS_MAX)) {
                 life_on_look_up_failed(&k->life, keeper_now(), reply->retry_after_usec);
                 return;
         }
+        k->failed_checks = 0;
+        k->is_ca_unchecked = reply->outcome != VAULT_OK;
         why = keeper_certificate_issuer_fault(current_of(k)->data, reply, &k->issuer_path);
         if (why)
                 replace_broken(k, why);
         else
                 check_issuer(k, mem_strdup(k->issuer_path));
+}
+
+void keeper_check_again(struct keeper *k)
+{
+        char *path = k->is_ca_unchecked && k->state == KEEPER_ACTIVE ? first_issuer_path(k) : NULL;
+
+        k->failed_checks = 0;
+        if (!path)
+                return;
+        set_state(k, KEEPER_UNVERIFIED);
+        check_issuer(k, path);
 }
 
 /* If a secret with new content is the public key of an SSH CA, the certificates of that mount must follow it. */
@@ -1166,7 +1183,7 @@ static void on_fetched(struct keeper *k, const struct vault_reply *reply)
 
         if (r.outcome == FETCH_CONTENT || r.outcome == FETCH_SAME) {
                 succeed(k);
-                k->is_saved = false;
+                k->is_saved = k->is_ca_unchecked = false;
                 k->kind_known = true;
                 set_kind(k, r.content.kind);
         }

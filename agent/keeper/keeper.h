@@ -62,6 +62,8 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
         enum life_why why;        /* of the last mint */
         enum life_why saved_wish; /* the pending rotation that the saved state has */
         uint8_t refusals;         /* consecutive reads that Vault denied */
+        uint8_t failed_checks;    /* consecutive checks of the CA without a usable response */
+        bool is_ca_unchecked;     /* The check of the CA gave no result, so a login or the end of an outage repeats it. */
         bool kind_known;          /* a response has shown the kind of what is configured */
         bool said_budget;         /* the wait for the budget was logged */
         bool is_saved;            /* The current version was loaded, and has not been fetched since. */
@@ -127,6 +129,7 @@ void keeper_set_refresh(struct keeper *k, uint64_t refresh_usec);          /* of
 /* Publishes a lease that the proxy has fetched. Steals the members of v. Return: its version. */
 uint64_t keeper_take_lease(struct keeper *k, const struct lease_grant *grant, const struct store_version *v);
 bool keeper_invalidate(struct keeper *k); /* Reads the secret again. Return: false if fetching it is more than a read. */
+void keeper_check_again(struct keeper *k); /* after a login or an outage */
 void keeper_use_in_template(struct keeper *k);
 /* Bring life.retiring, `required` and each lease's `held` up to date with the store's dependents and holds. */
 void keeper_follow_outputs(struct keeper *k);

@@ -174,6 +174,8 @@ static bool look_at_gate(struct keepers *all)
                 mounts_forget_hidden(&all->mounts);
         for (struct keeper *k = all->first; k; k = k->next) {
                 if (can_ask)
+                        keeper_check_again(k);
+                if (can_ask)
                         life_on_vault_back(&k->life, now,
                                            keeper_is_withheld(k) ? 0 : vault_link_outage_usec(all->ctx.link));
                 else
@@ -211,6 +213,7 @@ void keepers_on_token(struct keepers *all, struct token *t)
                 uint64_t end, spread;
 
                 k->life.no_look_ups = false;
+                keeper_check_again(k);
                 if (t->is_new_identity) /* It has other permissions. The next step replaces unleased values. */
                         keeper_retry_now(k);
                 if (!k->life.has_current || *c->id == '\0' || c->claim.token == t)

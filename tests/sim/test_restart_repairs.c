@@ -3,10 +3,12 @@
 #include "agent/store/store.h"
 #include "tests/sim/world.h"
 #include "tests/sim/world_outputs.h"
+#include "tests/sim/world_pki.h"
 
 #define RENEW  "sys/leases/renew"
 #define LOOKUP "sys/leases/lookup"
 #define OTHER  "{{ (secret `database/creds/other`).Data.username }}"
+#define SSH    "{{ (secret `" SSH_SIGN "` `public_key=k`).Data.serial_number }}"
 
 /* These are the errors of Vault's PostgreSQL plugin. */
 #define FAILED        "failed to renew entry: resp: (*logical.Response)(nil) err: 1 error occurred:\n\t* "
@@ -268,6 +270,57 @@ static void rule_10_consumed_destination_keeps_its_lease(void **state)
         (void)state;
 }
 
+static void sign_then_replace_the_ca(void)
+{
+        world_pki_mount();
+        configure(TEMPLATE("out", SSH, ""));
+        assert_file("out", "01");
+        pki.ssh_ca++;
+}
+
+static void rule_10_denied_ca_check_is_repeated_after_a_login(void **state)
+{
+        sign_then_replace_the_ca();
+        world_revoke_tokens();
+        restart();
+        assert_file("out", "02");
+        (void)state;
+}
+
+static void rule_10_ca_check_is_repeated_after_a_502(void **state)
+{
+        sign_then_replace_the_ca();
+        world_at(SSH_CA)->status = 502;
+        world_kill();
+        world_start();
+        world_run_for(0.1);
+        assert_int_equal(world_asked(SSH_CA), 1);
+        world_at(SSH_CA)->status = 0;
+        world_run_for(30);
+        assert_file("out", "02");
+        (void)state;
+}
+
+static void rule_10_ca_check_that_always_fails_is_given_up(void **state)
+{
+        unsigned asked;
+
+        sign_then_replace_the_ca();
+        world_at(SSH_CA)->status = 403;
+        restart();
+        world_run_for(3600);
+        assert_int_equal(world_asked(SSH_CA), 1);
+        world_at(SSH_CA)->status = 502;
+        restart();
+        world_run_for(3600);
+        asked = world_asked(SSH_CA);
+        world_run_for(3600);
+        assert_int_equal(world_asked(SSH_CA), asked);
+        assert_file("out", "01");
+        assert_int_equal(world.logins, 1);
+        (void)state;
+}
+
 #define world_test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -289,6 +342,9 @@ int main(void)
                 world_test(rule_10_missing_destination_waits_for_a_changed_value),
                 world_test(rule_10_missing_destination_gets_an_unchanged_value_right_after_the_read),
                 world_test(rule_10_consumed_destination_keeps_its_lease),
+                world_test(rule_10_denied_ca_check_is_repeated_after_a_login),
+                world_test(rule_10_ca_check_is_repeated_after_a_502),
+                world_test(rule_10_ca_check_that_always_fails_is_given_up),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

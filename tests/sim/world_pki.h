@@ -1,0 +1,34 @@
+/* tests/sim/world_pki.h: a PKI engine at pki/ and an SSH CA at ssh-ca/ for the simulated Vault. */
+#ifndef TESTS_SIM_WORLD_PKI_H
+#define TESTS_SIM_WORLD_PKI_H
+
+#include <stdbool.h>
+
+#define PKI_ISSUE   "pki/issue/web"
+#define PKI_LIST    "pki/issuers/?list=true"
+#define PKI_CHAIN   "pki/cert/ca_chain"
+#define SSH_SIGN    "ssh-ca/sign/user"
+#define SSH_CA      "ssh-ca/config/ca"
+
+/* Issuers are intermediate CAs, and are numbered from 1 like certificates. pki/issuer/N reports on issuer N. */
+struct world_pki {
+        struct {
+                bool is_revoked, is_deleted;
+        } issuer[8];
+        struct {
+                bool is_revoked;
+                unsigned issuer;
+        } leaf[32]; /* The serial number of certificate N is "N", with two digits. */
+        unsigned issuers, default_issuer, leaves;
+        unsigned role_issuer; /* The role's issuer_ref; 0 means the default issuer. */
+        unsigned ssh_ca;      /* Any other number is another key. */
+        unsigned signed_keys; /* The serial number of SSH certificate N is "N", with two digits. */
+};
+
+extern struct world_pki pki;
+
+void world_pki_mount(void); /* Call it after world_setup(). The mount gets one issuer. */
+unsigned world_pki_add_issuer(double ttl_s);
+unsigned world_pki_issuer_in(const char *text); /* Return: the first issuer whose certificate is in text; 0 if there is none. */
+
+#endif
