@@ -39,7 +39,7 @@ struct db_conn {
         uint64_t packet_max;              /* bytes of a statement, as the server says; 0: not known */
         uint64_t opened_usec, begin_usec; /* monotonic; begin: of the last statement */
         bool was_asked, has_served;       /* since it was opened */
-        bool blames_host, has_hung;
+        bool blames_host, has_hung, lacks_grant;
         bool is_read_only;    /* at the last probe */
         uint64_t probed_usec; /* monotonic */
         MYSQL_BIND params[2 * DB_BATCH_MAX], columns[4];
@@ -82,6 +82,7 @@ static int fault(struct db_conn *c, unsigned code, const char *text)
         snprintf(c->error, sizeof(c->error), "%u: %s", code, code ? text : "no response");
         c->has_hung = r == DB_DEAD && clock_monotonic_usec() - c->begin_usec >= HUNG_USEC;
         c->blames_host = db_fault_is_hosts(code) || c->has_hung;
+        c->lacks_grant = db_fault_is_grants(code);
         return r;
 }
 
@@ -200,6 +201,8 @@ int db_conn_open(const struct db_login *login, const struct db_place *place, siz
                 /* A session that dies under its first statements was never made; a row cannot be wrong yet. */
                 if (r == DB_DEAD || r == DB_ROW)
                         r = r == DB_DEAD ? DB_UNREACHABLE : DB_REFUSED;
+                if (r == DB_REFUSED && c->lacks_grant) /* Unlike a missing table, a new user may cure this. */
+                        r = DB_NO_ACCESS;
         }
         if (r) {
                 memcpy(error, c->error, DB_ERROR_LEN);

@@ -8,6 +8,7 @@
 enum {
         HOST = 1,     /* The host cannot serve, whatever the statement. Another host may. */
         AT_LOGIN = 2, /* The entry applies only while connecting. */
+        GRANT = 4,    /* The user lacks a privilege, which another user may have. */
 };
 
 /*
@@ -103,17 +104,17 @@ static const struct known_error {
         {1881, DB_READ_ONLY, HOST}, /* innodb_force_recovery */
         {3989, DB_READ_ONLY, HOST}, /* read-only schema (MySQL) */
 
-        {1044, DB_REFUSED, 0}, /* no access to the database */
-        {1046, DB_REFUSED, 0}, /* no database selected */
-        {1049, DB_REFUSED, 0}, /* unknown database */
-        {1054, DB_REFUSED, 0}, /* unknown column */
-        {1142, DB_REFUSED, 0}, /* no access to the table */
-        {1143, DB_REFUSED, 0}, /* no access to the column */
-        {1146, DB_REFUSED, 0}, /* no such table */
-        {1227, DB_REFUSED, 0}, /* privilege missing */
-        {1370, DB_REFUSED, 0}, /* no access to a routine */
-        {3879, DB_REFUSED, 0}, /* no access to the database (MySQL) */
-        {6038, DB_REFUSED, 0}, /* privilege missing (MySQL) */
+        {1044, DB_REFUSED, GRANT}, /* no access to the database */
+        {1046, DB_REFUSED, 0},     /* no database selected */
+        {1049, DB_REFUSED, 0},     /* unknown database */
+        {1054, DB_REFUSED, 0},     /* unknown column */
+        {1142, DB_REFUSED, GRANT}, /* no access to the table */
+        {1143, DB_REFUSED, GRANT}, /* no access to the column */
+        {1146, DB_REFUSED, 0},     /* no such table */
+        {1227, DB_REFUSED, GRANT}, /* privilege missing */
+        {1370, DB_REFUSED, GRANT}, /* no access to a routine */
+        {3879, DB_REFUSED, GRANT}, /* no access to the database (MySQL) */
+        {6038, DB_REFUSED, GRANT}, /* privilege missing (MySQL) */
 
         {1062, DB_DUPLICATE, 0},
         {1586, DB_DUPLICATE, 0},
@@ -184,6 +185,13 @@ bool db_fault_is_hosts(unsigned code)
         const struct known_error *known = find(code, false);
 
         return known && (known->flags & HOST);
+}
+
+bool db_fault_is_grants(unsigned code)
+{
+        const struct known_error *known = find(code, false);
+
+        return known && (known->flags & GRANT);
 }
 
 const char *db_fault_text(enum db_fault fault)

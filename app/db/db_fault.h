@@ -20,13 +20,14 @@ enum db_fault {
 
         /* Only a login returns these. */
         DB_WRONG_PASSWORD, /* a denial that counts towards locking the account */
-        DB_NO_ACCESS,      /* a denial of the database: the user has no grant, or the endpoint has the wrong name */
+        DB_NO_ACCESS,      /* a denial of the database or its table: the user has no grant, or the endpoint has the wrong name */
         DB_FULL,           /* the server or the user has too many connections */
 };
 
 enum db_fault db_fault_of(unsigned code, bool dialling);
 bool db_fault_is_denial(int fault);
 bool db_fault_is_hosts(unsigned code); /* this host cannot serve, whatever the statement: another one may */
+bool db_fault_is_grants(unsigned code); /* The user lacks a privilege. */
 const char *db_fault_text(enum db_fault fault); /* borrowed for ever */
 
 #endif

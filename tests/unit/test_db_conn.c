@@ -350,7 +350,7 @@ static void faults_have_names(void **state)
         assert_int_equal(open_as("app", PASSWORD, &wrong, error, &conn), DB_NO_ACCESS);
         mariadb_sql(server, "CREATE USER poor IDENTIFIED BY 'p'; GRANT SELECT ON notes TO poor; "
                             "CREATE USER locked IDENTIFIED BY 'p' ACCOUNT LOCK");
-        assert_int_equal(open_as("poor", "p", &place, error, &conn), DB_REFUSED);
+        assert_int_equal(open_as("poor", "p", &place, error, &conn), DB_NO_ACCESS);
         assert_int_equal(open_as("locked", "p", &place, error, &conn), DB_DENIED);
         assert_null(conn);
 }
