@@ -200,6 +200,8 @@ struct config {
         char *old_state_dir; /* the default before 0.3.0, if it is to be checked for this configuration's state; or NULL */
         char *closed_reason; /* The first restriction that cannot be honoured, and what it closed; or NULL. */
         bool has_closed_template;
+        bool has_misspelt_block; /* An unknown block that resembles a known one is ignored. */
+        bool ignores_open_proxy; /* use_auto_auth_token is set, but there is no proxy. */
         void **parts; /* what the outputs add: config_part() */
 };
 
@@ -215,6 +217,12 @@ struct config *config_load(const char *const *paths, size_t paths_len, enum conf
 struct config *config_load_for_start(const char *const *paths, size_t paths_len, enum config_depth depth,
                                      struct config_findings *ret_findings);
 struct config *config_free(struct config *c); /* takes NULL */
+/* Is everything in effect that the operator wrote? Only then has the operator removed whatever is missing. */
+static inline bool config_is_whole(const struct config *c)
+{
+        return !c->closed_reason && !c->has_misspelt_block;
+}
+
 void config_findings_log(const struct config_findings *f);
 char *config_findings_summary(const struct config_findings *f); /* new: one line: what was checked, the result, and what is ignored */
 void config_findings_done(struct config_findings *f);

@@ -225,7 +225,7 @@ static void unknown_key(struct config_reader *r, const struct hcl_node *item, co
         if (r->cannot_start && r->findings->len > FINDINGS_MAX)
                 return; /* Nothing more is reported, and suggestions are costly. */
         near = suggest_key(r, schema, item->key);
-        kinds = is_tolerated ? config_restricted_by(r, item, near) : 0;
+        kinds = is_tolerated ? config_restricted_by(r, item, near, title) : 0;
         subject = mem_printf("unknown key \"%.100s\"%s%.100s", item->key, title ? " in " : "", title ? title : "");
         advice = near ? mem_printf("did you mean \"%s\"?", near->name)
                       : mem_printf("%s it (leasekeeperd.hcl(5) lists the keys)", kinds ? "move or remove" : "remove");
@@ -235,6 +235,8 @@ static void unknown_key(struct config_reader *r, const struct hcl_node *item, co
                 config_close(r, item, kinds, "%s looks like a restriction; %s", subject, advice);
         else
                 config_ignore(r, item, item->key, "%s is ignored; %s", subject, advice);
+        if (!title && near && !item->text)
+                r->config->has_misspelt_block = true;
 }
 
 static bool is_empty(const struct hcl_node *value)

@@ -191,7 +191,7 @@ void config_keep_node(struct config_reader *r, const struct hcl_node *value, voi
 /* --- config_restriction.c --- */
 bool config_resembles_restriction(const char *word, const struct config_key *key);
 /* Return: the CONFIG_RESTRICTS_ bits of what an unknown key was meant to restrict. near: the most similar key of its block, or NULL. */
-unsigned config_restricted_by(const struct config_reader *r, const struct hcl_node *item, const struct config_key *near);
+unsigned config_restricted_by(const struct config_reader *r, const struct hcl_node *item, const struct config_key *near, const char *title);
 unsigned config_restricted_within(const struct config_reader *r, const struct hcl_node *block); /* The same for its contents. */
 const char *config_closure_text(const struct config_reader *r, unsigned kinds);
 extern const struct config_schema config_proxy_schema;

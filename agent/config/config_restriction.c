@@ -76,10 +76,23 @@ unsigned config_restricted_within(const struct config_reader *r, const struct hc
         return found & (r->scope.kind | CONFIG_RESTRICTS_PROXY);
 }
 
-unsigned config_restricted_by(const struct config_reader *r, const struct hcl_node *item, const struct config_key *near)
+/* Files for Vault Agent, which ignores these keys, have them to name the service's account or a directory for the cache. */
+static bool is_harmless(const struct hcl_node *item, const char *title)
+{
+        if (!item->text)
+                return false;
+        if (!title)
+                return strcasecmp(item->key, "user") == 0 || strcasecmp(item->key, "uid") == 0;
+        return strcmp(title, "cache") == 0 && strcasecmp(item->key, "path") == 0;
+}
+
+unsigned config_restricted_by(const struct config_reader *r, const struct hcl_node *item, const struct config_key *near,
+                              const char *title)
 {
         unsigned here = r->scope.kind, misplaced = search(r, item, near ? 0 : here);
 
+        if (is_harmless(item, title))
+                return 0;
         /* A restriction inside a block is meant for that block. In a login, though, "role" and "user" mean something else. */
         if (misplaced && here)
                 misplaced = (misplaced & CONFIG_RESTRICTS_PROXY) | (here & ~(unsigned)CONFIG_RESTRICTS_LOGIN);

@@ -409,5 +409,6 @@ void config_check_token_users(struct config_reader *r)
                         "proxy will fail",
                         r->has_api_proxy ? "api_proxy" : "cache",
                         r->auto_token ? "a UNIX or loopback listener" : "use_auto_auth_token");
+        c->ignores_open_proxy = r->auto_token && c->proxies_len == 0;
         check_sinks(r);
 }

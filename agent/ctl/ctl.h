@@ -65,7 +65,7 @@ void ctl_add_when(struct buf *b, const char *rfc3339);     /* "in 5 min", "3 s a
 /* --- ctl_leases.c: the leases in a secret's status entry --- */
 void ctl_add_holders(struct buf *b, const json_t *secret);            /* "exec (old), file:/run/db"; "-" if there are none */
 void ctl_print_holders(const json_t *secret);                         /* one indented line per holder */
-void ctl_print_unrevoked(const json_t *secret, const char *prefix);   /* one line per lease that could not be revoked */
+void ctl_print_unrevoked(const json_t *secret, const char *prefix);   /* one line per replaced lease that is not revoked */
 
 /* --- the commands: each returns the exit code --- */
 int ctl_get(const char *socket, const char *name, const char *field);

@@ -70,4 +70,11 @@ void ctl_print_unrevoked(const json_t *secret, const char *prefix)
                 ctl_print("%sthe lease of version %" PRIu64 " cannot be revoked and expires %s: %s", prefix,
                           version_of(item), buf_text(&when), or_unknown(json_str(item, "error")));
         }
+        json_array_foreach (json_object_get(secret, "expiring"), i, item) {
+                cleanup_buf struct buf when = BUF_INIT;
+
+                ctl_add_when(&when, json_str(item, "expires_at"));
+                ctl_print("%sthe lease of version %" PRIu64 " is left to expire %s, because a program may still use it",
+                          prefix, version_of(item), buf_text(&when));
+        }
 }

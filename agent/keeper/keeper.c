@@ -117,6 +117,11 @@ static void succeed(struct keeper *k)
         k->refreshed_usec = clock_realtime_usec();
 }
 
+bool keeper_cannot_replace(const struct keeper *k)
+{
+        return k->life.mint_failing && life_needs_version(&k->life, keeper_now());
+}
+
 /* --- holds and dependents --- */
 
 uint64_t keeper_keep_limit_usec(const struct keeper *k, const struct lease *lease)
@@ -185,6 +190,8 @@ void keeper_follow_outputs(struct keeper *k)
 {
         const struct store_dependents *dependents = k->implicit && k->secret ? store_dependents(k->secret) : NULL;
 
+        if (keeper_take_unconfirmed(k)) /* The output's record is about to forget the lease. */
+                keeper_save(k);
         if (k->life.has_current)
                 follow_holds(k, &k->life.current);
         for (size_t i = 0; i < k->life.replaced_len; i++)
@@ -770,8 +777,10 @@ static void renewed(struct keeper *k, const struct vault_reply *reply)
 
         metric_inc(k->all->renewals, 1, label_of(k), vault_outcome_text(reply->outcome));
         if (reply->outcome == VAULT_OK) {
-                succeed(k);
                 life_on_renewed(&k->life, keeper_now(), reply->asked_usec, reply->lease_usec, reply->renewable);
+                k->refreshed_usec = clock_realtime_usec();
+                if (!keeper_cannot_replace(k))
+                        succeed(k);
         } else {
                 life_on_renew_failed(&k->life, keeper_now(), reply->outcome, reply->lease_word,
                                      reply->retry_after_usec);
@@ -1077,14 +1086,28 @@ static void begin_life(struct keeper *k, const struct source_content *c)
                 life_wish(&k->life, LIFE_WHY_TOKEN, now.boot_usec);
 }
 
+static const char *fate_of_previous(const struct keeper *k)
+{
+        const struct lease *previous = k->life.replaced_len > 0 ? &k->life.replaced[k->life.replaced_len - 1] : NULL;
+
+        if (!previous)
+                return "";
+        if (life_revocation(&k->life, previous) != REVOCATION_JUSTIFIED)
+                return "; the previous version will be left to expire";
+        if (k->life.config.keeps_overlap && !previous->evidence.is_requested)
+                return "; the previous version will be left to expire, unless an action tells each of its readers";
+        return "; the previous version will be revoked once its consumers have switched";
+}
+
 static void take_content(struct keeper *k, const struct vault_reply *reply, const struct fetch_result *r)
 {
         const struct source_content *c = &r->content;
 
         (void)note_identity(k);
-        if (k->why == LIFE_WHY_REJECTED)
-                store_note_replacement(k->secret);
+        k->gone_lease = mem_free(k->gone_lease);
         begin_life(k, c);
+        if (has_lease(k) && k->life.replaced_len > 0 && keeper_shares_lease(k, &k->life.current))
+                life_on_suspect(&k->life, keeper_now()); /* A cached response has the lease's original TTL. */
         stage(k,
               &(struct store_version){.data = c->data,
                                       .envelope = c->envelope,
@@ -1094,9 +1117,7 @@ static void take_content(struct keeper *k, const struct vault_reply *reply, cons
               KEEPER_ACTIVE);
         metric_inc(k->all->rotations, 1, label_of(k), life_why_text(k->why));
         log_info("%s: version %llu (%s, %s)%s", k->name, (unsigned long long)k->life.current.number,
-                 secret_kind_text(c->kind), life_why_text(k->why),
-                 k->life.replaced_len > 0 ? "; the previous version will be revoked once its consumers have switched"
-                                          : "");
+                 secret_kind_text(c->kind), life_why_text(k->why), fate_of_previous(k));
         if (r->is_absent)
                 log_info("%s: the optional secret does not exist: %s", k->name, reply->error);
         log_warnings(k, reply);
@@ -1174,6 +1195,16 @@ static void settle_invalidation(struct keeper *k, enum fetch_outcome outcome)
                 k->unread_write = 0;
         if (outcome != FETCH_AGAIN)
                 wake_writers(k);
+}
+
+/* Nothing was issued, so the attempt costs no mint. */
+static void on_known_lease(struct keeper *k)
+{
+        char error[] = "the response repeats an earlier lease, so it comes from a cache; "
+                       "set the address to Vault itself instead of a caching proxy";
+
+        mint_failed(k, &(struct vault_reply){.outcome = VAULT_UNAVAILABLE, .error = error}, "requesting a new version");
+        wake_writers(k);
 }
 
 static void on_fetched(struct keeper *k, const struct vault_reply *reply)
@@ -1358,7 +1389,13 @@ static void apply_response(struct keeper *k, const struct vault_reply *reply)
         }
         switch (k->request.kind) {
         case REQUEST_MOUNT: on_mount(k, reply); break;
-        case REQUEST_FETCH: on_fetched(k, reply); break;
+        case REQUEST_FETCH:
+                if (reply->outcome == VAULT_OK && fetch_is_wanted(&k->fetch, k->cfg) &&
+                    keeper_has_had(k, reply->lease_id))
+                        on_known_lease(k);
+                else
+                        on_fetched(k, reply);
+                break;
         case REQUEST_RENEW: renewed(k, reply); break;
         case REQUEST_LOOK_UP: looked_up(k, reply); break;
         case REQUEST_REVOKE: revoked(k, reply); break;
@@ -1411,6 +1448,8 @@ static void lose(struct keeper *k, enum life_why why)
         cleanup_free char *text =
                 k->error && why != LIFE_WHY_GONE ? mem_printf("%s; %s", reason, k->error) : mem_strdup(reason);
 
+        mem_free(k->gone_lease);
+        k->gone_lease = why == LIFE_WHY_GONE && has_lease(k) ? mem_strdup(k->life.current.id) : NULL;
         free_unpublished(k);
         set_state(k, KEEPER_ACTIVE);
         log_msg(k->origin == ORIGIN_PROXY && !k->error ? LOG_LEVEL_INFO : LOG_LEVEL_WARN,
@@ -1496,6 +1535,11 @@ static bool do_next(struct keeper *k)
         case LIFE_STALE: life_stale(&k->life); return true;
         default: break;
         }
+        if (action.step == LIFE_REVOKE && keeper_shares_lease(k, life_find(&k->life, action.number))) {
+                life_dropped(&k->life, action.number); /* The last record of a lease decides on its revocation. */
+                keeper_save(k);
+                return true;
+        }
         if (k->all->phase == KEEPERS_FINISHING) { /* nothing is asked any more, but what is served still ends */
                 loop_timer_at(k->timer, k->life.has_current ? lease_end_usec(&k->life.current, now) : USEC_NEVER);
                 return false;
@@ -1532,6 +1576,8 @@ void keeper_step(struct keeper *k)
 
 void keeper_leave(struct keeper *k)
 {
+        if (!k->implicit || !k->is_named) /* Otherwise only the data has changed that a template's path depends on. */
+                keeper_note_removal(k, keeper_now());
         set_state(k, KEEPER_LEAVING);
         if (k->all->phase == KEEPERS_STOPPED)
                 return;
@@ -1605,6 +1651,7 @@ static void load_current(struct keeper *k, const json_t *top)
                 return;
         if (!k->cfg) {
                 life_adopt_replaced(&k->life, now, &l);
+                keeper_note_removal(k, keeper_now());
                 return;
         }
         json_u64(top, "fetched_by", &k->fetched_by);
@@ -1677,6 +1724,12 @@ static void take_name(struct keeper *k, const char *saved)
                 k->origin = ORIGIN_PROXY;
 }
 
+/* Vault Agent leaves the lease of a template to expire, and its users rely on that overlap. */
+static bool keeps_overlap(const struct keeper *k)
+{
+        return k->origin == ORIGIN_IMPLICIT && k->all->config->compat;
+}
+
 /* Return: 0; -ENOENT if nothing is saved. */
 static int load(struct keeper *k)
 {
@@ -1687,6 +1740,7 @@ static int load(struct keeper *k)
         if (r < 0)
                 return r;
         take_name(k, json_str(top, "name"));
+        k->life.config.keeps_overlap = keeps_overlap(k);
         load_kind(k, top);
         if (json_u64(top, "last_number", &last))
                 k->life.last_number = last;
@@ -1698,6 +1752,8 @@ static int load(struct keeper *k)
         if (k->secret) /* before the current version is there: they are told apart by their order */
                 store_load_readers(k->secret, json_object_get(top, "readers"));
         load_current(k, top);
+        if (k->cfg && !json_object_get(top, "current")) /* It was leaving, but is still wanted. */
+                life_withdraw_request(&k->life);
         load_wish(k, json_str(top, "wish"));
         save_rights(k, json_object_get(top, "rights"));
         return 0;
@@ -1744,6 +1800,7 @@ static struct keeper *create(struct keepers *all, const char *name, const struct
         k->origin = cfg ? cfg->origin : ORIGIN_BLOCK;
         k->timer = loop_timer_new(all->ctx.loop, on_due, k);
         life_init(&k->life, &config, cfg ? kind_by_mount(k) : KIND_DYNAMIC, NULL, clock_realtime_usec() / 1000 - 1);
+        k->life.config.keeps_overlap = keeps_overlap(k);
         need_budget(k);
         k->life.away = !all->can_ask;
         set_state(k, cfg ? KEEPER_ACTIVE : KEEPER_LEAVING);
@@ -1772,7 +1829,7 @@ struct keeper *keeper_new_implicit(struct keepers *all, struct config_secret *cf
         struct keeper *k = create(all, cfg->name, cfg);
 
         k->implicit = cfg;
-        k->in_template = true;
+        keeper_use_in_template(k);
         return k;
 }
 
@@ -1797,6 +1854,7 @@ void keeper_free(struct keeper *k)
         mem_free(k->name);
         mem_free(k->error);
         mem_free(k->revoke_error);
+        mem_free(k->gone_lease);
         mem_free(k->issuer_path);
         mem_free(k);
 }
@@ -1863,7 +1921,14 @@ uint64_t keeper_take_lease(struct keeper *k, const struct lease_grant *grant, co
 
 void keeper_use_in_template(struct keeper *k)
 {
-        k->in_template = true;
+        k->in_template = k->is_named = true;
+}
+
+void keeper_on_config(struct keeper *k)
+{
+        k->is_named = k->is_named && k->all->phase == KEEPERS_LOADING;
+        if (keeper_note_closed_outputs(k))
+                keeper_save(k);
 }
 
 void keepers_adopt_certificate(struct store_secret *s, const struct store_found_certificate *found)

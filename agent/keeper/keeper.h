@@ -52,6 +52,7 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
         uint64_t unpublished_usec;         /* CLOCK_BOOTTIME: since when */
         char *issuer_path;                 /* The next request of a check of the certificate's CA; NULL outside such a check. */
         char *error;                       /* the last failure; NULL */
+        char *gone_lease;                  /* The ID of the last lease, if Vault no longer knows it and none has followed. */
         char *revoke_error;                /* why the last revocation failed, unless with a 403; NULL */
         uint64_t refreshed_usec;           /* wall clock of the last good response */
         uint64_t fetched_by;               /* the start of the fingerprint of the identity that fetched life.current; 0: unknown */
@@ -69,6 +70,7 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
         bool is_saved;            /* The current version was loaded, and has not been fetched since. */
         bool is_awaited;          /* A template waits for the next fetch. */
         bool in_template;         /* a template has asked for it */
+        bool is_named;            /* A template has asked for it since the configuration was last loaded. */
 };
 
 struct invalidation { /* A write through the proxy that waits for its secrets to be read again. */
@@ -131,13 +133,14 @@ uint64_t keeper_take_lease(struct keeper *k, const struct lease_grant *grant, co
 bool keeper_invalidate(struct keeper *k); /* Reads the secret again. Return: false if fetching it is more than a read. */
 void keeper_check_again(struct keeper *k); /* after a login or an outage */
 void keeper_use_in_template(struct keeper *k);
+void keeper_on_config(struct keeper *k); /* A start or reload. After a reload, the templates ask for their secrets again. */
 /* Bring life.retiring, `required` and each lease's `held` up to date with the store's dependents and holds. */
 void keeper_follow_outputs(struct keeper *k);
 /* Both are CLOCK_BOOTTIME: until when consumers may keep a lease of a configured secret, and until when they do (0: none does). */
 uint64_t keeper_keep_limit_usec(const struct keeper *k, const struct lease *lease);
 uint64_t keeper_kept_until_usec(const struct keeper *k, const struct lease *lease);
 void keeper_withdraw(struct keeper *k); /* at shutdown with revocation: readers lose the current version */
-void keeper_leave(struct keeper *k);    /* The secret leaves the store, and its leases are revoked after the grace period. */
+void keeper_leave(struct keeper *k);    /* The secret leaves the store, and its leases are replaced by nothing. */
 
 /* Is the current version kept from its readers until Vault vouches for it? */
 static inline bool keeper_is_withheld(const struct keeper *k)
@@ -145,7 +148,17 @@ static inline bool keeper_is_withheld(const struct keeper *k)
         return k->state >= KEEPER_UNCONFIRMED && k->state <= KEEPER_ADOPTING_CHAIN;
 }
 
+bool keeper_cannot_replace(const struct keeper *k); /* A new version is needed, and the last attempt to get one failed. */
 bool keeper_is_outdated(const struct keeper *k); /* Was the current version made for other parameters than are configured? */
+
+/* keeper_evidence.c: collects the facts that rules/revocation.h weighs. After the first two return true, the keeper must be saved. */
+bool keeper_take_unconfirmed(struct keeper *k); /* Applies what the outputs have reported with holds_note_unconfirmed(). */
+bool keeper_note_closed_outputs(struct keeper *k); /* After a start or reload. */
+void keeper_note_removal(struct keeper *k, struct instant now); /* The configuration no longer names the secret. */
+/* Does another record have the same lease? A cache in front of Vault gives one lease to several requests. */
+bool keeper_shares_lease(const struct keeper *k, const struct lease *lease);
+/* Is this a lease that the secret has or had, so that it cannot be a new version? id may be NULL. */
+bool keeper_has_had(const struct keeper *k, const char *id);
 
 /* keepers_status.c */
 void keepers_metrics_add(struct keepers *all, struct metrics *m);

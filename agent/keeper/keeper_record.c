@@ -41,6 +41,9 @@ static json_t *pack_lease(const struct lease *l)
         set_flag(j, "acked", l->acked);
         set_flag(j, "rejected", l->rejected);
         set_flag(j, "revoke_refused", l->revoke_refused);
+        set_flag(j, "revocation_requested", l->evidence.is_requested);
+        set_flag(j, "unconfirmed_reader", l->evidence.has_unconfirmed_reader);
+        set_flag(j, "closed_reader", l->evidence.has_closed_reader);
         set_time(j, "issued_wall_usec", l->issued_wall_usec);
         set_time(j, "end_usec", l->end_usec);
         set_time(j, "late_usec", l->late_usec);
@@ -75,6 +78,9 @@ int keeper_record_lease(const json_t *j, const struct auth *auth, struct lease *
         l.acked = json_flag(j, "acked");
         l.rejected = json_flag(j, "rejected");
         l.revoke_refused = json_flag(j, "revoke_refused");
+        l.evidence = (struct lease_evidence){.is_requested = json_flag(j, "revocation_requested"),
+                                             .has_unconfirmed_reader = json_flag(j, "unconfirmed_reader"),
+                                             .has_closed_reader = json_flag(j, "closed_reader")};
         l.backoff = (struct backoff){.base_usec = usec_min(10 * USEC_PER_SEC, l.first_usec / 50),
                                      .cap_usec = usec_min(300 * USEC_PER_SEC, l.first_usec / 10)};
         l.revoke_backoff = (struct backoff){.base_usec = USEC_PER_SEC, .cap_usec = 60 * USEC_PER_SEC};

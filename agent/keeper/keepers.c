@@ -112,6 +112,8 @@ static void adopt_rest(struct keepers *all)
 void keepers_begin(struct keepers *all)
 {
         adopt_rest(all);
+        for (struct keeper *k = all->first; k; k = k->next)
+                keeper_on_config(k);
         all->phase = KEEPERS_RUNNING;
         step_all(all); /* once all leases are known: a token of which none is held is revoked */
         vault_link_hurry(all->ctx.link, all->nothing_valid > 0);
@@ -143,6 +145,7 @@ void keepers_reconfigure(struct keepers *all, const struct config *config)
                 const struct config_secret *cfg = name_map_get(wanted, k->name);
 
                 next = k->next;
+                keeper_on_config(k);
                 if (k->implicit && k->life.config.lease_threshold != config->lease_threshold)
                         loop_timer_in(k->timer, 0);
                 if (!k->cfg || k->implicit) /* what is not wanted any more is told by who wanted it */
@@ -214,6 +217,8 @@ void keepers_on_token(struct keepers *all, struct token *t)
 
                 k->life.no_look_ups = false;
                 keeper_check_again(k);
+                if (t->is_requested && k->origin != ORIGIN_PROXY)
+                        life_on_request(&k->life, now);
                 if (t->is_new_identity) /* It has other permissions. The next step replaces unleased values. */
                         keeper_retry_now(k);
                 if (!k->life.has_current || *c->id == '\0' || c->claim.token == t)
@@ -508,8 +513,11 @@ struct store_secret *keepers_resolve(struct keepers *all, const struct spec *spe
         if (block && !(implicit && store_usable(implicit)))
                 return block;
         *ret_successor = block;
-        if (implicit)
+        if (implicit) {
+                if (!block) /* Otherwise the operator has replaced it by that block. */
+                        keeper_use_in_template(store_tag(implicit));
                 return implicit;
+        }
         k = keeper_new_implicit(all, config_of(all, spec, mem_strdup(name)));
         if (all->phase != KEEPERS_LOADING) /* Its first dependent wakes it. */
                 vault_link_hurry(all->ctx.link, all->nothing_valid > 0);

@@ -110,6 +110,8 @@ uint64_t keepers_take_lease(struct keepers *all, const char *name, const char *p
 const struct lease *keepers_find_lease(const struct keepers *all, const char *name, uint64_t version); /* borrowed; NULL */
 uint64_t keepers_mint_wait_usec(const struct keepers *all, const char *name); /* until its rate limit allows a new lease */
 void keepers_verify_lease(struct keepers *all, const char *name);             /* The secret must be in the store. */
+/* The agent has cut off the readers of a lease, which is therefore not revoked when its hold ends. */
+void keepers_let_expire(struct keepers *all, const char *name, uint64_t version);
 void keepers_discard(struct keepers *all, const struct lease_grant *grant);   /* revokes a lease that nobody has */
 /* Calls fn for each saved lease of the proxy that was not claimed. Between keepers_begin() and the loop. */
 void keepers_each_unclaimed(const struct keepers *all, void (*fn)(const char *name, const struct lease *lease, void *arg), void *arg);

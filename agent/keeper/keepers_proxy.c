@@ -39,14 +39,32 @@ uint64_t keepers_take_lease(struct keepers *all, const char *name, const char *p
         return keeper_take_lease(k, grant, v);
 }
 
-const struct lease *keepers_find_lease(const struct keepers *all, const char *name, uint64_t version)
+/* Return: borrowed; it may be leaving. NULL: there is none. */
+static struct keeper *find(const struct keepers *all, const char *name)
 {
         const struct store_secret *s = store_find(all->ctx.store, name);
-        const struct keeper *k = s ? store_tag(s) : all->first;
+        struct keeper *k = s ? store_tag(s) : all->first;
 
         while (!s && k && (k->state != KEEPER_LEAVING || strcmp(k->name, name) != 0))
                 k = k->next;
+        return k;
+}
+
+const struct lease *keepers_find_lease(const struct keepers *all, const char *name, uint64_t version)
+{
+        const struct keeper *k = find(all, name);
+
         return k ? life_find(&k->life, version) : NULL;
+}
+
+void keepers_let_expire(struct keepers *all, const char *name, uint64_t version)
+{
+        struct keeper *k = find(all, name);
+
+        if (!k)
+                return;
+        life_on_closed(&k->life, version);
+        keeper_save(k);
 }
 
 uint64_t keepers_mint_wait_usec(const struct keepers *all, const char *name)

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "agent/keeper/keeper.h"
+#include "agent/login/auth.h"
 #include "agent/rules/token.h"
 #include "agent/store/health.h"
 #include "agent/store/holds.h"
@@ -20,15 +21,36 @@
 enum condition { WAITING, FAILING, STALE, DEGRADED, REPLACING, VALID };
 static const char *const condition_texts[] = {"waiting", "failing", "stale", "degraded", "replacing", "valid"};
 
+#define REFUSED "a consumer reports that the server refuses the current version"
+
+static bool is_refused(const struct keeper *k)
+{
+        return life_is_denied(&k->life, keeper_now()) && store_is_refused(k->secret, k->life.current.number);
+}
+
+static bool is_replacing(const struct keeper *k)
+{
+        for (size_t i = 0; i < k->life.replaced_len; i++)
+                if (!life_lets_expire(&k->life, &k->life.replaced[i]))
+                        return true;
+        return false;
+}
+
+/* Return: borrowed; NULL if there is none. */
+static const char *last_error_of(const struct keeper *k)
+{
+        return !k->error && is_refused(k) ? REFUSED : k->error;
+}
+
 static enum condition condition_of(const struct keeper *k)
 {
         if (!store_current(k->secret))
                 return k->error ? FAILING : WAITING;
         if (k->life.current.failing)
                 return STALE;
-        if (k->life.mint_failing)
+        if (keeper_cannot_replace(k) || is_refused(k))
                 return DEGRADED;
-        return k->life.replaced_len > 0 ? REPLACING : VALID;
+        return is_replacing(k) ? REPLACING : VALID;
 }
 
 int keepers_rotate(struct keepers *all, const char *name, enum life_why why, json_t **ret_body,
@@ -49,6 +71,7 @@ int keepers_rotate(struct keepers *all, const char *name, enum life_why why, jso
                         continue;
                 found++;
                 life_wish(&k->life, why, now.boot_usec);
+                life_on_request(&k->life, now);
                 action = life_next(&k->life, now);
                 wait = life_wish_wait_usec(&k->life, now);
                 if (action.step == LIFE_MINT || wait == 0) {
@@ -139,7 +162,8 @@ static void describe_holders(const struct keeper *k, json_t *entry)
         json_t *held_by = json_array(), *holders = json_array();
 
         for (size_t i = 0; i < k->life.replaced_len; i++)
-                add_holders(k, &k->life.replaced[i], held_by, holders);
+                if (!life_lets_expire(&k->life, &k->life.replaced[i]))
+                        add_holders(k, &k->life.replaced[i], held_by, holders);
         if (k->life.has_current)
                 add_holders(k, &k->life.current, held_by, holders);
         json_object_set_new(entry, "held_by", held_by);
@@ -166,21 +190,64 @@ static const char *revoke_error_of(const struct keeper *k)
         return k->revoke_error ? k->revoke_error : "unknown error";
 }
 
+static json_t *expiry_of(const struct lease *l, struct instant now)
+{
+        return time_or_null(usec_add(now.wall_usec, usec_sub(lease_last_usec(l, now), now.boot_usec)));
+}
+
+/* Return: why a replaced lease is being left to expire on purpose; REVOCATION_JUSTIFIED if it is not. */
+static enum revocation_verdict why_expiring(const struct keeper *k, const struct lease *l)
+{
+        return !l->gone && life_lets_expire(&k->life, l) ? life_revocation(&k->life, l) : REVOCATION_JUSTIFIED;
+}
+
+static json_t *expiring_of(const struct keeper *k, struct instant now)
+{
+        json_t *list = json_array();
+
+        for (size_t i = 0; i < k->life.replaced_len; i++) {
+                const struct lease *l = &k->life.replaced[i];
+                enum revocation_verdict why = why_expiring(k, l);
+
+                if (why != REVOCATION_JUSTIFIED)
+                        json_array_append_new(list, json_pack("{s:I, s:o, s:s}", "version", (json_int_t)l->number,
+                                                              "expires_at", expiry_of(l, now), "reason",
+                                                              why == REVOCATION_CLOSED ? "closed" : "no_action"));
+        }
+        return list;
+}
+
+/* A program that the agent has cut off gets no successor for its lease. Returns whether there is one. */
+static bool report_cut_off_lease(const struct keeper *k, struct health *h)
+{
+        const struct config *c = k->all->config;
+        bool is_cut_off = false;
+
+        if (k->cfg || (config_is_whole(c) && !(k->origin == ORIGIN_PROXY && c->ignores_open_proxy)))
+                return false;
+        for (size_t i = 0; i < k->life.replaced_len; i++)
+                is_cut_off = is_cut_off || why_expiring(k, &k->life.replaced[i]) == REVOCATION_CLOSED;
+        if (is_cut_off)
+                health_of_secret(h, &(struct config_secret){.name = k->name}, "a lease is no longer renewed",
+                                 "a program may still use its lease, which is no longer renewed because part of the "
+                                 "configuration is closed or ignored; run leasekeeperd -check");
+        return is_cut_off;
+}
+
 static json_t *unrevoked_of(const struct keeper *k, struct instant now)
 {
         json_t *list = json_array();
 
         for (size_t i = 0; i < k->life.replaced_len; i++) {
                 const struct lease *l = &k->life.replaced[i];
-                uint64_t left_usec = usec_sub(lease_last_usec(l, now), now.boot_usec);
 
                 if (!is_unrevoked(l))
                         continue;
-                json_array_append_new(list, json_pack("{s:I, s:o, s:s, s:s?}", "version", (json_int_t)l->number,
-                                                      "expires_at", time_or_null(usec_add(now.wall_usec, left_usec)),
-                                                      "reason", l->revoke_refused ? "forbidden" : "failing", "error",
-                                                      l->revoke_refused ? "the policy forbids sys/leases/revoke"
-                                                                        : revoke_error_of(k)));
+                json_array_append_new(
+                        list,
+                        json_pack("{s:I, s:o, s:s, s:s?}", "version", (json_int_t)l->number, "expires_at",
+                                  expiry_of(l, now), "reason", l->revoke_refused ? "forbidden" : "failing", "error",
+                                  l->revoke_refused ? "the policy forbids sys/leases/revoke" : revoke_error_of(k)));
         }
         return list;
 }
@@ -206,6 +273,28 @@ static const char *step_text(const struct keeper *k, enum life_step step)
         return step == LIFE_MINT && !life_mints(&k->life) ? "read" : life_step_text(step);
 }
 
+/*
+ * A lease expires with its token, so that is the scheduler's next deadline. It is no forecast, though: a working login renews
+ * the token, or replaces it and then the lease. Return: the step that is expected, with its time and reason.
+ */
+static struct life_action forecast(const struct keeper *k, struct instant now)
+{
+        const struct token *t = k->life.has_current ? k->life.current.claim.token : NULL;
+        bool is_tended = t && t == auth_token(k->all->ctx.auth) && *auth_error(k->all->ctx.auth) == '\0';
+        struct life life = k->life; /* The copy borrows everything. */
+        struct life_action a;
+
+        if (is_tended)
+                life.current.claim.token = NULL;
+        a = life_next(&life, now);
+        if (a.step == LIFE_WAIT)
+                a.step = life_next_step(&life, now);
+        if (!is_tended || token_is_extendable(t) || k->life.retiring || a.at_usec < t->end_usec)
+                return a;
+        return (struct life_action){
+                .step = LIFE_MINT, .why = LIFE_WHY_TOKEN, .at_usec = t->renewable ? t->replace_usec : t->renew_usec};
+}
+
 static const char *next_text(const struct keeper *k, const struct life_action *a)
 {
         if (k->life.in_flight != LIFE_WAIT)
@@ -214,14 +303,14 @@ static const char *next_text(const struct keeper *k, const struct life_action *a
                 return "wait for Vault";
         if (a->budget)
                 return "wait for the mint budget";
-        return step_text(k, a->step == LIFE_WAIT ? life_next_step(&k->life, keeper_now()) : a->step);
+        return step_text(k, a->step);
 }
 
 json_t *keepers_describe(const struct store_secret *s)
 {
         const struct keeper *k = store_tag(s);
         struct instant now = keeper_now();
-        struct life_action a = life_next(&k->life, now);
+        struct life_action a = forecast(k, now);
         const struct store_version *v = store_current(k->secret);
         uint64_t at = a.at_usec == USEC_NEVER ? USEC_NEVER
                                               : usec_add(now.wall_usec, a.at_usec - usec_min(a.at_usec, now.boot_usec));
@@ -237,8 +326,9 @@ json_t *keepers_describe(const struct store_secret *s)
         json_object_set_new(j, "refreshed_usec", json_integer((json_int_t)k->refreshed_usec));
         json_object_set_new(j, "required", json_boolean(k->cfg->required));
         json_object_set_new(j, "unrevoked", unrevoked_of(k, now));
+        json_object_set_new(j, "expiring", expiring_of(k, now));
         describe_holders(k, j);
-        json_object_set_new(j, "last_error", k->error ? json_string(k->error) : json_null());
+        json_object_set_new(j, "last_error", last_error_of(k) ? json_string(last_error_of(k)) : json_null());
         return j;
 }
 
@@ -293,12 +383,14 @@ bool keepers_all_good(const struct keepers *all, struct health *h)
         for (const struct keeper *k = all->first; k; k = k->next) {
                 enum condition condition = k->cfg ? condition_of(k) : VALID;
 
-                if (report_failing_revocation(k, h))
+                if (report_failing_revocation(k, h) || report_cut_off_lease(k, h))
                         good = false;
                 if (condition > DEGRADED)
                         continue;
                 if (condition <= FAILING)
                         health_of_secret(h, k->cfg, NOTHING_VALID, why_nothing(k));
+                else if (is_refused(k))
+                        health_of_secret(h, k->cfg, "refused by the server", REFUSED);
                 else
                         health_of_secret(h, k->cfg, "not renewed or read again",
                                          k->error ? k->error : "cannot be renewed or refreshed");

@@ -58,6 +58,7 @@ struct auth {
         bool is_look_due;         /* at the credential files, once the login is over */
         bool is_other_login;      /* is configured since the last such look */
         struct relogin_waiter *waiters;
+        bool is_relogin_requested; /* An operator asked for the next login, even if nobody waits for it any more. */
         enum auth_phase phase;
         bool is_one_shot;
         char *error;
@@ -233,6 +234,7 @@ static void answer_waiters(struct auth *a, enum auth_relogin outcome, const char
 {
         const struct auth_relogin_result result = {.outcome = outcome, .error = error};
 
+        a->is_relogin_requested = false;
         while (a->waiters) {
                 struct relogin_waiter w = *a->waiters;
 
@@ -297,6 +299,7 @@ static void logged_in(struct auth *a)
         else if (r->method->logged_in)
                 r->method->logged_in(r->config, &r->credentials);
         update_facts(a);
+        t->is_requested = a->is_relogin_requested || a->session->facts.is_superseded;
         session_on_logged_in(a->session, t);
         if (current(a) && token_alive(current(a), now))
                 tokens_move(r->tokens, TOKEN_CURRENT,
@@ -809,6 +812,7 @@ struct auth_relogin_result auth_relogin(struct auth *a, auth_relogin_fn fn, void
                                  "provide new ones, or try again later",
                         .retry_after_usec = wait_usec};
         w = mem_new(sizeof(*w));
+        a->is_relogin_requested = true;
         *w = (struct relogin_waiter){.next = a->waiters, .fn = fn, .arg = arg};
         a->waiters = w;
         step(a);

@@ -135,6 +135,8 @@ static void recover(struct target *t, bool is_damaged)
                 return;
         if (t->has_file && t->delivery.state != DELIVERY_WRITTEN)
                 snapshot_merge(&t->delivery.written, leases);
+        if (t->has_file && t->delivery.actions_len == 0)
+                holds_note_unconfirmed(t->group->all->ctx.store, leases, NULL);
         inherit(t, leases, true);
 }
 

@@ -207,8 +207,10 @@ void target_set_actions(struct target *t, char *const *command, const struct con
                 actions[len] = (struct action){.id = hook_id(hook), .config = hook, .role = ACTION_HOOK};
                 migrate_id(&t->delivery, hook, actions[len++].id);
         }
-        if (delivery_set_actions(&t->delivery, actions, len, &unclaimed))
+        if (delivery_set_actions(&t->delivery, actions, len, &unclaimed)) {
+                holds_note_unconfirmed(t->group->all->ctx.store, unclaimed, NULL);
                 handover_add(t->group->all, t, unclaimed, true);
+        }
         for (const struct dependency *d = t->dependencies; d; d = d->next)
                 is_failing = is_failing || (d->is_asked && dependency_error(d, &tries));
         alerts_set(t, hooks, is_failing);

@@ -64,6 +64,8 @@ void target_save(struct target *t)
 
         if (t->is_private)
                 return;
+        if (t->delivery.actions_len == 0)
+                holds_note_unconfirmed(t->group->all->ctx.store, t->held, holds);
         holds_set(t->group->all->ctx.store, t->key, &t->held, holds);
         if (!t->group->kind->is_transient)
                 save(t, NULL, false);

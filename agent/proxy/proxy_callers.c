@@ -100,6 +100,8 @@ void proxy_callers_load(struct proxy_callers *all, const struct config *c, const
 {
         for (size_t i = 0; i < json_array_size(saved); i++)
                 (void)insert(all, identity_load(holder->uid, json_array_get(saved, i)));
-        if (all->len == 0)
-                infer(all, c, holder);
+        if (all->len > 0)
+                return;
+        infer(all, c, holder);
+        all->are_inferred = true;
 }

@@ -363,6 +363,14 @@ static void commit_releases(const struct page *page)
         auth_tend(page->all->ctx->auth);
 }
 
+/* A lease's readers have no access any more. Did the operator take it away, or is that only the agent's guess? */
+static bool is_withdrawn(const struct proxy_lease *l)
+{
+        const struct config *c = l->all->ctx->config;
+
+        return config_is_whole(c) && !c->ignores_open_proxy && !(l->callers.are_inferred && c->proxies_len > 0);
+}
+
 static void sweep(void *arg)
 {
         uint64_t now_usec = clock_boottime_usec(), next_usec = USEC_NEVER;
@@ -381,6 +389,8 @@ static void sweep(void *arg)
                         next_usec = usec_min(next_usec, end_usec);
                         continue;
                 }
+                if (end_usec > now_usec && !is_withdrawn(l))
+                        keepers_let_expire(all->ctx->keepers, l->name, l->version);
                 release(l);
                 has_changed = true;
         }

@@ -10,6 +10,13 @@
 #include "agent/vault/vault_api.h"
 #include "common/backoff.h"
 
+/* What revocation_decide() needs to know about a lease. Each fact stays true once it is set, and is saved. */
+struct lease_evidence {
+        bool is_requested : 1;           /* An operator asked for its replacement or removal. */
+        bool has_unconfirmed_reader : 1; /* It left a file, and no action told the file's reader. */
+        bool has_closed_reader : 1;      /* The agent closed or ignored the part of the configuration that may have delivered it. */
+};
+
 struct lease {
         uint64_t number;     /* the version */
         char *id;            /* lease_id, of lease_id_new(); "" where there is none */
@@ -37,6 +44,7 @@ struct lease {
         bool unnamed;         /* somebody without a name was given it: nothing shortens its g */
         bool warned;          /* the warnings of a renewal were logged */
         bool revoke_refused;  /* 403: left to its end (rule 16) */
+        struct lease_evidence evidence;
         uint64_t revoke_usec; /* once replaced: when g is over, or the next try */
         struct backoff revoke_backoff;
         uint64_t replaced_usec; /* when it was replaced, or loaded as a replaced lease; 0: it is current */

@@ -6,6 +6,7 @@
 #include "common/mem.h"
 
 #define LAST_MOMENT_USEC (10 * USEC_PER_SEC) /* enough for a mint */
+#define DENIAL_USEC      (90 * USEC_PER_SEC) /* A pool that avoids a lockout tries a refused password once a minute. */
 
 const char *life_step_text(enum life_step step)
 {
@@ -85,10 +86,20 @@ static bool is_kept(const struct life *l, const struct lease *lease)
         return false;
 }
 
-/* Rule 3: one replacement at a time. What cannot be revoked, or is kept for want of a better one, does not hold the next one back. */
+enum revocation_verdict life_revocation(const struct life *l, const struct lease *lease)
+{
+        return revocation_decide(lease, !l->config.keeps_overlap);
+}
+
+bool life_lets_expire(const struct life *l, const struct lease *lease)
+{
+        return !is_kept(l, lease) && (lease->revoke_refused || life_revocation(l, lease) != REVOCATION_JUSTIFIED);
+}
+
+/* Rule 3: one replacement at a time. Only a lease that is about to be revoked delays the next one. */
 static bool is_awaited(const struct life *l, const struct lease *r)
 {
-        return !r->revoke_refused && r->revoke_backoff.failures == 0 && !is_kept(l, r);
+        return r->revoke_backoff.failures == 0 && !is_kept(l, r) && !life_lets_expire(l, r);
 }
 
 static bool waits_for_replaced(const struct life *l)
@@ -182,6 +193,20 @@ static void offer_replacement(const struct life *l, struct plan *p)
                 offer_mint(l, p, l->wish, l->wish_usec, BUCKET_WISH);
 }
 
+bool life_needs_version(const struct life *l, struct instant now)
+{
+        if (!l->has_current || l->wish != LIFE_WHY_NONE || l->in_flight_wish != LIFE_WHY_NONE)
+                return true;
+        if (l->kind == KIND_STATIC && l->refresh_usec <= now.boot_usec)
+                return true;
+        return apply_lease_threshold(l, lease_replace_usec(&l->current, now, l->config.grace_usec)) <= now.boot_usec;
+}
+
+bool life_is_denied(const struct life *l, struct instant now)
+{
+        return l->has_current && l->last_denied_usec > 0 && usec_sub(now.boot_usec, l->last_denied_usec) < DENIAL_USEC;
+}
+
 /* is_needed: nothing can take the lease's place, so it is renewed even after a shorter renewal, while Vault agrees. */
 static void offer_upkeep(const struct lease *lease, struct plan *p, bool is_needed)
 {
@@ -202,7 +227,7 @@ static void offer_replaced(const struct life *l, struct plan *p)
 
                 if (is_kept(l, r))
                         offer_upkeep(r, p, true);
-                else
+                else if (!life_lets_expire(l, r))
                         offer(p, LIFE_REVOKE, LIFE_WHY_DUE, r->number, r->revoke_usec);
         }
 }

@@ -12,8 +12,9 @@
 #include "agent/rules/bucket.h"
 #include "agent/rules/kind.h"
 #include "agent/rules/lease.h"
+#include "agent/rules/revocation.h"
 
-#define LIFE_REPLACED_MAX 4 /* replaced versions that may wait for their end at once, not counting held ones */
+#define LIFE_REPLACED_MAX 4 /* replaced versions that may wait for their end at once, unless they are held or left to expire */
 
 enum life_step {
         LIFE_WAIT,
@@ -57,6 +58,7 @@ struct life_config {
         bool mints; /* also what has no lease is made anew by each request: it draws on the budget */
         bool writes; /* it is fetched by a POST, which a restart or a single reject must not repeat */
         bool has_refresh; /* refresh_usec was set on purpose, so it also applies to a value with a lifetime of its own */
+        bool keeps_overlap; /* The grace period is not a limit that the user chose, so it is no evidence (revocation.h). */
         float renew_at; /* certificates: the fraction of the lifetime at which one is replaced; 0: about two thirds */
         float lease_threshold; /* a lease that cannot be renewed is replaced by this fraction of its TTL; 0: 0.9 */
 };
@@ -82,6 +84,8 @@ struct life { /* by size, not by sense: ten thousand of them are to be small */
 
         uint64_t in_flight_number;
         uint64_t denied_usec;         /* the first `denied` since the look-up said alive; 0: none */
+        uint64_t last_denied_usec;    /* the latest `denied` of the current version; 0: none */
+        uint64_t denial_retry_usec;   /* Until then, denials do not replace a version that nobody has acknowledged. */
         uint64_t reject_look_up_usec; /* the last look-up that a reject asked for */
 
         enum secret_kind kind;
@@ -101,7 +105,7 @@ struct life { /* by size, not by sense: ten thousand of them are to be small */
         bool denied_again;   /* a second one came, at least 1.5 s after the first */
         bool no_look_ups;    /* the policy forbids them (rule 15) */
         bool lost_unwanted;  /* what was lost had been rejected and nobody had acknowledged it */
-        bool spent_unacked;  /* replaced once for a reject without anybody having acknowledged */
+        uint8_t denial_retries; /* how often that wait has doubled since a version was acknowledged */
 };
 
 /* kind: a guess, until an answer tells. bucket: borrowed for its whole life. The first version is last_number + 1. */
@@ -114,6 +118,11 @@ enum life_step life_next_step(const struct life *l, struct instant now);  /* for
 uint64_t life_wish_wait_usec(const struct life *l, struct instant now);   /* how long a wish made now has to wait; 0: it is done at once */
 uint64_t life_urgent_usec(const struct life *l, struct instant now);      /* From when it needs Vault urgently (outage.h). */
 const struct lease *life_find(const struct life *l, uint64_t number);     /* borrowed; NULL */
+
+enum revocation_verdict life_revocation(const struct life *l, const struct lease *lease);
+bool life_lets_expire(const struct life *l, const struct lease *lease); /* A replaced lease is neither renewed nor revoked. */
+bool life_needs_version(const struct life *l, struct instant now);      /* A new version is due or has been requested. */
+bool life_is_denied(const struct life *l, struct instant now);          /* A consumer has recently denied the current version. */
 
 /* --- the keeper does what life_next() said, and tells what came of it: each life_on_...() ends what was in flight --- */
 
@@ -169,6 +178,11 @@ void life_on_retired(struct life *l, struct instant now); /* Its lease is revoke
 void life_on_abandoned(struct life *l);                   /* Its lease is left to expire. */
 
 void life_on_broken(struct life *l); /* The current version has lost its user or issuer. It is stale until it is replaced. */
+/* An operator asks for the present leases to go. That applies to the older ones, too, once the current one is replaced. */
+void life_on_request(struct life *l, struct instant now);
+void life_withdraw_request(struct life *l); /* The secret was not removed after all. */
+void life_on_unconfirmed(struct life *l, uint64_t number); /* See struct lease_evidence. */
+void life_on_closed(struct life *l, uint64_t number);      /* Likewise. */
 void life_on_acked(struct life *l, uint64_t number);
 void life_all_moved_on(struct life *l, struct instant now, uint64_t number); /* rule 3: revoke it at once */
 void life_put_off(struct life *l, uint64_t usec); /* all that was replaced is revoked so much later */

@@ -6,6 +6,9 @@
 
 #define DENIED_APART_USEC  (3 * USEC_PER_SEC / 2) /* a second `denied` counts from here */
 #define DENIED_FORGET_USEC (60 * USEC_PER_SEC)
+#define DENIAL_RETRY_USEC  (40 * USEC_PER_SEC) /* rule 15's back-off */
+#define DENIAL_CAP_USEC    (900 * USEC_PER_SEC)
+#define DENIAL_RETRIES_MAX 5
 #define KEEP_CHANCE_USEC   (15 * USEC_PER_SEC) /* for a consumer to ask to keep a rejected version */
 #define TURNED_AWAY_USEC   (4 * USEC_PER_SEC)
 #define ROTATION_POLL_USEC                                                                                             \
@@ -48,14 +51,14 @@ static void remove_replaced(struct life *l, size_t i)
 
 /*
  * Of too many replaced leases that nothing holds, one is left to expire: the oldest unacknowledged one, or else the oldest.
- * Returns its index, or SIZE_MAX if there is room.
+ * A lease that must not be revoked stays, because its claim protects its token. Returns the index, or SIZE_MAX if there is room.
  */
 static size_t lease_to_evict(const struct life *l)
 {
         size_t unheld = 0, victim = 0;
 
         for (size_t i = 0; i < l->replaced_len; i++) {
-                if (l->replaced[i].held)
+                if (l->replaced[i].held || life_revocation(l, &l->replaced[i]) != REVOCATION_JUSTIFIED)
                         continue;
                 if (unheld++ == 0 || (l->replaced[victim].acked && !l->replaced[i].acked))
                         victim = i;
@@ -81,6 +84,8 @@ static void add_replaced(struct life *l, struct lease *lease, bool may_evict)
 
 void life_begin(struct life *l, struct instant now, const struct life_action *action)
 {
+        if (l->mint_failing && !life_needs_version(l, now)) /* The next failure begins a new series. */
+                life_on_parameters(l);
         l->in_flight = action->step;
         l->in_flight_number = action->number;
         l->in_flight_drew = false;
@@ -122,6 +127,18 @@ static bool holds_replaced(const struct life *l)
         return false;
 }
 
+/* A lease that was being left to expire gets a grace period first. */
+static void request_replaced(struct life *l, struct instant now)
+{
+        for (size_t i = 0; i < l->replaced_len; i++) {
+                struct lease *r = &l->replaced[i];
+
+                if (life_revocation(l, r) != REVOCATION_JUSTIFIED && !r->revoke_refused)
+                        lease_replaced(r, now, l->config.grace_usec);
+                r->evidence.is_requested = true;
+        }
+}
+
 /* The current version becomes a replaced one. */
 static void retire_current(struct life *l, struct instant now)
 {
@@ -130,6 +147,8 @@ static void retire_current(struct life *l, struct instant now)
 
         if (unwanted)
                 release_kept(l, now);
+        if (old.evidence.is_requested)
+                request_replaced(l, now);
         l->has_current = false;
         if (old.gone) {
                 lease_end(&old);
@@ -153,8 +172,19 @@ static uint64_t time_to_next(const struct life *l, struct instant now)
         return l->kind == KIND_STATIC ? l->config.refresh_usec : usec_sub(end, now.boot_usec);
 }
 
+/* Rule 15: each new version gets more time than the last to start working, so that a lagging replica catches up. */
+static void back_off_from_denials(struct life *l, struct instant now)
+{
+        l->denial_retry_usec =
+                usec_add(now.boot_usec, usec_min(DENIAL_RETRY_USEC << l->denial_retries, DENIAL_CAP_USEC));
+        if (l->denial_retries < DENIAL_RETRIES_MAX)
+                l->denial_retries++;
+}
+
 uint64_t life_on_content(struct life *l, struct instant now, const struct lease_grant *grant)
 {
+        if (l->in_flight_wish == LIFE_WHY_REJECTED && l->has_current && !l->current.acked)
+                back_off_from_denials(l, now);
         minted(l);
         if (l->wish == LIFE_WHY_REJECTED || l->wish == LIFE_WHY_GONE) /* meant the version that goes */
                 l->wish = LIFE_WHY_NONE;
@@ -165,8 +195,10 @@ uint64_t life_on_content(struct life *l, struct instant now, const struct lease_
         lease_begin(&l->current, now, grant, l->no_look_ups ? 0 : l->config.verify_usec);
         lease_set_renew_at(&l->current, now, l->config.renew_at);
         l->current.number = ++l->last_number;
+        l->current.evidence.is_requested =
+                l->wish == LIFE_WHY_ROTATE || l->wish == LIFE_WHY_SIGNAL; /* during the mint */
         l->has_current = true;
-        l->denied_usec = 0;
+        l->denied_usec = l->last_denied_usec = 0;
         l->denied_again = false;
         if (life_mints(l))
                 bucket_set_life(l->bucket, now.boot_usec, time_to_next(l, now));
@@ -353,18 +385,15 @@ void life_on_renew_failed(struct life *l, struct instant now, enum vault_outcome
         }
 }
 
-/* A second `denied` of a lease that lives: replaced if somebody had acknowledged it, else once (design: reject). */
+/* A second `denied` replaces a valid lease. During the back-off it is ignored, and the consumer repeats it. */
 static void decide_denied(struct life *l, struct instant now)
 {
         if (!l->denied_again || !l->has_current)
                 return;
         l->denied_usec = 0;
         l->denied_again = false;
-        if (!l->current.acked && l->spent_unacked)
-                return;
-        if (!l->current.acked)
-                l->spent_unacked = true;
-        life_wish(l, LIFE_WHY_REJECTED, now.boot_usec);
+        if (now.boot_usec >= l->denial_retry_usec)
+                life_wish(l, LIFE_WHY_REJECTED, now.boot_usec);
 }
 
 void life_on_looked_up(struct life *l, struct instant now, uint64_t asked_usec, uint64_t ttl_usec)
@@ -473,6 +502,8 @@ void life_on_access_lost(struct life *l)
 
 void life_on_retired(struct life *l, struct instant now)
 {
+        if (l->has_current && l->current.evidence.is_requested)
+                request_replaced(l, now);
         if (l->has_current)
                 life_adopt_replaced(l, now, &l->current);
         l->has_current = false;
@@ -491,6 +522,36 @@ void life_on_broken(struct life *l)
         life_wish(l, LIFE_WHY_GONE, 0);
 }
 
+void life_on_request(struct life *l, struct instant now)
+{
+        if (l->has_current)
+                l->current.evidence.is_requested = true;
+        else
+                request_replaced(l, now);
+}
+
+void life_withdraw_request(struct life *l)
+{
+        for (size_t i = 0; i < l->replaced_len; i++)
+                l->replaced[i].evidence.is_requested = false;
+}
+
+void life_on_unconfirmed(struct life *l, uint64_t number)
+{
+        struct lease *lease = find(l, number);
+
+        if (lease)
+                lease->evidence.has_unconfirmed_reader = true;
+}
+
+void life_on_closed(struct life *l, uint64_t number)
+{
+        struct lease *lease = find(l, number);
+
+        if (lease)
+                lease->evidence.has_closed_reader = true;
+}
+
 void life_on_acked(struct life *l, uint64_t number)
 {
         struct lease *lease = find(l, number);
@@ -501,7 +562,8 @@ void life_on_acked(struct life *l, uint64_t number)
         if (lease != &l->current)
                 return;
         lease->rejected = false;
-        l->spent_unacked = false;
+        l->denial_retry_usec = 0;
+        l->denial_retries = 0;
 }
 
 void life_all_moved_on(struct life *l, struct instant now, uint64_t number)
@@ -552,6 +614,8 @@ void life_on_reject(struct life *l, struct instant now, bool denied)
         if (!l->has_current)
                 return;
         l->current.rejected = true;
+        if (denied)
+                l->last_denied_usec = now.boot_usec;
         if (denied && (l->denied_usec == 0 || usec_sub(now.boot_usec, l->denied_usec) > DENIED_FORGET_USEC))
                 l->denied_usec = now.boot_usec;
         else if (denied && usec_sub(now.boot_usec, l->denied_usec) >= DENIED_APART_USEC)

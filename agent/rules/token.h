@@ -32,6 +32,7 @@ struct token {
         bool refused_lookup; /* lookup-self is forbidden to it: a 403 never judges it dead (rule 7) */
         bool failing;        /* the last renewal failed */
         bool is_new_identity; /* Its permissions may differ: it has another role or user, or a relogin created it. */
+        bool is_requested;    /* An operator caused its login, with `relogin` or by changing the identity. */
         char fingerprint[DIGEST_HEX_LEN + 1]; /* The identity that logged in (auth_identity.h); "" if unknown. */
         struct backoff backoff;
         unsigned claims; /* See token_claim.h. */

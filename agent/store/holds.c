@@ -44,3 +44,29 @@ json_t *holds_of(const struct store *st, const char *secret, uint64_t version)
 
         return json_object_get(st->holds, key);
 }
+
+void holds_note_unconfirmed(struct store *st, json_t *before, const json_t *after)
+{
+        const char *key;
+        json_t *unused;
+
+        json_object_foreach (before, key, unused) {
+                cleanup_free char *secret = json_object_get(after, key) ? NULL : snapshot_secret(key);
+
+                if (!secret)
+                        continue;
+                if (!json_object_get(st->unconfirmed, secret))
+                        json_object_set_new_nocheck(st->unconfirmed, secret, json_object());
+                json_object_set_new_nocheck(json_object_get(st->unconfirmed, secret), key, json_true());
+                store_wake(st, secret);
+        }
+}
+
+json_t *holds_take_unconfirmed(struct store *st, const char *secret)
+{
+        json_t *snapshot = json_incref(json_object_get(st->unconfirmed, secret));
+
+        if (snapshot)
+                json_object_del(st->unconfirmed, secret);
+        return snapshot;
+}

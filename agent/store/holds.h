@@ -14,4 +14,11 @@ void holds_set(struct store *st, const char *holder, json_t **held, json_t *snap
 /* Return: borrowed: an object whose keys are the holders; NULL if there is none. */
 json_t *holds_of(const struct store *st, const char *secret, uint64_t version);
 
+/*
+ * Reports the leases in `before` that are not in `after`. They have left a file, and no action told the file's reader. A keeper
+ * may not exist yet at the start, so the report waits until it is taken.
+ */
+void holds_note_unconfirmed(struct store *st, json_t *before, const json_t *after);
+json_t *holds_take_unconfirmed(struct store *st, const char *secret); /* new: a snapshot; NULL */
+
 #endif

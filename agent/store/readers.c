@@ -32,9 +32,10 @@ struct reader {
         uint64_t acked; /* the highest; stays when that version is forgotten: whoever took it has left the older ones */
         uint64_t
                 denied; /* the last version that it rejected as denied, until it acknowledges that or a later one; 0: none */
+        uint64_t
+                denied_since; /* the first version that it denied without ever using it, until it acknowledges one; 0: none */
         struct given *given;
         unsigned given_len;
-        bool got_replacement; /* A version that never worked for it was replaced for its sake, and none has worked since. */
 };
 
 static struct kept *find_kept(const struct readers *r, uint64_t version)
@@ -171,7 +172,8 @@ void readers_keep(struct readers *r, struct consumers *c, const uint64_t *versio
  * @c:       the registry
  * @version: its number; an unknown one is fine
  *
- * A consumer is forgotten with the last version it was given.
+ * A consumer is forgotten with the last version it was given. If it denied that, it is remembered for one more, so that a
+ * consumer that is slow to return does not count as a new one.
  */
 void readers_forget(struct readers *r, struct consumers *c, uint64_t version)
 {
@@ -185,11 +187,11 @@ void readers_forget(struct readers *r, struct consumers *c, uint64_t version)
                 struct reader *reader = &r->items[i];
                 struct given *g = find_given(reader, version);
 
-                if (!g)
-                        continue;
-                identity_free(g->kept_by);
-                *g = reader->given[--reader->given_len];
-                if (reader->given_len == 0)
+                if (g) {
+                        identity_free(g->kept_by);
+                        *g = reader->given[--reader->given_len];
+                }
+                if (reader->given_len == 0 && reader->denied != version)
                         remove_reader(r, c, i);
         }
 }
@@ -298,13 +300,26 @@ int readers_ack(struct readers *r, struct consumers *c, uint64_t version, uid_t 
         consumers_hear(c, reader->who);
         *ret_first = !g->acked || reader->denied == version;
         g->acked = true;
-        if (version >= reader->denied) {
-                reader->denied = 0;
-                reader->got_replacement = false;
-        }
+        if (version >= reader->denied)
+                reader->denied = reader->denied_since = 0;
         if (version > reader->acked)
                 reader->acked = version;
         return 0;
+}
+
+/* Has a consumer acknowledged the version, and not denied it since? */
+static bool works_for_anyone(const struct readers *r, uint64_t version)
+{
+        for (unsigned i = 0; i < r->len; i++)
+                if (r->items[i].acked == version && r->items[i].denied != version)
+                        return true;
+        return false;
+}
+
+/* If an earlier version did not work for a consumer either, the fault is its own, unless the version works for nobody. */
+static bool asks_for_replacement(const struct reader *reader, uint64_t version, bool works)
+{
+        return reader->denied == version && (!works || reader->denied_since == 0 || reader->denied_since == version);
 }
 
 bool readers_deny(struct readers *r, const struct consumers *c, uint64_t version, uid_t uid, const char *id)
@@ -312,25 +327,24 @@ bool readers_deny(struct readers *r, const struct consumers *c, uint64_t version
         struct reader *reader = find_reader(r, consumers_find(c, uid, id));
 
         reader->denied = version;
-        return !reader->got_replacement;
+        if (reader->denied_since == 0 && version > reader->acked)
+                reader->denied_since = version;
+        return asks_for_replacement(reader, version, works_for_anyone(r, version));
 }
 
 bool readers_anyone_denies(const struct readers *r, uint64_t version)
 {
+        bool works = works_for_anyone(r, version);
+
         for (unsigned i = 0; i < r->len; i++)
-                if (r->items[i].denied == version && !r->items[i].got_replacement)
+                if (asks_for_replacement(&r->items[i], version, works))
                         return true;
         return false;
 }
 
-void readers_note_replacement(struct readers *r)
+bool readers_is_refused(const struct readers *r, uint64_t version)
 {
-        for (unsigned i = 0; i < r->len; i++) {
-                struct reader *reader = &r->items[i];
-
-                if (reader->denied > reader->acked)
-                        reader->got_replacement = true;
-        }
+        return !works_for_anyone(r, version) && readers_anyone_denies(r, version);
 }
 
 /* Return: the reader's entry for a version that it may still use; NULL if it has moved on or never had it. */
@@ -520,8 +534,8 @@ json_t *readers_save(const struct readers *r)
                                   consumer_id(reader->who), "acked", (json_int_t)reader->acked, "given", given);
                 if (reader->denied != 0)
                         json_object_set_new(saved, "denied", json_integer((json_int_t)reader->denied));
-                if (reader->got_replacement)
-                        json_object_set_new(saved, "got_replacement", json_true());
+                if (reader->denied_since != 0)
+                        json_object_set_new(saved, "denied_since", json_integer((json_int_t)reader->denied_since));
                 json_array_append_new(consumers, saved);
         }
         return json_pack("{s:o,s:o}", "versions", versions, "consumers", consumers);
@@ -576,7 +590,8 @@ static bool load_consumer(struct readers *r, struct consumers *c, const json_t *
         if (json_u64(saved, "acked", &acked) && acked > reader->acked)
                 reader->acked = acked;
         json_u64(saved, "denied", &reader->denied);
-        reader->got_replacement = json_flag(saved, "got_replacement");
+        if (!json_u64(saved, "denied_since", &reader->denied_since) && json_flag(saved, "got_replacement"))
+                reader->denied_since = 1; /* Releases up to 0.6.0 saved only that there was an earlier version. */
         if (reader->given_len == 0)
                 remove_reader(r, c, (unsigned)(reader - r->items));
         return whole;

@@ -32,10 +32,10 @@ int readers_give(struct readers *r, struct consumers *c, uint64_t version, uid_t
 bool readers_give_to_output(struct readers *r, uint64_t version); /* Return: true the first time. */
 void readers_lose_name(struct readers *r, struct consumers *c, const struct consumer *who);
 int readers_ack(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id, bool *ret_first);
-/* The consumer must have been given the version. Return: false if it has had its replacement (LEASES.md, rule 15). */
+/* The consumer must have been given the version. Return: false if its denial asks for no replacement (LEASES.md, rule 15). */
 bool readers_deny(struct readers *r, const struct consumers *c, uint64_t version, uid_t uid, const char *id);
 bool readers_anyone_denies(const struct readers *r, uint64_t version);
-void readers_note_replacement(struct readers *r);
+bool readers_is_refused(const struct readers *r, uint64_t version);
 /* Return: false if the consumer was not given the version, or has acknowledged a later one. */
 bool readers_hold(struct readers *r, struct consumers *c, uint64_t version, const struct peer *peer, const char *id,
                   uint64_t until_usec);

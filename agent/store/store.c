@@ -120,6 +120,7 @@ struct store *store_new(void)
         st->by_path.compare = compare_paths;
         st->consumers = consumers_new();
         st->holds = json_object();
+        st->unconfirmed = json_object();
         return st;
 }
 
@@ -139,6 +140,7 @@ struct store *store_free(struct store *st)
         mem_free(st->by_path.items);
         consumers_free(st->consumers);
         json_decref(st->holds);
+        json_decref(st->unconfirmed);
         mem_free(st->subscribers);
         return mem_free(st);
 }

@@ -115,7 +115,7 @@ bool store_all_moved_on(const struct store_secret *s, uint64_t replaced);
 bool store_anyone_acked(const struct store_secret *s, uint64_t version);
 /* Is there a `denied` reject that asks for a replacement, and that its consumer has not withdrawn by acknowledging? */
 bool store_anyone_denies(const struct store_secret *s, uint64_t version);
-void store_note_replacement(struct store_secret *s); /* The current version is being replaced because of those rejects. */
+bool store_is_refused(const struct store_secret *s, uint64_t version); /* A consumer denies it, and it works for no other. */
 uint64_t store_kept_until(const struct store_secret *s, uint64_t version); /* CLOCK_BOOTTIME: by store_keep(); 0: by nobody */
 /* new: ["uid/ID", ...]: the consumers that keep a version at now_usec. or_connected adds those that watch and have not moved on. */
 json_t *store_users(const struct store_secret *s, uint64_t version, uint64_t now_usec, bool or_connected);

@@ -40,6 +40,7 @@ struct store {
         size_t mounts_len;
         struct consumers *consumers;
         json_t *holds; /* snapshot key -> {holder: true} */
+        json_t *unconfirmed; /* secret name -> snapshot; see holds_note_unconfirmed() */
         size_t watchers;
         struct subscriber *subscribers;
         size_t subscribers_len;

@@ -205,9 +205,9 @@ bool store_anyone_denies(const struct store_secret *s, uint64_t version)
         return readers_anyone_denies(&s->readers, version);
 }
 
-void store_note_replacement(struct store_secret *s)
+bool store_is_refused(const struct store_secret *s, uint64_t version)
 {
-        readers_note_replacement(&s->readers);
+        return readers_is_refused(&s->readers, version);
 }
 
 uint64_t store_kept_until(const struct store_secret *s, uint64_t version)

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "agent/config/config_flags.h"
 #include "agent/proxy/proxy.h"
 #include "agent/store/policy.h"
 #include "agent/store/store.h"
@@ -264,6 +265,59 @@ static void rule_that_was_removed_while_the_agent_was_stopped_ends_its_lease(voi
         configure(OTHERS, "");
         restart_after(SIGKILL);
         assert_int_equal(world_live(), 0);
+        (void)state;
+}
+
+static void restart_open_proxy(const char *more)
+{
+        cleanup_free char *text = mem_printf("listener \"unix\" { address = \"%s/sock\" }\ncache { }\n"
+                                             "api_proxy { use_auto_auth_token = true }\n%s",
+                                             world.dir, more);
+
+        if (world.running)
+                world_kill();
+        world_config(text);
+        config_flags_set(&(struct config_flags){.compat = true});
+        world_start();
+        world_run_for(60);
+        config_flags_set(&(struct config_flags){0});
+}
+
+static const char *health(void)
+{
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+        const char *status;
+
+        (void)control->health(NULL, &status, arg);
+        return status;
+}
+
+static void expect_lease_to_expire_after(const char *mistake)
+{
+        world.lease_s = 600;
+        restart_open_proxy("");
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/1");
+        restart_open_proxy(mistake);
+        assert_int_equal(get(ALICE, DB).status, 403);
+        restart_open_proxy(mistake);
+        assert_int_equal(world_live(), 1);
+        assert_string_equal(health(), "degraded");
+        world_run_for(600);
+        assert_int_equal(world_live(), 0);
+        assert_int_equal(world_asked(REVOKE), 0);
+}
+
+static void open_proxy_that_is_ignored_revokes_nothing(void **state)
+{
+        expect_lease_to_expire_after("secret \"s\" {\n path = \"" KV "\"\n allow { user = \"1002\" }\n}\n");
+        assert_string_equal(health(), "ok");
+        (void)state;
+}
+
+static void open_proxy_that_is_closed_revokes_nothing(void **state)
+{
+        expect_lease_to_expire_after("proxy = \"\"\n");
         (void)state;
 }
 
@@ -1121,6 +1175,8 @@ int main(void)
                 T(after_a_crash_one_reader_cannot_revoke_for_all),
                 T(lost_record_costs_no_reader_its_lease),
                 T(rule_that_was_removed_while_the_agent_was_stopped_ends_its_lease),
+                T(open_proxy_that_is_ignored_revokes_nothing),
+                T(open_proxy_that_is_closed_revokes_nothing),
                 T(replaced_token_lives_as_long_as_a_lease_that_was_handed_out),
                 T(lease_that_vault_has_lost_is_replaced_by_the_next_read),
                 T(rule_10_lease_whose_user_was_dropped_is_not_offered),

@@ -192,7 +192,7 @@ static void rule_10_only_the_missing_destination_gets_a_new_lease(void **state)
         world_run_for(60);
         assert_file("other", other);
         assert_int_equal(world.leases, 3);
-        assert_int_equal(world_live(), 2);
+        assert_int_equal(world_live(), 3); /* No action tells the reader of the deleted file. */
         assert_int_equal(world.logins, 1);
         (void)state;
 }
@@ -207,7 +207,7 @@ static void rule_10_missing_destination_gets_nested_saved_leases_during_an_outag
         world.node[1].hangs = world.away = false;
         world_run_for(180);
         assert_int_equal(world.leases, 4);
-        assert_int_equal(world_live(), 2);
+        assert_int_equal(world_live(), 4);
         (void)state;
 }
 

@@ -433,8 +433,8 @@ static void rule_16_revocation_is_tried_until_the_end_and_no_longer(void **state
         (void)state;
 }
 
-/* A user dropped by hand: the lease lives; a second `denied` replaces it once. */
-static void reject_of_a_living_lease_replaces_it_once(void **state)
+/* A user dropped by hand: the lease lives; a second `denied` replaces it. */
+static void reject_of_a_living_lease_replaces_it_with_a_back_off(void **state)
 {
         struct sim *s = sim_new(.lease_s = 3600, .no_consumer = true);
 
@@ -443,7 +443,7 @@ static void reject_of_a_living_lease_replaces_it_once(void **state)
                 sim_reject(s, true);
                 sim_run_for(s, 2);
         }
-        assert_int_equal(sim_count(s, LIFE_MINT), 2); /* nobody has acknowledged: once and not again */
+        assert_int_equal(sim_count(s, LIFE_MINT), 4); /* At once, then after 40 s and after 80 s more. */
         assert_in_range(sim_count(s, LIFE_LOOK_UP), 2, 110);
         sim_free(s);
         (void)state;
@@ -477,7 +477,7 @@ int main(void)
                 cmocka_unit_test(rule_16_refused_revocation_holds_nothing_back),
                 cmocka_unit_test(rule_16_failed_revocation_is_tried_again),
                 cmocka_unit_test(rule_16_revocation_is_tried_until_the_end_and_no_longer),
-                cmocka_unit_test(reject_of_a_living_lease_replaces_it_once),
+                cmocka_unit_test(reject_of_a_living_lease_replaces_it_with_a_back_off),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

@@ -96,6 +96,7 @@ static struct life_config any_config(void)
                 .mints = any_flag(),
                 .writes = any_flag(),
                 .has_refresh = any_flag(),
+                .keeps_overlap = any_flag(),
                 .renew_at = any_renew_at(),
                 .lease_threshold = Frama_C_float_interval(0.1F, 0.9F), /* ask() adds 0 */
         };
@@ -317,6 +318,7 @@ static struct lease any_lease(struct token *t)
                 .held = any_flag(),
                 .unnamed = any_flag(),
                 .revoke_refused = any_flag(),
+                .evidence = {any_flag(), any_flag(), any_flag()},
                 .revoke_usec = any_usec(),
                 .revoke_backoff = any_backoff(),
                 .replaced_usec = any_usec(),
@@ -352,6 +354,8 @@ static void any_life(struct life *l, struct bucket *b, struct token *t, bool has
                 .ttl_usec = any(0, ANSWER_MAX),
                 .in_flight_number = any(0, VERSIONS_MAX),
                 .denied_usec = any_usec(),
+                .last_denied_usec = any_usec(),
+                .denial_retry_usec = any_usec(),
                 .reject_look_up_usec = any_usec(),
                 .kind = any_int(KIND_STATIC, KIND_CERTIFICATE),
                 .wish = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED),
@@ -369,7 +373,7 @@ static void any_life(struct life *l, struct bucket *b, struct token *t, bool has
                 .denied_again = any_flag(),
                 .no_look_ups = any_flag(),
                 .lost_unwanted = any_flag(),
-                .spent_unacked = any_flag(),
+                .denial_retries = any_int(0, 5),
         };
         if (has_current)
                 l->current = any_lease(t);
@@ -411,7 +415,7 @@ static void disturb(struct life *l, struct token *t, struct instant now)
         uint64_t number = any_usec(), usec = any_usec();
         enum life_why why = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED);
 
-        switch (any_int(0, 24)) {
+        switch (any_int(0, 28)) {
         case 0: life_lost(l, why); break;
         case 1: life_dropped(l, number); break;
         case 2: life_stale(l); break;
@@ -441,6 +445,10 @@ static void disturb(struct life *l, struct token *t, struct instant now)
         case 21: life_on_retired(l, now); break;
         case 22: life_on_abandoned(l); break;
         case 23: life_on_broken(l); break;
+        case 24: life_on_request(l, now); break;
+        case 25: life_withdraw_request(l); break;
+        case 26: life_on_unconfirmed(l, number); break;
+        case 27: life_on_closed(l, number); break;
         default: life_adopt_current(l, now, &saved); break;
         }
 }
@@ -457,6 +465,13 @@ static void ask(struct life *l, struct instant now)
         life_wish_wait_usec(l, now);
         life_urgent_usec(l, now);
         life_find(l, any_usec());
+        life_needs_version(l, now);
+        life_is_denied(l, now);
+        if (l->replaced_len > 0) {
+                life_revocation(l, &l->replaced[0]);
+                life_lets_expire(l, &l->replaced[0]);
+                revocation_decide(&l->replaced[0], any_flag());
+        }
         l->config.lease_threshold = 0;
         life_next(l, now);
         life_begin(l, now, &action);

@@ -1,0 +1,87 @@
+/* agent/keeper/keeper_evidence.c: finds out who may still use a secret's leases, and passes that to its struct life. */
+#include "agent/keeper/keeper.h"
+
+#include <string.h>
+
+#include "agent/rules/snapshot.h"
+#include "agent/store/holds.h"
+#include "common/mem.h"
+
+/* The replaced leases come first. Return: borrowed; NULL after the last. */
+static const struct lease *lease_at(const struct keeper *k, size_t i)
+{
+        if (i < k->life.replaced_len)
+                return &k->life.replaced[i];
+        return i == k->life.replaced_len && k->life.has_current && *k->life.current.id != '\0' ? &k->life.current
+                                                                                               : NULL;
+}
+
+bool keeper_take_unconfirmed(struct keeper *k)
+{
+        bool may_take = lease_at(k, 0) && k->state < KEEPER_SUPERSEDED;
+        cleanup_json json_t *snapshot = may_take ? holds_take_unconfirmed(k->all->ctx.store, k->name) : NULL;
+        const struct lease *lease;
+
+        if (!snapshot || !k->life.config.keeps_overlap)
+                return false;
+        for (size_t i = 0; (lease = lease_at(k, i)); i++) {
+                cleanup_free char *key = snapshot_key(k->name, lease->number);
+
+                if (json_object_get(snapshot, key))
+                        life_on_unconfirmed(&k->life, lease->number);
+        }
+        return true;
+}
+
+/* A closed template is never rendered, so it is unknown which secrets its file has. */
+bool keeper_note_closed_outputs(struct keeper *k)
+{
+        const struct config *c = k->all->config;
+        const struct lease *lease;
+
+        if (!(c->has_closed_template || c->has_misspelt_block) || !lease_at(k, 0) || k->origin == ORIGIN_PROXY)
+                return false;
+        for (size_t i = 0; (lease = lease_at(k, i)); i++)
+                if (!k->secret || store_read_by_output(k->secret, lease->number))
+                        life_on_closed(&k->life, lease->number);
+        return true;
+}
+
+/* The proxy releases its leases one by one, by its own rules. */
+void keeper_note_removal(struct keeper *k, struct instant now)
+{
+        const struct lease *lease;
+
+        if (k->origin == ORIGIN_PROXY)
+                return;
+        if (config_is_whole(k->all->config))
+                life_on_request(&k->life, now);
+        for (size_t i = 0; !config_is_whole(k->all->config) && (lease = lease_at(k, i)); i++)
+                life_on_closed(&k->life, lease->number);
+}
+
+static bool has_other_record(const struct keeper *k, const char *id, const struct lease *except)
+{
+        const struct lease *lease;
+
+        for (size_t i = 0; (lease = lease_at(k, i)); i++)
+                if (lease != except && strcmp(lease->id, id) == 0)
+                        return true;
+        return false;
+}
+
+bool keeper_shares_lease(const struct keeper *k, const struct lease *lease)
+{
+        for (const struct keeper *other = k->all->first; other; other = other->next)
+                if (has_other_record(other, lease->id, lease))
+                        return true;
+        return false;
+}
+
+/* Without a current version, a replaced lease that is still valid is better than nothing. */
+bool keeper_has_had(const struct keeper *k, const char *id)
+{
+        if (!id || *id == '\0')
+                return false;
+        return k->life.has_current ? has_other_record(k, id, NULL) : k->gone_lease && strcmp(k->gone_lease, id) == 0;
+}

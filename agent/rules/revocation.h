@@ -1,0 +1,20 @@
+/*
+ * agent/rules/revocation.h: whether a replaced lease is revoked or left to expire (LEASES.md, "Revoke only on evidence"). Pure.
+ *
+ * This also decides for tokens. A lease that is left to expire keeps its claim (token_claim.h), so its token is not revoked.
+ */
+#ifndef AGENT_REVOCATION_H
+#define AGENT_REVOCATION_H
+
+#include "agent/rules/lease.h"
+
+enum revocation_verdict {
+        REVOCATION_JUSTIFIED,   /* The lease is revoked once nothing holds it and its grace period has passed. */
+        REVOCATION_UNCONFIRMED, /* It expires, because a program may still use it. */
+        REVOCATION_CLOSED,      /* It expires, because the agent itself has cut off a program that may use it. */
+};
+
+/* has_grace_limit: the user has chosen the grace period as the time within which every reader must switch. */
+enum revocation_verdict revocation_decide(const struct lease *lease, bool has_grace_limit);
+
+#endif
