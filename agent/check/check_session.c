@@ -93,12 +93,12 @@ static void on_response(const struct vault_reply *reply, void *arg)
         wake(s);
 }
 
-int check_session_send(struct check_session *s, struct vault_request *request, const struct mount *mount, link_fn fn,
-                       void *arg)
+static int send_if_harmless(struct check_session *s, struct vault_request *request, bool is_harmless, link_fn fn,
+                            void *arg)
 {
         struct link_call *call;
 
-        if (s->error || !changes_nothing(request, mount)) {
+        if (s->error || !is_harmless) {
                 vault_request_done(request);
                 return s->error ? -ENOTCONN : -EPERM;
         }
@@ -113,6 +113,17 @@ int check_session_send(struct check_session *s, struct vault_request *request, c
                 return 0;
         check_note(s->row, CHECK_FAILS, "the check is incomplete: %s", s->error);
         return -ENOTCONN;
+}
+
+int check_session_send(struct check_session *s, struct vault_request *request, const struct mount *mount, link_fn fn,
+                       void *arg)
+{
+        return send_if_harmless(s, request, changes_nothing(request, mount), fn, arg);
+}
+
+int check_session_scan(struct check_session *s, struct vault_request *request, link_fn fn, void *arg)
+{
+        return send_if_harmless(s, request, strcmp(request->method, "GET") == 0, fn, arg);
 }
 
 /* The default policy grants the endpoint only in the token's own namespace. */

@@ -22,6 +22,8 @@ const char *check_session_error(const struct check_session *s); /* Why no more r
  * Returns 0 after calling fn; -EPERM if the request could change something in Vault; -ENOTCONN with check_session_error().
  */
 int check_session_send(struct check_session *s, struct vault_request *request, const struct mount *mount, link_fn fn, void *arg);
+/* The same for a request of a trust bundle's scan, which only lists and reads issuers. */
+int check_session_scan(struct check_session *s, struct vault_request *request, link_fn fn, void *arg);
 /* Sends body to CHECK_CAPABILITIES in the login's namespace, and returns as check_session_send() does. */
 int check_session_capabilities(struct check_session *s, const struct secret *body, link_fn fn, void *arg);
 

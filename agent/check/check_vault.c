@@ -239,7 +239,9 @@ static void fail(struct attempt *a, const struct vault_reply *reply, const char 
 {
         cleanup_free char *path = policy_path(a);
 
-        if (reply->outcome == VAULT_FORBIDDEN && !strstr(reply->error, "invalid token"))
+        if (a->fetch.bundle) /* The error names the rule or the issuer. */
+                conclude(a, CHECK_FAILS, mem_printf("the trust bundle of %s cannot be built", path), mem_strdup(error));
+        else if (reply->outcome == VAULT_FORBIDDEN && !strstr(reply->error, "invalid token"))
                 conclude(a, CHECK_FAILS, missing_rule(a->of.config, path, capability_for(a->fetch.spec)), NULL);
         else if (reply->outcome == VAULT_NOT_FOUND)
                 conclude(a, CHECK_FAILS, mem_printf("there is no secret at %s", path), NULL);
@@ -342,7 +344,8 @@ static void step(struct check_vault *v, struct attempt *a)
                 vault_request_mount(&request, a->fetch.spec->path);
                 r = check_session_send(v->session, &request, NULL, on_mount, a);
         } else if (fetch_build(&a->fetch, &a->of, &request, &error) == 0) {
-                r = check_session_send(v->session, &request, mount, on_secret, a);
+                r = a->fetch.bundle ? check_session_scan(v->session, &request, on_secret, a)
+                                    : check_session_send(v->session, &request, mount, on_secret, a);
         }
         if (r == -EPERM)
                 predict(v, a, mount);
@@ -373,7 +376,7 @@ const struct check_secret *check_vault_secret(struct check_vault *v, const struc
         v->entries = e;
         name_map_put(v->by_identity, e->identity, e);
         a.result = &e->secret;
-        for (unsigned i = 0; i < STEPS_MAX && !a.is_done; i++)
+        for (unsigned i = 0; (i < STEPS_MAX || a.fetch.bundle) && !a.is_done; i++) /* A scan has its own limits. */
                 step(v, &a);
         return &e->secret;
 }

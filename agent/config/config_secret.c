@@ -11,6 +11,8 @@
 #include "common/mem.h"
 #include "common/parse.h"
 
+#define BUNDLE_FORMAT "ca-bundle"
+
 static void read_key_type(struct config_reader *r, const struct hcl_node *value, void *field)
 {
         int i = config_read_choice(r, value, key_type_texts, KEY_TYPES);
@@ -37,6 +39,23 @@ static void read_on_delete(struct config_reader *r, const struct hcl_node *value
         static const char *const names[] = {"keep", "remove"};
 
         *(bool *)field = config_read_choice(r, value, names, array_len(names)) == 1;
+}
+
+/* The value is only checked here, because file blocks that precede the key depend on it too. */
+static void check_format(struct config_reader *r, const struct hcl_node *value, void *unused)
+{
+        (void)unused;
+        if (value->type != HCL_STRING || strcmp(value->text, BUNDLE_FORMAT) != 0)
+                config_error(r, value,
+                             "the only \"format\" of a secret is \"" BUNDLE_FORMAT
+                             "\"; the format of a file belongs in its file block");
+}
+
+static bool is_bundle(const struct hcl_node *body)
+{
+        const struct hcl_node *format = config_member(body, "format");
+
+        return format != body && format->type == HCL_STRING && strcmp(format->text, BUNDLE_FORMAT) == 0;
 }
 
 static void read_allow_user(struct config_reader *r, const struct hcl_node *value, void *field)
@@ -128,6 +147,7 @@ struct reading {
 
 static const struct config_key secret_keys[] = {
         COMMON_KEYS,
+        {"format", CONFIG_KEY_BUILT, check_format, 0, NULL},
         {"on_delete", CONFIG_KEY_BUILT, read_on_delete, AT(remove_deleted), NULL},
         {"parameters", CONFIG_KEY_BUILT, config_read_parameters, AT(spec.parameters), NULL},
 };
@@ -235,6 +255,24 @@ static void check_certificate(struct config_reader *r, const struct hcl_node *bo
                              "%s: ttl must be a whole number of seconds, at most 10 years; correct it", title);
 }
 
+static void check_bundle(struct config_reader *r, const struct hcl_node *body, const char *title,
+                         const struct config_secret *s)
+{
+        const char *last = strrchr(s->spec.path, '/');
+
+        if (!last || strcmp(last, SPEC_BUNDLE_SUFFIX) != 0 || strstr(s->spec.path, "?version="))
+                config_error(r, config_member(body, "path"),
+                             "%s: the path of a trust bundle must be MOUNT" SPEC_BUNDLE_SUFFIX
+                             "; write it like pki" SPEC_BUNDLE_SUFFIX,
+                             title);
+        if (s->spec.parameters)
+                config_error(r, config_member(body, "parameters"), "%s: a trust bundle has no parameters; remove them",
+                             title);
+        if (s->remove_deleted)
+                config_error(r, config_member(body, "on_delete"),
+                             "%s: a trust bundle is kept when its last issuer is deleted; remove on_delete", title);
+}
+
 static void check_durations(struct config_reader *r, const struct hcl_node *body, const char *title,
                             const struct config_secret *s)
 {
@@ -251,6 +289,24 @@ static void check_durations(struct config_reader *r, const struct hcl_node *body
                             "%s: mint_burst = 1 leaves no reserve, so a rotation can delay the replacement of "
                             "a lost lease; use 2 or more",
                             title);
+}
+
+static void check_request(struct config_reader *r, const struct hcl_node *body, const char *title,
+                          const struct config_secret *s)
+{
+        const char *example = s->spec.bundle ? "pki" SPEC_BUNDLE_SUFFIX : "database/creds/ROLE";
+
+        if (!s->spec.path) {
+                config_error(r, body, "%s has no path; add path = \"%s\"", title,
+                             s->spec.certificate ? "pki/sign/ROLE" : example);
+                return;
+        }
+        if (!check_api_path(r, config_member(body, "path"), title, "path", s->spec.path))
+                return;
+        if (s->spec.certificate)
+                check_certificate(r, body, title, s);
+        else if (s->spec.bundle)
+                check_bundle(r, body, title, s);
 }
 
 static bool is_secret_name(const char *name)
@@ -303,6 +359,7 @@ static void read_secret_body(struct config_reader *r, const char *label, const s
         s->name = mem_strdup(label);
         s->where = config_where(body);
         s->spec.certificate = is_certificate ? &reading.certificate : NULL;
+        s->spec.bundle = !is_certificate && is_bundle(body);
         config_read_members(r, body, is_certificate ? &certificate_schema : &secret_schema, title, &reading);
         if (is_certificate) {
                 s->spec.certificate = mem_new(sizeof(reading.certificate));
@@ -310,11 +367,7 @@ static void read_secret_body(struct config_reader *r, const char *label, const s
         }
         s->has_refresh = config_member(body, "refresh") != body;
         check_durations(r, body, title, s);
-        if (!s->spec.path)
-                config_error(r, body, "%s has no path; add path = \"%s\"", title,
-                             is_certificate ? "pki/sign/ROLE" : "database/creds/ROLE");
-        else if (check_api_path(r, config_member(body, "path"), title, "path", s->spec.path) && is_certificate)
-                check_certificate(r, body, title, s);
+        check_request(r, body, title, s);
         is_token = s->spec.path && spec_gives_token(&s->spec);
         enter_namespace(r, body, title, &reading);
         if (s->spec.path && !is_certificate && (is_token || spec_gives_token(&s->spec)))

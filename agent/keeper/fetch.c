@@ -7,6 +7,7 @@
 #include "agent/config/config.h"
 #include "agent/config/config_namespace.h"
 #include "agent/login/entrance.h"
+#include "agent/pki/ca_bundle.h"
 #include "agent/pki/keymaker.h"
 #include "agent/pki/keypair.h"
 #include "agent/rules/token.h"
@@ -70,6 +71,8 @@ enum fetch_step fetch_begin(struct fetch *f, const struct fetch_secret *s)
         enum mounts_turn turn;
 
         f->spec = spec_copy(&s->cfg->spec);
+        if (f->spec->bundle && !f->bundle)
+                f->bundle = ca_bundle_new();
         if (source->asks_mount && f->mount == FETCH_MOUNT_SUSPECT)
                 return FETCH_LOOK_UP;
         if (!source->asks_mount || mount_of(f, s))
@@ -105,6 +108,7 @@ int fetch_build(const struct fetch *f, const struct fetch_secret *s, struct vaul
         const struct source_question question = {.spec = f->spec,
                                                  .key = f->key,
                                                  .mount = mount_for_source(f, s),
+                                                 .bundle = f->bundle,
                                                  .may_be_empty = s->cfg->origin == ORIGIN_IMPLICIT && !has_data};
         const struct source *source = source_of(f->spec);
 
@@ -124,6 +128,9 @@ void fetch_end(struct fetch *f, struct mounts *mounts)
         f->key_job = NULL;
         f->key = keypair_free(f->key);
         f->spec = spec_free(f->spec);
+        if (!f->continues)
+                f->bundle = ca_bundle_free(f->bundle);
+        f->continues = false;
 }
 
 void fetch_detour(struct fetch *f, uint64_t *retry_usec)
@@ -148,6 +155,8 @@ bool fetch_wake(struct fetch *f)
 void fetch_on_parameters(struct fetch *f)
 {
         f->tries_config = false;
+        if (!f->spec) /* Otherwise the scan ends with the request in flight, whose response is unwanted. */
+                f->bundle = ca_bundle_free(f->bundle);
         fetch_end_detour(f);
         if (f->mount == FETCH_MOUNT_SUSPECT)
                 f->mount = FETCH_MOUNT_SETTLED;
@@ -277,11 +286,16 @@ char *fetch_redact(const struct fetch *f, const struct auth *auth, const char *m
 static struct fetch_result read_content(const struct fetch *f, const struct fetch_secret *s,
                                         const struct vault_reply *reply)
 {
-        const struct source_answer answer = {
-                .name = s->name, .spec = f->spec, .reply = reply, .key = f->key, .mount = mount_for_source(f, s)};
+        const struct source_answer answer = {.name = s->name,
+                                             .spec = f->spec,
+                                             .reply = reply,
+                                             .key = f->key,
+                                             .mount = mount_for_source(f, s),
+                                             .bundle = f->bundle};
         struct fetch_result r = {.outcome = FETCH_UNUSABLE,
                                  .content.grant = {.id = reply->lease_id, .token = s->token},
                                  .is_absent = says_absent(f, reply)};
+        int status = 0;
 
         if (r.is_absent) {
                 r.content.kind = KIND_STATIC;
@@ -294,9 +308,13 @@ static struct fetch_result read_content(const struct fetch *f, const struct fetc
                                                    field)
                                       : mem_strdup("it has no data");
                 return r;
-        } else if (source_of(f->spec)->read(&answer, &r.content, &r.error) < 0) {
-                return r;
+        } else {
+                status = source_of(f->spec)->read(&answer, &r.content, &r.error);
         }
+        if (status < 0)
+                return r;
+        if (status == SOURCE_INCOMPLETE)
+                return (struct fetch_result){.outcome = FETCH_AGAIN};
         r.outcome =
                 r.content.kind == KIND_STATIC && has_same_content(f, s, r.content.data) ? FETCH_SAME : FETCH_CONTENT;
         return r;
@@ -348,6 +366,19 @@ static char *explain_path(const struct fetch *f, const struct fetch_secret *s, c
         return buf_take(&text);
 }
 
+/* Return: new: the error of a 403 or 404 during a scan. A PKI mount lists its issuers for anybody, so no rule is missing there. */
+static char *explain_scan(const struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply)
+{
+        cleanup_free char *path = source_bundle_issuer_path(f->spec, "+"), *rule = config_policy_path(s->config, path);
+        cleanup_free char *error = fetch_redact(f, s->auth, reply->error);
+
+        if (!ca_bundle_next(f->bundle))
+                return mem_printf("%s: %s; check that path names a PKI mount", f->spec->path, error);
+        if (reply->outcome == VAULT_NOT_FOUND)
+                return mem_printf("issuer %s: %s", ca_bundle_next(f->bundle), error);
+        return mem_printf("%s; the token's policy needs path \"%s\" { capabilities = [\"read\"] }", error, rule);
+}
+
 /* Return: new: the error, with the path or the setting that probably causes it. */
 static char *explain(const struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply)
 {
@@ -355,7 +386,7 @@ static char *explain(const struct fetch *f, const struct fetch_secret *s, const 
 
         if (reply->outcome == VAULT_NOT_FOUND ||
             (reply->outcome == VAULT_FORBIDDEN && !strstr(reply->error, "invalid token")))
-                return explain_path(f, s, reply);
+                return f->bundle ? explain_scan(f, s, reply) : explain_path(f, s, reply);
         if (spec && spec->certificate && reply->outcome == VAULT_REFUSED &&
             (strstr(reply->error, "requires keys of type") || strstr(reply->error, "-bit key")))
                 return mem_printf(
@@ -413,6 +444,8 @@ static struct fetch_result on_failure(struct fetch *f, const struct fetch_secret
         bool is_wanted = fetch_is_wanted(f, s->cfg), had_settings = is_wanted && serves_settings(f, s);
         bool was_fallback = f->tries_config;
 
+        if (is_wanted && f->bundle && source_bundle_issuer_is_deleted(reply) && ca_bundle_restart(f->bundle))
+                return (struct fetch_result){.outcome = FETCH_AGAIN};
         f->tries_config = is_absent && had_settings && !was_fallback;
         if (f->tries_config) /* There is still no such secret, which is not an error. */
                 return (struct fetch_result){.outcome = FETCH_AGAIN};
@@ -430,5 +463,6 @@ struct fetch_result fetch_on_response(struct fetch *f, const struct fetch_secret
 
         if (f->mount == FETCH_MOUNT_FRESH)
                 f->mount = FETCH_MOUNT_SETTLED;
+        f->continues = f->bundle && r.outcome == FETCH_AGAIN;
         return r;
 }

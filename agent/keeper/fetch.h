@@ -9,6 +9,7 @@
 #include "agent/keeper/source.h"
 
 struct auth;
+struct ca_bundle;
 struct config_secret;
 struct key_job;
 struct keymaker;
@@ -26,10 +27,12 @@ struct fetch { /* All zero at first. Only fetch.c writes it. */
         struct spec *spec;       /* what the attempt in progress requests; NULL: there is none */
         struct keypair *key;     /* if its source needs one */
         struct key_job *key_job; /* the key is being generated */
+        struct ca_bundle *bundle; /* the scan of a trust bundle, which takes one attempt for each request */
         uint64_t detour_usec;    /* the back-off to return to if a mount recheck or the other meaning of "config" does not help */
         unsigned hidden_epoch;   /* 1 + the epoch of the mounts in which the lookup was denied; 0: never */
         enum fetch_mount mount : 8;
         bool tries_config; /* the next read of MOUNT/config is of the KV engine's settings */
+        bool continues;    /* the next attempt continues the scan; any other end of an attempt discards it */
 };
 
 struct fetch_secret { /* What a fetch needs to know of its secret. All is borrowed. */

@@ -13,11 +13,12 @@
 #define TEMPORARY_MAX_USEC (USEC_PER_SEC * 36 * 3600)
 
 static const struct source *const sources[] = {
-        &source_sign,  /* a certificate, of .../sign/ROLE */
-        &source_issue, /* a certificate, of .../issue/ROLE */
-        &source_write, /* with parameters */
-        &source_list,  /* the names below a path */
-        &source_read,  /* last: it takes what nobody else does */
+        &source_bundle, /* the issuers of a PKI mount */
+        &source_sign,   /* a certificate, of .../sign/ROLE */
+        &source_issue,  /* a certificate, of .../issue/ROLE */
+        &source_write,  /* with parameters */
+        &source_list,   /* the names below a path */
+        &source_read,   /* last: it takes what nobody else does */
 };
 
 const struct source *source_of(const struct spec *spec)

@@ -12,6 +12,9 @@
 #include "agent/vault/spec.h"
 #include "agent/vault/vault_api.h"
 
+#define SOURCE_INCOMPLETE 1
+
+struct ca_bundle;
 struct keypair;
 struct mount;
 struct secret;
@@ -20,6 +23,7 @@ struct source_question { /* all borrowed */
         const struct spec *spec;
         const struct keypair *key;  /* NULL unless needs_key */
         const struct mount *mount;  /* NULL unless asks_mount */
+        const struct ca_bundle *bundle; /* NULL unless spec->bundle */
         bool may_be_empty;          /* a write that returns no data counts as a success */
 };
 
@@ -29,6 +33,7 @@ struct source_answer { /* all borrowed */
         const struct vault_reply *reply; /* VAULT_OK, with data */
         const struct keypair *key;       /* NULL: none was needed */
         const struct mount *mount;       /* NULL: not asked about */
+        struct ca_bundle *bundle;        /* NULL unless spec->bundle */
 };
 
 struct source_content {
@@ -46,7 +51,10 @@ struct source {
         bool (*takes)(const struct spec *spec); /* the first source that does is the spec's; NULL: the last one */
         /* ret: vault_request_done() it. -errno and ret_error (new): it cannot be asked at all */
         int (*build)(const struct source_question *question, struct vault_request *ret, char **ret_error);
-        /* -errno and ret_error (new, names no value): the answer cannot be used, and nothing in ret is new */
+        /*
+         * -errno and ret_error (new, names no value): the answer cannot be used, and nothing in ret is new.
+         * SOURCE_INCOMPLETE: there is no content yet, and build() has another request.
+         */
         int (*read)(const struct source_answer *answer, struct source_content *ret, char **ret_error);
         /* is it the same content? NULL: it is always new. mount: NULL: not known */
         bool (*same)(const struct mount *mount, const struct secret *a, const struct secret *b);
@@ -62,6 +70,9 @@ const struct source *source_of(const struct spec *spec); /* static */
 /* For read(): the grant and the kind of what may have a lease. -ETIME: it may have ended before it came. */
 int source_take_lease(const struct source_answer *answer, struct source_content *ret, char **ret_error);
 
-extern const struct source source_read, source_list, source_write, source_sign, source_issue;
+char *source_bundle_issuer_path(const struct spec *spec, const char *id); /* new: MOUNT/issuer/ID */
+bool source_bundle_issuer_is_deleted(const struct vault_reply *reply);    /* reply: to a read of that path */
+
+extern const struct source source_read, source_list, source_write, source_sign, source_issue, source_bundle;
 
 #endif

@@ -68,6 +68,7 @@ struct spec *spec_copy(const struct spec *s)
                 copy->parameters = secret_new_from(secret_bytes(s->parameters), secret_len(s->parameters));
         copy->list = s->list;
         copy->optional = s->optional;
+        copy->bundle = s->bundle;
         return copy;
 }
 
@@ -145,6 +146,7 @@ char *spec_identity(const struct spec *s)
         if (s->list)
                 buf_str(&b, ",\"list\":true");
         add_flag(&b, "optional", s->optional);
+        add_flag(&b, "bundle", s->bundle);
         buf_char(&b, '}');
         return buf_take(&b);
 }
@@ -209,6 +211,7 @@ struct spec *spec_parse(const char *identity)
         }
         s->list = json_flag(top, "list");
         s->optional = json_flag(top, "optional");
+        s->bundle = json_flag(top, "bundle");
         return s;
 }
 
@@ -230,7 +233,7 @@ bool spec_parameter(const struct spec *s, const char *name, struct json_text *re
 
 bool spec_is_read(const struct spec *s)
 {
-        return !s->certificate && !s->parameters && !s->list;
+        return !s->certificate && !s->parameters && !s->list && !s->bundle;
 }
 
 /* auth/MOUNT/login, auth/MOUNT/login/NAME, what makes tokens, and what tells the agent's own. Where another path does, its answer is refused. */

@@ -29,9 +29,11 @@ struct spec {
         struct secret *parameters;            /* a JSON object, compact, keys sorted: sent by POST; NULL: it is read */
         bool list;                            /* the names below path are wanted */
         bool optional;                        /* a read for which "not found" is a result: its content is then SPEC_ABSENT */
+        bool bundle;                          /* a trust bundle of a PKI mount; path ends in SPEC_BUNDLE_SUFFIX */
 };
 
-#define SPEC_ABSENT "{\"leasekeeper:absent\":true}"
+#define SPEC_ABSENT        "{\"leasekeeper:absent\":true}"
+#define SPEC_BUNDLE_SUFFIX "/issuers"
 
 struct spec *spec_copy(const struct spec *s); /* new */
 struct spec *spec_free(struct spec *s);       /* takes NULL */

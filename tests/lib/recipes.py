@@ -11,8 +11,12 @@ def read(path):
         return f.read()
 
 
-def block(heading, language):
-    """Return: what stands in the first block of that kind in a section."""
+def blocks(heading, language):
+    """Return the text of each code block of that language in a section, including those in lists and subsections."""
     page = read(os.path.join(TOP, "docs", "RECIPES.md"))
     section = re.search(rf"^## {heading}\n(.*?)(?=^## |\Z)", page, re.M | re.S).group(1)
-    return re.search(rf"^```{language}\n(.*?)^```$", section, re.M | re.S).group(1)
+    return re.findall(rf"^ *```{language}\n(.*?)^ *```$", section, re.M | re.S)
+
+
+def block(heading, language):
+    return blocks(heading, language)[0]

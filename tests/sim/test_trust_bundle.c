@@ -1,0 +1,344 @@
+/* tests/sim/test_trust_bundle.c: a trust bundle is published only when it is complete, whatever happens during its scan. */
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+#include <openssl/pem.h>
+
+#include "agent/store/store.h"
+#include "common/log.h"
+#include "common/mem.h"
+#include "common/secret.h"
+#include "tests/sim/world.h"
+
+#define LIST    "pki/issuers?list=true"
+#define ISSUER  "pki/issuer/"
+#define DAY_S   86400
+#define ISSUERS 16
+
+/* Issuer N has the ID "N". */
+static struct pki {
+        struct {
+                char pem[1024];
+                bool exists, is_revoked;
+        } issuer[ISSUERS];
+        bool lists_backwards;
+        void (*before_read)(unsigned id); /* It may be NULL. */
+} pki;
+
+static void add_issuer(unsigned id, long ttl_s)
+{
+        time_t now = (time_t)(world.wall_off_s + world.now_s);
+        EVP_PKEY *key = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
+        BIO *bio = BIO_new(BIO_s_mem());
+        X509 *x = X509_new();
+
+        assert_true(ASN1_INTEGER_set(X509_get_serialNumber(x), id + 1) && X509_set_pubkey(x, key) &&
+                    ASN1_TIME_set(X509_getm_notBefore(x), now) && ASN1_TIME_set(X509_getm_notAfter(x), now + ttl_s) &&
+                    X509_sign(x, key, NULL) && PEM_write_bio_X509(bio, x));
+        assert_true(BIO_read(bio, pki.issuer[id].pem, sizeof(pki.issuer[id].pem) - 1) > 0);
+        pki.issuer[id].exists = true;
+        X509_free(x);
+        BIO_free(bio);
+        EVP_PKEY_free(key);
+}
+
+static int respond(json_t *data, json_t **ret_body)
+{
+        *ret_body = json_pack("{s:s, s:s, s:o}", "request_id", "r", "lease_id", "", "data", data);
+        return 200;
+}
+
+static int list_issuers(json_t **ret_body)
+{
+        json_t *data = json_pack("{s:[], s:{}}", "keys", "key_info"), *keys = json_object_get(data, "keys");
+
+        for (unsigned id = 0; id < ISSUERS; id++) {
+                cleanup_free char *text = mem_printf("%u", id);
+
+                if (!pki.issuer[id].exists)
+                        continue;
+                json_array_insert_new(keys, pki.lists_backwards ? 0 : json_array_size(keys), json_string(text));
+                json_object_set_new(json_object_get(data, "key_info"), text, json_object());
+        }
+        if (json_array_size(keys) > 0)
+                return respond(data, ret_body);
+        json_decref(data);
+        *ret_body = json_pack("{s:[]}", "errors");
+        return 404;
+}
+
+static int engine(const char *method, const char *path, const json_t *body, json_t **ret_body)
+{
+        unsigned id;
+
+        (void)method;
+        (void)body;
+        if (strcmp(path, LIST) == 0)
+                return list_issuers(ret_body);
+        if (strncmp(path, ISSUER, strlen(ISSUER)) != 0)
+                return 0;
+        id = (unsigned)strtoul(path + strlen(ISSUER), NULL, 10);
+        if (pki.before_read)
+                pki.before_read(id);
+        if (pki.issuer[id].exists)
+                return respond(json_pack("{s:s, s:b}", "certificate", pki.issuer[id].pem, "revoked",
+                                         pki.issuer[id].is_revoked),
+                               ret_body);
+        *ret_body =
+                json_pack("{s:[s]}", "errors", "1 error occurred:\n\t* unable to find PKI issuer for reference: x\n\n");
+        return 500;
+}
+
+static void configure(const char *mount)
+{
+        cleanup_free char *block =
+                mem_printf("secret \"trust\" { path = \"%s/issuers\" format = \"ca-bundle\" refresh = \"1m\"\n"
+                           "file \"%s/trust\" { format = \"raw\" field = \"ca_cert\" } }",
+                           mount, world.dir);
+
+        world_config(block);
+}
+
+static int setup(void **state)
+{
+        int r = world_setup(state);
+
+        pki = (struct pki){0};
+        world.engine = engine;
+        add_issuer(1, DAY_S);
+        add_issuer(2, DAY_S);
+        configure("pki");
+        return r;
+}
+
+static void start(void)
+{
+        world_start();
+        world_run_for(10);
+}
+
+static void refresh(void)
+{
+        world_run_for(70);
+}
+
+/* ids: one digit for each certificate that the file must contain. It must contain nothing else. */
+static void assert_bundle(const char *ids)
+{
+        cleanup_free char *file = world_read("trust");
+        size_t len = 0;
+
+        assert_non_null(file);
+        for (const char *id = ids; *id; id++) {
+                assert_non_null(strstr(file, pki.issuer[*id - '0'].pem));
+                len += strlen(pki.issuer[*id - '0'].pem);
+        }
+        assert_int_equal(strlen(file), len);
+}
+
+static void assert_health(const char *expected)
+{
+        const char *status;
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+
+        control->health(NULL, &status, arg);
+        assert_string_equal(status, expected);
+}
+
+static uint64_t version(void)
+{
+        return world_served("trust")->number;
+}
+
+static void bundle_follows_its_issuers(void **state)
+{
+        add_issuer(3, 1000);
+        start();
+        assert_bundle("123");
+        assert_int_equal(world_asked(LIST), 2);
+        add_issuer(4, DAY_S);
+        refresh();
+        assert_bundle("1234");
+        pki.issuer[1].exists = false;
+        refresh();
+        assert_bundle("234");
+        pki.issuer[2].is_revoked = true;
+        refresh();
+        assert_bundle("34");
+        world_run_to(1100);
+        assert_bundle("4");
+        assert_health("ok");
+        (void)state;
+}
+
+static void order_duplicates_and_restarts_make_no_version(void **state)
+{
+        uint64_t first;
+
+        start();
+        first = version();
+        pki.lists_backwards = true;
+        pki.issuer[0] = pki.issuer[2];
+        pki.issuer[3] = pki.issuer[1];
+        refresh();
+        world_kill();
+        start();
+        refresh();
+        assert_int_equal(version(), first);
+        (void)state;
+}
+
+static void mount_without_valid_issuers_keeps_the_bundle(void **state)
+{
+        start();
+        pki.issuer[1].is_revoked = pki.issuer[2].is_revoked = true;
+        refresh();
+        assert_health("degraded");
+        pki.issuer[1].exists = pki.issuer[2].exists = false;
+        refresh();
+        assert_health("degraded");
+        assert_bundle("12");
+        add_issuer(3, DAY_S);
+        world_run_for(20);
+        assert_health("ok");
+        assert_bundle("3");
+        (void)state;
+}
+
+static void empty_mount_is_never_published(void **state)
+{
+        pki.issuer[1].exists = pki.issuer[2].exists = false;
+        start();
+        assert_null(world_served("trust"));
+        assert_null(world_read("trust"));
+        add_issuer(3, DAY_S);
+        world_run_for(20);
+        assert_bundle("3");
+        (void)state;
+}
+
+static void unreadable_issuer_keeps_the_bundle(void **state)
+{
+        static const int statuses[] = {403, 404, 500, -1};
+
+        start();
+        add_issuer(3, DAY_S);
+        for (size_t i = 0; i < array_len(statuses); i++) {
+                world_at(ISSUER "2")->status = statuses[i];
+                world_run_for(600);
+                assert_bundle("12");
+                assert_health("degraded");
+        }
+        world_at(ISSUER "2")->status = 0;
+        pki.issuer[2].pem[0] = 'x';
+        world_run_for(600);
+        assert_health("degraded");
+        pki.issuer[2].pem[0] = '-';
+        assert_bundle("12");
+        refresh();
+        assert_bundle("123");
+        assert_health("ok");
+        (void)state;
+}
+
+static void delete_second(unsigned id)
+{
+        if (id == 2)
+                pki.issuer[2].exists = false;
+}
+
+/* A failure would delay the next attempt by a second or more. */
+static void issuer_that_vanishes_midway_is_no_failure(void **state)
+{
+        pki.before_read = delete_second;
+        world_start();
+        world_run_for(0.4);
+        assert_bundle("1");
+        (void)state;
+}
+
+static void replace_first(unsigned id)
+{
+        if (id == 2 && pki.issuer[1].exists) {
+                pki.issuer[1].exists = false;
+                add_issuer(3, DAY_S);
+        }
+}
+
+static void change_during_the_scan_restarts_it(void **state)
+{
+        pki.before_read = replace_first;
+        start();
+        assert_bundle("23");
+        (void)state;
+}
+
+static void toggle_third(unsigned id)
+{
+        if (id == 1)
+                pki.issuer[3].exists = !pki.issuer[3].exists;
+}
+
+static void endless_changes_back_off(void **state)
+{
+        add_issuer(3, DAY_S);
+        pki.before_read = toggle_third;
+        start();
+        refresh();
+        assert_null(world_served("trust"));
+        assert_in_range(world_asked(LIST), 5, 200);
+        pki.before_read = NULL;
+        refresh();
+        assert_health("ok");
+        (void)state;
+}
+
+static void reload_during_the_scan_discards_it(void **state)
+{
+        world_at(ISSUER "2")->back_s = 20;
+        start();
+        configure("other");
+        world_signal(SIGHUP);
+        refresh();
+        assert_null(world_served("trust"));
+        assert_true(world_asked("other/issuers?list=true") > 0);
+        assert_int_equal(world_asked("other/issuer/2"), 0);
+        (void)state;
+}
+
+static void saved_bundle_is_served_during_an_outage(void **state)
+{
+        start();
+        world_kill();
+        world.away = true;
+        start();
+        assert_non_null(world_served("trust"));
+        (void)state;
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+
+int main(void)
+{
+        const struct CMUnitTest tests[] = {
+                TEST(bundle_follows_its_issuers),
+                TEST(order_duplicates_and_restarts_make_no_version),
+                TEST(mount_without_valid_issuers_keeps_the_bundle),
+                TEST(empty_mount_is_never_published),
+                TEST(unreadable_issuer_keeps_the_bundle),
+                TEST(issuer_that_vanishes_midway_is_no_failure),
+                TEST(change_during_the_scan_restarts_it),
+                TEST(endless_changes_back_off),
+                TEST(reload_during_the_scan_discards_it),
+                TEST(saved_bundle_is_served_during_an_outage),
+        };
+
+        return cmocka_run_group_tests(tests, NULL, NULL);
+}

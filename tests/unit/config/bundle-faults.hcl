@@ -1,0 +1,13 @@
+# expect error 7: secret "b1": the path of a trust bundle must be MOUNT/issuers
+# expect error 8: secret "b2": the path of a trust bundle must be MOUNT/issuers
+# expect error 9: secret "b3" has no path; add path = "pki/issuers"
+# expect error 10: secret "b4": a trust bundle has no parameters
+# expect error 11: secret "b5": a trust bundle is kept when its last issuer is deleted
+# expect error 12: the only "format" of a secret is "ca-bundle"
+secret "b1" { format = "ca-bundle" path = "pki/cert/ca_chain" allow { user = "0" } }
+secret "b2" { format = "ca-bundle" path = "issuers" allow { user = "0" } }
+secret "b3" { format = "ca-bundle" allow { user = "0" } }
+secret "b4" { format = "ca-bundle" path = "pki/issuers" parameters { a = "b" } allow { user = "0" } }
+secret "b5" { format = "ca-bundle" path = "pki/issuers" on_delete = "remove" allow { user = "0" } }
+secret "b6" { format = "json" path = "kv/x" allow { user = "0" } }
+secret "b7" { format = "ca-bundle" path = "team/pki/issuers" allow { user = "0" } }
