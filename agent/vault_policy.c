@@ -14,12 +14,13 @@
 #include "common/buf.h"
 #include "common/json/json.h"
 #include "common/mem.h"
+#include "common/secret.h"
 
 struct needs {
         json_t *paths;      /* path: CAN_..., in the order in which they were first named */
         struct buf unknown; /* comments: what is to be added by hand */
         char *top;          /* the namespace that is looked at: "team/"; "": the login's own */
-        json_t *patterns;   /* those of the paths that proxy blocks grant, and whose wildcards are meant: CAN_... */
+        json_t *patterns;   /* those of the paths whose wildcards are meant, such as those of proxy blocks: CAN_... */
         json_t *leases;     /* namespaces in which something may come with a lease */
 };
 
@@ -35,6 +36,27 @@ static void allow(struct needs *n, const char *path, json_int_t can)
 static void expect_leases(struct needs *n)
 {
         json_object_set_new(n->leases, n->top, json_true());
+}
+
+/* A policy has no way to write a * at the end, or a part that is a +, and mean just that. */
+static bool is_pattern(const char *path)
+{
+        size_t len = strlen(path);
+
+        for (const char *part = path; part; part = strchr(part, '/')) {
+                part += *part == '/';
+                if (*part == '+' && (part[1] == '/' || part[1] == '\0'))
+                        return true;
+        }
+        return len > 0 && path[len - 1] == '*';
+}
+
+/* Can a Vault policy name this path and no other? */
+static bool is_literal(const char *path)
+{
+        cleanup_free char *printed = pattern_for_vault(path);
+
+        return !is_pattern(printed);
 }
 
 /* --- what an engine gives, as far as its path tells --- */
@@ -179,7 +201,92 @@ static void allow_list(struct needs *n, const char *path)
                 allow_short_form(n, path, "metadata", CAN_LIST);
 }
 
+/* --- what is read about a CA --- */
+
+enum { CA_PKI = 1 << 0, CA_SSH = 1 << 1 };
+
+static void allow_issuers(struct needs *n, const char *path, size_t mount_len)
+{
+        cleanup_free char *mount = mem_printf("%s%.*s/", n->top, (int)mount_len, path);
+        cleanup_free char *rule = mem_printf("%.*s/issuer/+", (int)mount_len, path),
+                          *whole = mem_printf("%s%s", n->top, rule);
+
+        allow(n, rule, CAN_READ);
+        if (is_literal(mount))
+                pattern_grant(n->patterns, whole, CAN_READ);
+}
+
+/* Return: the length of the mount, if a write to path may return a certificate; otherwise 0. */
+static size_t ca_mount_len(const char *path)
+{
+        static const char *const endpoints[] = {"/issue/", "/sign/", "/sign-verbatim"};
+        const char *endpoint = NULL, *issuer = strstr(path, "/issuer/"); /* MOUNT/issuer/NAME/sign/ROLE */
+
+        for (size_t i = 0; !endpoint && i < array_len(endpoints); i++)
+                endpoint = strstr(path, endpoints[i]);
+        if (!endpoint || is_own(path))
+                return 0;
+        return (size_t)((issuer && issuer < endpoint ? issuer : endpoint) - path);
+}
+
+/* PKI, SSH and transit all have sign/. These parameters belong to only one of them. */
+static const struct {
+        const char *name;
+        unsigned cas;
+} telling_parameters[] = {
+        {"common_name", CA_PKI},      {"csr", CA_PKI},       {"alt_names", CA_PKI},
+        {"ip_sans", CA_PKI},          {"uri_sans", CA_PKI},  {"public_key", CA_SSH},
+        {"valid_principals", CA_SSH}, {"cert_type", CA_SSH}, {"input", 0},
+        {"batch_input", 0},
+};
+
+/* Return: the kinds of CA that may answer a write. parameters: an object whose keys are those that are known to be sent. */
+static unsigned cas_of(const char *path, size_t mount_len, const json_t *parameters)
+{
+        cleanup_free char *mount = mem_strndup(path, mount_len + 1);
+
+        for (size_t i = 0; !strstr(mount, "/data/") && i < array_len(telling_parameters); i++)
+                if (json_object_get(parameters, telling_parameters[i].name))
+                        return telling_parameters[i].cas;
+        if (strstr(mount, "/data/") || strstr(mount, "transit"))
+                return 0;
+        if (strstr(mount, "ssh"))
+                return CA_SSH;
+        if (strstr(mount, "pki"))
+                return CA_PKI;
+        return kv_mount_len(mount) > 0 ? 0 : CA_PKI | CA_SSH;
+}
+
+/*
+ * A restart checks the CA of a saved certificate (LEASES.md, rule 12). Only two of those reads need a permission. parameters is
+ * as for cas_of(), or NULL if the request is known to be for an X.509 certificate.
+ */
+static void allow_ca_checks(struct needs *n, const char *path, const json_t *parameters)
+{
+        size_t mount_len = ca_mount_len(path);
+        unsigned cas = mount_len == 0 ? 0 : parameters ? cas_of(path, mount_len, parameters) : CA_PKI;
+        cleanup_free char *ssh_ca = mem_printf("%.*s/config/ca", (int)mount_len, path);
+
+        if (cas & CA_PKI)
+                allow_issuers(n, path, mount_len);
+        if (cas & CA_SSH)
+                allow(n, ssh_ca, CAN_READ);
+}
+
 /* --- what templates ask for, as far as it stands in their text --- */
+
+static void allow_template_write(struct needs *n, const char *path, const struct template_call *call)
+{
+        cleanup_json json_t *parameters = strcmp(call->function, "pkiCert") == 0 ? NULL : json_object();
+
+        for (const char *const *pair = call->literals + 1; parameters && *pair; pair++) {
+                cleanup_free char *key = mem_strndup(*pair, strcspn(*pair, "="));
+
+                json_object_set_new(parameters, key, json_true());
+        }
+        allow_write(n, path);
+        allow_ca_checks(n, path, parameters);
+}
 
 static void allow_template_call(struct needs *n, const char *name, const struct template_call *call)
 {
@@ -200,7 +307,7 @@ static void allow_template_call(struct needs *n, const char *name, const struct 
         else if (reads && !writes)
                 allow_read(n, path);
         else
-                allow_write(n, path);
+                allow_template_write(n, path, call);
 }
 
 static void allow_templates(struct needs *n, const struct config *c)
@@ -225,9 +332,18 @@ static void allow_secret(struct needs *n, const char *base, const struct config_
 {
         size_t top_len = s->namespace_len > 0 ? s->namespace_len + 1 : 0;
         cleanup_free char *path = path_of(s->spec.path + top_len, false);
+        const struct secret *sent = s->spec.parameters;
+        cleanup_json json_t *parameters = sent ? json_read(secret_bytes(sent), secret_len(sent), NULL, 0) : NULL;
 
         n->top = mem_printf("%s%.*s", base, (int)top_len, s->spec.path);
-        (spec_is_read(&s->spec) ? allow_read : allow_write)(n, path);
+        if (s->spec.bundle) { /* Listing the issuers needs no permission. */
+                allow_issuers(n, path, strlen(path) - strlen(SPEC_BUNDLE_SUFFIX));
+        } else if (spec_is_read(&s->spec)) {
+                allow_read(n, path);
+        } else {
+                allow_write(n, path);
+                allow_ca_checks(n, path, parameters);
+        }
         if (s->spec.certificate)
                 expect_leases(n);
         n->top = mem_free(n->top);
@@ -297,27 +413,6 @@ static void allow_lease_calls(struct needs *n)
                 allow_call(n, VAULT_LEASE_REVOKE);
                 n->top = mem_free(n->top);
         }
-}
-
-/* A policy has no way to write a * at the end, or a part that is a +, and mean just that. */
-static bool is_pattern(const char *path)
-{
-        size_t len = strlen(path);
-
-        for (const char *part = path; part; part = strchr(part, '/')) {
-                part += *part == '/';
-                if (*part == '+' && (part[1] == '/' || part[1] == '\0'))
-                        return true;
-        }
-        return len > 0 && path[len - 1] == '*';
-}
-
-/* Can a Vault policy name this path and no other? */
-static bool is_literal(const char *path)
-{
-        cleanup_free char *printed = pattern_for_vault(path);
-
-        return !is_pattern(printed);
 }
 
 /* In HCL, "${" begins an expression that runs past the closing quote. */

@@ -89,8 +89,8 @@ static void reads_are_allowed_where_they_may_lead(void **state)
 static void what_is_sent_by_post_needs_update_alone(void **state)
 {
         static const struct want wants[] = {
-                {"pki_int/sign/notes", "pki_int/sign/notes update", true},
-                {"ssh/sign/ops", "ssh/sign/ops update", false},
+                {"pki_int/sign/notes", "pki_int/sign/notes update\npki_int/issuer/+ read", true},
+                {"ssh/sign/ops", "ssh/sign/ops update\nssh/config/ca read", false},
                 {"ssh/creds/otp", "ssh/creds/otp update", true},
                 {"transit/hmac/key", "transit/hmac/key update", false},
                 {"cloud/token/app", "cloud/token/app update", true},
@@ -104,6 +104,46 @@ static void what_is_sent_by_post_needs_update_alone(void **state)
                 check(&wants[i], &s);
                 secret_free(s.spec.parameters);
         }
+}
+
+static void restart_may_read_only_the_ca_that_it_checks(void **state)
+{
+        static const struct {
+                const char *parameters;
+                struct want want;
+        } cases[] = {
+                {"{\"csr\":\"x\"}", {"ca/sign/a", "ca/sign/a update\nca/issuer/+ read", true}},
+                {"{\"common_name\":\"x\"}",
+                 {"secret-ca/issue/a", "secret-ca/issue/a update\nsecret-ca/issuer/+ read", true}},
+                {"{\"public_key\":\"x\"}", {"ca/sign/a", "ca/sign/a update\nca/config/ca read", true}},
+                {"{\"input\":\"x\"}", {"keys/sign/a", "keys/sign/a update", true}},
+                {"{}", {"ca/sign/a", "ca/sign/a update\nca/issuer/+ read\nca/config/ca read", true}},
+                {"{}", {"a/pki/issuer/b/issue/c", "a/pki/issuer/b/issue/c update\na/pki/issuer/+ read", true}},
+                {"{}", {"transit/sign/a", "transit/sign/a update", false}},
+                {"{}", {"kv/issue/a", "kv/issue/a update", true}},
+                {"{}", {"store/issuer/a", "store/issuer/a update", true}},
+                {"{\"csr\":\"x\"}", {"store/data/sign/a", "store/data/sign/a update", true}},
+        };
+
+        (void)state;
+        for (size_t i = 0; i < array_len(cases); i++) {
+                cleanup_free char *path = mem_strdup(cases[i].want.path);
+                cleanup_secret struct secret *sent = secret_new_from(cases[i].parameters, strlen(cases[i].parameters));
+
+                check(&cases[i].want, &(struct config_secret){.spec = {.path = path, .parameters = sent}});
+        }
+}
+
+static void trust_bundle_needs_only_its_issuers(void **state)
+{
+        char path[] = "team/pki/issuers", pattern[] = "+/issuers";
+        struct config_secret s = {.spec = {.path = path, .bundle = true}, .namespace_len = 4};
+        cleanup_free char *text = NULL;
+
+        (void)state;
+        check(&(struct want){.rules = "team/pki/issuer/+ read"}, &s);
+        text = policy_of("approle", &(struct config_secret){.spec = {.path = pattern, .bundle = true}}, 1);
+        assert_non_null(strstr(text, "\n# path \"+/issuer/+\""));
 }
 
 static void one_path_is_one_line(void **state)
@@ -168,6 +208,8 @@ int main(void)
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(reads_are_allowed_where_they_may_lead),
                 cmocka_unit_test(what_is_sent_by_post_needs_update_alone),
+                cmocka_unit_test(restart_may_read_only_the_ca_that_it_checks),
+                cmocka_unit_test(trust_bundle_needs_only_its_issuers),
                 cmocka_unit_test(one_path_is_one_line),
                 cmocka_unit_test(a_namespace_begins_each_path),
                 cmocka_unit_test(a_name_that_is_a_pattern_opens_nothing),

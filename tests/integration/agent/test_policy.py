@@ -36,7 +36,8 @@ def prove(stand, unused=()):
     """
     stand.agent.write_config()
     lines = {re.match('path "([^"]+)"', line).group(1): line for line in policy_of(stand.agent.config_file).splitlines()}
-    used = set(lines) - set(unused)
+    only_for_restarts = {path for path in lines if path.endswith(("/issuer/+", "/config/ca"))}  # See test_trust_bundle.py.
+    used = set(lines) - set(unused) - only_for_restarts
     write_policy(stand, lines.values())
     made = Made(stand)
     stand.agent.start()
