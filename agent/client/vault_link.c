@@ -33,6 +33,16 @@
 #define ERROR_INTERNAL      "internal error"
 #define ERROR_NO_FORWARDING "forwarding via header X-Vault-Inconsistent=forward-active-node disabled in configuration"
 
+/*
+ * A probe gives up after seconds, so that a hung node is left soon. A node that is only slow would never pass it, although it
+ * can serve requests. So after a timeout, a second probe waits for that node as long as a request would.
+ */
+struct patient_probe {
+        struct vault_link *link;
+        struct http_call *call; /* NULL if none is in flight. */
+        enum vault_op op;
+};
+
 struct vault_link {
         struct loop *loop;
         struct vault_nodes *nodes;
@@ -44,6 +54,9 @@ struct vault_link {
         bool redirects; /* At the last check, the node was a standby that redirects instead of forwarding. */
         char *error;
         struct http_call *probe;
+        struct http_client
+                *probed_active;        /* Borrowed while the probe is in flight: the target of its redirect, or NULL. */
+        struct patient_probe *patient; /* One for each node. */
         /* VAULT_HEALTH; where somebody else answers that, or a standby without a leader: VAULT_TOKEN_LOOKUP, without a token */
         enum vault_op probe_op;
         struct loop_timer *probe_timer;
@@ -156,7 +169,7 @@ static struct http_call *ask_node(struct vault_link *link, struct http_client *a
 
         vault_request_simple(&simple, op);
         request = (struct http_client_request){
-                .method = simple.method, .path = simple.path, .timeout_usec = timeout_usec};
+                .method = simple.method, .path = simple.path, .timeout_usec = timeout_usec, .excludes_lookup = true};
         call = vault_nodes_send(link->nodes, &request, &(struct vault_route){.active = active}, fn, arg);
         vault_request_done(&simple);
         return call;
@@ -243,8 +256,19 @@ static void shut(struct vault_link *link, const char *error)
         loop_defer(link->loop, on_answer_queue, link);
 }
 
+static void cancel_probes(struct vault_link *link)
+{
+        http_call_cancel(link->probe);
+        link->probe = NULL;
+        for (unsigned i = 0; i < vault_nodes_len(link->nodes); i++) {
+                http_call_cancel(link->patient[i].call);
+                link->patient[i].call = NULL;
+        }
+}
+
 static void open_gate(struct vault_link *link)
 {
+        cancel_probes(link);
         vault_nodes_answered(link->nodes);
         if (link->open) /* it was in doubt */
                 return;
@@ -300,6 +324,33 @@ static void still_away(struct vault_link *link, const char *error, uint64_t took
         link->probe_wait_usec = OUTAGE_PROBE_USEC;
 }
 
+static void on_patient_probe(const struct http_client_reply *http, void *arg)
+{
+        struct patient_probe *p = arg;
+        struct vault_link *link = p->link;
+        struct vault_reply reply;
+
+        p->call = NULL;
+        count(link, p->op, http->status, http->took_usec);
+        read_reply(p->op, http, &reply);
+        if (is_there(reply.outcome)) {
+                vault_nodes_use(link->nodes, (unsigned)(p - link->patient));
+                open_gate(link);
+                pump(link);
+        }
+        vault_reply_done(&reply);
+}
+
+static void probe_patiently(struct vault_link *link)
+{
+        struct patient_probe *p = &link->patient[vault_nodes_used(link->nodes)];
+
+        if (p->call)
+                return;
+        *p = (struct patient_probe){.link = link, .op = link->probe_op};
+        p->call = ask_node(link, link->probed_active, p->op, 0, on_patient_probe, p);
+}
+
 static void end_probe(const struct http_client_reply *http, void *arg)
 {
         struct vault_link *link = arg;
@@ -312,6 +363,8 @@ static void end_probe(const struct http_client_reply *http, void *arg)
         if (reply.outcome == VAULT_UNREACHABLE && reply.status > 0 &&
             reply.node_word != VAULT_NODE_NO_LEADER) /* a proxy may wall off that path alone */
                 link->probe_op = link->probe_op == VAULT_HEALTH ? VAULT_TOKEN_LOOKUP : VAULT_HEALTH;
+        if (http->status == 0 && http->took_usec >= OUTAGE_PROBE_USEC)
+                probe_patiently(link);
         error = reply.error && *reply.error ? reply.error : vault_outcome_text(reply.outcome);
         if (is_there(reply.outcome))
                 open_gate(link);
@@ -330,6 +383,7 @@ static void on_probe(const struct http_client_reply *http, void *arg)
         cleanup_free char *address = vault_nodes_redirect_of(link->nodes, http);
         struct http_client *active = address ? vault_nodes_active(link->nodes, address) : NULL;
 
+        link->probed_active = active;
         if (active)
                 link->probe = ask_node(link, active, link->probe_op, PROBE_SHORT_USEC, end_probe, link);
         else
@@ -388,8 +442,10 @@ static void on_pump_soon(void *arg)
 /* A standby that cannot forward redirects this request, which reaches no engine. */
 static void check_redirect(struct link_call *c, http_reply_fn fn)
 {
-        static const struct http_client_request check = {
-                .method = "POST", .path = "/v1/auth/token/lookup-self", .timeout_usec = PROBE_LONG_USEC};
+        static const struct http_client_request check = {.method = "POST",
+                                                         .path = "/v1/auth/token/lookup-self",
+                                                         .timeout_usec = PROBE_LONG_USEC,
+                                                         .excludes_lookup = true};
 
         c->route.node = vault_nodes_used(c->link->nodes);
         c->http = vault_nodes_send(c->link->nodes, &check, &(struct vault_route){0}, fn, c);
@@ -723,7 +779,7 @@ struct vault_link *vault_link_new(struct loop *loop, const struct config_vault *
                                   char **ret_error)
 {
         struct vault_nodes *nodes = vault_nodes_new(
-                loop, config, QUEUE_IN_FLIGHT_MAX + QUEUE_LATE_MAX + 1 + VAULT_LINK_DIRECT_MAX, ret_error);
+                loop, config, QUEUE_IN_FLIGHT_MAX + QUEUE_LATE_MAX + 2 + VAULT_LINK_DIRECT_MAX, ret_error);
         struct vault_link *link;
 
         if (!nodes)
@@ -731,6 +787,7 @@ struct vault_link *vault_link_new(struct loop *loop, const struct config_vault *
         link = mem_new(sizeof(*link));
         link->loop = loop;
         link->nodes = nodes;
+        link->patient = mem_new(vault_nodes_len(nodes) * sizeof(*link->patient));
         if (config->namespace_)
                 link->namespace_header = mem_printf("X-Vault-Namespace: %s", config->namespace_);
         if (config->login_namespace)
@@ -762,8 +819,8 @@ struct vault_link *vault_link_free(struct vault_link *link)
                 cancel(link->queue.flying.head);
         loop_defer_cancel(link->loop, on_pump_soon, link);
         loop_defer_cancel(link->loop, on_answer_queue, link);
-        if (link->probe)
-                http_call_cancel(link->probe);
+        cancel_probes(link);
+        mem_free(link->patient);
         loop_timer_free(link->pump_timer);
         loop_timer_free(link->probe_timer);
         vault_nodes_free(link->nodes);

@@ -153,13 +153,18 @@ const char *vault_nodes_address(const struct vault_nodes *n)
         return n->items[n->used].address;
 }
 
+void vault_nodes_use(struct vault_nodes *n, unsigned node)
+{
+        n->used = node;
+        n->own_failures = n->proxied_failures = 0;
+}
+
 bool vault_nodes_next(struct vault_nodes *n)
 {
         http_client_reconnect(n->items[n->used].http); /* Its name may lead to another node by the next attempt. */
         for (const struct active_node *a = n->actives; a; a = a->next)
                 http_client_reconnect(a->http);
-        n->used = (n->used + 1) % n->len;
-        n->own_failures = n->proxied_failures = 0;
+        vault_nodes_use(n, (n->used + 1) % n->len);
         if (n->failed < n->len)
                 n->failed++;
         return n->failed < n->len;

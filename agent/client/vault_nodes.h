@@ -20,6 +20,7 @@ unsigned vault_nodes_len(const struct vault_nodes *n);
 unsigned vault_nodes_used(const struct vault_nodes *n);       /* the number of the one in use */
 const char *vault_nodes_address(const struct vault_nodes *n); /* of the one in use; borrowed */
 bool vault_nodes_next(struct vault_nodes *n);     /* uses the next one; true: it has not failed in this outage yet */
+void vault_nodes_use(struct vault_nodes *n, unsigned node);
 void vault_nodes_answered(struct vault_nodes *n); /* the one in use is good: the outage is over */
 
 struct vault_route {

@@ -60,7 +60,7 @@ struct http_call {
         bool is_sent,
                 is_lost; /* of what is to be sent once: handed to a connection; that one died, and curl would take another */
         bool is_resolving; /* Its DNS lookup is running, and libcurl cannot drop it; see abandon_lookup(). */
-        bool has_socket, is_abandoned;
+        bool has_socket, is_abandoned, excludes_lookup;
         bool has_head; /* The header is complete, so further fields are trailers. */
         char *fields[FIELD_COUNT];
         char *keep_header;
@@ -248,6 +248,14 @@ static void resume_next_large(struct http_client *c)
         http_call_resume(c->large);
 }
 
+/* What is left of the client's timeout. */
+static uint64_t usec_left(const struct http_call *call)
+{
+        uint64_t spent_usec = clock_monotonic_usec() - call->start_usec;
+
+        return spent_usec < call->client->timeout_usec ? call->client->timeout_usec - spent_usec : 0;
+}
+
 /* The connect timeout is suspended during the lookup, because libcurl would wait for the lookup when it expires. */
 static int on_curl_lookup(void *resolver, void *reserved, void *arg)
 {
@@ -256,6 +264,8 @@ static int on_curl_lookup(void *resolver, void *reserved, void *arg)
         (void)resolver;
         (void)reserved;
         http_pool_before_lookup(call->generation->pool);
+        if (call->excludes_lookup && !call->has_socket)
+                loop_timer_in(call->timer, usec_left(call));
         /* A lookup for a SOCKS proxy is not followed by on_curl_open(). */
         if (call->client->model.drops_lookups || call->has_socket)
                 return 0;
@@ -269,6 +279,8 @@ static curl_socket_t on_curl_open(void *arg, curlsocktype purpose, struct curl_s
         struct http_call *call = arg;
 
         (void)purpose;
+        if (call->excludes_lookup && !call->has_socket)
+                loop_timer_in(call->timer, call->timeout_usec < usec_left(call) ? call->timeout_usec : usec_left(call));
         call->is_resolving = false;
         call->has_socket = true;
         curl_easy_setopt(call->easy, CURLOPT_CONNECTTIMEOUT_MS, HTTP_CONNECT_TIMEOUT_MSEC);
@@ -461,6 +473,8 @@ static void on_deadline(void *arg)
                 finish(call, -EINVAL, call->refused);
                 return;
         }
+        if (call->excludes_lookup && usec_left(call) == 0)
+                call->timeout_usec = call->client->timeout_usec;
         snprintf(text, sizeof(text), "timed out after %.3g s", (double)call->timeout_usec / (double)USEC_PER_SEC);
         finish(call, -ETIMEDOUT, text);
 }
@@ -772,6 +786,7 @@ struct http_call *http_client_send(struct http_client *c, const struct http_clie
         call->timeout_usec = c->timeout_usec;
         if (request->timeout_usec && request->timeout_usec < c->timeout_usec)
                 call->timeout_usec = request->timeout_usec;
+        call->excludes_lookup = request->excludes_lookup;
         call->keep_header = request->keep_header ? mem_strdup(request->keep_header) : NULL;
         call->body_max = request->response_max ? request->response_max : HTTP_CLIENT_BODY_MAX;
         call->body = secret_new(call->body_max);

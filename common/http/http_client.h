@@ -39,6 +39,7 @@ struct http_client_request { /* borrowed until http_client_send() returns */
         size_t response_max;                /* bytes of the response's body; 0: HTTP_CLIENT_BODY_MAX */
         unsigned idle_max_sec;              /* with `once`: a connection that was idle for longer is not used; 0: a second */
         bool once;                          /* it makes something: on a kept connection that dies it is not sent again */
+        bool excludes_lookup;               /* timeout_usec starts when the server's name is resolved; the client's timeout still applies. */
         bool borrows_body;                  /* The body is not copied, so it must not change until the call ends. */
         bool is_bulk;                       /* It starts after other calls, and within HTTP_CLIENT_HANDSHAKES. */
         /*

@@ -18,6 +18,7 @@
 
 #include <cmocka.h>
 #include <curl/curl.h>
+#include <netinet/in.h>
 
 #include "common/clock.h"
 #include "common/fs/fs.h"
@@ -27,6 +28,8 @@
 #include "common/secret.h"
 #include "tests/unit/support_fake_vault.h"
 #include "tests/unit/support_wait.h"
+
+#define SLOW_LOOKUP_USEC 300000
 
 static atomic_bool takes_no_signal, lookup_has_begun, lookup_may_end, lookup_has_ended;
 
@@ -50,6 +53,10 @@ int getaddrinfo(const char *node, const char *service, const struct addrinfo *hi
                         usleep(10000);
                 lookup_has_ended = true;
                 return EAI_AGAIN;
+        }
+        if (node && strcmp(node, "slow.invalid") == 0) {
+                usleep(SLOW_LOOKUP_USEC);
+                node = "127.0.0.1";
         }
         if (!real)
                 *(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
@@ -112,6 +119,36 @@ static void silent_server_does_not_hold_the_loop(void **state)
         lookup_may_end = true;
         assert_true(takes_no_signal); /* libcurl's threads inherit: a handler there would run beside the loop */
         assert_false(blocks_signals());
+}
+
+/* The server never accepts the connection, so the call can only end at a deadline. */
+static void timeout_can_start_after_a_slow_lookup(void **state)
+{
+        struct sockaddr_in name = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+        socklen_t len = sizeof(name);
+        int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        cleanup_free char *address = NULL;
+        struct http_client *c;
+        struct fake_answer a;
+        uint64_t start_usec;
+
+        (void)state;
+        assert_true(fd >= 0);
+        assert_int_equal(bind(fd, (struct sockaddr *)&name, len), 0);
+        assert_int_equal(listen(fd, 1), 0);
+        assert_int_equal(getsockname(fd, (struct sockaddr *)&name, &len), 0);
+        address = mem_printf("https://slow.invalid:%u", ntohs(name.sin_port));
+        c = fake_client(&fake_vault, (struct http_client_config){.address = address});
+        start_usec = clock_monotonic_usec();
+        a = fake_call(c, &(struct http_client_request){.method = "GET",
+                                                       .path = "/v1/x",
+                                                       .timeout_usec = 100 * USEC_PER_MSEC,
+                                                       .excludes_lookup = true});
+        assert_true(clock_monotonic_usec() - start_usec >= SLOW_LOOKUP_USEC + 100 * USEC_PER_MSEC);
+        assert_non_null(strstr(a.text, "timed out after 0.1 s"));
+        secret_free(a.body);
+        http_client_free(c);
+        close(fd);
 }
 
 static void broken_answers_are_errors(void **state)
@@ -361,6 +398,7 @@ int main(void)
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test_setup(half_open_calls_end_at_their_deadline, fake_before_each),
                 cmocka_unit_test_setup(silent_server_does_not_hold_the_loop, fake_before_each),
+                cmocka_unit_test_setup(timeout_can_start_after_a_slow_lookup, fake_before_each),
                 cmocka_unit_test_setup(broken_answers_are_errors, fake_before_each),
                 cmocka_unit_test_setup(what_is_to_be_sent_once_is_not_repeated, fake_before_each),
                 cmocka_unit_test_setup(longest_answer_is_taken, fake_before_each),
