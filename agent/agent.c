@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "agent/agent_parts.h"
+#include "agent/keeper/keepers_tokens.h"
 #include "agent/login/auth.h"
 #include "agent/config/config.h"
 #include "agent/output/output.h"
@@ -166,6 +167,13 @@ static void on_token_moved(struct token *t, void *arg)
         keepers_on_token_moved(a->keepers, t);
 }
 
+static bool is_token_in_use(const struct token *t, void *arg)
+{
+        const struct agent *a = arg;
+
+        return keepers_use_token(a->keepers, t);
+}
+
 static void on_token_dead(struct token *t, void *arg)
 {
         struct agent *a = arg;
@@ -246,7 +254,8 @@ static int open_parts(struct agent *a)
         const struct auth_events events = {.on_token = on_token,
                                            .on_token_moved = on_token_moved,
                                            .on_token_dead = on_token_dead,
-                                           .on_refused = on_refused};
+                                           .on_refused = on_refused,
+                                           .is_token_in_use = is_token_in_use};
         char *error = NULL;
         int r = agent_open_state(a);
 

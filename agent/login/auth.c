@@ -1,8 +1,6 @@
 /* agent/login/auth.c: sends what session_next() asks for, and reports what happens to the token. */
 #include "agent/login/auth.h"
 
-#include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "agent/login/auth_identity.h"
@@ -23,7 +21,7 @@ enum event_kind { EVENT_NEW, EVENT_MOVED, EVENT_DEAD, EVENT_REFUSED };
 struct event {
         struct event *next;
         enum event_kind kind;
-        struct token *token; /* Referenced: the token that was current at the time. */
+        struct token *token; /* Referenced. */
         char *error;
 };
 
@@ -50,18 +48,20 @@ struct auth {
         struct event *pending;
         loop_fn wake; /* See auth_on_progress(). */
         void *wake_arg;
-        struct login *login;          /* under way; NULL */
-        struct link_call *token_call; /* renew-self, or a look-up of the current token */
+        struct login *login;             /* under way; NULL */
+        struct link_call *token_call;    /* renew-self, or a look-up of the current token */
+        struct link_call *replaced_call; /* The renewal of a replaced token; one is sent at a time. */
+        struct token *replaced;          /* Referenced: the token of that call. */
         struct loop_timer *timer;
         struct auth_watch *files; /* the credential files */
-        bool is_warned;           /* that the certificate of the token ends */
         bool is_look_due;         /* at the credential files, once the login is over */
         bool is_other_login;      /* is configured since the last such look */
         struct relogin_waiter *waiters;
         bool is_relogin_requested; /* An operator asked for the next login, even if nobody waits for it any more. */
         enum auth_phase phase;
         bool is_one_shot;
-        char *error;
+        /* The last error of each kind, or NULL. auth_error() decides which of them still applies. */
+        char *login_error, *renewal_error, *unwrap_error, *certificate_error;
         struct metric *logins, *expiry;
 };
 
@@ -74,19 +74,11 @@ static void step(struct auth *a);
 static void perform(struct auth *a, enum session_step what);
 static void look_at_credentials(struct auth *a);
 
-__attribute__((format(printf, 2, 3))) static void set_error(struct auth *a, const char *fmt, ...)
+/* Steals text, which may be NULL. */
+static void set_error(char **error, char *text)
 {
-        char text[LOGIN_ERROR_MAX];
-        va_list ap;
-
-        mem_free(a->error);
-        a->error = NULL;
-        if (!fmt)
-                return;
-        va_start(ap, fmt);
-        vsnprintf(text, sizeof(text), fmt, ap);
-        va_end(ap);
-        a->error = mem_strdup(text);
+        mem_free(*error);
+        *error = text;
 }
 
 static void on_step(void *arg)
@@ -109,8 +101,10 @@ static void pop_event(struct auth *a, bool deliver)
                 a->events.on_refused(e->error, a->events_arg);
         else if (deliver && e->kind == EVENT_DEAD)
                 a->events.on_token_dead(e->token, a->events_arg);
+        else if (deliver && e->kind == EVENT_MOVED)
+                a->events.on_token_moved(e->token, a->events_arg);
         else if (deliver && is_current)
-                (e->kind == EVENT_NEW ? a->events.on_token : a->events.on_token_moved)(e->token, a->events_arg);
+                a->events.on_token(e->token, a->events_arg);
         token_unref(e->token);
         mem_free(e->error);
         mem_free(e);
@@ -131,15 +125,27 @@ static void drop_events(struct auth *a)
                 pop_event(a, false);
 }
 
-static void report(struct auth *a, enum event_kind kind)
+static void report_for(struct auth *a, enum event_kind kind, struct token *t)
 {
         struct event **last = &a->pending;
 
         while (*last)
                 last = &(*last)->next;
         *last = mem_new(sizeof(**last));
-        **last = (struct event){.kind = kind, .token = token_ref(current(a)), .error = mem_strdup(a->error)};
+        **last = (struct event){.kind = kind, .token = token_ref(t), .error = mem_strdup(a->login_error)};
         loop_defer(a->loop, deliver_events, a);
+}
+
+static void report(struct auth *a, enum event_kind kind)
+{
+        report_for(a, kind, current(a));
+}
+
+static void cancel_replaced_renewal(struct auth *a)
+{
+        vault_link_cancel(a->replaced_call);
+        a->replaced_call = NULL;
+        a->replaced = token_unref(a->replaced);
 }
 
 static void configure(struct auth *a, const struct config_auth *config)
@@ -152,7 +158,8 @@ static void configure(struct auth *a, const struct config_auth *config)
                                                      .is_token_file = !method->login,
                                                      .has_lockout = method->has_lockout,
                                                      .fetches_credentials = method->fetch != NULL,
-                                                     .retries_refusals = config->retries_refusals};
+                                                     .retries_refusals = config->retries_refusals,
+                                                     .renewal_binds = method->renewal_binds};
 }
 
 static void update_facts(struct auth *a)
@@ -220,11 +227,10 @@ static void tell_refused_before(void *arg)
 
         if (auth_record_token(&a->record) || wait_usec == 0)
                 return;
-        set_error(
-                a,
-                "Vault has already refused these credentials; provide new ones, or they will be tried again in %.0f s",
-                (double)wait_usec / 1e6);
-        log_warn("login to Vault (%s): %s", a->record.method->config.name, auth_error(a));
+        set_error(&a->login_error, mem_printf("Vault has already refused these credentials; provide new ones, or they "
+                                              "will be tried again in %.0f s",
+                                              (double)wait_usec / 1e6));
+        log_warn("login to Vault (%s): %s", a->record.method->config.name, a->login_error);
         if (!a->record.config->retries_refusals)
                 report(a, EVENT_REFUSED);
 }
@@ -251,12 +257,16 @@ struct auth *auth_free(struct auth *a)
         answer_waiters(a, AUTH_RELOGIN_UNAVAILABLE, "the agent is shutting down");
         login_cancel(a->login);
         vault_link_cancel(a->token_call);
+        cancel_replaced_renewal(a);
         loop_timer_free(a->timer);
         loop_defer_cancel(a->loop, tell_refused_before, a);
         drop_events(a);
         auth_watch_free(a->files);
         auth_record_done(&a->record);
-        mem_free(a->error);
+        mem_free(a->login_error);
+        mem_free(a->renewal_error);
+        mem_free(a->unwrap_error);
+        mem_free(a->certificate_error);
         return mem_free(a);
 }
 
@@ -309,7 +319,8 @@ static void logged_in(struct auth *a)
         tokens_move(r->tokens, TOKEN_CANDIDATE, TOKEN_CURRENT);
         vault_link_cancel(a->token_call); /* It was about the previous token. */
         a->token_call = NULL;
-        set_error(a, NULL);
+        set_error(&a->login_error, NULL);
+        set_error(&a->unwrap_error, NULL);
         tell_expiry(a, now);
         if (auth_record_save(r) < 0)
                 log_error("the new token cannot be saved in state_dir; the agent will have to log in again after a "
@@ -325,19 +336,21 @@ static void login_failed(struct auth *a, const struct login_result *result)
         bool is_final = session_on_login_failed(a->session, now, result);
 
         if (result->end == LOGIN_NOT_WANTED) {
-                if (result->error)
-                        set_error(a, "%s", result->error);
+                set_error(&a->unwrap_error, mem_strdup(result->error));
                 return;
         }
-        if (a->session->refusals > 0) /* The wait must survive a restart. */
+        set_error(&a->login_error, mem_strdup(result->error));
+        /* The wait must survive a restart, and a copy of the current token must not. */
+        if (a->session->refusals > 0 || result->end == LOGIN_SAME_TOKEN)
                 auth_record_save(r);
-        if (is_optional && auth_token(a)) {
+        if (result->end == LOGIN_SAME_TOKEN && auth_token(a))
+                end_moved(a);
+        if ((is_optional || result->end == LOGIN_SAME_TOKEN) && auth_token(a)) {
                 log_warn("login to Vault (%s): %s; the current token stays in use", r->method->config.name,
                          result->error);
                 return;
         }
-        set_error(a, "%s", result->error);
-        log_warn("login to Vault (%s): %s; next try in %.1f s", r->method->config.name, auth_error(a),
+        log_warn("login to Vault (%s): %s; next try in %.1f s", r->method->config.name, result->error,
                  (double)(a->session->login_usec - now.boot_usec) / 1e6);
         if (is_final || (r->config->exit_on_err && !auth_token(a)))
                 report(a, EVENT_REFUSED);
@@ -357,7 +370,8 @@ static void on_login(const struct login_result *result, void *arg)
                 release_saved(a);
         step(a);
         if (result->end != LOGIN_NOT_WANTED) {
-                metric_inc(a->logins, 1, a->record.method->config.name, outcomes[result->end]);
+                metric_inc(a->logins, 1, a->record.method->config.name,
+                           outcomes[result->end == LOGIN_SAME_TOKEN ? LOGIN_OK : result->end]);
                 answer_waiters(a, result->end == LOGIN_OK ? AUTH_RELOGIN_OK : AUTH_RELOGIN_FAILED, result->error);
         }
         if (a->is_look_due)
@@ -404,15 +418,16 @@ static void on_renewed(const struct vault_reply *reply, void *arg)
 
         a->token_call = NULL;
         if (reply->outcome == VAULT_OK) {
-                set_error(a, NULL);
+                set_error(&a->unwrap_error, NULL);
                 end_moved(a);
-                auth_record_save(&a->record);
                 log_debug("token renewed for %llu s", (unsigned long long)(reply->auth.ttl_usec / USEC_PER_SEC));
         } else {
-                set_error(a, "renewing the token failed: %s", reply->error);
+                set_error(&a->renewal_error, mem_printf("renewing the token failed: %s", reply->error));
                 log_warn("renewing the Vault token failed: %s (%ld); next try in %.1f s", reply->error, reply->status,
                          (double)usec_sub(current(a)->renew_usec, now.boot_usec) / 1e6);
         }
+        if (reply->outcome == VAULT_OK || reply->outcome == VAULT_REFUSED)
+                auth_record_save(&a->record);
         log_relogin(a, before);
         if (was_withheld)
                 release_saved(a);
@@ -425,7 +440,7 @@ static void announce_superseded(struct auth *a)
         log_info("the configured identity has changed: the Vault token (accessor %s) is no longer used; logging in "
                  "again, then replacing its leases",
                  current(a)->accessor);
-        set_error(a, "the configured identity has changed; logging in again");
+        set_error(&a->login_error, NULL);
 }
 
 /* A token that was saved without a fingerprint is used only after a lookup, which tells its role, has been tried. */
@@ -462,6 +477,15 @@ static void on_looked_up(const struct vault_reply *reply, void *arg)
         step(a);
 }
 
+static struct link_call *send_renewal(struct auth *a, struct token *t, uint64_t timeout_usec, link_fn fn)
+{
+        struct vault_request request;
+
+        vault_request_simple(&request, VAULT_TOKEN_RENEW);
+        request.identity = auth_secret_copy(t->identity);
+        return vault_link_send(a->link, LINK_TOKEN, &request, t, timeout_usec, fn, a);
+}
+
 static void perform(struct auth *a, enum session_step what)
 {
         struct instant now = auth_now();
@@ -481,12 +505,7 @@ static void perform(struct auth *a, enum session_step what)
                 vault_request_simple(&request, VAULT_TOKEN_LOOKUP);
                 a->token_call = vault_link_send(a->link, LINK_TOKEN, &request, t, 0, on_looked_up, a);
                 break;
-        case SESSION_RENEW:
-                vault_request_simple(&request, VAULT_TOKEN_RENEW);
-                request.identity = auth_secret_copy(t->identity);
-                a->token_call = vault_link_send(a->link, LINK_TOKEN, &request, t,
-                                                session_renew_timeout_usec(a->session, now), on_renewed, a);
-                break;
+        case SESSION_RENEW: a->token_call = send_renewal(a, t, session_renew_timeout_usec(t, now), on_renewed); break;
         case SESSION_LOG_IN:
         case SESSION_RELOGIN: log_in(a); break;
         case SESSION_UNWRAP: a->login = login_unwrap(a->loop, a->link, &a->record, on_login, a); break;
@@ -525,20 +544,60 @@ static bool read_new_credentials(struct auth_record *r)
 static bool is_outdated(struct auth *a, struct instant now, uint64_t *at_usec)
 {
         const struct auth_record *r = &a->record;
-        struct auth_outlook o;
+        struct auth_outlook o = {.look_usec = USEC_NEVER};
 
-        if (!r->method->outlook || !current(a) || !current(a)->identity)
-                return false;
-        o = r->method->outlook(r->config, &r->credentials, current(a)->identity, now.wall_usec);
+        if (r->method->outlook && current(a) && current(a)->identity)
+                o = r->method->outlook(r->config, &r->credentials, current(a)->identity, now.wall_usec);
         if (o.look_usec != USEC_NEVER)
                 *at_usec = usec_min(*at_usec, now.boot_usec + (o.look_usec - now.wall_usec));
-        if (o.trouble && !a->is_warned)
+        if (o.trouble && !a->certificate_error)
                 log_warn("%s", o.trouble);
-        if (o.trouble && !a->error)
-                set_error(a, "%s", o.trouble);
-        a->is_warned = o.trouble != NULL;
-        mem_free(o.trouble);
+        set_error(&a->certificate_error, o.trouble);
         return o.is_outdated;
+}
+
+static void on_replaced_renewed(const struct vault_reply *reply, void *arg)
+{
+        struct auth *a = arg;
+        struct token *t = a->replaced;
+
+        a->replaced_call = NULL;
+        a->replaced = NULL;
+        session_on_replaced_renewal(a->session, auth_now(), t, reply);
+        if (reply->outcome == VAULT_OK)
+                report_for(a, EVENT_MOVED, t);
+        else
+                log_warn("renewing a replaced Vault token (accessor %s), whose leases are still in use, failed: %s "
+                         "(%ld)",
+                         t->accessor, reply->error, reply->status);
+        if (reply->outcome == VAULT_OK || reply->outcome == VAULT_REFUSED)
+                auth_record_save(&a->record);
+        token_unref(t);
+        step(a);
+}
+
+/* A lease expires with its token, so a replaced token is renewed for the leases in use. Returns when to call this again. */
+static uint64_t renew_replaced(struct auth *a, struct instant now)
+{
+        const struct auth_record *r = &a->record;
+        uint64_t at_usec = USEC_NEVER;
+        struct token *t = NULL;
+
+        while (!a->replaced_call && (t = tokens_next_replaced(r->tokens, t)) != NULL) {
+                if (t->claims == 0 || t->fingerprint[0] == '\0' || strcmp(t->fingerprint, r->fingerprint) != 0)
+                        continue;
+                if (now.boot_usec >= session_replaced_renewal_usec(a->session, now, t)) {
+                        if (a->events.is_token_in_use(t, a->events_arg)) {
+                                a->replaced = token_ref(t);
+                                a->replaced_call =
+                                        send_renewal(a, t, session_renew_timeout_usec(t, now), on_replaced_renewed);
+                                continue;
+                        }
+                        token_renewal_skipped(t, now);
+                }
+                at_usec = usec_min(at_usec, session_replaced_renewal_usec(a->session, now, t));
+        }
+        return at_usec;
 }
 
 /* Does what is due, and arms the timer for what is next. */
@@ -556,6 +615,7 @@ static void step(struct auth *a)
         update_facts(a);
         while ((action = session_next(a->session, now)).step != SESSION_WAIT)
                 perform(a, action.step);
+        at_usec = usec_min(at_usec, renew_replaced(a, now));
         if (action.polls_credentials && read_new_credentials(&a->record)) {
                 session_on_new_credentials(a->session);
                 auth_record_save(&a->record);
@@ -578,7 +638,7 @@ static void check_identity(struct auth *a)
         if (!had_token && auth_token(a)) {
                 log_info("the previous identity is configured again: using its Vault token (accessor %s)",
                          current(a)->accessor);
-                set_error(a, NULL);
+                set_error(&a->login_error, NULL);
                 report(a, EVENT_NEW);
         }
         auth_record_save(r);
@@ -643,7 +703,7 @@ static void on_tried(const struct login_result *result, void *arg)
 
         a->login = NULL;
         if (result->end != LOGIN_OK)
-                set_error(a, "%s", result->error);
+                set_error(&a->login_error, mem_strdup(result->error));
         a->wake(a->wake_arg);
 }
 
@@ -732,7 +792,20 @@ void auth_tend(struct auth *a)
 
 const char *auth_error(const struct auth *a)
 {
-        return a->error ? a->error : "";
+        const struct token *t = current(a);
+
+        if (a->login_error && (!t || session_is_stranded(a->session, auth_now())))
+                return a->login_error;
+        if (auth_record_is_superseded(&a->record))
+                return "the configured identity has changed; logging in again";
+        if (a->session->refusals > 0 &&
+            session_is_stranded(a->session, auth_now())) /* The refusal preceded a restart. */
+                return "Vault has already refused these credentials; provide new ones before the token expires";
+        if (t && t->failing)
+                return a->renewal_error ? a->renewal_error : "renewing the token failed before the agent was restarted";
+        if (a->certificate_error)
+                return a->certificate_error;
+        return a->unwrap_error ? a->unwrap_error : "";
 }
 
 json_t *auth_status(const struct auth *a)
@@ -769,6 +842,7 @@ void auth_revoke_all(struct auth *a)
         vault_link_cancel(a->token_call);
         a->login = NULL;
         a->token_call = NULL;
+        cancel_replaced_renewal(a);
         drop_events(a);
         answer_waiters(a, AUTH_RELOGIN_UNAVAILABLE, "the agent is shutting down");
         tokens_revoke_all(a->record.tokens);

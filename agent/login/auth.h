@@ -24,6 +24,8 @@ struct auth_events {
         void (*on_token_moved)(struct token *t, void *arg); /* its end is another: so are those of its leases */
         /* A login was refused; with exit_on_err also: it failed, and there is no token */
         void (*on_refused)(const char *error, void *arg);
+        /* Whether a lease of this replaced token is still in use. Unlike the others, it is called directly and must change nothing. */
+        bool (*is_token_in_use)(const struct token *t, void *arg);
 };
 
 /* All but events are borrowed for its whole life. auth_load() and auth_start() follow. */
@@ -64,7 +66,7 @@ struct token *auth_find(const struct auth *a, uint64_t generation); /* borrowed;
 void auth_doubt(struct auth *a, struct token *t);
 void auth_verify(struct auth *a, const struct token *t); /* Only the lookup of auth_doubt(): a living token is never replaced. */
 void auth_tend(struct auth *a);               /* Revokes the replaced tokens that have no claims left. */
-const char *auth_error(const struct auth *a); /* why there is no token, or why renewing it fails; "" */
+const char *auth_error(const struct auth *a); /* What is wrong with the login or the token now, or "". */
 json_t *auth_status(const struct auth *a);    /* new: for status; no secret in it */
 bool auth_can_revoke(const struct auth *a, const struct token *t); /* is it ours, and of a kind that can be revoked? */
 /* Copies a token that a response contained, and retries its revocation until Vault has revoked it or no longer knows it. */

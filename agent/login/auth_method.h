@@ -24,6 +24,7 @@ struct auth_outlook {
 struct auth_method {
         struct config_method config; /* the first: the configuration points at it */
         bool has_lockout; /* Vault locks the role or user out after five failed logins. */
+        bool renewal_binds; /* Each renewal of the token repeats the login at a directory, which counts the failures. */
         /* The role or user in the configuration, borrowed, or NULL. A token's metadata has it under role_meta_key. */
         const char *(*role)(const struct config_auth *config);
         const char *role_meta_key;

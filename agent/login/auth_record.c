@@ -42,6 +42,10 @@ static void pack_token(const struct token *t, void *list)
         json_object_set_new(j, "fingerprint", json_string(t->fingerprint));
         if (t->replace_usec != USEC_NEVER)
                 json_object_set_new(j, "replace_usec", json_integer((json_int_t)t->replace_usec));
+        if (t->refusals > 0) {
+                json_object_set_new(j, "refusals", json_integer(t->refusals));
+                json_object_set_new(j, "fallback_usec", json_integer((json_int_t)t->fallback_usec));
+        }
         set_secret(j, "value", t->value);
         set_secret(j, "identity", t->identity);
         json_array_append_new(list, j);
@@ -57,7 +61,7 @@ static uint64_t time_or_never(const json_t *obj, const char *key)
 static struct token *unpack_token(const json_t *j)
 {
         struct secret *value = get_secret(j, "value");
-        uint64_t generation, life;
+        uint64_t generation, life, refusals;
         struct token *t;
 
         if (!value || !json_u64(j, "generation", &generation)) {
@@ -72,6 +76,9 @@ static struct token *unpack_token(const json_t *j)
         t->replace_usec = time_or_never(j, "replace_usec");
         json_u64(j, "first_usec", &t->first_usec);
         json_u64(j, "last_start_usec", &t->last_start_usec);
+        if (json_u64(j, "refusals", &refusals) && json_u64(j, "fallback_usec", &t->fallback_usec))
+                t->refusals = (unsigned)usec_min(refusals, INT32_MAX);
+        t->failing = t->refusals > 0;
         t->renewable = json_flag(j, "renewable");
         t->is_batch = json_flag(j, "is_batch");
         if (t->renew_usec == USEC_NEVER && t->end_usec != USEC_NEVER) /* saved by 0.1.0: it cannot be renewed */

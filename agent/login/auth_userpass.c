@@ -80,6 +80,7 @@ const struct auth_method auth_ldap = {
                    .settings_len = array_len(settings),
                    .settings_size = sizeof(struct userpass)},
         .has_lockout = true,
+        .renewal_binds = true,
         .role = configured_role,
         .role_meta_key = "username",
         .read = read_password,

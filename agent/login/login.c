@@ -122,6 +122,35 @@ static void refuse_limited(struct login *l, uint64_t uses)
              (unsigned long long)uses);
 }
 
+/*
+ * A cache in front of Vault repeats an earlier response, whose TTL is out of date, and a token file may not have changed. Such a
+ * token counts as new only if it had been given up, and the lookup shows that it is valid after all.
+ */
+static bool ends_with_same_token(struct login *l, const struct vault_reply *lookup)
+{
+        struct auth_record *r = l->record;
+        struct token *known = tokens_get(r->tokens, TOKEN_CURRENT);
+        struct instant now = auth_now();
+        bool is_valid = lookup->outcome == VAULT_OK;
+
+        if (!known || !secret_equal(known->value, tokens_get(r->tokens, TOKEN_CANDIDATE)->value))
+                return false;
+        if (!token_alive(known, now) && is_valid && (lookup->token.ttl_usec > 0 || known->end_usec == USEC_NEVER))
+                return false;
+        if (!is_valid && !r->method->login)
+                return false;
+        if (is_valid && token_alive(known, now))
+                token_granted(known, now, lookup->asked_usec, lookup->token.ttl_usec, lookup->token.renewable,
+                              lookup->token.is_batch);
+        if (lookup->outcome == VAULT_FORBIDDEN)
+                session_on_denied(&r->session, false);
+        fail(l, LOGIN_SAME_TOKEN, "%s",
+             r->method->login ? "the login returned the token that the agent already has; if a caching proxy is in "
+                                "front of Vault, connect to Vault directly"
+                              : "the token in the file cannot be extended; put a new token there before it expires");
+        return true;
+}
+
 static void on_looked_up(const struct vault_reply *reply, void *arg)
 {
         struct login *l = arg;
@@ -129,6 +158,8 @@ static void on_looked_up(const struct vault_reply *reply, void *arg)
         bool is_made = l->record->method->login != NULL;
 
         l->call = NULL;
+        if (ends_with_same_token(l, reply))
+                return;
         if (reply->outcome == VAULT_OK && reply->token.num_uses > 0) {
                 refuse_limited(l, reply->token.num_uses);
                 return;

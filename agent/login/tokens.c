@@ -55,6 +55,15 @@ static struct entry *first_of(const struct tokens *all, enum token_role role)
         return NULL;
 }
 
+/* A cache in front of Vault can return a token twice. Revoking one entry would also end the leases of the other. */
+static bool is_duplicate(const struct tokens *all, const struct entry *e)
+{
+        for (const struct entry *other = all->first; other; other = other->next)
+                if (other != e && other->role != TOKEN_UNEXPECTED && secret_equal(other->token->value, e->token->value))
+                        return true;
+        return false;
+}
+
 static void detach(struct tokens *all, const struct entry *e)
 {
         struct entry **link = &all->first;
@@ -123,7 +132,9 @@ void tokens_add(struct tokens *all, struct token *t, enum token_role role)
         *e = (struct entry){.all = all, .next = all->first, .token = t};
         all->first = e;
         set_role(all, e, role);
-        if (role == TOKEN_UNEXPECTED) {
+        if (role == TOKEN_UNEXPECTED && is_duplicate(all, e)) {
+                forget(all, e);
+        } else if (role == TOKEN_UNEXPECTED) {
                 t->backoff = first_backoff;
                 e->timer = loop_timer_new(all->ctx.loop, revoke, e);
                 revoke(e);
@@ -155,6 +166,17 @@ struct token *tokens_find(const struct tokens *all, uint64_t generation)
                 if ((e->role == TOKEN_CURRENT || e->role == TOKEN_REPLACED) && e->token->generation == generation)
                         return e->token;
         return NULL;
+}
+
+struct token *tokens_next_replaced(const struct tokens *all, const struct token *t)
+{
+        const struct entry *e = first_of(all, TOKEN_REPLACED);
+
+        while (t && e && e->token != t)
+                e = e->next;
+        if (t && e)
+                e = e->next;
+        return e && e->role == TOKEN_REPLACED ? e->token : NULL;
 }
 
 unsigned tokens_count(const struct tokens *all, enum token_role role)
@@ -269,7 +291,7 @@ uint64_t tokens_tend(struct tokens *all)
                 next = e->next;
                 if (!roles[e->role].is_retired || e->call)
                         continue;
-                if (!is_alive(e)) {
+                if (!is_alive(e) || (is_unclaimed && is_duplicate(all, e))) {
                         must_save = must_save || roles[e->role].is_held;
                         forget(all, e);
                 } else if (is_unclaimed && !tokens_can_revoke(all, e->token)) {

@@ -36,6 +36,8 @@ void tokens_forget(struct tokens *all, enum token_role role);                   
 
 struct token *tokens_get(const struct tokens *all, enum token_role role); /* Borrowed: the oldest of that role, or NULL. */
 struct token *tokens_find(const struct tokens *all, uint64_t generation); /* Borrowed: a current or replaced token, or NULL. */
+/* Borrowed: the replaced token that follows t, the oldest if t is NULL, or NULL. */
+struct token *tokens_next_replaced(const struct tokens *all, const struct token *t);
 unsigned tokens_count(const struct tokens *all, enum token_role role);
 /* Visits the tokens to save, oldest first. Returns whether the last one is to be the current token after a restart. */
 bool tokens_each_saved(const struct tokens *all, void (*fn)(const struct token *t, void *arg), void *arg);

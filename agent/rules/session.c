@@ -13,6 +13,7 @@
 #define RETRY_MAX_USEC         (60 * USEC_PER_SEC)
 #define TURNED_AWAY_USEC       (4 * USEC_PER_SEC)
 #define REFUSALS_TO_GIVE_UP    4 /* Without a lockout: at 0, 1, 3 and 7 s. */
+#define QUICK_BINDS_MAX        3 /* Failed binds of renewals and logins together, before each waits REFUSED_NEXT_USEC. */
 #define SAVED_REFUSALS_MAX     1000
 
 void session_init(struct session *s)
@@ -81,6 +82,11 @@ struct session_action session_next(const struct session *s, struct instant now)
                 return (struct session_action){.step = session_may_look_up(s) ? SESSION_VERIFY : SESSION_SKIP_VERIFY};
         if (t && !s->facts.is_superseded)
                 due = token_next(t, now, &at_usec);
+        if (t && token_alive(t, now) && !s->facts.is_superseded && due == TOKEN_LOGIN &&
+            now.boot_usec < s->same_token_usec) {
+                due = TOKEN_WAIT;
+                at_usec = usec_min(at_usec, usec_min(s->same_token_usec, t->end_usec));
+        }
         if (t && token_alive(t, now) && !s->facts.is_superseded && s->refresh == REFRESH_BY_RENEWAL)
                 due = TOKEN_RENEW;
         if (due == TOKEN_RENEW && s->check == CHECK_IDLE && !s->facts.is_vault_down)
@@ -117,7 +123,7 @@ bool session_is_too_short(const struct session *s, struct instant now, uint64_t 
         const struct token *t = s->token;
 
         return t && !token_is_extendable(t) && usec_add(now.boot_usec, ttl_usec) > t->end_usec &&
-               now.boot_usec >= s->login_usec &&
+               now.boot_usec >= usec_max(s->login_usec, s->same_token_usec) &&
                now.boot_usec >= usec_add(t->last_start_usec, usec_sub(t->end_usec, t->last_start_usec) / 2);
 }
 
@@ -127,11 +133,36 @@ uint64_t session_refusal_wait_usec(const struct session *s, struct instant now)
 }
 
 /* A hung renewal must not cost the token, so half of the remaining time is left for another attempt or a login. */
-uint64_t session_renew_timeout_usec(const struct session *s, struct instant now)
+uint64_t session_renew_timeout_usec(const struct token *t, struct instant now)
 {
-        uint64_t half_usec = usec_sub(s->token->end_usec, now.boot_usec) / 2;
+        uint64_t half_usec = usec_sub(t->end_usec, now.boot_usec) / 2;
 
         return half_usec >= RENEW_TIMEOUT_MAX_USEC ? 0 : usec_max(half_usec, RENEW_TIMEOUT_MIN_USEC);
+}
+
+bool session_is_stranded(const struct session *s, struct instant now)
+{
+        const struct token *t = s->token;
+        bool must_wait = now.boot_usec < s->login_usec;
+
+        if (!t || !token_alive(t, now) || s->facts.is_superseded || s->facts.is_outdated)
+                return s->failure == FAILURE_REQUIRED || s->failure == FAILURE_SAME_TOKEN || must_wait;
+        if (t->end_usec == USEC_NEVER || (token_is_extendable(t) && !t->failing))
+                return false;
+        /* A cache drops the token, and a token file is rewritten, only shortly before the token expires. */
+        if (s->failure == FAILURE_SAME_TOKEN)
+                return now.boot_usec >= token_last_tenth_usec(t);
+        if (s->failure == FAILURE_REQUIRED && s->failure_usec >= t->last_start_usec)
+                return true;
+        return must_wait && now.boot_usec >= token_login_usec(t);
+}
+
+/* A replaced token binds with the password of its own login, so it leaves the few quick attempts to the current token. */
+uint64_t session_replaced_renewal_usec(const struct session *s, struct instant now, const struct token *t)
+{
+        if (s->facts.is_vault_down || !t->renewable || !token_alive(t, now))
+                return USEC_NEVER;
+        return s->config.renewal_binds ? usec_max(t->renew_usec, s->bind_usec) : t->renew_usec;
 }
 
 /* Nine tenths of the TTL count as all of it. Otherwise a role whose TTL equals its max_ttl would log in at every run. */
@@ -146,7 +177,7 @@ static enum session_refresh plan_refresh(const struct session *s, struct instant
 
         if (!t || !session_is_aged(s, now))
                 return REFRESH_NONE;
-        if (may_renew && t->renewable)
+        if (may_renew && t->renewable && (t->refusals == 0 || now.boot_usec >= t->renew_usec))
                 return REFRESH_BY_RENEWAL;
         return s->config.is_token_file || session_refusal_wait_usec(s, now) > 0 ? REFRESH_NONE : REFRESH_BY_LOGIN;
 }
@@ -164,6 +195,8 @@ void session_on_logged_in(struct session *s, struct token *t)
         s->check = CHECK_IDLE;
         s->relogin = RELOGIN_NONE;
         s->refresh = REFRESH_NONE;
+        s->failure = FAILURE_NONE;
+        s->bind_usec = 0;
         s->is_renewal_forbidden = false;
         backoff_reset(&s->backoff);
         session_on_new_credentials(s);
@@ -184,6 +217,33 @@ static uint64_t count_refusal(struct session *s, const struct login_result *resu
         return before < 6 ? USEC_PER_SEC << before : RETRY_MAX_USEC;
 }
 
+/*
+ * Called after a refused login or renewal. A directory counts both, so they share the waits of a login. While logins are refused
+ * too, each one postpones the renewal, because a login tests the directory just as well.
+ */
+static void limit_binds(struct session *s, struct instant now)
+{
+        uint64_t next_usec = usec_add(now.boot_usec, REFUSED_NEXT_USEC);
+        struct token *t = s->token;
+
+        if (!s->config.renewal_binds)
+                return;
+        s->bind_usec = usec_add(next_usec, RETRY_MAX_USEC);
+        if (!t || t->refusals == 0)
+                return;
+        if (t->refusals > 1 || s->refusals >= QUICK_BINDS_MAX - 1)
+                t->renew_usec = s->bind_usec;
+        if (s->refusals > 0 && (uint64_t)t->refusals + s->refusals >= QUICK_BINDS_MAX &&
+            s->config.max_backoff_usec == 0)
+                s->login_usec = usec_max(s->login_usec, next_usec);
+}
+
+/* The attempts come closer together as the token's expiry approaches. */
+static uint64_t same_token_wait_usec(const struct token *t, struct instant now)
+{
+        return usec_max(usec_sub(t->end_usec, now.boot_usec) / 4, USEC_PER_SEC);
+}
+
 static uint64_t wait_after(struct session *s, struct instant now, const struct login_result *result)
 {
         uint64_t wait_usec;
@@ -193,6 +253,11 @@ static uint64_t wait_after(struct session *s, struct instant now, const struct l
         /* Looking for a file costs nothing, but fetching credentials loads a service that a whole fleet shares. */
         if (result->end == LOGIN_NO_CREDENTIALS && !s->config.fetches_credentials)
                 return CREDENTIALS_POLL_USEC;
+        if (result->end == LOGIN_SAME_TOKEN && s->token && token_alive(s->token, now) && !s->facts.is_superseded &&
+            !s->facts.is_outdated) {
+                s->same_token_usec = usec_add(now.boot_usec, same_token_wait_usec(s->token, now));
+                return USEC_PER_SEC;
+        }
         wait_usec = backoff_next(&s->backoff, now.random);
         if (result->turned_away) /* Vault has counted nothing, and may be back at any moment. */
                 wait_usec = usec_min(wait_usec, TURNED_AWAY_USEC);
@@ -204,11 +269,15 @@ static uint64_t wait_after(struct session *s, struct instant now, const struct l
 bool session_on_login_failed(struct session *s, struct instant now, const struct login_result *result)
 {
         const struct session_config *c = &s->config;
+        enum session_failure failure = s->login == LOGIN_OPTIONAL ? FAILURE_OPTIONAL : FAILURE_REQUIRED;
         uint64_t wait_usec;
 
         s->login = LOGIN_IDLE;
         if (result->end == LOGIN_NOT_WANTED)
                 return false;
+        if (failure == FAILURE_REQUIRED || !session_is_stranded(s, now))
+                s->failure = result->end == LOGIN_SAME_TOKEN ? FAILURE_SAME_TOKEN : failure;
+        s->failure_usec = now.boot_usec;
         if (result->end != LOGIN_NO_ANSWER) /* The saved token is the best that this run can get. */
                 s->refresh = REFRESH_NONE;
         if (!result->turned_away)
@@ -217,6 +286,10 @@ bool session_on_login_failed(struct session *s, struct instant now, const struct
                 s->relogin = s->was_on_denial ? RELOGIN_ON_DENIAL : RELOGIN_NONE;
         wait_usec = usec_min(wait_after(s, now, result), c->max_backoff_usec > 0 ? c->max_backoff_usec : USEC_NEVER);
         s->login_usec = usec_add(now.boot_usec, usec_max(wait_usec, c->min_backoff_usec));
+        if (failure == FAILURE_OPTIONAL) /* The first required login must not be postponed. */
+                s->same_token_usec = 0;
+        if (result->end == LOGIN_REFUSED)
+                limit_binds(s, now);
         if (result->end != LOGIN_REFUSED || c->retries_refusals)
                 return result->is_misconfigured;
         return result->is_misconfigured || c->has_lockout || c->is_token_file || s->refusals >= REFUSALS_TO_GIVE_UP;
@@ -232,14 +305,33 @@ static enum session_step replace_hidden(struct session *s, struct instant now)
         return SESSION_LOG_IN;
 }
 
+static void record_renewal(struct token *t, struct instant now, const struct vault_reply *reply)
+{
+        if (reply->outcome == VAULT_OK)
+                token_renewed(t, now, reply->asked_usec, reply->auth.ttl_usec, reply->auth.renewable);
+        else if (reply->outcome == VAULT_REFUSED)
+                token_renew_refused(t, now, reply->lease_word == VAULT_LEASE_DOUBTFUL);
+        else
+                token_renew_failed(t, now, reply->retry_after_usec);
+}
+
+void session_on_replaced_renewal(struct session *s, struct instant now, struct token *t,
+                                 const struct vault_reply *reply)
+{
+        record_renewal(t, now, reply);
+        if (reply->outcome == VAULT_REFUSED)
+                s->bind_usec = usec_add(now.boot_usec, REFUSED_NEXT_USEC + RETRY_MAX_USEC);
+}
+
 enum session_step session_on_renewal(struct session *s, struct instant now, const struct vault_reply *reply)
 {
         s->check = CHECK_IDLE;
         s->is_renewal_forbidden = reply->outcome == VAULT_FORBIDDEN;
-        if (reply->outcome == VAULT_OK)
-                token_renewed(s->token, now, reply->asked_usec, reply->auth.ttl_usec, reply->auth.renewable);
-        else
-                token_renew_failed(s->token, now, reply->outcome, reply->retry_after_usec);
+        record_renewal(s->token, now, reply);
+        if (reply->outcome == VAULT_REFUSED)
+                limit_binds(s, now);
+        else if (reply->outcome == VAULT_OK) /* The directory accepts the account again. */
+                s->bind_usec = 0;
         if (s->refresh != REFRESH_NONE)
                 s->refresh = plan_refresh(s, now, false);
         if (s->is_renewal_forbidden && s->token->refused_lookup)
@@ -261,8 +353,7 @@ bool session_on_lookup(struct session *s, struct instant now, const struct vault
         if (!s->is_renewal_forbidden)
                 return false;
         s->is_renewal_forbidden = false;
-        s->token->renewable = false;
-        s->token->renew_usec = now.boot_usec; /* A renewal was due, so the login is due now. */
+        token_renew_refused(s->token, now, true); /* Retries go on, because a change to a policy applies at once. */
         return true;
 }
 
@@ -284,6 +375,7 @@ void session_on_new_credentials(struct session *s)
 {
         s->refusals = 0;
         s->login_usec = 0;
+        s->same_token_usec = 0;
 }
 
 uint64_t session_on_relogin_request(struct session *s, struct instant now)

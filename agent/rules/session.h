@@ -14,6 +14,8 @@ enum session_check { CHECK_IDLE, CHECK_RENEWING, CHECK_LOOKING_UP };
 enum session_relogin { RELOGIN_NONE, RELOGIN_ON_DENIAL, RELOGIN_DUE };
 /* A one-shot run cannot renew later, so it does not use an aged token until it has tried a renewal, and then a login. */
 enum session_refresh { REFRESH_NONE, REFRESH_BY_RENEWAL, REFRESH_BY_LOGIN };
+/* How the last login failed: while it was optional or required, or by returning the current token. */
+enum session_failure { FAILURE_NONE, FAILURE_OPTIONAL, FAILURE_REQUIRED, FAILURE_SAME_TOKEN };
 
 struct session_config {
         uint64_t min_backoff_usec, max_backoff_usec; /* 0 means no bound. */
@@ -21,6 +23,7 @@ struct session_config {
         bool has_lockout;
         bool fetches_credentials;
         bool retries_refusals;
+        bool renewal_binds; /* A refused renewal counts towards the lockout of a directory's account. */
 };
 
 struct session_facts {
@@ -40,6 +43,10 @@ struct session {
         enum session_check check;
         enum session_relogin relogin;
         enum session_refresh refresh;
+        enum session_failure failure;
+        uint64_t failure_usec;      /* When that login failed. */
+        uint64_t same_token_usec;   /* After FAILURE_SAME_TOKEN: the next login, unless the token dies first. */
+        uint64_t bind_usec;         /* With renewal_binds: the earliest time to renew a replaced token. */
         bool was_on_denial;         /* A due relogin that never reaches Vault returns to RELOGIN_ON_DENIAL. */
         bool is_doubted;            /* A 403 has not been verified yet. */
         bool is_renewal_forbidden;  /* The last renewal got a 403. */
@@ -73,6 +80,7 @@ enum login_end {
         LOGIN_REFUSED,
         LOGIN_NO_ANSWER,
         LOGIN_NO_CREDENTIALS, /* A file is missing or unreadable, or the credentials could not be fetched. */
+        LOGIN_SAME_TOKEN,     /* A cache in front of Vault, or an unchanged token file, returned the current token. */
         LOGIN_NOT_WANTED,     /* After SESSION_UNWRAP: the secret ID was kept or discarded, and no login was tried. */
 };
 
@@ -97,7 +105,11 @@ bool session_is_aged(const struct session *s, struct instant now); /* Too little
 /* Whether to log in before requesting a lease of this TTL, because the token would cut it short. */
 bool session_is_too_short(const struct session *s, struct instant now, uint64_t ttl_usec);
 uint64_t session_refusal_wait_usec(const struct session *s, struct instant now); /* What is left of the wait after a refusal. */
-uint64_t session_renew_timeout_usec(const struct session *s, struct instant now); /* 0 means the configured timeout. */
+uint64_t session_renew_timeout_usec(const struct token *t, struct instant now); /* 0 means the configured timeout. */
+/* The agent cannot log in, and has no token or one that will expire. */
+bool session_is_stranded(const struct session *s, struct instant now);
+/* When to renew a replaced token of the configured identity, if one of its leases is still held then; USEC_NEVER. */
+uint64_t session_replaced_renewal_usec(const struct session *s, struct instant now, const struct token *t);
 
 void session_on_one_shot(struct session *s, struct instant now); /* Call it after session_restore(). */
 void session_on_logged_in(struct session *s, struct token *t); /* The driver cancels a check that is in flight. */
@@ -105,6 +117,7 @@ void session_on_logged_in(struct session *s, struct token *t); /* The driver can
 bool session_on_login_failed(struct session *s, struct instant now, const struct login_result *result);
 /* Returns SESSION_LOG_IN if the driver must begin that step now, and otherwise SESSION_WAIT. */
 enum session_step session_on_renewal(struct session *s, struct instant now, const struct vault_reply *reply);
+void session_on_replaced_renewal(struct session *s, struct instant now, struct token *t, const struct vault_reply *reply);
 /* Returns true if the lookup shows that the token's policy forbids renewals. After a 403, the token is dead. */
 bool session_on_lookup(struct session *s, struct instant now, const struct vault_reply *reply);
 /* A request with the current token got a 403. With may_relogin, that also causes a saved token's one relogin. */

@@ -6,7 +6,8 @@
 #include "common/mem.h"
 #include "common/secret.h"
 
-#define SAME_END_USEC (2 * USEC_PER_SEC) /* Vault counts in whole seconds, and answers travel */
+#define SAME_END_USEC     (2 * USEC_PER_SEC)   /* Vault counts in whole seconds, and answers travel */
+#define REFUSED_PLAN_USEC (900 * USEC_PER_SEC) /* After a refusal, the next attempts are planned within this time. */
 
 struct token *token_new(uint64_t generation, struct secret *value, const char *accessor)
 {
@@ -109,6 +110,7 @@ void token_granted(struct token *t, struct instant now, uint64_t asked_usec, uin
         t->renewable = renewable && !is_batch;
         t->replace_usec = USEC_NEVER;
         t->failing = false;
+        t->refusals = 0;
         t->last_start_usec = now.boot_usec;
         t->end_usec = ttl_usec == 0 ? USEC_NEVER : usec_add(asked_usec, ttl_usec);
         if (t->first_usec < ttl_usec || ttl_usec == 0)
@@ -129,6 +131,7 @@ void token_renewed(struct token *t, struct instant now, uint64_t asked_usec, uin
 
         t->renewable = t->renewable && renewable;
         t->failing = false;
+        t->refusals = 0;
         if (ttl_usec > 0) /* 0: less than a second is left */
                 t->end_usec = usec_add(asked_usec, ttl_usec);
         backoff_reset(&t->backoff);
@@ -148,26 +151,57 @@ void token_renewed(struct token *t, struct instant now, uint64_t asked_usec, uin
         t->renew_usec = t->renewable ? usec_max(t->renew_usec, usec_add(now.boot_usec, USEC_PER_SEC)) : t->replace_usec;
 }
 
-uint64_t token_renew_failed(struct token *t, struct instant now, enum vault_outcome outcome, uint64_t retry_after_usec)
+uint64_t token_renew_failed(struct token *t, struct instant now, uint64_t retry_after_usec)
 {
         t->failing = true;
-        if (outcome == VAULT_REFUSED) {
-                t->renewable = false;
-                return now.boot_usec;
-        }
         t->renew_usec = usec_add(now.boot_usec, retry_wait_usec(now.boot_usec, backoff_next(&t->backoff, now.random),
                                                                 retry_after_usec, t->end_usec));
         return t->renew_usec;
 }
 
 /*
- * A token that cannot be renewed further is replaced at 60-70 % of its last life (rule 6); one whose renewals fail when the last tenth of
- * its life has begun, between two tries to renew it.
+ * Vault also refuses a renewal while a service behind it is down, such as an LDAP directory. A login would replace every lease,
+ * so one retry comes first. Retries are few, because each may count as a failed login at that service.
  */
+void token_renew_refused(struct token *t, struct instant now, bool is_lasting)
+{
+        uint64_t span_usec = usec_min(usec_sub(t->end_usec, now.boot_usec), REFUSED_PLAN_USEC);
+        uint64_t wait_usec = (uint64_t)((0.6 + now.random / 10) * (double)span_usec);
+
+        if (t->refusals == 0) {
+                t->fallback_usec = usec_add(now.boot_usec, wait_usec);
+                wait_usec /= 2;
+        }
+        if (is_lasting)
+                t->fallback_usec = now.boot_usec;
+        if (t->refusals < INT32_MAX)
+                t->refusals++;
+        t->failing = true;
+        t->renew_usec = usec_add(now.boot_usec, usec_max(wait_usec, USEC_PER_SEC));
+}
+
+void token_renewal_skipped(struct token *t, struct instant now)
+{
+        t->renew_usec = usec_add(now.boot_usec, usec_max(usec_sub(t->end_usec, now.boot_usec) / 4, USEC_PER_SEC));
+}
+
+uint64_t token_last_tenth_usec(const struct token *t)
+{
+        return t->end_usec == USEC_NEVER ? USEC_NEVER : usec_sub(t->end_usec, t->first_usec / 10);
+}
+
+/* A token that cannot be extended is replaced after 60-70 % of its remaining time, and one whose renewals fail in its last tenth. */
+uint64_t token_login_usec(const struct token *t)
+{
+        uint64_t at_usec = t->renewable ? t->replace_usec : usec_min(t->replace_usec, t->renew_usec);
+
+        if (t->refusals > 0)
+                at_usec = usec_min(at_usec, t->fallback_usec);
+        return t->failing ? usec_min(at_usec, token_last_tenth_usec(t)) : at_usec;
+}
+
 enum token_step token_next(const struct token *t, struct instant now, uint64_t *ret_at_usec)
 {
-        uint64_t tenth;
-
         *ret_at_usec = USEC_NEVER;
         if (!token_alive(t, now))
                 return TOKEN_LOGIN;
@@ -176,35 +210,24 @@ enum token_step token_next(const struct token *t, struct instant now, uint64_t *
         if (now.boot_usec >= t->renew_usec)
                 return t->renewable ? TOKEN_RENEW : TOKEN_LOGIN;
         *ret_at_usec = usec_min(t->renew_usec, t->end_usec);
-        if (now.boot_usec >= t->replace_usec)
+        if (now.boot_usec >= token_login_usec(t))
                 return TOKEN_LOGIN;
-        *ret_at_usec = usec_min(*ret_at_usec, t->replace_usec);
-        if (!t->failing)
-                return TOKEN_WAIT;
-        tenth = usec_sub(t->end_usec, t->first_usec / 10);
-        if (now.boot_usec >= tenth)
-                return TOKEN_LOGIN;
-        *ret_at_usec = usec_min(*ret_at_usec, tenth);
+        *ret_at_usec = usec_min(*ret_at_usec, token_login_usec(t));
         return TOKEN_WAIT;
-}
-
-static uint64_t last_tenth_usec(const struct token *t)
-{
-        return t->end_usec == USEC_NEVER ? USEC_NEVER : usec_sub(t->end_usec, t->first_usec / 10);
 }
 
 uint64_t token_urgent_usec(const struct token *t)
 {
-        return t ? outage_urgent_usec(last_tenth_usec(t)) : 0;
+        return t ? outage_urgent_usec(token_last_tenth_usec(t)) : 0;
 }
 
 void token_vault_back(struct token *t, struct instant now, uint64_t outage_usec)
 {
         if (t->replace_usec <= now.boot_usec)
-                t->replace_usec = outage_resume_usec(now, last_tenth_usec(t), outage_usec);
-        if (t->end_usec == USEC_NEVER || (!t->failing && t->renew_usec > now.boot_usec))
+                t->replace_usec = outage_resume_usec(now, token_last_tenth_usec(t), outage_usec);
+        if (t->end_usec == USEC_NEVER || ((!t->failing || t->refusals > 0) && t->renew_usec > now.boot_usec))
                 return;
-        t->renew_usec = outage_resume_usec(now, last_tenth_usec(t), outage_usec);
+        t->renew_usec = outage_resume_usec(now, token_last_tenth_usec(t), outage_usec);
         backoff_reset(&t->backoff);
 }
 
@@ -215,5 +238,5 @@ bool token_alive(const struct token *t, struct instant now)
 
 bool token_is_extendable(const struct token *t)
 {
-        return t->renewable && t->replace_usec == USEC_NEVER;
+        return t->renewable && t->replace_usec == USEC_NEVER && t->refusals == 0;
 }

@@ -25,6 +25,8 @@ struct token {
         uint64_t last_start_usec; /* when the last life began: at login, or at the renewal that answered less */
         uint64_t renew_usec;      /* when to renew, or to log in anew where that is no use; USEC_NEVER: it does not end */
         uint64_t replace_usec;    /* When to log in because a renewal was shorter than the TTL; otherwise USEC_NEVER. */
+        uint64_t fallback_usec;   /* While there are refusals: when to log in. */
+        unsigned refusals;        /* Renewals that Vault has refused since the last successful one. */
         bool renewable;           /* its end can still be moved */
         bool is_batch;
         bool dead;           /* Vault does not know it any more */
@@ -51,12 +53,16 @@ struct token *token_unref(struct token *t); /* takes NULL; wipes with the last r
 /* asked_usec: when it was asked, CLOCK_BOOTTIME: ttl_usec counts from there. 0: it does not end (root). */
 void token_granted(struct token *t, struct instant now, uint64_t asked_usec, uint64_t ttl_usec, bool renewable, bool is_batch); /* by a login or a look-up */
 void token_renewed(struct token *t, struct instant now, uint64_t asked_usec, uint64_t ttl_usec, bool renewable);
-/* Return: when the next try is. A refusal (400) ends the renewing: the token is used to its end (rule 6). */
-uint64_t token_renew_failed(struct token *t, struct instant now, enum vault_outcome outcome, uint64_t retry_after_usec);
+uint64_t token_renew_failed(struct token *t, struct instant now, uint64_t retry_after_usec); /* Returns the time of the retry. */
+/* Plans a slow retry, and a login in case that fails too. With is_lasting, Vault gave a reason that is unlikely to pass. */
+void token_renew_refused(struct token *t, struct instant now, bool is_lasting);
+void token_renewal_skipped(struct token *t, struct instant now); /* Nothing needs the token now; that is checked again later. */
 void token_vault_back(struct token *t, struct instant now, uint64_t outage_usec); /* Reschedules what is overdue (outage.h). */
 uint64_t token_urgent_usec(const struct token *t); /* From when it needs Vault urgently. Takes NULL: 0. */
 enum token_step token_next(const struct token *t, struct instant now, uint64_t *ret_at_usec); /* ret_at_usec: when to ask again */
 bool token_alive(const struct token *t, struct instant now);                                  /* may it still be shown to Vault? */
-bool token_is_extendable(const struct token *t); /* It is renewable, and nothing suggests that it has reached max_ttl. */
+bool token_is_extendable(const struct token *t); /* It is renewable, and its last renewal was neither refused nor short. */
+uint64_t token_login_usec(const struct token *t);      /* From when a login is due, unless a renewal succeeds; USEC_NEVER. */
+uint64_t token_last_tenth_usec(const struct token *t); /* When the last tenth of its TTL begins; USEC_NEVER. */
 
 #endif

@@ -122,11 +122,11 @@ static enum vault_lease_word lease_word_of(enum vault_op op, long status, const 
         static const char *const doubtful[] = {"lease not found", "lease expired", "lease is expired",
                                                "past the max ttl", "not renewable"};
 
-        if (status != 400)
+        if (status != 400 && !(status == 500 && op == VAULT_TOKEN_RENEW))
                 return VAULT_LEASE_UNKNOWN;
         if (op == VAULT_LEASE_LOOKUP)
                 return vault_error_says(body, "invalid lease") ? VAULT_LEASE_INVALID : VAULT_LEASE_UNKNOWN;
-        if (op != VAULT_LEASE_RENEW)
+        if (op != VAULT_LEASE_RENEW && op != VAULT_TOKEN_RENEW)
                 return VAULT_LEASE_UNKNOWN;
         for (size_t i = 0; i < array_len(doubtful); i++) {
                 if (vault_error_says(body, doubtful[i]))

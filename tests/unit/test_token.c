@@ -121,7 +121,7 @@ static void rule_6_failing_renewals_lead_to_a_login_in_the_last_tenth(void **sta
         struct token *t = granted(1000, true, false);
         uint64_t when;
 
-        token_renew_failed(t, at(899), VAULT_UNAVAILABLE, 50 * S);
+        token_renew_failed(t, at(899), 50 * S);
         assert_int_equal(token_next(t, at(899), &when), TOKEN_WAIT);
         assert_int_equal(when, at(900).boot_usec);
         assert_int_equal(next(t, 900), TOKEN_LOGIN);
@@ -142,7 +142,7 @@ static void rule_6_failing_renewals_are_apart(void **state)
         unsigned tries = 0;
 
         while (now < 900) { /* from there on a login is due between two tries */
-                uint64_t retry = token_renew_failed(t, at(now), VAULT_UNAVAILABLE, 0);
+                uint64_t retry = token_renew_failed(t, at(now), 0);
 
                 assert_true(retry >= at(now).boot_usec + least);
                 assert_int_equal(next(t, now), TOKEN_WAIT);
@@ -151,7 +151,7 @@ static void rule_6_failing_renewals_are_apart(void **state)
                 tries++;
         }
         assert_in_range(tries, 3, 12);
-        assert_true(token_renew_failed(t, at(899), VAULT_THROTTLED, 50 * S) >= at(899 + 50).boot_usec);
+        assert_true(token_renew_failed(t, at(899), 50 * S) >= at(899 + 50).boot_usec);
         token_unref(t);
         (void)state;
 }
@@ -179,12 +179,17 @@ static void rule_6_overdue_token_work_is_spread(void **state)
         (void)state;
 }
 
-static void rule_6_refused_renewal_is_the_last(void **state)
+static void rule_6_refused_renewal_is_retried_before_the_login(void **state)
 {
         struct token *t = granted(1000, true, false);
 
-        token_renew_failed(t, at(650), VAULT_REFUSED, 0);
-        assert_int_equal(next(t, 651), TOKEN_LOGIN);
+        token_renew_refused(t, at(650), false);
+        assert_int_equal(next(t, 750), TOKEN_WAIT);
+        assert_int_equal(next(t, 775), TOKEN_RENEW);
+        token_renew_refused(t, at(775), false);
+        assert_int_equal(next(t, 855), TOKEN_WAIT);
+        assert_int_equal(next(t, 896), TOKEN_LOGIN);
+        assert_int_equal(next(t, 940), TOKEN_RENEW);
         token_unref(t);
         (void)state;
 }
@@ -289,7 +294,7 @@ int main(void)
                 cmocka_unit_test(rule_6_failing_renewals_lead_to_a_login_in_the_last_tenth),
                 cmocka_unit_test(rule_6_failing_renewals_are_apart),
                 cmocka_unit_test(rule_6_overdue_token_work_is_spread),
-                cmocka_unit_test(rule_6_refused_renewal_is_the_last),
+                cmocka_unit_test(rule_6_refused_renewal_is_retried_before_the_login),
                 cmocka_unit_test(rule_6_no_seconds_left_is_not_for_ever),
                 cmocka_unit_test(rule_6_root_does_not_end),
                 cmocka_unit_test(rule_6_cap_is_noticed_though_the_first_life_was_short),

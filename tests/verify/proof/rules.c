@@ -167,6 +167,8 @@ static struct token *any_token(void)
         t->last_start_usec = any_usec();
         t->renew_usec = any_usec();
         t->replace_usec = any_usec();
+        t->fallback_usec = any_usec();
+        t->refusals = any(0, UINT32_MAX);
         t->renewable = any_flag();
         t->is_batch = any_flag();
         t->dead = any_flag();
@@ -182,14 +184,18 @@ static void use_token(void)
         struct token *t = any_token();
         uint64_t asked = any(0, CLOCK_MAX), ttl = any(0, ANSWER_MAX), at;
 
-        switch (any_int(0, 7)) {
+        switch (any_int(0, 11)) {
         case 0: token_granted(t, now, asked, ttl, any_flag(), any_flag()); break;
         case 1: token_renewed(t, now, asked, ttl, any_flag()); break;
-        case 2: token_renew_failed(t, now, any_int(VAULT_UNREACHABLE, VAULT_MALFORMED), any_usec()); break;
+        case 2: token_renew_failed(t, now, any_usec()); break;
         case 3: token_vault_back(t, now, any_usec()); break;
         case 4: token_next(t, now, &at); break;
         case 5: token_urgent_usec(any_maker(t)); break;
         case 6: token_is_extendable(t); break;
+        case 7: token_renew_refused(t, now, any_flag()); break;
+        case 8: token_renewal_skipped(t, now); break;
+        case 9: token_login_usec(t); break;
+        case 10: token_last_tenth_usec(t); break;
         default: token_alive(t, now); break;
         }
 }
@@ -197,13 +203,17 @@ static void use_token(void)
 static struct session any_session(struct token *t)
 {
         return (struct session){
-                .config = {any_usec(), any_usec(), any_flag(), any_flag(), any_flag(), any_flag()},
+                .config = {any_usec(), any_usec(), any_flag(), any_flag(), any_flag(), any_flag(), any_flag()},
                 .facts = {any_flag(), any_flag(), any_flag(), any_flag(), any_flag()},
                 .token = t,
                 .login = any_int(LOGIN_IDLE, LOGIN_UNWRAPPING),
                 .check = any_int(CHECK_IDLE, CHECK_LOOKING_UP),
                 .relogin = any_int(RELOGIN_NONE, RELOGIN_DUE),
                 .refresh = any_int(REFRESH_NONE, REFRESH_BY_LOGIN),
+                .failure = any_int(FAILURE_NONE, FAILURE_SAME_TOKEN),
+                .failure_usec = any_usec(),
+                .same_token_usec = any_usec(),
+                .bind_usec = any_usec(),
                 .was_on_denial = any_flag(),
                 .is_doubted = any_flag(),
                 .is_renewal_forbidden = any_flag(),
@@ -222,7 +232,7 @@ static void call_session(struct token *t, struct token *next)
         struct login_result result = {any_int(LOGIN_REFUSED, LOGIN_NOT_WANTED), NULL, any_usec(), any_flag(),
                                       any_flag()};
 
-        switch (any_int(0, 12)) {
+        switch (any_int(0, 14)) {
         case 0: session_init(&s); break;
         case 1: session_restore(&s, t, any_usec(), any_usec(), any_usec()); break;
         case 2: session_begin(&s, now, session_next(&s, now).step); break;
@@ -235,6 +245,8 @@ static void call_session(struct token *t, struct token *next)
         case 9: session_on_new_credentials(&s); break;
         case 10: session_on_relogin_request(&s, now); break;
         case 11: session_on_one_shot(&s, now); break;
+        case 12: session_is_stranded(&s, now); break;
+        case 13: session_replaced_renewal_usec(&s, now, next); break;
         default: session_on_vault_back(&s, now, any_usec()); break;
         }
 }
@@ -247,15 +259,17 @@ void use_session(void)
                 .outcome = any_int(VAULT_OK, VAULT_MALFORMED),
                 .asked_usec = any(0, CLOCK_MAX),
                 .retry_after_usec = any_usec(),
+                .lease_word = any_int(VAULT_LEASE_UNKNOWN, VAULT_LEASE_INVALID),
                 .auth = {.ttl_usec = any(0, ANSWER_MAX), .renewable = any_flag()},
                 .token = {.ttl_usec = any(0, ANSWER_MAX), .renewable = any_flag(), .is_batch = any_flag()},
         };
 
-        switch (any_int(0, 4)) {
+        switch (any_int(0, 5)) {
         case 0: call_session(NULL, any_token()); break;
         case 1: call_session(s.token, any_token()); break;
-        case 2: session_renew_timeout_usec(&s, any_instant()); break;
+        case 2: session_renew_timeout_usec(s.token, any_instant()); break;
         case 3: session_on_renewal(&s, any_instant(), &reply); break;
+        case 4: session_on_replaced_renewal(&s, any_instant(), any_token(), &reply); break;
         default: session_on_lookup(&s, any_instant(), &reply); break;
         }
 }

@@ -1,0 +1,23 @@
+/* agent/keeper/keepers_tokens.c: finds the leases in use that depend on a token. */
+#include "agent/keeper/keepers_tokens.h"
+
+#include "agent/keeper/keeper.h"
+
+static bool uses_token(const struct life *l, const struct token *t)
+{
+        if (l->has_current && l->current.claim.token == t)
+                return true;
+        for (size_t i = 0; i < l->replaced_len; i++)
+                if (l->replaced[i].held && l->replaced[i].claim.token == t)
+                        return true;
+        return false;
+}
+
+/* The proxy holds each of its leases until it expires, so that hold says nothing about its use. */
+bool keepers_use_token(const struct keepers *all, const struct token *t)
+{
+        for (const struct keeper *k = all->first; k; k = k->next)
+                if (k->origin != ORIGIN_PROXY && uses_token(&k->life, t))
+                        return true;
+        return false;
+}

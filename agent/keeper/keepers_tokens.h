@@ -1,0 +1,13 @@
+/* agent/keeper/keepers_tokens.h: which tokens the leases in use depend on (LEASES.md, rule 6). */
+#ifndef AGENT_KEEPERS_TOKENS_H
+#define AGENT_KEEPERS_TOKENS_H
+
+#include <stdbool.h>
+
+struct keepers;
+struct token;
+
+/* Whether the token created a lease that is current or held. One that waits for its revocation or expiry does not count. */
+bool keepers_use_token(const struct keepers *all, const struct token *t);
+
+#endif
