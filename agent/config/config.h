@@ -87,6 +87,7 @@ struct config_output {
         bool is_directory, allow_disk;
         bool in_place; /* the file is overwritten instead of being replaced */
         bool restore;  /* default true */
+        bool has_perms; /* The mode is configured, not a default. */
         char *where;
 };
 
@@ -197,6 +198,7 @@ struct config {
         bool compat;         /* compatibility mode */
         bool expects_proxy;  /* programs may expect a listener to forward every request, as Vault Agent's does */
         char *state_dir;     /* NULL: the state is kept in memory only */
+        bool is_state_in_volume; /* state_dir was chosen among the volumes of a pod */
         char *old_state_dir; /* the default before 0.3.0, if it is to be checked for this configuration's state; or NULL */
         char *closed_reason; /* The first restriction that cannot be honoured, and what it closed; or NULL. */
         bool has_closed_template;

@@ -55,6 +55,7 @@ static bool names_group(const struct hcl_node *body)
 
 static void check_mode(struct config_reader *r, const struct hcl_node *body, const char *title, struct config_output *o)
 {
+        o->has_perms = o->mode != MODE_UNSET;
         if (o->mode == MODE_UNSET) {
                 o->mode = names_group(body) ? 0440 : 0400;
                 if (o->is_directory)

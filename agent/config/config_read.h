@@ -60,7 +60,6 @@ struct config_reader {
         bool has_templates;           /* they name secrets that stand in no block */
         bool has_api_proxy;           /* there is such a block */
         bool has_sink, has_listener;  /* likewise; a listener counts even if it stays closed */
-        bool is_state_in_volume;      /* state_dir was chosen among the volumes of a pod */
         const struct hcl_node *cache, *auto_token; /* the cache block, and a use_auto_auth_token that is on; or NULL */
         const struct hcl_node *static_cache;       /* cache_static_secrets, if it is true */
         const struct hcl_node *enforce_consistency, *when_inconsistent; /* NULL unless the value is valid */

@@ -121,7 +121,7 @@ void config_choose_state_dir(struct config_reader *r)
         if (r->depth == CONFIG_FULL && config_is_in_pod() && !(runtime && runtime[0] == '/')) {
                 c->state_dir = r->compat ? state_dir_in_pod(r) : NULL;
                 c->old_state_dir = c->state_dir ? mem_free(shared) : shared; /* It cannot be renamed into a volume. */
-                r->is_state_in_volume = c->state_dir != NULL;
+                c->is_state_in_volume = c->state_dir != NULL;
                 if (!c->state_dir)
                         config_warn_at(
                                 r, r->top,
@@ -227,7 +227,7 @@ static bool has_output_in(const struct config_reader *r, const char *dir)
 void config_drop_shared_state_dir(struct config_reader *r)
 {
         struct config *c = r->config;
-        cleanup_free char *volume = r->is_state_in_volume ? config_folder_of(c->state_dir) : NULL;
+        cleanup_free char *volume = c->is_state_in_volume ? config_folder_of(c->state_dir) : NULL;
 
         if (!volume || !has_output_in(r, volume))
                 return;

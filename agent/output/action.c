@@ -56,7 +56,7 @@ static void on_end(const struct runner_end *end, void *arg)
                         continue;
                 error = a->config ? hook_report(t, a->config, end, a->error != NULL)
                                   : report_command(t, a, end, is_first);
-                restore_after_action(t, !error && a->found_file_intact && !a->is_outdated);
+                restore_after_action(t, a, !error);
                 delivery_on_end(&t->delivery, a, now, error, is_interrupted(end));
                 is_first = false;
                 if (ctx->ends_once_current && t->is_required && !lane->is_commands &&
@@ -90,7 +90,7 @@ static void start(struct action_lane *lane, const struct target *owner, const st
                     strcmp(a->id, first->id) != 0 || !may_run(t, a))
                         continue;
                 delivery_on_start(&t->delivery, a);
-                a->found_file_intact = restore_is_intact(t);
+                restore_before_action(t, a);
                 t->ran_round = lane->all->round;
                 target_save(t); /* The action may end the agent. */
         }

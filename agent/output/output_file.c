@@ -16,6 +16,7 @@ struct block {
         const struct config_secret *secret;
         const struct config_output *cfg;
         bool owns_file; /* This run or an earlier one wrote the file. Anything else at the path is not ours to remove. */
+        bool has_its_owner; /* It was written with the present user, group and perms, so another mode is somebody's choice. */
 };
 
 static struct store_secret *secret_of(const struct target *t)
@@ -26,12 +27,18 @@ static struct store_secret *secret_of(const struct target *t)
         return NULL;
 }
 
-static int write_content(const struct config_output *cfg, const struct store_version *v,
-                         struct place_receipt *ret_receipt, char **ret_error)
+static int write_content(const struct block *b, const struct store_version *v, struct place_receipt *ret_receipt,
+                         char **ret_error)
 {
+        const struct config_output *cfg = b->cfg;
         const struct format_settings settings = {cfg->field, cfg->password_file};
-        const struct place place = {
-                cfg->path, {cfg->uid, cfg->gid, cfg->mode}, cfg->allow_disk, cfg->in_place, cfg->format->names_vary};
+        const struct place place = {.path = cfg->path,
+                                    .owner = {cfg->uid, cfg->gid, cfg->mode},
+                                    .allow_disk = cfg->allow_disk,
+                                    .in_place = cfg->in_place,
+                                    .names_vary = cfg->format->names_vary,
+                                    .keeps_mode = b->has_its_owner && !(b->target.attributes & PLACE_MODE),
+                                    .unwatched = PLACE_ALL & ~b->target.attributes};
         cleanup_free struct fs_file *files = NULL;
         struct formatted text;
         int err = format_build(cfg->format, v->data, &settings, &text, ret_error);
@@ -63,12 +70,14 @@ static void write_block(struct target *t)
         if (v->lease_id)
                 snapshot_add(&snapshot, store_name(s), v->number);
         target_save_ahead(t, snapshot);
-        err = write_content(b->cfg, v, &receipt, &error);
+        err = write_content(b, v, &receipt, &error);
         if (err >= 0) {
+                bool has_new_owner = b->owns_file && !b->has_its_owner; /* That was not saved ahead. */
+
                 if (t->error)
                         log_info("%s: %s written after an earlier failure", store_name(s), b->cfg->path);
-                b->owns_file = true;
-                target_placed(t, snapshot, err != PLACE_SAME, &receipt);
+                b->owns_file = b->has_its_owner = true;
+                target_placed(t, snapshot, err != PLACE_SAME, has_new_owner ? NULL : &receipt);
         } else if (target_failed(t, mem_printf("writing %s for version %" PRIu64 " failed: %s", b->cfg->path, v->number,
                                                error ? error : fs_strerror(err)))) {
                 log_error("%s: %s: %s; the previous file is kept; retrying at least once a minute", b->cfg->where,
@@ -101,7 +110,7 @@ static void give_up_file(struct target *t, bool is_removed)
 
         if (is_removed && b->owns_file)
                 remove_file(b->secret->name, b->cfg->path, b->cfg->is_directory);
-        b->owns_file = false;
+        b->owns_file = b->has_its_owner = t->is_adjusted = false;
 }
 
 static void on_secret(struct dependency *d, enum store_change change)
@@ -116,13 +125,23 @@ static void on_secret(struct dependency *d, enum store_change change)
         }
 }
 
+/* Return: new: the configured owner and mode, as they are saved. */
+static char *owner_text(const struct config_output *cfg)
+{
+        return mem_printf("%d:%d:%04o", (int)cfg->uid, (int)cfg->gid, (unsigned)cfg->mode);
+}
+
 static json_t *describe(const struct target *t, bool is_writing)
 {
         const struct block *b = (const struct block *)t;
+        cleanup_free char *owner = NULL;
 
         if (!b->owns_file && !is_writing)
                 return NULL;
-        return json_pack("{s:s, s:b}", "secret", b->secret->name, "directory", b->cfg->is_directory);
+        if (b->has_its_owner || (is_writing && !b->owns_file))
+                owner = owner_text(b->cfg);
+        return json_pack("{s:s, s:b, s:s*, s:o*}", "secret", b->secret->name, "directory", b->cfg->is_directory,
+                         "owner", owner, "adjusted", t->is_adjusted ? json_true() : NULL);
 }
 
 static void on_leftover(const char *path, const json_t *record)
@@ -137,6 +156,7 @@ static void on_leftover(const char *path, const json_t *record)
 
 static const struct target_kind kind = {.prefix = "file:",
                                         .size = sizeof(struct block),
+                                        .repeats_hooks = true,
                                         .write = write_block,
                                         .on_secret = on_secret,
                                         .describe = describe,
@@ -152,13 +172,14 @@ static bool same_content(const struct config_output *a, const struct config_outp
 {
         return a && a->format == b->format && same_text(a->field, b->field) &&
                same_text(a->password_file, b->password_file) && a->uid == b->uid && a->gid == b->gid &&
-               a->mode == b->mode;
+               a->mode == b->mode && a->has_perms == b->has_perms;
 }
 
 /* A path that passes to another secret, or between a file and a directory, is cleared first. */
 static void claim(struct target_group *g, const struct config_secret *secret, const struct config_output *cfg)
 {
         struct store_secret *s = store_find(g->all->ctx.store, secret->name);
+        cleanup_free char *owner = owner_text(cfg);
         cleanup_json json_t *record = NULL;
         struct target *t = target_claim(g, cfg->path, &record);
         struct block *b = (struct block *)t;
@@ -171,9 +192,12 @@ static void claim(struct target_group *g, const struct config_secret *secret, co
         b->cfg = cfg;
         b->owns_file = same_text(json_str(record, "secret"), secret->name) &&
                        json_flag(record, "directory") == cfg->is_directory;
+        b->has_its_owner = b->owns_file && same_text(json_str(record, "owner"), owner);
+        t->is_adjusted = b->owns_file && json_flag(record, "adjusted");
         t->is_required = t->has_file = true;
         t->check_usec = check_usec;
-        t->attributes = PLACE_ALL;
+        t->attributes = PLACE_OTHERS | (cfg->uid != (uid_t)-1 ? PLACE_USER : 0) |
+                        (cfg->gid != (gid_t)-1 ? PLACE_GROUP : 0) | (cfg->has_perms ? PLACE_MODE : 0);
         dependencies_begin(t);
         if (record && !b->owns_file) {
                 on_leftover(cfg->path, record);

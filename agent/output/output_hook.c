@@ -53,6 +53,16 @@ static void cover_stale_files(struct target *t, struct store_secret *s)
         actions_wake(t);
 }
 
+/* At a start, file blocks are written before the hooks exist. */
+static void cover_rewritten_files(struct store_secret *s)
+{
+        const struct dependency *d;
+
+        TAILQ_FOREACH (d, &store_dependents(s)->list, of_secret)
+                if (d->target)
+                        target_repeat_hooks(d->target);
+}
+
 static void on_secret(struct dependency *d, enum store_change change)
 {
         if (change == STORE_NEW)
@@ -102,6 +112,7 @@ static void reconfigure(void *self, const struct config *config)
                 dependency_add(t, s)->is_stale = false;
                 take_version(t);
                 cover_stale_files(t, s);
+                cover_rewritten_files(s);
         }
         target_group_end(g);
 }

@@ -20,6 +20,7 @@ static uint64_t stamp_attributes(const struct stat *st, unsigned attributes)
         uint64_t stamp = STAMP_PRIME + (attributes & PLACE_USER ? st->st_uid : 0);
 
         stamp = stamp * STAMP_PRIME + (attributes & PLACE_GROUP ? st->st_gid : 0);
+        stamp = stamp * STAMP_PRIME + (attributes & PLACE_OTHERS ? st->st_mode & S_IRWXO : 0);
         return stamp * STAMP_PRIME + (attributes & PLACE_MODE ? st->st_mode : 0);
 }
 
@@ -59,9 +60,27 @@ static int replace_file(const struct place *p, const struct fs_place *at, const 
         int r = fs_place_write(at, file->bytes, file->len, &p->owner, &st);
 
         if (r == 0 && at->is_memory && p->owner.uid == (uid_t)-1 && (st.st_mode & S_IRUSR))
-                *ret_receipt = (struct place_receipt){stamp_from(&st, PLACE_ALL, file->bytes, file->len),
-                                                      {st.st_uid, st.st_gid, st.st_mode & 0777}};
+                *ret_receipt =
+                        (struct place_receipt){stamp_from(&st, PLACE_ALL & ~p->unwatched, file->bytes, file->len),
+                                               {st.st_uid, st.st_gid, st.st_mode & 0777}};
         return r;
+}
+
+/* Return: the configured owner, with the mode that the existing file or directory may keep. */
+static struct fs_owner expected_owner(const struct place *p, const char *path, mode_t mask)
+{
+        struct stat st;
+        bool keeps_mode = p->keeps_mode && fs_stat(path, FS_FOLLOW, &st) == 0;
+
+        return (struct fs_owner){p->owner.uid, p->owner.gid, keeps_mode ? st.st_mode & 0770 : p->owner.mode & mask};
+}
+
+static bool has_file(const struct place *p, const char *path, const struct fs_file *file, mode_t mask)
+{
+        const struct fs_owner owner = expected_owner(p, path, mask);
+        bool same = false;
+
+        return fs_same_content(path, file->bytes, file->len, &owner, &same) == 0 && same;
 }
 
 /* The link rule may refuse the directory and still allow the file, so a failure to open it only rules out a replacement. */
@@ -74,7 +93,7 @@ static int write_file(const struct place *p, const struct fs_file *file, struct 
 
         if (r < 0)
                 return r;
-        if (same && fs_same_content(p->path, file->bytes, file->len, &p->owner, &same) == 0 && same)
+        if (same && has_file(p, p->path, file, 0777))
                 return PLACE_SAME;
         r = p->in_place ? fs_overwrite(p->path, file->bytes, file->len, &p->owner) : FS_NOT_OVERWRITTEN;
         if (r == FS_NOT_OVERWRITTEN)
@@ -100,17 +119,16 @@ static size_t count_files(const char *path)
 
 bool place_has_files(const struct place *p, const struct fs_file *files, size_t len)
 {
-        const struct fs_owner file_owner = {p->owner.uid, p->owner.gid, p->owner.mode & 0666};
         struct stat st;
-        bool same = fs_stat(p->path, FS_FOLLOW, &st) == 0 && (st.st_mode & 0777) == (p->owner.mode & 0777) &&
+        bool same = fs_stat(p->path, FS_FOLLOW, &st) == 0 &&
+                    (st.st_mode & 0777) == expected_owner(p, p->path, 0777).mode &&
                     (p->owner.uid == (uid_t)-1 || st.st_uid == p->owner.uid) &&
                     (p->owner.gid == (gid_t)-1 || st.st_gid == p->owner.gid);
 
         for (size_t i = 0; i < len && same; i++) {
                 cleanup_free char *file = mem_printf("%s/%s", p->path, files[i].name);
 
-                if (fs_same_content(file, files[i].bytes, files[i].len, &file_owner, &same) < 0)
-                        same = false;
+                same = has_file(p, file, &files[i], 0666);
         }
         return same && (!p->names_vary || count_files(p->path) == len);
 }
@@ -143,9 +161,24 @@ char *place_explain_owner(const struct fs_owner *owner)
         return NULL;
 }
 
+/* Unlike a new file, this keeps the group and the mode bits that the file's reader was given. */
+static bool close_to_others(const struct place *p, const struct fs_file *files, size_t len)
+{
+        bool is_directory = len != 1 || files[0].name;
+        bool is_changed = fs_close_to_others(p->path, is_directory) > 0;
+
+        for (size_t i = 0; is_directory && i < len; i++) {
+                cleanup_free char *file = mem_printf("%s/%s", p->path, files[i].name);
+
+                is_changed = fs_close_to_others(file, false) > 0 || is_changed;
+        }
+        return is_changed;
+}
+
 int place_write(const struct place *p, const struct fs_file *files, size_t len, struct place_receipt *ret_receipt,
                 char **ret_error)
 {
+        bool was_open = p->keeps_mode && close_to_others(p, files, len);
         int err = write_content(p, files, len, ret_receipt, ret_error);
 
         if (err == -ENOENT) { /* a tmpfs is empty after each boot: the folders above are made again */
@@ -157,7 +190,7 @@ int place_write(const struct place *p, const struct fs_file *files, size_t len, 
         }
         if (err == -EPERM)
                 *ret_error = place_explain_owner(&p->owner);
-        return err;
+        return err == PLACE_SAME && was_open ? 0 : err;
 }
 
 int place_remove(const char *path, bool is_directory)

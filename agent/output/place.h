@@ -11,7 +11,8 @@
 
 #define PLACE_SAME 1 /* all of it was there already: nothing was touched */
 
-enum { PLACE_USER = 1, PLACE_GROUP = 2, PLACE_MODE = 4, PLACE_ALL = 7 }; /* attributes for place_stamp() */
+/* Attributes for place_stamp(). PLACE_OTHERS is the part of the mode that applies to every user. */
+enum { PLACE_USER = 1, PLACE_GROUP = 2, PLACE_MODE = 4, PLACE_OTHERS = 8, PLACE_ALL = 15 };
 
 struct place {
         const char *path;      /* borrowed */
@@ -19,9 +20,11 @@ struct place {
         bool allow_disk;       /* else it must lie on a tmpfs or ramfs */
         bool in_place;         /* an existing file is overwritten, not replaced */
         bool names_vary;       /* Any other file in the directory may be a removed field, so it counts as a difference. */
+        bool keeps_mode;       /* If the content is the same, the mode may differ, and only its bits for others are removed. */
+        unsigned unwatched;    /* the attributes that the receipt's stamp leaves out */
 };
 
-struct place_receipt { /* What place_stamp() with PLACE_ALL would return just after a write. */
+struct place_receipt { /* What place_stamp() would return just after a write. */
         uint64_t stamp; /* 0: it is not known without reading the file. */
         struct fs_owner owner;
 };

@@ -1,6 +1,9 @@
 /*
- * agent/output/restore.c: notices that a target's file was deleted or overwritten, and decides whether to write it again.
- * Restoring runs the target's actions, so it backs off if a program keeps editing or consuming the file.
+ * agent/output/restore.c: notices that a target's file was deleted or changed, and decides whether to write it again.
+ *
+ * What a successful command or hook did to the file is accepted. Other changes are undone, which runs the target's actions again.
+ * So that a service is not restarted for ever, restoring backs off while the changes recur, and an edit that follows each action is
+ * left alone.
  */
 #include "agent/output/target.h"
 
@@ -8,8 +11,22 @@
 #include "common/log.h"
 #include "common/loop/loop.h"
 
-#define FIGHT_USEC    (30 * USEC_PER_SEC) /* how long a restarted program may take to change its file */
+#define FIGHT_USEC    (30 * USEC_PER_SEC) /* how long a restarted program usually takes to change its file */
 #define WAIT_MAX_USEC (3600 * USEC_PER_SEC)
+
+/*
+ * Evidence that the program edits its own file. Two edits in a row suffice if each came within FIGHT_USEC of an action. An edit
+ * later in the same interval may be a coincidence, so it counts half as much.
+ */
+#define EVIDENCE_PROMPT 2
+#define EVIDENCE_LATE   1
+#define EVIDENCE_ENOUGH 4
+
+struct sight { /* The result of examining a target's files. */
+        uint64_t stamp;
+        struct fs_owner owner;
+        bool is_missing; /* At least one of them does not exist. */
+};
 
 /* Only the periodic check and the retry of an action look at the file. */
 static bool is_watched(const struct target *t)
@@ -17,15 +34,20 @@ static bool is_watched(const struct target *t)
         return t->has_file && (t->check_usec > 0 || t->delivery.actions_len > 0);
 }
 
-static uint64_t stamp_of(const struct target *t, struct fs_owner *ret_owner)
+static struct sight examine(const struct target *t, unsigned attributes)
 {
-        uint64_t others = t->group->kind->stamp ? t->group->kind->stamp(t) : 0;
+        struct sight s = {0};
 
-        return place_stamp(target_name(t), t->attributes, ret_owner) + others;
+        s.stamp = place_stamp(target_name(t), attributes, &s.owner);
+        s.is_missing = s.stamp == 0;
+        if (t->group->kind->stamp)
+                s.stamp += t->group->kind->stamp(t, &s.is_missing);
+        return s;
 }
 
-static void remember_owner(struct target *t, const struct fs_owner *owner)
+static void remember(struct target *t, uint64_t stamp, const struct fs_owner *owner)
 {
+        t->stamp = stamp;
         if (owner->mode == FS_MODE_LEAVE)
                 return;
         t->owner = *owner;
@@ -34,42 +56,48 @@ static void remember_owner(struct target *t, const struct fs_owner *owner)
 
 static void accept_file(struct target *t)
 {
-        struct fs_owner owner;
+        struct sight s;
 
         if (!is_watched(t))
                 return;
-        t->stamp = stamp_of(t, &owner);
-        remember_owner(t, &owner);
+        s = examine(t, t->attributes);
+        remember(t, s.stamp, &s.owner);
 }
 
 bool restore_is_intact(const struct target *t)
 {
-        struct fs_owner unused;
-
-        return is_watched(t) && stamp_of(t, &unused) == t->stamp;
+        return is_watched(t) && examine(t, t->attributes).stamp == t->stamp;
 }
 
 /* New content does not reset the back-off. Only a file that stays intact does. */
 void restore_on_written(struct target *t, bool is_changed, const struct place_receipt *receipt)
 {
-        bool runs_actions = is_changed && t->delivery.actions_len > 0;
+        bool runs_actions = is_changed && (t->delivery.actions_len > 0 || t->is_adjusted);
 
-        if (receipt && receipt->stamp != 0) {
-                t->stamp = receipt->stamp;
-                remember_owner(t, &receipt->owner);
-        } else {
+        if (receipt && receipt->stamp != 0)
+                remember(t, receipt->stamp, &receipt->owner);
+        else
                 accept_file(t);
-        }
         if (t->restore == RESTORE_DUE || t->restore == RESTORE_WAITING)
                 t->restore = runs_actions ? RESTORE_DONE : RESTORE_NONE;
+        else if (t->restore == RESTORE_CEDED && is_changed)
+                t->restore = RESTORE_NONE;
+        t->restore_usec = 0;
+        t->presence = FILE_WRITTEN;
+}
+
+/* --- the periodic check --- */
+
+static uint64_t window_of(const struct target *t)
+{
+        return usec_max(t->check_usec, FIGHT_USEC);
 }
 
 static void back_off(struct target *t)
 {
-        uint64_t first_usec = usec_min(usec_max(t->check_usec, FIGHT_USEC), WAIT_MAX_USEC);
-        uint64_t wait_usec = usec_min(first_usec << t->restore_waits, WAIT_MAX_USEC);
+        uint64_t wait_usec = usec_min(usec_min(window_of(t), WAIT_MAX_USEC) << t->restore_waits, WAIT_MAX_USEC);
 
-        log_warn("%s was changed or removed again right after its command or hooks ran, so it is not restored for %us; "
+        log_warn("%s was changed or removed again, so it is not restored for %us; "
                  "set restore = false if a program edits or consumes it",
                  target_name(t), (unsigned)(wait_usec / USEC_PER_SEC));
         t->restore = RESTORE_WAITING;
@@ -78,40 +106,173 @@ static void back_off(struct target *t)
                 t->restore_waits++;
 }
 
-void restore_check(struct target *t)
+static void plan_restore(struct target *t, const struct sight *s)
 {
-        struct fs_owner owner;
+        log_info("%s: restoring %s", target_name(t), s->is_missing ? "a missing file" : "a file that was changed");
+        t->restore = RESTORE_DUE;
+        delivery_on_change(&t->delivery, clock_boottime_usec(), 0, 0);
+}
 
-        if (t->check_usec == 0)
+static bool has_running_action(const struct target *t)
+{
+        delivery_foreach(a, &t->delivery) if (a->is_running) return true;
+        return false;
+}
+
+static bool may_be_edited_now(const struct target *t)
+{
+        for (const struct dependency *d = t->dependencies; d; d = d->next) {
+                const struct target *hooks = d->secret ? dependency_hooks(d->secret) : NULL;
+
+                if (hooks && has_running_action(hooks))
+                        return true;
+        }
+        return has_running_action(t);
+}
+
+static void on_intact(struct target *t, uint64_t now)
+{
+        if (t->action_usec > 0 && now < t->action_usec + window_of(t))
                 return;
-        delivery_foreach(a, &t->delivery) if (a->is_running) return;
-        if (stamp_of(t, &owner) == t->stamp) {
-                remember_owner(t, &owner);
+        if (t->restore != RESTORE_CEDED) {
                 t->restore = RESTORE_NONE;
                 t->restore_waits = 0;
-        } else if (t->restore == RESTORE_DONE && delivery_status(&t->delivery) == ACTIONS_DONE) {
-                back_off(t);
-        } else if (t->restore != RESTORE_WAITING || clock_boottime_usec() >= t->restore_usec) {
-                t->restore = RESTORE_DUE;
-                delivery_on_change(&t->delivery, clock_boottime_usec(), 0, 0);
+                if (t->action_usec > 0) /* No edit has followed this action. */
+                        t->evidence = 0;
         }
+        t->action_usec = 0;
 }
+
+/* A directory may lack a file, and access for every user is never the program's own business. */
+static bool may_cede(const struct target *t, const struct sight *s)
+{
+        return !s->is_missing && s->owner.mode != FS_MODE_LEAVE &&
+               !((t->attributes & PLACE_OTHERS) && (s->owner.mode & ~t->owner.mode & S_IRWXO));
+}
+
+/* This is the first change since an action, or the program has been editing ever since. Return: true if the edit stays. */
+static bool on_change_after_action(struct target *t, const struct sight *s, uint64_t now)
+{
+        bool is_edit = may_cede(t, s);
+
+        if (is_edit && t->evidence < EVIDENCE_ENOUGH) /* The check for prompt edits may be delayed a little. */
+                t->evidence += now < t->action_usec + 2 * FIGHT_USEC ? EVIDENCE_PROMPT : EVIDENCE_LATE;
+        if (!is_edit || t->evidence < EVIDENCE_ENOUGH) {
+                t->action_usec = 0;
+                return false;
+        }
+        if (t->restore != RESTORE_CEDED)
+                log_info("%s is edited after each run of its command or hooks, so it is left alone until its content "
+                         "is due to change",
+                         target_name(t));
+        t->restore = RESTORE_CEDED;
+        remember(t, s->stamp, &s->owner);
+        return true;
+}
+
+void restore_check(struct target *t)
+{
+        uint64_t now = clock_boottime_usec();
+        struct sight s;
+
+        if (t->check_usec == 0 || may_be_edited_now(t))
+                return;
+        s = examine(t, t->attributes);
+        if (s.stamp == t->stamp) {
+                remember(t, s.stamp, &s.owner);
+                on_intact(t, now);
+                return;
+        }
+        if ((t->action_usec > 0 && on_change_after_action(t, &s, now)) || now < t->restore_usec)
+                return;
+        if ((t->restore == RESTORE_DONE && delivery_status(&t->delivery) == ACTIONS_DONE) ||
+            (t->restore == RESTORE_CEDED && may_cede(t, &s)))
+                back_off(t);
+        else
+                plan_restore(t, &s);
+}
+
+/* After an action, one more check tells whether an edit came promptly. A program that has edited before gets time to finish. */
+uint64_t restore_next_check(const struct target *t, uint64_t now_usec)
+{
+        uint64_t next = usec_add(now_usec, t->check_usec), prompt = t->action_usec + FIGHT_USEC;
+
+        if (t->action_usec > 0 && now_usec < prompt)
+                return t->restore == RESTORE_DONE || t->evidence > 0 ? prompt : usec_min(prompt, next);
+        return t->restore_usec > now_usec ? usec_min(t->restore_usec, next) : next;
+}
+
+/* --- actions --- */
 
 bool restore_before_retry(struct target *t)
 {
-        if (!is_watched(t) || t->delivery.state != DELIVERY_WRITTEN || restore_is_intact(t))
+        struct sight s;
+
+        if (!is_watched(t) || t->delivery.state != DELIVERY_WRITTEN)
                 return false;
-        t->restore = RESTORE_DUE;
-        delivery_on_change(&t->delivery, clock_boottime_usec(), 0, 0);
+        s = examine(t, t->attributes);
+        if (s.stamp == t->stamp)
+                return false;
+        plan_restore(t, &s);
         loop_timer_in(t->timer, 0);
         return true;
 }
 
-/* The next check is a whole interval after the action, so that it sees what the program then did to the file. */
-void restore_after_action(struct target *t, bool is_its_edit)
+/* The files that a secret's hooks cover: those of its file blocks and templates. */
+#define covered_foreach(d, hooks)                                                                                      \
+        if ((hooks)->dependencies && (hooks)->dependencies->secret)                                                    \
+                TAILQ_FOREACH (d, &store_dependents((hooks)->dependencies->secret)->list, of_secret)                   \
+                        if ((d)->target && (d)->target->has_file && (d)->is_in_file)
+
+/* A failed run may have begun the edit that its retry completes. */
+void restore_before_action(struct target *t, struct action *a)
 {
+        struct dependency *d;
+
+        a->found_file_intact = restore_is_intact(t);
+        if (!t->group->kind->follows_files)
+                return;
+        covered_foreach(d, t)
+        {
+                if (!a->error || d->stamp_before_hook == 0)
+                        d->stamp_before_hook = restore_is_intact(d->target) ? examine(d->target, PLACE_ALL).stamp : 0;
+        }
+}
+
+/* Nothing is restored for a whole interval, so that the check sees what the program then did to the file. */
+static void after_action(struct target *t, bool is_its_edit)
+{
+        uint64_t now = clock_boottime_usec();
+        struct stat st;
+
+        if (t->has_file && t->presence == FILE_WRITTEN && fs_stat(target_name(t), FS_FOLLOW, &st) == -ENOENT)
+                t->presence = FILE_CONSUMED;
         if (is_its_edit)
                 accept_file(t);
-        if (t->check_usec > 0 && t->delivery.state == DELIVERY_WRITTEN && t->delivery.due_usec == USEC_NEVER)
-                loop_timer_in(t->timer, usec_max(t->check_usec, t->restore == RESTORE_DONE ? FIGHT_USEC : 0));
+        if (t->check_usec == 0)
+                return;
+        t->action_usec = now;
+        t->restore_usec = usec_max(t->restore_usec, usec_add(now, t->check_usec));
+        if (t->delivery.state == DELIVERY_WRITTEN && t->delivery.due_usec == USEC_NEVER)
+                loop_timer_at(t->timer, restore_next_check(t, now));
+}
+
+void restore_after_action(struct target *t, const struct action *a, bool has_succeeded)
+{
+        bool is_final = has_succeeded && !a->is_outdated;
+        struct dependency *d;
+
+        after_action(t, is_final && a->found_file_intact);
+        if (!t->group->kind->follows_files)
+                return;
+        covered_foreach(d, t)
+        {
+                bool is_its_edit = is_final && d->stamp_before_hook != 0;
+
+                after_action(d->target, is_its_edit);
+                if (is_its_edit && d->target->group->kind->repeats_hooks && d->target->presence == FILE_WRITTEN &&
+                    examine(d->target, PLACE_ALL).stamp != d->stamp_before_hook)
+                        d->target->is_adjusted = true;
+                target_save(d->target);
+        }
 }

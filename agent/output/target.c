@@ -46,7 +46,7 @@ static void schedule(struct target *t)
 
         set_queued(t, due <= now);
         if (due == USEC_NEVER && t->delivery.state == DELIVERY_WRITTEN && t->check_usec > 0)
-                due = usec_add(now, t->check_usec);
+                due = restore_next_check(t, now);
         loop_timer_at(t->timer, t->is_queued ? USEC_NEVER : due);
 }
 
@@ -147,6 +147,20 @@ static void tell_hooks_of_first_file(const struct target *t)
         }
 }
 
+/* A new version has already made the hooks pending, so this adds a run only for the same version. */
+void target_repeat_hooks(struct target *t)
+{
+        struct store_secret *s = t->dependencies ? t->dependencies->secret : NULL;
+        struct target *hooks = s ? dependency_hooks(s) : NULL;
+
+        if (!t->lost_adjustment || !hooks)
+                return;
+        t->lost_adjustment = false;
+        delivery_on_written(&hooks->delivery, hooks->delivery.written, true);
+        target_save(hooks);
+        actions_wake(hooks);
+}
+
 void target_placed(struct target *t, json_t *snapshot, bool is_changed, const struct place_receipt *receipt)
 {
         /* Without leases and actions, nothing is held, and the record that was saved ahead is final. */
@@ -158,6 +172,11 @@ void target_placed(struct target *t, json_t *snapshot, bool is_changed, const st
         }
         t->is_delayed = false;
         restore_on_written(t, is_changed, receipt);
+        if (is_changed && t->is_adjusted) {
+                t->is_adjusted = is_saved = false;
+                t->lost_adjustment = true;
+                target_repeat_hooks(t);
+        }
         delivery_on_written(&t->delivery, snapshot, is_changed);
         end_attempt(t, NULL, is_saved);
 }
@@ -291,6 +310,8 @@ struct target *target_claim(struct target_group *g, const char *name, json_t **r
                 t->timer = loop_timer_new(g->all->ctx.loop, on_target_timer, t);
                 *ret_record = target_restore(t);
         }
+        if (t->restore == RESTORE_CEDED) /* A reload is how an operator undoes the program's edit. */
+                t->restore = RESTORE_NONE;
         t->order = (unsigned)g->len;
         return g->items[g->len++] = t;
 }

@@ -26,11 +26,13 @@ struct dependency { /* A target uses a secret. */
         struct target *target;       /* NULL: released; it keeps an implicit secret until the other targets have had their turn */
         TAILQ_ENTRY(dependency) of_secret;
         struct dependency *next;
+        uint64_t stamp_before_hook; /* of the target's files when a hook of the secret started; 0: they were not intact */
         bool is_asked;    /* by the last attempt to write */
         bool is_missing;  /* that attempt found no usable version, and none has arrived since */
         bool is_in_file;  /* the last successful attempt used the secret */
         bool is_stale;    /* the file does not have the current version */
         bool is_required; /* counted in store_dependents.required */
+        bool was_flat;    /* A template has read the secret without the envelope of KV version 2. */
 };
 
 struct target_kind {
@@ -38,12 +40,14 @@ struct target_kind {
         size_t size;        /* of the struct that begins with a struct target */
         bool follows_files; /* it has no file; its actions cover the other targets of its one secret */
         bool is_transient;  /* it ends with the agent, so it has no record */
+        bool repeats_hooks; /* If a write undoes what the hooks of its one secret did to the file, they run again. */
         void (*write)(struct target *t); /* NULL with follows_files; ends with target_written(), target_failed() or target_missing() */
         void (*on_secret)(struct dependency *d, enum store_change change);
         /* All of these may be NULL. */
         bool (*may_run)(const struct target *t); /* its command and on_change hooks */
         struct runner_run *(*run_command)(const struct target *t, runner_fn on_end, void *arg);
-        uint64_t (*stamp)(const struct target *t); /* the sum of the place_stamp() of its other files */
+        /* The sum of the place_stamp() of its other files. It sets *is_missing if one does not exist, and never clears it. */
+        uint64_t (*stamp)(const struct target *t, bool *is_missing);
         json_t *(*describe)(const struct target *t, bool is_writing); /* new: its own members of the record; NULL: none */
         void (*on_leftover)(const char *name, const json_t *record);  /* a record of the previous run has no target */
         void (*on_idle)(struct target_group *g);                      /* no target is queued, or an action has ended */
@@ -55,6 +59,13 @@ enum restore_state {
         RESTORE_DUE,      /* the file is damaged, and is about to be written again */
         RESTORE_DONE,     /* it has been, and has not been checked since */
         RESTORE_WAITING,  /* it was damaged again by then, so the next restoration waits until restore_usec */
+        RESTORE_CEDED,    /* A program edits the file after each action, and its edit is left alone. */
+};
+
+enum file_presence {
+        FILE_UNKNOWN,
+        FILE_WRITTEN,  /* This run or an earlier one wrote the file. */
+        FILE_CONSUMED, /* It was then missing at the end of a command or hook. */
 };
 
 struct target {
@@ -71,16 +82,21 @@ struct target {
         uint64_t version;    /* LEASEKEEPER_VERSION */
         uint64_t check_usec; /* how often the file is compared with `stamp`; 0: never */
         uint64_t stamp;
-        uint64_t restore_usec;
+        uint64_t restore_usec; /* The file is not restored before this time. */
+        uint64_t action_usec;  /* when an action ended; 0 once a check has found out whether an edit followed it */
         struct fs_owner owner; /* of the file, when it was last seen intact; valid with has_owner */
         unsigned order; /* in the configuration */
         unsigned round; /* targets.round when it last changed */
         unsigned ran_round;     /* targets.round when one of its actions last started */
         unsigned delayed_round; /* targets.round when is_delayed was set */
         enum restore_state restore : 8;
+        enum file_presence presence : 8;
+        uint8_t evidence;      /* that a program edits the file after each action; see restore.c */
         uint8_t restore_waits; /* how often the wait has doubled since the file last stayed intact */
         uint8_t attributes;    /* those of the file that are restored, as for place_stamp() */
         bool has_file, has_owner;
+        bool is_adjusted;     /* With repeats_hooks: a successful hook has changed the file, its owner or its mode. */
+        bool lost_adjustment; /* A write has undone that, and the hooks have not been made pending yet. */
         bool is_required;
         bool is_private; /* an env_template: its content reaches no file, so it holds nothing */
         bool is_delayed; /* an attempt has failed or lacked a secret since the last success */
@@ -149,6 +165,7 @@ bool target_failed(struct target *t, char *error); /* steals error. Return: is i
 void target_written(struct target *t, json_t *snapshot, bool is_changed);
 /* The same after target_save_ahead() and place_write(), whose work it does not repeat. */
 void target_placed(struct target *t, json_t *snapshot, bool is_changed, const struct place_receipt *receipt);
+void target_repeat_hooks(struct target *t); /* Makes the hooks of its secret pending, if it has lost_adjustment. */
 void target_reset(struct target *t); /* Its file is gone: it has no actions, holds or record any more. */
 
 /* --- target_record.c --- */
@@ -164,10 +181,12 @@ void target_unpack(const json_t *record, const char *name, struct delivery *d); 
 /* --- restore.c: files that somebody deletes or overwrites --- */
 void restore_on_written(struct target *t, bool is_changed, const struct place_receipt *receipt);
 void restore_check(struct target *t); /* plans a write if the file is damaged and is to be restored */
+uint64_t restore_next_check(const struct target *t, uint64_t now_usec);
 bool restore_is_intact(const struct target *t);
 /* Return: true if a retried action must wait, because its file is being written again. */
 bool restore_before_retry(struct target *t);
-void restore_after_action(struct target *t, bool is_its_edit);
+void restore_before_action(struct target *t, struct action *a);
+void restore_after_action(struct target *t, const struct action *a, bool has_succeeded);
 
 /* --- handover.c: the work of removed actions --- */
 void handover_begin(struct targets *all);

@@ -9,6 +9,7 @@
 #include "agent/render/render_file.h"
 #include "agent/render/render_world.h"
 #include "common/clock.h"
+#include "common/digest.h"
 #include "common/fs/file_watch.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
@@ -69,7 +70,7 @@ static void fail(struct render *r, char *error)
                           r->cfg->destination, error);
 }
 
-static void write_output(struct render *r, const struct secret *output, json_t *snapshot)
+static void write_output(struct render *r, const struct secret *output, const struct render_pass *p)
 {
         const struct render_config *c = r->cfg;
         const struct render_file f = {.path = c->destination,
@@ -82,9 +83,11 @@ static void write_output(struct render *r, const struct secret *output, json_t *
         cleanup_free char *error = NULL;
         int err;
 
-        target_save_ahead(&r->target, snapshot);
+        target_save_ahead(&r->target, p->snapshot);
         if (c->is_overruled)
                 err = secret_len(output) > 0 ? 0 : RENDER_FILE_SAME;
+        else if (r->target.restore == RESTORE_CEDED && p->digest == r->output_digest && restore_is_intact(&r->target))
+                err = RENDER_FILE_SAME;
         else
                 err = render_file_write(&f, secret_bytes(output), secret_len(output), &error);
         if (err < 0) {
@@ -99,7 +102,7 @@ static void write_output(struct render *r, const struct secret *output, json_t *
         r->has_written = true;
         r->wants_fresh = false;
         r->target.version += err != RENDER_FILE_SAME;
-        target_written(&r->target, snapshot, err != RENDER_FILE_SAME);
+        target_written(&r->target, p->snapshot, err != RENDER_FILE_SAME);
 }
 
 static void set_variable(struct render *r, const struct secret *output, json_t *snapshot)
@@ -191,15 +194,76 @@ static void reread_secrets(const struct target *t)
                         control->reread(d->secret, t->delivery.due_usec);
 }
 
+/* --- a mount that changes from KV version 1 to 2, which moves the fields from .Data to .Data.data --- */
+
+static void accept_kv_version(struct render *r)
+{
+        r->kv1_text = mem_free(r->kv1_text);
+        for (struct dependency *d = r->target.dependencies; d; d = d->next)
+                d->was_flat = false;
+}
+
+static bool has_new_text(const struct render *r)
+{
+        char text[DIGEST_HEX_LEN + 1];
+
+        digest_hex(r->cfg->text, text);
+        return strcmp(text, r->kv1_text) != 0;
+}
+
+static int refuse_kv_version(struct render *r, const char *name, char **error)
+{
+        char text[DIGEST_HEX_LEN + 1];
+
+        digest_hex(r->cfg->text, text);
+        if (!r->kv1_text)
+                r->kv1_text = mem_strdup(text);
+        mem_free(*error);
+        *error = mem_printf(
+                "%s: the mount of %s has changed from KV version 1 to 2, which changes the template's output; "
+                "write .Data.data instead of .Data, and reload",
+                r->cfg->name, name);
+        return -EPROTO;
+}
+
+static int run_pass(struct render *r, struct render_pass *ret_pass, struct secret **ret_output, char **ret_error)
+{
+        *ret_pass = (struct render_pass){.store = r->target.group->all->ctx.store,
+                                         .render = r,
+                                         .cfg = r->cfg,
+                                         .swept = renders_of(&r->target)->swept,
+                                         .before_read = before_read};
+        dependencies_begin(&r->target);
+        return render_pass_run(ret_pass, ret_output, ret_error);
+}
+
+/*
+ * After such a change, a pass is a trial without writeToFile. A template that handles both versions gives the same output as before,
+ * and then runs in earnest. Any other fails until its text changes. Return: as render_pass_run().
+ */
+static int run(struct render *r, struct render_pass *ret_pass, struct secret **ret_output, char **ret_error)
+{
+        int err;
+
+        if (r->kv1_text && has_new_text(r))
+                accept_kv_version(r);
+        err = run_pass(r, ret_pass, ret_output, ret_error);
+        if (!ret_pass->upgraded && err == 0)
+                r->kv1_text = mem_free(r->kv1_text);
+        if (!ret_pass->upgraded || err == TEMPLATE_INCOMPLETE)
+                return err;
+        if (err < 0 || ret_pass->digest != r->output_digest)
+                return refuse_kv_version(r, ret_pass->upgraded, ret_error);
+        accept_kv_version(r);
+        render_pass_done(ret_pass);
+        *ret_output = secret_free(*ret_output);
+        return run_pass(r, ret_pass, ret_output, ret_error);
+}
+
 void render_now(struct target *t)
 {
         struct render *r = (struct render *)t;
-        const struct output_context *ctx = &t->group->all->ctx;
-        struct render_pass p = {.store = ctx->store,
-                                .render = r,
-                                .cfg = r->cfg,
-                                .swept = renders_of(t)->swept,
-                                .before_read = before_read};
+        struct render_pass p;
         cleanup_secret struct secret *output = NULL;
         char *error = NULL;
         int err;
@@ -208,8 +272,7 @@ void render_now(struct target *t)
                 target_missing(t);
                 return;
         }
-        dependencies_begin(t);
-        err = render_pass_run(&p, &output, &error);
+        err = run(r, &p, &output, &error);
         r->missing = p.missing;
         r->paced_usec = clock_boottime_usec() + usec_sub(count_secrets(t), PACED_SECRETS) * PACE_USEC;
         if (err != TEMPLATE_INCOMPLETE)
@@ -232,19 +295,25 @@ void render_now(struct target *t)
         else if (r->cfg->is_variable)
                 set_variable(r, output, p.snapshot);
         else
-                write_output(r, output, p.snapshot);
+                write_output(r, output, &p);
+        if (t->delivery.state == DELIVERY_WRITTEN)
+                r->output_digest = p.digest;
         if (err == -EINVAL)
                 reread_secrets(t);
         render_pass_done(&p);
 }
 
-uint64_t render_stamp(const struct target *t)
+uint64_t render_stamp(const struct target *t, bool *is_missing)
 {
         struct fs_owner unused;
         uint64_t stamp = 0;
 
-        for (char **path = ((const struct render *)t)->written; path && *path; path++)
-                stamp += place_stamp(*path, PLACE_ALL, &unused);
+        for (char **path = ((const struct render *)t)->written; path && *path; path++) {
+                uint64_t one = place_stamp(*path, PLACE_ALL, &unused);
+
+                *is_missing = *is_missing || one == 0;
+                stamp += one;
+        }
         return stamp;
 }
 
@@ -254,6 +323,7 @@ void render_done(struct target *t, bool is_removed)
 
         (void)is_removed; /* As with Vault Agent, the file of a removed template stays. */
         secret_free(r->variable);
+        mem_free(r->kv1_text);
         file_watch_free(r->watch);
         child_config_free_list(r->files);
         child_config_free_list(r->written);

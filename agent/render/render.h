@@ -12,6 +12,8 @@ struct render {
         char **files;
         char **written;          /* by writeToFile, in the last complete pass; NULL: none */
         struct secret *variable; /* of an env_template: "NAME=value"; NULL: none yet */
+        char *kv1_text;          /* The digest of its text, while that is known to need KV version 1 but gets version 2; else NULL. */
+        uint64_t output_digest;  /* render_pass.digest of the last output that was written; 0: none since the start */
         uint64_t waits_usec;     /* CLOCK_BOOTTIME: since when a secret has been missing; 0: none is */
         uint64_t paced_usec;     /* CLOCK_BOOTTIME: a template with many secrets is not run again before this time */
         unsigned missing;        /* dependencies with is_missing */
@@ -45,10 +47,15 @@ static inline struct render *render_at(const struct renders *all, size_t i)
 /* --- render.c --- */
 void render_now(struct target *t);
 void render_on_secret(struct dependency *d, enum store_change change);
-uint64_t render_stamp(const struct target *t);
+uint64_t render_stamp(const struct target *t, bool *is_missing);
 void render_done(struct target *t, bool is_removed);
 /* Return: borrowed: why a secret that it waits for cannot be fetched; NULL if none fails. */
 const char *render_fetch_error(const struct render *r, const char **ret_name, unsigned *ret_tries);
+
+/* --- render_record.c --- */
+json_t *render_describe(const struct target *t, bool is_writing);
+void render_on_record(struct render *r, const json_t *record); /* The record is from the previous run. */
+bool render_wants_fresh(const struct render *r);               /* At the start: does a missing destination ask for new secrets? */
 
 /* --- render_command.c --- */
 const char **render_environment(void); /* new: the agent's environment, without the variables that are meant for the agent */

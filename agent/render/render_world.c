@@ -22,6 +22,15 @@
 #define REFUSAL  "contains a Vault token of the agent or its accessor, and the agent never hands out tokens"
 #define WORD_MAX 15 /* A token this short, such as "root", is also an ordinary value of other variables. */
 
+#define DIGEST_PRIME UINT64_C(0x100000001b3) /* of FNV-1a */
+
+static void add_to_digest(struct render_pass *p, const char *bytes, size_t len)
+{
+        p->digest = (p->digest + len + 1) * DIGEST_PRIME;
+        for (size_t i = 0; i < len; i++)
+                p->digest = (p->digest ^ (unsigned char)bytes[i]) * DIGEST_PRIME;
+}
+
 /* --- secrets --- */
 
 /* The list alone, out of {"keys":[...]}. */
@@ -85,6 +94,19 @@ static struct store_secret *resolve(const struct render_pass *p, const struct te
         return s;
 }
 
+/* A template whose output had "<no value>" did not work with version 1, and may have been waiting for version 2. */
+static void watch_kv_version(struct render_pass *p, struct dependency *d, const struct store_version *v)
+{
+        const struct render *r = p->render;
+
+        if (!v->envelope && strcmp(secret_bytes(v->data), SPEC_ABSENT) != 0)
+                d->was_flat = true;
+        else if (!d->is_in_file || r->has_no_value)
+                d->was_flat = false;
+        if (v->envelope && (d->was_flat || (r->kv1_text && !p->upgraded)))
+                p->upgraded = store_name(d->secret);
+}
+
 /*
  * A saved version that is being replaced counts as missing, so nothing is written. The template still gets it, because the saved
  * secrets that it asks for next would otherwise count as unused, and be lost if Vault is unreachable.
@@ -110,6 +132,8 @@ static int answer(void *context, const struct template_ask *ask, struct template
         }
         if (!is_usable)
                 return 0;
+        if (ask->kind == TEMPLATE_READ)
+                watch_kv_version(p, d, v);
         store_give_to_output(p->store, s); /* whoever reads the file may have it the moment it is there */
         if (v->lease_id)
                 snapshot_add(&p->snapshot, store_name(s), v->number);
@@ -202,7 +226,8 @@ static int write_file(void *context, const struct template_write *w, char **ret_
                                 .append = w->append};
         int r;
 
-        if (p->missing > 0)
+        add_to_digest(p, w->bytes, w->len);
+        if (p->missing > 0 || p->upgraded)
                 return 0;
         if (!config_find_user(w->user, &f.owner.uid) || !config_find_group(w->group, &f.owner.gid)) {
                 *ret_error = mem_printf("%s: unknown user \"%s\" or group \"%s\"%s", shown(p, w->path),
@@ -270,6 +295,8 @@ int render_pass_run(struct render_pass *p, struct secret **ret_output, char **re
         struct template *t = render_parse(p->cfg, &none);
         int r = template_execute(t, &world, &options, ret_output, ret_error);
 
+        if (r == 0)
+                add_to_digest(p, secret_bytes(*ret_output), secret_len(*ret_output));
         template_findings_done(&none);
         template_free(t);
         return r == 0 && p->missing > 0 ? TEMPLATE_INCOMPLETE : r;

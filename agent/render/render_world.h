@@ -28,6 +28,8 @@ struct render_pass { /* one execution */
         const struct render_config *cfg;
         json_t *swept; /* for place_sweep() */
         json_t *snapshot; /* the leased versions that it has used */
+        uint64_t digest;  /* of what it has passed to writeToFile, and at its end also of its output */
+        const char *upgraded; /* borrowed: a secret that now has the fields of KV version 2, which the template may not expect; NULL */
         unsigned missing; /* the number of secrets without a version */
         void (*before_read)(struct render *r, const char *path); /* of each file */
         char **files; /* that were read: NULL-terminated, new; NULL: none */

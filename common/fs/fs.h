@@ -68,6 +68,11 @@ int fs_write_reserved(const char *path, const void *bytes, size_t len);
 #define FS_NOT_OVERWRITTEN 1
 int fs_overwrite(const char *path, const void *bytes, size_t len, const struct fs_owner *owner);
 bool fs_forbids_rename(int error); /* Might fs_overwrite() work after this result of fs_write_whole()? */
+/*
+ * Removes the mode bits for others from a regular file, or from the directory behind a link of fs_swap_directory(). No other link
+ * is followed at the end of the path, and a file with several hard links is refused. Return: 1 if it had such bits; 0; -errno.
+ */
+int fs_close_to_others(const char *path, bool is_directory);
 int fs_remove_file(const char *path); /* which need not be there; -ELOOP: its folder is behind a link of somebody else */
 /* Adds all of it or nothing to a file with one writer, in the reserved directory. A new file has mode 0600. */
 int fs_append(const char *path, const void *bytes, size_t len);

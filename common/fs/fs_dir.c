@@ -163,6 +163,37 @@ int fs_swap_directory(const char *path, const struct fs_file *files, size_t file
         return r;
 }
 
+/* Return: a descriptor of the directory behind our link; -errno. */
+static int open_current(const char *path)
+{
+        __attribute__((cleanup(fs_place_close))) struct fs_place place = FS_PLACE_NONE;
+        char target[NAME_MAX + 1];
+        int r = fs_place_open(path, &place);
+
+        if (r == 0)
+                r = look_at(&place, target);
+        if (r <= 0)
+                return r < 0 ? r : -ENOENT;
+        r = openat(place.folder_fd, target, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+        return r < 0 ? -errno : r;
+}
+
+int fs_close_to_others(const char *path, bool is_directory)
+{
+        struct stat st;
+        int r, fd = is_directory ? open_current(path) : fs_open(path, O_RDONLY, 0, &st);
+
+        if (fd < 0)
+                return fd;
+        r = fstat(fd, &st) < 0 ? -errno : (st.st_mode & S_IRWXO) != 0;
+        if (r > 0 && !is_directory && st.st_nlink > 1)
+                r = -EMLINK;
+        if (r > 0 && fchmod(fd, st.st_mode & 07770) < 0)
+                r = -errno;
+        close(fd);
+        return r;
+}
+
 int fs_remove_directory(const char *path)
 {
         struct fs_place place = FS_PLACE_NONE;

@@ -120,16 +120,240 @@ static void run_beside_an_editor(unsigned seconds)
         }
 }
 
-static void restoring_backs_off_to_once_an_hour_beside_an_editor(void **state)
-{
-        unsigned runs;
+#define EVERY(interval) "template_config { static_secret_render_interval = \"" interval "\" }\n"
 
-        configure("template_config { static_secret_render_interval = \"10s\" }\n" TEMPLATE("out", KV, COMMAND("a")));
-        run_beside_an_editor(4200); /* It waits 30, 60, ... 1920 seconds. */
-        runs = programs['a'].runs;
-        assert_int_equal(runs, 2 + 7);
-        run_beside_an_editor(3 * 3600);
-        assert_int_equal(programs['a'].runs, runs + 3);
+static void assert_editor_is_left_alone(const char *config)
+{
+        configure(config);
+        run_beside_an_editor(4 * 3600);
+        assert_int_equal(programs['a'].runs, 2);
+        assert_file("out", "edited");
+}
+
+static void edit_that_follows_each_command_is_left_alone(void **state)
+{
+        assert_editor_is_left_alone(EVERY("10s") TEMPLATE("out", KV, COMMAND("a")));
+        (void)state;
+}
+
+/* The program edits its file delay_s after each run of the command. */
+static void edit_after_new_runs(unsigned seconds, unsigned delay_s, unsigned *seen)
+{
+        for (double end = world.now_s + seconds; world.now_s < end; world_run_for(5)) {
+                if (programs['a'].runs == *seen)
+                        continue;
+                *seen = programs['a'].runs;
+                world_run_for(delay_s);
+                world_file("out", "edited");
+        }
+}
+
+static void edited_file_is_written_once_for_new_content(void **state)
+{
+        unsigned seen = 0;
+
+        configure(TEMPLATE("out", "{{ if lt (print (secret `kv/a`).Data.content) `5` }}low{{ end }}", COMMAND("a")));
+        edit_after_new_runs(3600, 10, &seen);
+        assert_int_equal(programs['a'].runs, 2);
+        world.content = 1; /* The secret changes, but the output does not. */
+        edit_after_new_runs(3600, 10, &seen);
+        assert_int_equal(programs['a'].runs, 2);
+        world.content = 7;
+        edit_after_new_runs(3600, 10, &seen);
+        assert_int_equal(programs['a'].runs, 3);
+        assert_file("out", "edited");
+        configure(TEMPLATE("out", KV, COMMAND("a")));
+        assert_file("out", "7");
+        (void)state;
+}
+
+static void slow_editor_is_left_alone_after_four_runs(void **state)
+{
+        unsigned seen = 0;
+
+        configure(TEMPLATE("out", KV, COMMAND("a")));
+        edit_after_new_runs(6 * 3600, 120, &seen);
+        assert_int_equal(programs['a'].runs, 4);
+        (void)state;
+}
+
+static void program_that_edits_all_the_time_is_left_alone(void **state)
+{
+        configure(TEMPLATE("out", KV, COMMAND("a")));
+        for (int i = 0; i < 1000; i++) {
+                cleanup_free char *text = mem_printf("edit %d", i);
+
+                world_file("out", text);
+                world_run_for(20);
+        }
+        assert_int_equal(programs['a'].runs, 2);
+        (void)state;
+}
+
+static void file_that_was_left_alone_is_restored_after_a_deployment(void **state)
+{
+        assert_editor_is_left_alone(TEMPLATE("out", KV, COMMAND("a")));
+        world_file("out", "placeholder");
+        world_run_for(3 * REFRESH_S);
+        assert_file("out", "0");
+        (void)state;
+}
+
+static void file_that_was_left_alone_is_restored_if_it_is_missing(void **state)
+{
+        assert_editor_is_left_alone(TEMPLATE("out", KV, COMMAND("a")));
+        delete_file("out");
+        world_run_for(REFRESH_S);
+        assert_file("out", "0");
+        (void)state;
+}
+
+static void file_that_deployments_overwrite_is_always_restored(void **state)
+{
+        configure(TEMPLATE("out", KV, COMMAND("a")));
+        world_run_for(120);
+        for (int i = 0; i < 10; i++) {
+                world_file("out", "placeholder");
+                world_run_for(3 * REFRESH_S);
+                assert_file("out", "0");
+        }
+        (void)state;
+}
+
+static void restoring_backs_off_to_once_an_hour_beside_a_consumer(void **state)
+{
+        configure(EVERY("10s") TEMPLATE("out", KV, COMMAND("a")));
+        for (unsigned seen = 0, seconds = 0; seconds < 4200 + 3 * 3600; seconds += 10) {
+                if (seconds == 4200) /* It has waited 30, 60, ... 1920 seconds. */
+                        assert_int_equal(programs['a'].runs, 2 + 7);
+                if (programs['a'].runs > seen)
+                        delete_file("out");
+                seen = programs['a'].runs;
+                world_run_for(10);
+        }
+        assert_int_equal(programs['a'].runs, 2 + 7 + 3);
+        (void)state;
+}
+
+/* --- the owner and mode of file and directory blocks --- */
+
+#define KV_SECRET(keys) "secret \"kv\" {\n path = \"kv/a\"\n" keys "}\n"
+#define KV_FILE(keys)   "file \"@/out\" { format = \"raw\"  field = \"content\" " keys " }\n"
+
+static void set_mode(const char *name, mode_t mode)
+{
+        cleanup_free char *path = mem_printf("%s/%s", world.dir, name);
+
+        assert_int_equal(chmod(path, mode), 0);
+}
+
+static mode_t mode_of(const char *name)
+{
+        return stat_of(name).st_mode & 0777;
+}
+
+static void *open_to_group(const struct program *p)
+{
+        (void)p;
+        set_mode("out", 0440);
+        return NULL;
+}
+
+static void assert_hook_is_accepted(const char *config)
+{
+        programs['a'].on_begin = open_to_group;
+        configure(config);
+        world_run_for(3 * REFRESH_S);
+        assert_int_equal(mode_of("out"), 0440);
+        assert_int_equal(programs['a'].runs, 1);
+}
+
+static void mode_that_a_hook_sets_survives_checks_reloads_and_restarts(void **state)
+{
+        assert_hook_is_accepted(KV_SECRET(KV_FILE("") ON_CHANGE("a")));
+        configure(KV_SECRET("refresh = \"1m\"\n" KV_FILE("") ON_CHANGE("a")));
+        restart();
+        world_run_for(REFRESH_S);
+        assert_int_equal(mode_of("out"), 0440);
+        assert_int_equal(programs['a'].runs, 1);
+        (void)state;
+}
+
+static void hook_runs_again_if_restoring_undoes_its_work(void **state)
+{
+        assert_hook_is_accepted(KV_SECRET(KV_FILE("perms = \"0400\"") ON_CHANGE("a")));
+        delete_file("out");
+        world_run_for(3 * REFRESH_S);
+        assert_int_equal(mode_of("out"), 0440);
+        assert_int_equal(programs['a'].runs, 2);
+        restart(); /* This applies the configured mode. */
+        assert_int_equal(mode_of("out"), 0440);
+        assert_int_equal(programs['a'].runs, 3);
+        world.content++;
+        world_run_for(3 * REFRESH_S);
+        assert_int_equal(programs['a'].runs, 4);
+        (void)state;
+}
+
+static void restoring_does_not_repeat_a_hook_that_left_the_file_alone(void **state)
+{
+        configure(KV_SECRET(KV_FILE("") ON_CHANGE("a")));
+        delete_file("out");
+        world_run_for(REFRESH_S);
+        assert_file("out", "0");
+        assert_int_equal(programs['a'].runs, 1);
+        (void)state;
+}
+
+static void change_by_a_failing_hook_is_not_accepted(void **state)
+{
+        programs['a'] = (struct program){.on_begin = open_to_group, .exit_code = 1};
+        configure(KV_SECRET(KV_FILE("perms = \"0400\"") ON_CHANGE("a")));
+        configure(KV_SECRET(KV_FILE("perms = \"0400\"")));
+        world_run_for(2 * REFRESH_S);
+        assert_int_equal(mode_of("out"), 0400);
+        (void)state;
+}
+
+static void file_that_a_hook_of_its_secret_consumes_stays_away(void **state)
+{
+        programs['a'].on_begin = consume_file;
+        configure(KV_SECRET(KV_FILE("") ON_CHANGE("a")));
+        world_run_for(3 * REFRESH_S);
+        assert_file("out", "(missing)");
+        assert_int_equal(programs['a'].runs, 1);
+        (void)state;
+}
+
+/* Kubernetes applies fsGroup in this way. */
+static void without_perms_only_the_bits_for_others_are_removed(void **state)
+{
+        const char *const names[] = {"out", "dir/content", "dir"};
+        const mode_t modes[] = {0660, 0660, 0770};
+
+        configure(KV_SECRET(KV_FILE("") "directory \"@/dir\" {}\n" ON_CHANGE("a")));
+        for (mode_t others = 0; others <= 4; others += 4) {
+                for (int round = 0; round < 3; round++) {
+                        for (size_t i = 0; i < array_len(names); i++)
+                                set_mode(names[i], modes[i] | others);
+                        world_run_for(REFRESH_S);
+                        for (size_t i = 0; i < array_len(names); i++)
+                                assert_int_equal(mode_of(names[i]), modes[i]);
+                }
+        }
+        assert_int_equal(programs['a'].runs, 1);
+        (void)state;
+}
+
+static void removing_perms_from_the_configuration_narrows_the_mode(void **state)
+{
+        configure(KV_SECRET(KV_FILE("perms = \"0660\"")));
+        configure(KV_SECRET(KV_FILE("")));
+        assert_int_equal(mode_of("out"), 0400);
+        configure(KV_SECRET(KV_FILE("perms = \"0660\"")));
+        world_kill();
+        configure(KV_SECRET(KV_FILE("")));
+        assert_int_equal(mode_of("out"), 0400);
         (void)state;
 }
 
@@ -264,7 +488,7 @@ static void mode_is_restored_except_for_a_destination(void **state)
 {
         const char *const names[] = {"out", "side", "block"};
 
-        configure(SECRET(FILE_BLOCK("block")) TEMPLATE("out", WRITES("0600"), COMMAND("a")));
+        configure(SECRET("file \"@/block\" { perms = \"0400\" }\n") TEMPLATE("out", WRITES("0600"), COMMAND("a")));
         for (size_t i = 0; i < array_len(names); i++) {
                 cleanup_free char *path = mem_printf("%s/%s", world.dir, names[i]);
 
@@ -306,7 +530,7 @@ static void template_that_lacks_a_key_reads_its_secret_again_soon(void **state)
                 "error_on_missing_key = true\n"));
         world_run_for(20);
         world.content = 1;
-        world_run_for(65);
+        world_run_for(125); /* The secret is read at every second retry, at least. */
         assert_file("out", "ok");
         assert_in_range(world_asked("kv/a"), 2, 25);
         (void)state;
@@ -334,7 +558,21 @@ int main(void)
                 world_test(template_of_a_static_secret_is_restored),
                 world_test(file_is_restored_while_vault_is_unreachable),
                 world_test(command_that_consumes_its_file_runs_once_per_version),
-                world_test(restoring_backs_off_to_once_an_hour_beside_an_editor),
+                world_test(edit_that_follows_each_command_is_left_alone),
+                world_test(edited_file_is_written_once_for_new_content),
+                world_test(slow_editor_is_left_alone_after_four_runs),
+                world_test(program_that_edits_all_the_time_is_left_alone),
+                world_test(file_that_was_left_alone_is_restored_after_a_deployment),
+                world_test(file_that_was_left_alone_is_restored_if_it_is_missing),
+                world_test(file_that_deployments_overwrite_is_always_restored),
+                world_test(restoring_backs_off_to_once_an_hour_beside_a_consumer),
+                world_test(mode_that_a_hook_sets_survives_checks_reloads_and_restarts),
+                world_test(hook_runs_again_if_restoring_undoes_its_work),
+                world_test(restoring_does_not_repeat_a_hook_that_left_the_file_alone),
+                world_test(change_by_a_failing_hook_is_not_accepted),
+                world_test(file_that_a_hook_of_its_secret_consumes_stays_away),
+                world_test(without_perms_only_the_bits_for_others_are_removed),
+                world_test(removing_perms_from_the_configuration_narrows_the_mode),
                 world_test(file_that_is_deleted_twice_is_reported_and_then_restored),
                 world_test(edited_file_is_healthy_and_gets_new_content_at_once),
                 world_test(file_that_was_left_alone_is_restored_again_once_it_stays_intact),
