@@ -1406,7 +1406,7 @@ static void apply_response(struct keeper *k, const struct vault_reply *reply)
                 return;
         /* A fetch that brought other content has replaced the withheld version by now. */
         if (is_check || (k->request.kind == REQUEST_FETCH && k->life.kind == KIND_STATIC && !k->error &&
-                         k->fetch.mount != FETCH_MOUNT_SUSPECT))
+                         k->fetch.mount != FETCH_MOUNT_SUSPECT && !k->fetch.continues))
                 set_state(k, KEEPER_ACTIVE);
 }
 

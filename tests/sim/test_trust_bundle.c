@@ -323,6 +323,26 @@ static void saved_bundle_is_served_during_an_outage(void **state)
         (void)state;
 }
 
+/* The first response of a scan must not count as a confirmation of the saved bundle. */
+static void one_shot_run_waits_for_the_whole_scan(void **state)
+{
+        world.exit_after_auth = true;
+        configure("pki");
+        start();
+        pki.issuer[2].is_revoked = true;
+        world_at(ISSUER "1")->back_s = world_at(ISSUER "2")->back_s = 1;
+        world_start();
+        world_run_for(0.5);
+        assert_null(world_served("trust"));
+        world_run_for(10);
+        assert_false(world.running);
+        assert_bundle("1");
+        start();
+        assert_false(world.running);
+        assert_int_equal(world.exit_code, 0);
+        (void)state;
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -338,6 +358,7 @@ int main(void)
                 TEST(endless_changes_back_off),
                 TEST(reload_during_the_scan_discards_it),
                 TEST(saved_bundle_is_served_during_an_outage),
+                TEST(one_shot_run_waits_for_the_whole_scan),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
