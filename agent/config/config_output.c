@@ -53,7 +53,8 @@ static bool names_group(const struct hcl_node *body)
         return false;
 }
 
-static void check_mode(struct config_reader *r, const struct hcl_node *body, const char *title, struct config_output *o)
+static void check_mode(struct config_reader *r, const struct hcl_node *body, const char *title, struct config_output *o,
+                       bool is_public)
 {
         o->has_perms = o->mode != MODE_UNSET;
         if (o->mode == MODE_UNSET) {
@@ -61,7 +62,10 @@ static void check_mode(struct config_reader *r, const struct hcl_node *body, con
                 if (o->is_directory)
                         o->mode |= names_group(body) ? 0110 : 0100;
         }
-        if ((o->mode & 0007) != 0)
+        if (is_public && (o->mode & 0002) != 0)
+                config_error(r, body, "%s: perms %04o let every user change whom it trusts; use %s", title,
+                             (unsigned)o->mode, o->is_directory ? "0555" : "0644");
+        if (!is_public && (o->mode & 0007) != 0)
                 config_error(r, body, "%s: perms %04o give every user access; set a group and use %s", title,
                              (unsigned)o->mode, o->is_directory ? "0550" : "0440");
         if (o->is_directory && (o->mode & 0100) == 0)
@@ -148,12 +152,12 @@ static void check_setting(struct config_reader *r, const struct hcl_node *body, 
 }
 
 static void check_format(struct config_reader *r, const struct hcl_node *body, const char *title,
-                         const struct config_output *o, bool is_certificate)
+                         const struct config_output *o, const struct spec *spec)
 {
         const struct format *f = o->format;
-        const char *misfit = is_certificate ? f->not_for_certificates : f->not_for_secrets;
+        const char *misfit = spec->certificate ? f->not_for_certificates : f->not_for_secrets;
 
-        if (misfit)
+        if (misfit && !(spec->bundle && f == &format_pem))
                 config_error(r, body, "%s: format \"%s\" %s", title, f->name, misfit);
         check_setting(r, body, title, "field", o->field, f->takes_field, f);
         check_setting(r, body, title, "password_file", o->password_file, f->takes_password_file, f);
@@ -167,7 +171,9 @@ static const struct format *default_format(const struct config_secret *s, bool i
 {
         if (s->spec.certificate)
                 return is_directory ? &format_pem_directory : &format_pem;
-        return is_directory ? &format_fields : &format_json;
+        if (is_directory)
+                return &format_fields;
+        return s->spec.bundle ? &format_pem : &format_json;
 }
 
 static void read_output(struct config_reader *r, const char *label, const struct hcl_node *body,
@@ -190,8 +196,8 @@ static void read_output(struct config_reader *r, const char *label, const struct
         o.path = mem_strdup(label);
         o.where = config_where(body);
         config_read_members(r, body, is_directory ? &directory_schema : &file_schema, title, &o);
-        check_mode(r, body, title, &o);
-        check_format(r, body, title, &o, s->spec.certificate != NULL);
+        check_mode(r, body, title, &o, s->spec.bundle);
+        check_format(r, body, title, &o, &s->spec);
         if (config_check_path(r, o.where, word, o.path) && r->depth == CONFIG_FULL)
                 check_memory(r, body, title, &o);
         config_claim(r, is_directory ? CLAIM_FOLDER : CLAIM_FILE, o.path, word, o.where);

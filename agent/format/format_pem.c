@@ -1,4 +1,4 @@
-/* agent/format/format_pem.c: a certificate with its key and chain, as one PEM file or as three. */
+/* agent/format/format_pem.c: a certificate with its key and chain, as one PEM file or as three; or a trust bundle. */
 #include "agent/format/format.h"
 
 #include <errno.h>
@@ -52,13 +52,26 @@ static struct secret *add_file(struct formatted *f, const char *name)
         return text;
 }
 
+static bool add_bundle(struct json_text data, struct formatted *ret)
+{
+        cleanup_json json_t *obj = json_text_tree(data);
+        const char *pem = json_object_size(obj) == 1 ? json_str(obj, "ca_cert") : NULL;
+
+        if (pem)
+                add_pem(add_file(ret, NULL), pem);
+        return pem != NULL;
+}
+
 static int build_file(struct json_text data, const struct format_settings *settings, struct formatted *ret,
                       char **ret_error)
 {
-        cleanup_json json_t *obj = read_certificate(data, ret_error);
+        cleanup_json json_t *obj = NULL;
         struct secret *text;
 
         (void)settings;
+        if (add_bundle(data, ret))
+                return 0;
+        obj = read_certificate(data, ret_error);
         if (!obj)
                 return -EINVAL;
         text = add_file(ret, NULL);
