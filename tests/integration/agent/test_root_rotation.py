@@ -1,0 +1,190 @@
+"""The recipe "Mutual TLS" of docs/RECIPES.md: its configuration and its commands, while a client keeps connecting."""
+
+import contextlib
+import http.client
+import os
+import re
+import signal
+import ssl
+import subprocess
+import threading
+from pathlib import Path
+
+import pytest
+from daemons import Agent, App, ask, base_env, bin_dir, policy_of, token_file
+from programs import bao_program
+from recipes import block, blocks
+from servers import TOP, Process, free_port, wait_until
+
+import provision
+
+pytestmark = pytest.mark.vault
+RECIPE = "Mutual TLS"
+NGINX = os.path.join(TOP, "build", "nginx", "usr", "sbin", "nginx")
+
+
+def get(port, trust, certificate):
+    """Return the outcome of one request on a new connection. A refusal in TLS 1.3 shows only after the client's handshake."""
+    try:
+        context = ssl.create_default_context(cadata=Path(trust).read_text())
+        with open(certificate, "rb") as pem:  # The key and the certificate must come from one version of the file.
+            context.load_cert_chain(f"/proc/self/fd/{pem.fileno()}")
+        return ask(http.client.HTTPSConnection("localhost", port, timeout=60, context=context), "GET", "/healthz").status
+    except (OSError, http.client.HTTPException) as error:
+        return repr(error)
+
+
+class Client(threading.Thread):
+    """Connects to one server again and again, with the files that its agent has written last."""
+
+    def __init__(self, port, agent):
+        super().__init__(daemon=True)
+        self.port, self.files = port, (f"{agent.out}/trust.pem", f"{agent.out}/peer.pem")
+        self.outcomes, self.ended = [], threading.Event()
+
+    def run(self):
+        while not self.ended.wait(0.01):
+            self.outcomes.append(get(self.port, *self.files))
+
+    def stop(self):
+        self.ended.set()
+        self.join()
+
+
+class Site:
+    """One agent for notesd and nginx, another for their client, and a root that no other test uses."""
+
+    def __init__(self, stand, directory, cleanup):
+        self.stand, self.directory, self.cleanup = stand.provision(), directory, cleanup
+        self.root, self.intermediate = f"{stand.tag}-root", stand.names.pki_mount
+        self.server, self.nginx_port = stand.make_agent(), free_port()
+        self.peer = Agent(stand.scratch, stand.bao.address, stand.bao.ca_file, login=token_file(""))
+        self.nginx, self.clients = None, []
+        provision.mount(stand.vault, self.root, "pki", max_lease="87600h")
+        stand.vault.write(f"{self.root}/root/generate/internal", {"common_name": "Example root", "key_type": "ec", "ttl": "87600h"})
+        (directory / "vault").symlink_to(bao_program())
+
+    def adapt(self, text, agent):
+        for old, new in (("pki/", f"{self.root}/"), ("pki_int/", f"{self.intermediate}/"), ("/run/leasekeeper/out", agent.out),
+                         ("/run/nginx.pid", f"{agent.run_dir}/nginx.pid"), ('user = "notes"', f'user = "{agent.ids.app}"'),
+                         ("notes.example", "localhost")):
+            text = text.replace(old, new)
+        return text
+
+    def run(self, script, agent=None):
+        agent, vault = agent or self.server, self.stand.vault
+        env = {**base_env(), "PATH": f"{self.directory}:{bin_dir()}:/usr/bin:/bin", "HOME": str(self.directory),
+               "VAULT_ADDR": vault.address, "VAULT_CACERT": vault.ca_file, "VAULT_TOKEN": vault.token,
+               "LEASEKEEPER_SOCKET": agent.socket}
+        done = subprocess.run(["sh", "-ec", self.adapt(script, agent)], env=env, cwd=self.directory, capture_output=True, text=True,
+                              check=False, timeout=120)
+        assert done.returncode == 0, done.stderr
+
+    def grant_printed_policy(self, agent, name):
+        self.stand.vault.write(f"sys/policies/acl/{name}", {"policy": policy_of(agent.config_file)})
+
+    def start_agents(self):
+        hcl = re.sub(r"(?m)^certificate .*", r"\g<0>\n  mint_burst = 10", block(RECIPE, "hcl"))
+        trust, certificate = self.adapt(hcl, self.server).split("\ncertificate ")
+        self.server.config.secrets = trust  # The fixture has a block "tls" already, which gets the outputs of the recipe's.
+        self.server.config.tls_extra = "\n".join(re.findall(r"(?m)^  (?:file|on_change|mint_burst) .*", certificate))
+        self.server.write_config()
+        self.grant_printed_policy(self.server, self.stand.names.policy)
+        self.server.start()
+        without_hooks = self.adapt(re.sub(r".*on_change.*", "", hcl), self.peer)
+        self.peer.configure('listener "unix" { address = "@/agent.sock" }\n' + without_hooks)
+        self.grant_printed_policy(self.peer, self.root)
+        token = self.stand.vault.write("auth/token/create", {"policies": [self.root], "ttl": "1h"})["auth"]["client_token"]
+        self.peer.login = token_file(token)
+        self.peer.write_credentials()
+        self.peer.start()
+
+    def start_servers(self):
+        stand, agent = self.stand, self.server
+        config = Path(agent.run_dir, "nginx.conf")
+        config.write_text(f"""
+            pid {agent.run_dir}/nginx.pid;
+            daemon off;
+            events {{ }}
+            http {{
+              access_log off;
+              client_body_temp_path b; proxy_temp_path p; fastcgi_temp_path f; uwsgi_temp_path u; scgi_temp_path s;
+              server {{
+                listen 127.0.0.1:{self.nginx_port} ssl;
+                {self.adapt(block(RECIPE, "nginx"), agent)}
+                return 200;
+              }}
+            }}""")
+        stand.ids.give(str(config), agent.uid, 0o400)
+        command = [*stand.ids.prefix(agent.uid), stand.scratch.program(NGINX, agent.uid), "-e", "stderr", "-p", f"{agent.run_dir}/"]
+        self.nginx = Process("nginx", [*command, "-c", config], os.path.join(stand.scratch.root, f"{agent.name}-nginx.log"))
+        self.cleanup.callback(self.nginx.stop, signal.SIGQUIT)
+        stand.app = App(stand.scratch, agent, stand.pair.root_ca, name=f"{stand.tag}-notesd")
+        stand.app.start(ready=False, words=["--client-ca-secret", "trust"])
+        self.clients = [Client(port, self.peer) for port in (stand.app.tls_port, self.nginx_port)]
+        wait_until("the hooks to reach nginx", lambda: agent.ask("GET", "health").json()["status"] == "ok")
+        for client in self.clients:
+            wait_until("the first request", lambda c=client: get(c.port, *c.files) == 200)
+            client.start()
+            self.cleanup.callback(client.stop)
+
+    def nginx_workers(self):
+        pid = self.nginx.pid
+        return set(Path(f"/proc/{pid}/task/{pid}/children").read_text().split())
+
+    def check_connections(self):
+        """Wait for connections that began after the last change, and require that none has ever failed."""
+        for client in self.clients:
+            count = len(client.outcomes) + 3
+            wait_until("more connections", lambda c=client, n=count: len(c.outcomes) >= n)
+        assert [set(client.outcomes) for client in self.clients] == [{200}, {200}]
+
+    def run_on_each_host(self, command):
+        """The hosts take turns, so that the client also connects while only one of them has the new version."""
+        name = command.split()[-1]
+        before, workers = self.server.versions()[name], self.nginx_workers()
+        self.run(command, self.server)
+        if (version := self.server.versions()[name]) != before:
+            self.stand.app.process.wait_for("notesd to switch",
+                                            lambda: f"{name}: in use: version {version}" in self.stand.app.process.log_text())
+            self.nginx.wait_for("nginx to reload", lambda: not workers & self.nginx_workers())
+        self.check_connections()
+        self.run(command, self.peer)
+        self.check_connections()
+
+
+@pytest.fixture
+def site(stand, tmp_path):
+    with contextlib.ExitStack() as cleanup:
+        yield Site(stand, tmp_path, cleanup)
+
+
+def test_no_handshake_fails_while_the_intermediate_and_the_root_are_replaced(site):
+    new_intermediate, add_root, refresh_trust, make_default, renew_certificate, delete_root = blocks(RECIPE, "sh")
+    site.run(new_intermediate)
+    site.start_agents()
+    site.start_servers()
+    trust, certificate = map(Path, site.clients[0].files)
+    old_root = trust.read_text()
+
+    site.run(new_intermediate)
+    site.run_on_each_host(refresh_trust)
+    site.run_on_each_host(renew_certificate)
+    old_certificate = site.directory / "old.pem"
+    old_certificate.write_text(certificate.read_text())
+    versions = [agent.versions()["tls"] for agent in (site.server, site.peer)]
+
+    for commands in (add_root, make_default, new_intermediate):
+        site.run(commands)
+        site.run_on_each_host(refresh_trust)  # A regular refresh can come after any step.
+    assert [agent.versions()["tls"] for agent in (site.server, site.peer)] == versions
+    site.run_on_each_host(renew_certificate)
+    assert [get(client.port, trust, old_certificate) for client in site.clients] == [200, 200]
+
+    site.run(delete_root)
+    site.run_on_each_host(refresh_trust)
+    assert old_root not in trust.read_text()
+    by_notesd, by_nginx = (get(client.port, trust, old_certificate) for client in site.clients)
+    assert re.search("UNKNOWN_CA|ConnectionReset|BrokenPipe|SSLEOF", str(by_notesd))  # A reset can overtake the alert.
+    assert by_nginx == 400
+    site.check_connections()
