@@ -1,6 +1,4 @@
 /* agent/render/output_template.c: template and env_template blocks as an output. */
-#include <errno.h>
-
 #include "agent/output/place.h"
 #include "agent/render/child.h"
 #include "agent/render/render.h"
@@ -59,6 +57,7 @@ static const struct target_kind kind = {.prefix = "template:",
                                         .may_run = may_run,
                                         .run_command = render_run_command,
                                         .stamp = render_stamp,
+                                        .describe = render_describe,
                                         .on_idle = on_idle,
                                         .done = render_done};
 
@@ -74,8 +73,10 @@ static void claim(struct renders *all, const struct render_config *cfg)
         t->check_usec = t->has_file && cfg->restore ? all->config->refresh_usec : 0;
         /* As in Vault Agent, a configured owner is restored, and a changed mode lasts until the next write. */
         t->attributes = (cfg->uid != (uid_t)-1 ? PLACE_USER : 0) | (cfg->gid != (gid_t)-1 ? PLACE_GROUP : 0);
-        if (record)
+        if (record) {
+                render_on_record((struct render *)t, record);
                 dependencies_restore(t);
+        }
         target_set_actions(t, cfg->command, &cfg->hooks);
         if (!cfg->is_variable) /* A killed agent may have left a half-written file that holds secrets. */
                 place_sweep(all->swept, cfg->destination);
@@ -111,14 +112,6 @@ static void write_up(struct metric_rows *rows, void *arg)
                 metric_row(rows, g->items[i]->delivery.state == DELIVERY_WRITTEN, target_name(g->items[i]));
 }
 
-/* Users of Vault Agent delete a file and restart the agent to get new credentials. Without `restore`, a missing file is normal. */
-static bool wants_fresh(const struct render_config *c)
-{
-        struct stat st;
-
-        return !c->is_variable && !c->is_overruled && c->restore && fs_stat(c->destination, FS_FOLLOW, &st) == -ENOENT;
-}
-
 static void on_fallback(void *arg)
 {
         struct renders *all = arg;
@@ -147,7 +140,7 @@ static int start(const struct output_context *ctx, void **ret_self)
                          "1 if the template was rendered with the current versions of its secrets.", "template",
                          write_up, all->group);
         for (size_t i = 0; i < all->group->len; i++) {
-                render_at(all, i)->wants_fresh = ctx->config->compat && wants_fresh(render_at(all, i)->cfg);
+                render_at(all, i)->wants_fresh = render_wants_fresh(render_at(all, i));
                 render_now(all->group->items[i]);
         }
         *ret_self = all;

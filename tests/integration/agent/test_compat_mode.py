@@ -375,9 +375,12 @@ def saved_tokens(agent):
 
 
 @pytest.mark.root
-def test_init_container_hands_over_through_the_persistent_cache(agent, vault, volume):
+@pytest.mark.parametrize("is_consumed", [False, True])
+def test_init_container_hands_over_through_the_persistent_cache(agent, vault, volume, is_consumed):
     assert agent.configure_as_injector(agent.dir, cache=persist(volume), exit_after_auth=True).run(env=INJECTED) == 0
     user = agent.read("out")
+    if is_consumed:
+        (agent.dir / "out").unlink()
     agent.config_file = agent.dir / "sidecar.json"
     agent.configure_as_injector(agent.dir, cache=persist(volume)).start(env=INJECTED)
     assert agent.read("out") == user and counts(vault) == (1, 1)
