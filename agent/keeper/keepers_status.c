@@ -291,8 +291,7 @@ static struct life_action forecast(const struct keeper *k, struct instant now)
                 a.step = life_next_step(&life, now);
         if (!is_tended || token_is_extendable(t) || k->life.retiring || a.at_usec < t->end_usec)
                 return a;
-        return (struct life_action){
-                .step = LIFE_MINT, .why = LIFE_WHY_TOKEN, .at_usec = t->renewable ? t->replace_usec : t->renew_usec};
+        return (struct life_action){.step = LIFE_MINT, .why = LIFE_WHY_TOKEN, .at_usec = token_login_usec(t)};
 }
 
 static const char *next_text(const struct keeper *k, const struct life_action *a)

@@ -8,7 +8,7 @@ static bool uses_token(const struct life *l, const struct token *t)
         if (l->has_current && l->current.claim.token == t)
                 return true;
         for (size_t i = 0; i < l->replaced_len; i++)
-                if (l->replaced[i].held && l->replaced[i].claim.token == t)
+                if (l->replaced[i].claim.token == t && life_keeps(l, &l->replaced[i]))
                         return true;
         return false;
 }

@@ -72,7 +72,7 @@ bool life_mints(const struct life *l)
  * Rule 3: the current version is rejected and nobody acknowledged it: the last acknowledged one is renewed and kept to its end;
  * also where the rejected one is gone and no other has come yet. So is one that a program uses whose hook fails.
  */
-static bool is_kept(const struct life *l, const struct lease *lease)
+bool life_keeps(const struct life *l, const struct lease *lease)
 {
         bool unwanted = l->has_current ? l->current.rejected && !l->current.acked : l->lost_unwanted;
 
@@ -93,13 +93,13 @@ enum revocation_verdict life_revocation(const struct life *l, const struct lease
 
 bool life_lets_expire(const struct life *l, const struct lease *lease)
 {
-        return !is_kept(l, lease) && (lease->revoke_refused || life_revocation(l, lease) != REVOCATION_JUSTIFIED);
+        return !life_keeps(l, lease) && (lease->revoke_refused || life_revocation(l, lease) != REVOCATION_JUSTIFIED);
 }
 
 /* Rule 3: one replacement at a time. Only a lease that is about to be revoked delays the next one. */
 static bool is_awaited(const struct life *l, const struct lease *r)
 {
-        return r->revoke_backoff.failures == 0 && !is_kept(l, r) && !life_lets_expire(l, r);
+        return r->revoke_backoff.failures == 0 && !life_keeps(l, r) && !life_lets_expire(l, r);
 }
 
 static bool waits_for_replaced(const struct life *l)
@@ -225,7 +225,7 @@ static void offer_replaced(const struct life *l, struct plan *p)
         for (size_t i = 0; i < l->replaced_len; i++) {
                 const struct lease *r = &l->replaced[i];
 
-                if (is_kept(l, r))
+                if (life_keeps(l, r))
                         offer_upkeep(r, p, true);
                 else if (!life_lets_expire(l, r))
                         offer(p, LIFE_REVOKE, LIFE_WHY_DUE, r->number, r->revoke_usec);
@@ -299,7 +299,7 @@ uint64_t life_urgent_usec(const struct life *l, struct instant now)
         if (l->has_current) /* A static role's password stops working at change_usec. */
                 at = usec_min(l->change_usec, outage_urgent_usec(lease_last_tenth_usec(&l->current, now)));
         for (size_t i = 0; i < l->replaced_len; i++)
-                if (is_kept(l, &l->replaced[i]))
+                if (life_keeps(l, &l->replaced[i]))
                         at = usec_min(at, outage_urgent_usec(lease_last_tenth_usec(&l->replaced[i], now)));
         return at;
 }

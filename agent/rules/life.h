@@ -120,6 +120,7 @@ uint64_t life_urgent_usec(const struct life *l, struct instant now);      /* Fro
 const struct lease *life_find(const struct life *l, uint64_t number);     /* borrowed; NULL */
 
 enum revocation_verdict life_revocation(const struct life *l, const struct lease *lease);
+bool life_keeps(const struct life *l, const struct lease *lease);       /* A replaced lease is in use, so it is renewed. */
 bool life_lets_expire(const struct life *l, const struct lease *lease); /* A replaced lease is neither renewed nor revoked. */
 bool life_needs_version(const struct life *l, struct instant now);      /* A new version is due or has been requested. */
 bool life_is_denied(const struct life *l, struct instant now);          /* A consumer has recently denied the current version. */

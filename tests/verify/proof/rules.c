@@ -483,6 +483,7 @@ static void ask(struct life *l, struct instant now)
         life_is_denied(l, now);
         if (l->replaced_len > 0) {
                 life_revocation(l, &l->replaced[0]);
+                life_keeps(l, &l->replaced[0]);
                 life_lets_expire(l, &l->replaced[0]);
                 revocation_decide(&l->replaced[0], any_flag());
         }
