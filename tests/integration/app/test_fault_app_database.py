@@ -168,6 +168,25 @@ def test_a_credential_that_the_database_rejects_is_not_used(stand):
         assert " ACCOUNT LOCK" in f.read()
 
 
+@pytest.mark.fault(58)
+def test_role_that_lacks_a_table_grant_is_reported_and_recovers(stand):
+    """The new users can log in but cannot insert. Nobody rotates after the repair."""
+    stand.start(CALM, grace="3s", mint_burst=20)
+    role = f"{stand.names.database_mount}/roles/{stand.names.database_role}"
+    good = stand.vault.read(role)["data"]
+
+    def health():
+        return stand.agent.ask("GET", "/agent/v1/health").json()
+
+    stand.vault.write(role, {**good, "creation_statements": [s.replace("SELECT, INSERT", "SELECT") for s in good["creation_statements"]]})
+    stand.agent.ask("POST", "/agent/v1/rotate/db")
+    wait_until("the agent to report the refusal", lambda: "refuses the current version" in str(health()["reasons"]), step=0.1)
+    assert health()["status"] == "degraded"
+    stand.vault.write(role, good)
+    wait_until("a user that works", lambda: stand.app.ask("GET", "/readyz").json()["reasons"] == [] and health()["status"] == "ok", 90, 0.1)
+    stand.app.add("repaired")
+
+
 # --- it hangs, it dies ---
 
 @pytest.mark.fault(47)
