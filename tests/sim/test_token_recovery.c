@@ -311,24 +311,19 @@ static void unchanged_token_file_replaces_no_lease_and_is_reported_in_the_last_t
         (void)state;
 }
 
-/* The next login returns the first token again, as a cache in front of Vault does. */
-static void repeat_first_login(void)
-{
-        world.tokens = 0;
-}
-
 static void relogin_that_returns_the_current_token_changes_nothing(void **state)
 {
+        world_use_cache(true);
         start();
-        repeat_first_login();
         assert_int_equal(relogin(), 502);
         assert_string_equal(health(), "ok");
         world_run_for(100);
         start();
         world_run_for(10000);
-        assert_int_equal(world.logins, 2);
+        assert_int_equal(world_asked(LOGIN), 2);
         assert_int_equal(world.leases, 1);
         assert_int_equal(world_live(), 1);
+        world_use_cache(false);
         assert_int_equal(relogin(), 200);
         world_run_for(100);
         assert_true(world.token[0].revoked);
@@ -337,8 +332,8 @@ static void relogin_that_returns_the_current_token_changes_nothing(void **state)
 
 static void crash_before_the_lookup_of_a_repeated_token_does_not_revoke_it(void **state)
 {
+        world_use_cache(true);
         start();
-        repeat_first_login();
         world_at(LOOKUP)->back_s = 10;
         assert_int_equal(relogin(), 0);
         world_at(LOOKUP)->back_s = 0;
@@ -346,6 +341,25 @@ static void crash_before_the_lookup_of_a_repeated_token_does_not_revoke_it(void 
         world_run_for(100);
         assert_false(world.token[0].revoked);
         assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+static void cached_login_is_repeated_rarely_and_the_token_is_replaced_in_time(void **state)
+{
+        world.token_s = world.token_max_s = 1000;
+        world.token_batch = true;
+        world_use_cache(true);
+        start();
+        world.token_s =
+                400; /* The cache then keeps the token until 133 s are left, long after the first login is due. */
+        while (world.now_s < world.token[0].max_end_s + 10) {
+                world_run_for(1);
+                assert_non_null(world_served("db"));
+                assert_true(world_live() > 0);
+        }
+        assert_int_equal(world.tokens, 2);
+        assert_in_range(world_asked(LOGIN), 4, 8);
+        assert_string_equal(health(), "ok");
         (void)state;
 }
 
@@ -367,6 +381,7 @@ int main(void)
                 TEST(unchanged_token_file_replaces_no_lease_and_is_reported_in_the_last_tenth),
                 TEST(relogin_that_returns_the_current_token_changes_nothing),
                 TEST(crash_before_the_lookup_of_a_repeated_token_does_not_revoke_it),
+                TEST(cached_login_is_repeated_rarely_and_the_token_is_replaced_in_time),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
