@@ -159,6 +159,8 @@ static void look_at_file(struct config_reader *r, const struct hcl_node *at, con
         config_check_key_access(r, at, s->name, path);
         if (found < 0 && s->what & SETTING_PEM)
                 return;
+        if (found == -ENOENT && s->what & SETTING_CONSUMED && credential_was_removed(path))
+                return;
         at = config_member(at, s->name);
         if (config_flags()->is_check && is_credential_of_stopped_unit(path))
                 config_warn(r, at, "%s %.200s is not checked, because systemd provides it only while the unit runs",

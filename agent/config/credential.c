@@ -2,8 +2,10 @@
 #include "agent/config/credential.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "common/mem.h"
@@ -13,6 +15,8 @@
 
 #define CREDENTIAL_MAX ((size_t)16 << 10)
 #define NOT_UTF8       UINT32_MAX
+
+static char removed_path[PATH_MAX];
 
 /* Returns the code point at p, or NOT_UTF8, and the number of bytes that it takes. */
 static uint32_t decode(const char *p, const char *end, size_t *ret_len)
@@ -141,4 +145,14 @@ int credential_read(const char *path, enum credential_kind kind, struct secret *
         cleanup_free char *unused = NULL;
 
         return read_value(path, kind, ret_value, ret_error ? ret_error : &unused);
+}
+
+void credential_mark_removed(const char *path)
+{
+        snprintf(removed_path, sizeof(removed_path), "%s", path);
+}
+
+bool credential_was_removed(const char *path)
+{
+        return strcmp(removed_path, path) == 0;
 }

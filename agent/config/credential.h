@@ -2,6 +2,8 @@
 #ifndef AGENT_CREDENTIAL_H
 #define AGENT_CREDENTIAL_H
 
+#include <stdbool.h>
+
 struct secret;
 
 enum credential_kind {
@@ -15,5 +17,9 @@ enum credential_kind {
  * has a control character, -ENOMSG if it has another character that is refused, -EMSGSIZE if it is too large, or -errno.
  */
 int credential_read(const char *path, enum credential_kind kind, struct secret **ret_value, char **ret_error);
+
+/* Records the file that this process removed after a login, so that a reload does not report it as missing. */
+void credential_mark_removed(const char *path);
+bool credential_was_removed(const char *path);
 
 #endif

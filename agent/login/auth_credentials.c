@@ -113,6 +113,8 @@ void auth_file_remove(const char *path, bool follow, struct auth_credentials *c)
                 return;
         if (unlink(follow && realpath(path, target) ? target : path) < 0 && errno != ENOENT)
                 log_warn("%s: cannot be removed after reading: %s; it stays readable there", path, strerror(errno));
+        else
+                credential_mark_removed(path);
 }
 
 void auth_file_forget(struct auth_credentials *c)
