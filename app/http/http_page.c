@@ -271,6 +271,9 @@ static void take_form(struct exchange *x, struct form *f)
                 show(x);
                 return;
         }
+        /* The API stores any text, but a task of only white space would be an empty line on the page. */
+        if (p->typed && strspn(p->typed, " \t\r\n") == p->typed_len)
+                p->typed_len = 0;
         fault = http_notes_text_fault(p->typed ? p->typed : "", p->typed_len);
         if (fault) {
                 set_fault(p, 400, fault);

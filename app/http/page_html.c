@@ -116,9 +116,9 @@ static void add_secret(struct buf *out, const struct rotation_secret *s, uint64_
         add_version(out, s->in_use);
         buf_str(out, "</td><td>");
         if (s->version == 0)
-                buf_str(out, "not known");
+                buf_str(out, "unknown");
         else if (s->expires_usec == USEC_NEVER)
-                buf_str(out, "when its content does");
+                buf_str(out, "never");
         else
                 add_time(out, s->expires_usec, now_usec);
         buf_str(out, "</td><td>");
@@ -143,17 +143,17 @@ static void add_certificate(struct buf *out, const struct rotation_status *r, ui
         }
         buf_str(out, "serial number <code id=\"serial\">");
         html(out, r->serial);
-        buf_str(out, "</code></dd>\n<dd>ends ");
+        buf_str(out, "</code></dd>\n<dd>expires ");
         add_time(out, r->not_after_usec, now_usec);
         buf_str(out, "</dd>\n");
 }
 
 void page_html_credentials(struct buf *out, const struct rotation_status *r, uint64_t now_usec)
 {
-        buf_str(out,
-                "<table>\n<caption>What this program was given, and which version of it works right now.</caption>\n"
-                "<thead><tr><th scope=\"col\">Secret</th><th scope=\"col\">Version in use</th>"
-                "<th scope=\"col\">Changes before</th><th scope=\"col\">State</th></tr></thead>\n<tbody>\n");
+        buf_str(out, "<table>\n<caption>The secrets that this program has received, and the versions that it "
+                     "uses.</caption>\n"
+                     "<thead><tr><th scope=\"col\">Secret</th><th scope=\"col\">Version in use</th>"
+                     "<th scope=\"col\">Expires</th><th scope=\"col\">State</th></tr></thead>\n<tbody>\n");
         for (size_t i = 0; i < r->secrets_len; i++)
                 add_secret(out, &r->secrets[i], now_usec);
         buf_str(out, "</tbody>\n</table>\n<dl>\n<dt>Database user</dt><dd><code id=\"db-user\">");

@@ -237,6 +237,8 @@ static void faults_stand_beside_the_form_and_what_was_typed_stays(void **state)
         assert_int_equal(send_form("text="), 400);
         assert_body_has("id=\"fault\" role=\"alert\">The text is empty");
         assert_body_has("aria-invalid=\"true\"");
+        assert_int_equal(send_form("text=+%09%0D%0A+"), 400);
+        assert_body_has("id=\"fault\" role=\"alert\">The text is empty");
         assert_int_equal(send_form("key=k"), 400);
         buf_str(&fields, "text=%3Cb%3E");
         for (int i = 0; i < NOTE_TEXT_CHARS_MAX; i++)
