@@ -124,10 +124,10 @@ deps:
 deps-build:
 	$(Q)systemd/build-deps.sh
 deps-demo:
-	$(Q)tests/lib/deps.sh demo
+	$(Q)tests/lib/deps.sh demo choose
 demo: deps-demo
 	$(Q)$(MAKE) --no-print-directory all
-	$(Q)exec $(PYTHON) -B compose/local/demo.py
+	$(Q)exec env $(if $(VAULT)$(BAO),,VAULT=build/demo-server) $(PYTHON) -B compose/local/demo.py
 # Containers. The last four: against the demo or the stack, whichever is up.
 up down images base-image logs db-users db-query-logs vault-revoke rotate:
 	$(Q)exec $(PYTHON) -B compose/stack.py $@
@@ -150,6 +150,7 @@ Main targets
   clean             remove build/
 
 Servers for demo, integration, faults, compat, test-cluster and bench (default: OpenBao and MariaDB)
+  VAULT=openbao     OpenBao from a third party's Python wheel; without VAULT=, demo prefers an installed server, then VAULT=vault
   VAULT=vault|PATH  HashiCorp Vault: the pinned build (needs micromamba), or your program or prefix
   DB=mysql|PATH     Oracle MySQL: the pinned build (needs micromamba), or your mysqld or prefix
   BAO=PATH          your own OpenBao or Vault program
@@ -164,6 +165,7 @@ Containers
   up, down          start or stop the Compose stack (down VOLUMES=1 deletes its data)
   images            build the images; base-image builds their base without a registry
   logs              follow the containers' logs
+  OPENBAO_IMAGE=REF take OpenBao from this image instead of a third party's Python wheel
 
 Tests that .ci/run runs (PYTEST_ARGS='-k NAME' selects tests in any pytest suite)
   lint              check formatting and the project's rules; run shellcheck, clang-tidy, ruff and mypy

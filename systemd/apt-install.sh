@@ -12,6 +12,12 @@ for package in "$@"; do
 done
 [ -n "$missing" ] || exit 0
 
+if ! command -v dpkg-query >/dev/null || ! command -v apt-get >/dev/null; then
+        echo "deps: this target installs Debian packages, but this system has no apt." >&2
+        echo "deps: To try Leasekeeper in containers instead, run: make up. To build it here, see docs/INSTALL.md." >&2
+        exit 1
+fi
+
 install="apt-get install -y --no-install-recommends$missing"
 if [ "$(id -u)" -ne 0 ]; then
         echo "deps: these packages are missing; please run: sudo $install" >&2

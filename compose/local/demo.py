@@ -30,12 +30,17 @@ from programs import is_mysql, is_vault  # noqa: E402
 import provision  # noqa: E402
 
 NAME = "leasekeeper-demo"
-SETTINGS = {"default_ttl": "10s", "max_ttl": "20s"}
-CONFIG = {"grace": "30s", "certificate_ttl": "90s", "refresh": "30s"}
+# The agent's rate limit allows the suggested commands in quick succession, and stays below Vault's quota.
+SETTINGS = {"default_ttl": "10s", "max_ttl": "20s", "quota_rate": 25}
+CONFIG = {"grace": "30s", "certificate_ttl": "90s", "refresh": "30s", "mint_burst": 20, "tls_extra": "mint_burst = 20"}
 
 
 class Interrupted(Exception):
     """Ctrl-C, or somebody asked us to end."""
+
+
+class OtherUsersDemo(Failed):
+    """A demo is running, but only the user who started it can read its record."""
 
 
 def say(text):
@@ -273,6 +278,19 @@ def demo_main():
         demo.stop()
 
 
+def check_other_users_demos() -> None:
+    """Raise OtherUsersDemo if another user has a demo's directory, which exists while the demo runs."""
+    for directory in (path for folder in ("/run", "/dev/shm") for path in glob.glob(f"{folder}/{NAME}.*")):
+        try:
+            owner = os.stat(os.path.join(directory, "demo.json")).st_uid
+        except OSError:
+            continue
+        if owner != os.geteuid():
+            sudo = "sudo" if owner == 0 else f"sudo -u '#{owner}'"
+            raise OtherUsersDemo(f"the demo in {directory} was started by {'root' if owner == 0 else f'uid {owner}'}; "
+                                 f"repeat the command with {sudo}, or start your own: make demo, or make up")
+
+
 def running_demo():
     """Return: the record of the newest running demo that this user started from this clone."""
     records = []
@@ -291,6 +309,7 @@ def running_demo():
             except (OSError, ValueError, KeyError):
                 continue
     if not records:
+        check_other_users_demos()
         raise Failed("no demo that you started from this clone is running; start one with: make demo")
     return max(records, key=lambda r: r[0])[1]
 

@@ -123,9 +123,13 @@ class Scratch:
         There is one copy for each name, so a second program with the same file name needs a name of its own.
         """
         path = os.path.realpath(path)
-        if self._can_run(path, uid):
+        # HashiCorp's packages give vault a file capability, and the kernel refuses to run it without that in the bounding set.
+        has_capabilities = self.ids.enforced and has_file_capabilities(path)
+        if not has_capabilities and self._can_run(path, uid):
             return path
         copy = self._copy_path(name or os.path.basename(path))
+        if has_capabilities and not os.path.exists(copy):
+            shutil.copy(path, copy)  # Unlike a link, a copy has no extended attributes.
         if not os.path.exists(copy):
             for library in glob.glob(os.path.join(glob.escape(os.path.dirname(path)), "libmysqlclient.so.*")):
                 link_or_copy(library, self._copy_path(os.path.basename(library)))  # make oracle puts it beside notesd
@@ -147,6 +151,13 @@ class Scratch:
         for path in (self.top, self._data, self._bin):
             if path:
                 remove_tree(path)
+
+
+def has_file_capabilities(path: str) -> bool:
+    try:
+        return "security.capability" in os.listxattr(path)
+    except OSError:
+        return False
 
 
 def link_or_copy(source, target):

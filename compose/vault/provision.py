@@ -124,6 +124,7 @@ class Settings:
     certificate_key_type: str = "ec"
     certificate_key_bits: int = 256
     quota: bool = True
+    quota_rate: int = 5  # database users in 10 s
     connection: str = "tcp(127.0.0.1:3306)"  # as in a Go DSN: what OpenBao dials
     connection_ca: str = ""  # PEM: TLS to the database, identity checked
     database_kind: str = "mariadb"  # or mysql
@@ -251,10 +252,10 @@ def provision_approle(vault, names, settings, policy):
         "token_max_ttl": settings.token_max_ttl, "secret_id_ttl": settings.secret_id_ttl})
 
 
-def provision_quota(vault, names):
-    """5 requests in 10 s, then nothing for 30 s: an agent that mints in a loop shuts itself out."""
+def provision_quota(vault, names, rate=5):
+    """That many requests in 10 s, then nothing for 30 s: an agent that mints in a loop shuts itself out."""
     vault.write(f"sys/quotas/rate-limit/{names.quota}", {
-        "path": names.creds_path, "rate": 5, "interval": "10s", "block_interval": "30s"})
+        "path": names.creds_path, "rate": rate, "interval": "10s", "block_interval": "30s"})
 
 
 def role_id(vault, names):
@@ -285,7 +286,7 @@ def provision(vault, names, settings, run_sql, schema, policy):
         provision_kv(series, names, settings)
         provision_approle(series, names, settings, policy)
         if settings.quota:
-            provision_quota(series, names)
+            provision_quota(series, names, settings.quota_rate)
 
 
 def main():

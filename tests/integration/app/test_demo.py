@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import shutil
 import signal
 import socket
@@ -10,6 +11,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from pathlib import Path
 
 import pytest
 
@@ -109,6 +111,17 @@ def a_newer_demo_of_another_clone():
         shutil.rmtree(folder)
 
 
+@pytest.mark.root
+def test_another_users_demo_is_named():
+    with tempfile.TemporaryDirectory(prefix="leasekeeper-demo.", dir="/dev/shm") as directory:
+        Path(directory, "demo.json").touch()
+        os.chown(Path(directory, "demo.json"), 64005, 64005)
+        shown = subprocess.run([*STACK, "db-users"], capture_output=True, text=True, check=False,
+                               env=environment(COMPOSE_PROJECT_NAME="leasekeeper-none"))
+    assert shown.returncode == 1
+    assert "was started by uid 64005; repeat the command with sudo -u '#64005'" in shown.stderr
+
+
 @pytest.mark.quick
 def test_the_commands_against_a_running_demo_and_ctrl_c(tmp_path):
     before = folders()
@@ -126,6 +139,13 @@ def test_the_commands_against_a_running_demo_and_ctrl_c(tmp_path):
         for name in ("root", "vault", "v-approle-notes-"):
             assert name in users.stdout
         assert command("rotate").returncode == 0
+        os.kill(int(re.search(r"kill -HUP (\d+)", log.read_text())[1]), signal.SIGHUP)
+        agent_log = Path(re.search(r"^logs: +(.*)", log.read_text(), re.M)[1])
+        wait_until("the reload", lambda: "configuration reloaded" in agent_log.read_text())
+        for _ in range(2):  # The default mint_burst would not allow these.
+            rotated = command("rotate")
+            assert "mint_burst" not in rotated.stdout
+        assert re.findall(r"^\S+ (?:warn|error) .*", agent_log.read_text(), re.M) == []
         revoked = command("vault-revoke")
         assert revoked.returncode == 0, revoked.stderr
 

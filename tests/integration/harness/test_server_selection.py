@@ -3,13 +3,16 @@
 import json
 import os
 import re
+import shutil
+import struct
 import subprocess
 import sys
+import tempfile
 
 import pytest
 
-from daemons import policy_text
-from servers import TOP, bao_program, write_private
+from daemons import bin_dir, policy_text
+from servers import TOP, Scratch, bao_program, write_private
 
 import configs
 
@@ -60,6 +63,76 @@ def test_missing_micromamba_is_explained(variable, value, tmp_path):
     result = run("tests/lib/deps.sh", "demo", cwd=tmp_path, PATH=str(tmp_path / "bin"), BAO=bao_program(), **{variable: value})
     assert result.returncode == 1
     assert "Install micromamba" in result.stderr and f"{variable}=PATH" in result.stderr
+
+
+def script(path, text):
+    path.write_text(f"#!/bin/sh\n{text}\n")
+    path.chmod(0o755)
+
+
+@pytest.fixture
+def tree(tmp_path):
+    """A tree in which the wheel is already installed, and whose bin/ holds only what deps.sh needs."""
+    for directory in ("tests/lib", "systemd", "bin", "compose/local", "build/openbao"):
+        (tmp_path / directory).mkdir(parents=True)
+    for name in ("tests/lib/deps.sh", "tests/requirements.txt", "compose/local/programs.py"):
+        shutil.copy(os.path.join(TOP, name), tmp_path / name)
+    (tmp_path / "systemd/build-deps.sh").symlink_to("/bin/true")
+    for program in ("cat", "cut", "dirname", "ln", "mkdir", "rm", "sha256sum"):
+        (tmp_path / "bin" / program).symlink_to(f"/usr/bin/{program}")
+    (tmp_path / "build/openbao/.pin").write_text(run("sha256sum", "tests/requirements.txt").stdout[:64])
+    (tmp_path / "build/bao").symlink_to(bao_program())
+    return tmp_path
+
+
+def choose(tree, **env):
+    """Return the server that `make demo` would get, and what the user is told."""
+    result = run("tests/lib/deps.sh", "demo", "choose", cwd=tree, PATH=str(tree / "bin"), **env)
+    assert result.returncode == 0, result.stderr
+    link = tree / "build/demo-server"
+    return str(link.readlink().relative_to(tree)) if link.exists() else None, result.stdout
+
+
+def test_the_demo_takes_the_wheel_last_and_says_so(tree):
+    assert choose(tree, VAULT="openbao") == (None, "")
+    (tree / "bin/vault").symlink_to(os.path.join(bin_dir(), "leasekeeperd"))
+    shutil.copy(os.path.join(bin_dir(), "leasekeeperd"), tree / "bin/bao")
+    server, told = choose(tree)
+    assert server == "build/bao" and "a third party publishes" in told
+
+    script(tree / "bin/micromamba", "exit 1")
+    assert choose(tree)[0] == "build/bao"
+    script(tree / "bin/micromamba", f"mkdir -p build/vault/bin && ln -s {bao_program()} build/vault/bin/vault")
+    server, told = choose(tree)
+    assert server == "build/vault/bin/vault" and "conda-forge" in told
+
+    script(tree / "bin/bao", "echo OpenBao v2.3.1")
+    assert choose(tree)[0] == "build/vault/bin/vault"
+    (tree / "bin/vault").unlink()
+    (tree / "bin/vault").symlink_to(bao_program())
+    assert choose(tree)[0] == "bin/vault"
+
+
+@pytest.mark.root
+def test_a_server_with_a_file_capability_runs_under_its_own_user():
+    """HashiCorp's packages run `setcap cap_ipc_lock=+ep` on the program."""
+    scratch = Scratch("leasekeeper-capability")
+    try:
+        with tempfile.TemporaryDirectory() as directory:
+            os.chmod(directory, 0o755)
+            program = shutil.copy("/bin/true", directory)
+            os.setxattr(program, "security.capability", struct.pack("<5I", 0x02000001, 1 << 14, 0, 0, 0))
+            uid = scratch.ids.openbao
+            assert run(*scratch.ids.prefix(uid), program).returncode != 0
+            assert run(*scratch.ids.prefix(uid), scratch.program(program, uid)).returncode == 0
+    finally:
+        scratch.remove()
+
+
+def test_without_apt_the_containers_are_suggested(tmp_path):
+    result = run("systemd/apt-install.sh", "gcc", PATH=str(tmp_path))
+    assert result.returncode == 1
+    assert "make up" in result.stderr and "apt-get install" not in result.stderr
 
 
 def test_dry_run_of_the_demo_starts_nothing():
