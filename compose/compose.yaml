@@ -15,6 +15,17 @@ x-hardened: &hardened
     driver: json-file
     options: {max-size: 10m, max-file: "3"}
 
+# Docker counts `docker compose kill -s HUP` as a manual stop, and then restarts the container only with both of these settings.
+x-takes-sighup: &takes-sighup
+  restart: always
+  stop_signal: SIGTERM
+
+# SELinux lets a container connect to another's UNIX socket only if both have the same level.
+x-agent-socket: &agent-socket
+  security_opt: ["no-new-privileges:true", "label=level:s0:c100,c200"]
+x-db-socket: &db-socket
+  security_opt: ["no-new-privileges:true", "label=level:s0:c100,c201"]
+
 services:
   vault:
     <<: *hardened
@@ -22,7 +33,7 @@ services:
     build:
       context: ..
       dockerfile: compose/vault/Dockerfile
-      args: {VERSION: "${LEASEKEEPER_TAG}", BASE_IMAGE: "${BASE_IMAGE:-debian:bookworm-slim}"}
+      args: {VERSION: "${LEASEKEEPER_TAG}", BASE_IMAGE: "${BASE_IMAGE:-debian:bookworm-slim}", OPENBAO_IMAGE: "${OPENBAO_IMAGE:-wheel}"}
     user: "64011:64011"
     networks: [vault, admin]
     volumes:
@@ -36,7 +47,7 @@ services:
 
   # MariaDB; with DB=mysql MySQL 8.4 or later, and the app with Oracle's client library.
   db:
-    <<: *hardened
+    <<: [*db-socket, *hardened]
     image: ${LEASEKEEPER_IMAGES}/${DB:-mariadb}:${LEASEKEEPER_TAG}
     build:
       context: ..
@@ -60,7 +71,7 @@ services:
 
   # Ends when all is set up, and keeps what only an operator may use.
   provisioner:
-    <<: *hardened
+    <<: [*db-socket, *hardened]
     restart: "no"
     image: ${LEASEKEEPER_IMAGES}/provisioner:${LEASEKEEPER_TAG}
     build:
@@ -80,7 +91,7 @@ services:
       db: {condition: service_healthy}
 
   agent:
-    <<: *hardened
+    <<: [*takes-sighup, *agent-socket, *hardened]
     image: ${LEASEKEEPER_IMAGES}/agent:${LEASEKEEPER_TAG}
     build:
       context: ..
@@ -91,7 +102,7 @@ services:
     group_add: ["64014"]
     networks: [vault]
     volumes:
-      - ./agent:/etc/leasekeeper:ro
+      - ./agent:/etc/leasekeeper:ro,z
       - run:/run/leasekeeper
       - credentials:/run/credentials:ro
       - vault-ca:/run/vault-ca:ro
@@ -103,7 +114,7 @@ services:
       provisioner: {condition: service_completed_successfully}
 
   app:
-    <<: *hardened
+    <<: [*takes-sighup, *agent-socket, *hardened]
     image: ${LEASEKEEPER_IMAGES}/app-${DB:-mariadb}:${LEASEKEEPER_TAG}
     build:
       context: ..
@@ -128,7 +139,7 @@ services:
 
   # docker compose --profile exec up: a program that takes its login from the environment, started anew with each new one.
   exec:
-    <<: *hardened
+    <<: [*agent-socket, *hardened]
     profiles: [exec]
     image: ${LEASEKEEPER_IMAGES}/agent:${LEASEKEEPER_TAG}
     user: "64014:64014"
@@ -142,7 +153,7 @@ services:
       agent: {condition: service_healthy}
 
   prometheus:
-    <<: *hardened
+    <<: [*takes-sighup, *hardened]
     image: ${LEASEKEEPER_IMAGES}/prometheus:${LEASEKEEPER_TAG}
     build:
       context: ..
@@ -152,7 +163,7 @@ services:
     networks: [vault, front]
     ports: ["127.0.0.1:${PROMETHEUS_PORT:-9090}:9090"]
     volumes:
-      - ./prometheus:/etc/prometheus:ro
+      - ./prometheus:/etc/prometheus:ro,z
       - prometheus-data:/var/lib/prometheus
       - vault-ca:/run/vault-ca:ro
     tmpfs: ["/tmp:mode=1777,size=16m"]
@@ -176,8 +187,8 @@ services:
       GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/leasekeeper.json
     volumes:
-      - ./grafana/provisioning:/etc/grafana/provisioning:ro
-      - ./grafana/dashboards:/etc/grafana/dashboards:ro
+      - ./grafana/provisioning:/etc/grafana/provisioning:ro,z
+      - ./grafana/dashboards:/etc/grafana/dashboards:ro,z
       - grafana-data:/var/lib/grafana
     tmpfs: ["/tmp:mode=1777,size=64m"]
     depends_on: [prometheus]
@@ -197,7 +208,7 @@ volumes:
     driver_opts: {type: tmpfs, device: tmpfs, o: "size=1m,mode=0755,uid=64012,gid=64012,nosuid,nodev,noexec"}
   operator:
   credentials:
-  # Socket and state. Gone when neither agent nor app runs. make up adds noswap where the kernel has it (6.4).
+  # Socket and state. Gone when neither agent nor app runs. make up adds noswap if the engine can mount it (Linux 6.4, not rootless).
   run:
     driver_opts: {type: tmpfs, device: tmpfs, o: "size=8m,mode=0710,uid=64013,gid=64014,nosuid,nodev,noexec${TMPFS_MORE:-}"}
   prometheus-data:

@@ -10,10 +10,11 @@ stack.py db-users | db-query-logs | rotate | vault-revoke
                            against the running stack or the running demo (make demo), whichever is up
 
 DB=mysql uses MySQL instead of MariaDB. NOTES_PORT, NOTES_TLS_PORT, PROMETHEUS_PORT, BIND_ADDRESS set where to listen.
-BASE_IMAGE and SID_IMAGE name the base images. DB_TTL and DB_MAX_TTL are the TTLs of database users. COMPOSE names the
-program (default: docker compose, else docker-compose).
+BASE_IMAGE and SID_IMAGE name the base images. OPENBAO_IMAGE supplies OpenBao instead of a third party's Python wheel.
+DB_TTL and DB_MAX_TTL are the TTLs of database users. COMPOSE names the program (default: docker compose, else docker-compose).
 """
 
+import functools
 import glob
 import json
 import os
@@ -22,6 +23,7 @@ import shlex
 import shutil
 import signal
 import socket
+import stat
 import subprocess
 import sys
 import tempfile
@@ -33,6 +35,12 @@ PROJECT = os.environ.get("COMPOSE_PROJECT_NAME") or "leasekeeper"
 BASES = {"BASE_IMAGE": ("bookworm", "debian:bookworm-slim"), "SID_IMAGE": ("sid", "debian:sid-slim")}
 PORTS = {"NOTES_PORT": 5000, "NOTES_TLS_PORT": 5443, "PROMETHEUS_PORT": 9090}
 READY_SECONDS = 300
+LOCAL_PREFIX = "localhost/"
+# What compose.yaml mounts from this directory, and the user and group ID that reads it.
+MOUNTED = {64013: ["agent", "agent/agent.hcl"],
+           64015: ["prometheus", "prometheus/prometheus.yml", "prometheus/rules", "prometheus/rules/*.yml"],
+           472: ["grafana/dashboards", "grafana/dashboards/*.json", "grafana/provisioning", "grafana/provisioning/*/",
+                 "grafana/provisioning/*/leasekeeper.yml", "grafana/provisioning/*/prometheus.yml"]}
 
 
 class Failed(Exception):
@@ -66,6 +74,7 @@ def check_engine():
     raise Failed(f"Docker is not responding{f' at {where}' if where else ''}; start it: sudo systemctl start docker")
 
 
+@functools.cache
 def compose_program():
     """Return: the words of Docker Compose 2, else 1.29."""
     if os.environ.get("COMPOSE"):
@@ -78,6 +87,25 @@ def compose_program():
     raise Failed("Docker Compose (1.29 or 2) is missing; on Debian: sudo apt-get install docker-compose")
 
 
+def compose_command() -> str:
+    """Return what the user types to run Compose on this stack."""
+    return f"{shlex.join(compose_program())} -f compose/compose.yaml"
+
+
+@functools.cache
+def mounts_noswap() -> bool:
+    """Return whether the shared tmpfs gets the option noswap, which needs Linux 6.4 and is refused in a user namespace."""
+    code, text, _ = output("docker", "info", "--format", "{{.KernelVersion}} {{.SecurityOptions}}")
+    if code or "name=rootless" in text:
+        return False
+    # Compose refuses an existing volume whose options differ, or offers to delete it.
+    code, options, _ = output("docker", "volume", "inspect", "--format", "{{.Options}}", f"{PROJECT}_run")
+    if code == 0:
+        return "noswap" in options
+    kernel = re.match(r"(\d+)\.(\d+)", text)
+    return kernel is not None and (int(kernel[1]), int(kernel[2])) >= (6, 4)
+
+
 def compose_env():
     env = dict(os.environ)
     env["COMPOSE_PROJECT_NAME"] = PROJECT
@@ -85,9 +113,7 @@ def compose_env():
         local = f"leasekeeper-base:{suite}"
         if not env.get(variable) and image_exists(local):
             env[variable] = local
-    release = tuple(int(n) for n in re.findall(r"\d+", os.uname().release)[:2])
-    # The name of the running kernel is Docker's too, unless Docker is elsewhere.
-    if "TMPFS_MORE" not in env and release >= (6, 4) and is_local():
+    if "TMPFS_MORE" not in env and mounts_noswap():
         env["TMPFS_MORE"] = ",noswap"
     return env
 
@@ -140,11 +166,48 @@ def check_base():
             raise Failed(f"the base image {base} cannot be fetched; without registry access, run: sudo make base-image{hint}")
 
 
-def images():
-    check_engine()
+def local_images() -> dict[str, str]:
+    """Return the image of each service that is built here. An image in the user's own registry is left to Compose, which pulls it."""
+    config = compose("config", stdout=subprocess.PIPE, text=True).stdout
+    found = re.findall(r"^  ([\w-]+):\n(?:    .*\n)*?    image: ((?:localhost/)?leasekeeper/\S+)$", config, re.M)
+    return {service: image for service, image in found if service != "exec"}
+
+
+def build(*services: str) -> None:
+    """Build the services' images, or all. Each also gets its name without localhost/, which users' own files may refer to."""
     check_base()
     bring_authorities()
-    compose("build")
+    compose("build", *services)
+    for service, image in local_images().items():
+        if image.startswith(LOCAL_PREFIX) and (not services or service in services):
+            tag(image, image.removeprefix(LOCAL_PREFIX))
+
+
+def tag(image: str, name: str) -> None:
+    code, _, error = output("docker", "tag", image, name)
+    if code:
+        raise Failed(f"cannot tag {image} as {name}: {error.strip()}")
+
+
+def build_missing() -> None:
+    """Compose 2 would try to pull a missing image before it builds it."""
+    missing = []
+    for service, image in local_images().items():
+        short_name = image.removeprefix(LOCAL_PREFIX)
+        if service == "vault" and os.environ.get("OPENBAO_IMAGE"):
+            missing.append(service)  # An existing image may hold the wheel's program.
+        elif not image_exists(image):
+            if image_exists(short_name):
+                tag(short_name, image)
+            else:
+                missing.append(service)
+    if missing:
+        build(*missing)
+
+
+def images():
+    check_engine()
+    build()
     return 0
 
 
@@ -241,14 +304,29 @@ def wait_ready(wanted):
         time.sleep(0.5)
 
 
+def make_mounts_readable() -> None:
+    """A clone made with a umask such as 027 is closed to the containers' users. These files hold no secret."""
+    for reader, patterns in MOUNTED.items():
+        for path in (p for pattern in patterns for p in glob.glob(os.path.join(glob.escape(HERE), pattern))):
+            info = os.stat(path)
+            needed = 0o5 if stat.S_ISDIR(info.st_mode) else 0o4
+            granted = info.st_mode >> (6 if info.st_uid == reader else 3 if info.st_gid == reader else 0)
+            if granted & needed == needed:
+                continue
+            try:
+                os.chmod(path, stat.S_IMODE(info.st_mode) | needed)
+            except OSError as e:
+                raise Failed(f"the containers cannot read {path}, and its mode cannot be changed ({e.strerror}); "
+                             f"as its owner, run: chmod o+rX {path}") from None
+            say(f"made {os.path.relpath(path)} readable for the containers")
+
+
 def up(*services):
     check_engine()
     check_ports()
     wanted = list(services) or services_wanted()
-    config = compose("config", stdout=subprocess.PIPE, text=True).stdout
-    if not all(image_exists(name) for name in re.findall(r"image: (leasekeeper/\S+)", config)):
-        check_base()
-        bring_authorities()
+    make_mounts_readable()
+    build_missing()
     # A new agent first, while the old app holds the memory that they share: where both were replaced at once, token and
     # leases would be lost.
     if not services and "app" in containers():
@@ -261,16 +339,27 @@ def up(*services):
     say(f"""
 The notes page:   http://{shown}:{port_of("NOTES_PORT")}
 with TLS:         https://{shown}:{port_of("NOTES_TLS_PORT")}
+its CA:           {compose_command()} exec -T agent cat /run/credentials/notes-ca.pem >ca.pem
 Prometheus:       http://localhost:{port_of("PROMETHEUS_PORT")}
 
 make db-users, db-query-logs, rotate, vault-revoke, logs; make down stops the stack. See docs/tour.md for a tour.""")
     return 0
 
 
+def deletes_volumes() -> bool:
+    value = os.environ.get("VOLUMES", "")
+    if value.lower() in ("1", "y", "yes", "true", "on"):
+        return True
+    if value.lower() in ("", "0", "n", "no", "false", "off"):
+        return False
+    raise Failed(f"VOLUMES={value} is not valid; use VOLUMES=1 to delete the data, or VOLUMES=0 to keep it")
+
+
 def down():
+    options = ["-v"] if deletes_volumes() else []
     check_engine()
     profiles = ["--profile", "dashboards", "--profile", "exec"]
-    compose(*profiles, "down", "--remove-orphans", *(["-v"] if os.environ.get("VOLUMES") else []))
+    compose(*profiles, "down", "--remove-orphans", *options)
     return 0
 
 
@@ -346,7 +435,9 @@ def vault_revoke():
     return done.returncode
 
 
-AGAINST_STACK = {"db-users": db_users, "db-query-logs": db_query_logs, "rotate": rotate, "vault-revoke": vault_revoke}
+# Each command, and the services that it needs. After a compromise, the agent and the app are stopped.
+AGAINST_STACK = {"db-users": (db_users, ["db"]), "db-query-logs": (db_query_logs, ["db"]), "rotate": (rotate, ["agent", "db"]),
+                 "vault-revoke": (vault_revoke, ["db", "vault"])}
 
 
 def demo_runs():
@@ -355,16 +446,25 @@ def demo_runs():
     try:
         demo.running_demo()
         return True
+    except demo.OtherUsersDemo as e:
+        raise Failed(str(e)) from None
     except demo.Failed:
         return False
 
 
 def against(command):
     """The stack goes first where both run."""
-    if shutil.which("docker") and {"agent", "db"} <= set(containers()):
-        return AGAINST_STACK[command]()
+    function, needed = AGAINST_STACK[command]
+    running = containers()
+    stopped = [service for service in needed if service not in running]
+    if not stopped:
+        return function()
     if demo_runs():
         os.execv(sys.executable, [sys.executable, "-B", os.path.join(HERE, "local", "demo.py"), command])
+    if running:
+        raise Failed(f"{command} needs the stack's {' and '.join(stopped)}; run: {compose_command()} start {' '.join(stopped)}")
+    if "permission denied" in output("docker", "version")[2].lower():
+        raise Failed("no demo is running, and permission is denied on the Docker socket; if the stack is running, use sudo")
     raise Failed("neither the demo nor the stack of containers is running; start one: make demo, or make up")
 
 

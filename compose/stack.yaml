@@ -6,7 +6,8 @@
 #
 # Vault and the database are not part of it. Containers of theirs join the networks as `vault` and `db`; where they are elsewhere,
 # take `internal` away and set the address in compose/agent/agent.hcl. Swarm knows no security_opt: set "no-new-privileges": true in
-# the nodes' daemon.json. It ends what is not well, and no restart brings Vault or a database back: there are no health checks.
+# the nodes' daemon.json. There are no health checks, because Swarm replaces an unhealthy container, and a restart cannot fix an
+# outage of Vault or the database.
 version: "3.8"
 
 x-hardened: &hardened
@@ -20,7 +21,7 @@ x-hardened: &hardened
 services:
   agent:
     <<: *hardened
-    image: ${LEASEKEEPER_IMAGES:-leasekeeper}/agent:${LEASEKEEPER_TAG:-0.6.0}
+    image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/agent:${LEASEKEEPER_TAG:-0.6.0}
     # Swarm adds no groups: the app's, to which the agent hands the socket, is its own here.
     user: "64013:64014"
     networks: [vault]
@@ -38,7 +39,7 @@ services:
 
   app:
     <<: *hardened
-    image: ${LEASEKEEPER_IMAGES:-leasekeeper}/app-mariadb:${LEASEKEEPER_TAG:-0.6.0}
+    image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/app-mariadb:${LEASEKEEPER_TAG:-0.6.0}
     user: "64014:64014"
     command: [--listen, "http://0.0.0.0:5000", --listen, "https://0.0.0.0:5443", --consumer, app]
     # Set NOTES_ALLOWED_HOSTS to the names that clients use, separated by spaces, to stop DNS rebinding. If empty, any name is served.

@@ -35,7 +35,7 @@ COPY compose/sbom.sh LICENSE /usr/share/doc/leasekeeper/
 COPY compose/agent/docker-entrypoint.sh /usr/local/bin/
 # pkill is a link to pgrep.
 COPY compose/agent/pgrep.sh /usr/bin/pgrep
-RUN chmod 0755 /usr/local/bin/docker-entrypoint.sh /usr/bin/pgrep && cd /usr/share/doc/leasekeeper && \
+RUN chmod 0755 /usr/local/bin/docker-entrypoint.sh /usr/bin/pgrep && cd /usr/share/doc/leasekeeper && chmod 0644 LICENSE && \
     ./sbom.sh leasekeeper-agent ${VERSION} leasekeeper=${VERSION}@Apache-2.0 >sbom.spdx.json && rm sbom.sh
 COPY --from=build /out/leasekeeperd /out/su-exec /usr/sbin/
 COPY --from=build /out/leasekeeper /usr/bin/

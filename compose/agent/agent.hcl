@@ -1,4 +1,4 @@
-# The agent of the compose stack. See leasekeeperd.hcl(5). After a change:
+# The agent of the Compose stack; see docs/CONFIGURATION.md. To reload this file and rotate every secret:
 # docker compose -f compose/compose.yaml kill -s HUP agent
 vault {
   address = "https://vault:8200"
@@ -10,13 +10,13 @@ auto_auth {
     config {
       role_id_file_path   = "/run/credentials/role-id"
       secret_id_file_path = "/run/credentials/secret-id"
-      # The machine may start again with nobody at the keyboard: the file stays, for this container alone.
+      # Keep the file, so that the agent can log in after a reboot.
       remove_secret_id_file_after_reading = false
     }
   }
 }
 
-# The folder is a tmpfs that agent and app share; its mode lets the app's group pass to the socket, and no further.
+# The agent and the app share this tmpfs. The app's group can reach the socket, but cannot list the directory.
 listener "unix" {
   address      = "/run/leasekeeper/agent.sock"
   socket_mode  = "0660"
@@ -32,6 +32,8 @@ listener "tcp" {
 secret "db" {
   path  = "database/creds/notes"
   grace = "30s"
+  # Enough for a few rotations in a row, and no more than Vault's quota of five in ten seconds.
+  mint_burst = 5
   allow { user = "notes" }
 }
 
@@ -47,8 +49,9 @@ certificate "tls" {
   alt_names   = ["localhost"]
   ip_sans     = ["127.0.0.1", "::1"]
   ttl         = "24h"
+  mint_burst  = 5
   allow { user = "notes" }
 }
 
-# Beside the tmpfs' socket: it lives while agent or app runs, so that a new agent's container goes on where the old one was.
+# The tmpfs lasts while the agent or the app runs, so a new container of the agent adopts the token and the leases.
 state_dir = "/run/leasekeeper/state"

@@ -98,7 +98,7 @@ spec:
       initContainers:
         # An emptyDir is world-writable, and the agent refuses to create its socket in such a directory.
         - name: folder
-          image: leasekeeper/agent:0.6.0
+          image: localhost/leasekeeper/agent:0.6.0
           command: [install, -d, -m, "0710", -g, notes, /volume/run]
           securityContext: &agent
             runAsUser: 64013
@@ -110,7 +110,7 @@ spec:
             - {name: memory, mountPath: /volume}
         # A sidecar: it starts before the app, which waits for its startup probe, and ends after it.
         - name: agent
-          image: leasekeeper/agent:0.6.0
+          image: localhost/leasekeeper/agent:0.6.0
           restartPolicy: Always
           securityContext: *agent
           startupProbe:
@@ -134,7 +134,7 @@ spec:
             - {name: vault-login, mountPath: /run/vault-login, readOnly: true}
       containers:
         - name: app
-          image: leasekeeper/app-mariadb:0.6.0
+          image: localhost/leasekeeper/app-mariadb:0.6.0
           args: [--listen, "http://0.0.0.0:5000", --listen, "https://0.0.0.0:5443", --consumer, app]
           env:
             - name: POD_IP

@@ -33,7 +33,8 @@ RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq 
     install -d -m 0700 -o 64016 -g 64016 /var/lib/provisioner && \
     install -d -m 2750 -o 64016 -g 64013 /run/credentials
 COPY compose/sbom.sh LICENSE /usr/share/doc/leasekeeper/
-RUN cd /usr/share/doc/leasekeeper && ./sbom.sh leasekeeper-provisioner ${VERSION} leasekeeper=${VERSION}@Apache-2.0 \
+RUN cd /usr/share/doc/leasekeeper && chmod 0644 LICENSE && \
+    ./sbom.sh leasekeeper-provisioner ${VERSION} leasekeeper=${VERSION}@Apache-2.0 \
         >sbom.spdx.json && rm sbom.sh
 COPY compose/vault/provision.py compose/provisioner/setup.py app/schema.sql /usr/lib/leasekeeper/
 COPY --from=build /out/policy.hcl /usr/lib/leasekeeper/

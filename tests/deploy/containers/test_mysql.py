@@ -24,7 +24,7 @@ def mysql(no_swarm, images):
     # The images have names of their own. Compose labels an image with its project, so building the usual names again would
     # replace the images of the other stack while it runs.
     stack = Stack("mysql", DB="mysql", DB_TTL="1h", DB_MAX_TTL="24h", SID_IMAGE=base_image("sid"),
-                  LEASEKEEPER_IMAGES="leasekeeper/with-mysql")
+                  LEASEKEEPER_IMAGES="localhost/with-mysql")
     stack.make("images")
     try:
         yield stack.up()

@@ -82,7 +82,7 @@ def namespace(cluster, backends):
 def inject(namespace, cluster, backends, manifest):
     """Start a pod, and return it once its sidecar has a token and has written the template."""
     def start(name, **options):
-        pod = injected_pod(name, re.search(r"leasekeeper/agent:\S+", manifest)[0], **options)
+        pod = injected_pod(name, re.search(r"localhost/leasekeeper/agent:\S+", manifest)[0], **options)
         cluster.kubectl("create", "-f", "-", stdin=json.dumps(pod))
         wait_until("the pod", lambda: is_ready(cluster.refresh(pod)), 120, 0.3)
         wait_for_sidecar(cluster, pod)

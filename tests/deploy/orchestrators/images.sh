@@ -14,12 +14,13 @@ base=${BASE_IMAGE:-leasekeeper-base:bookworm}
 
 # build NAME DOCKERFILE
 build() {
-        echo "building leasekeeper/$1:$version"
-        docker build --network host --build-arg "BASE_IMAGE=$base" --build-arg "VERSION=$version" -f "$2" -t "leasekeeper/$1:$version" . \
-                >"$log" 2>&1 || { tail -n 20 "$log" >&2; exit 1; }
+        echo "building localhost/leasekeeper/$1:$version"
+        docker build --network host --build-arg "BASE_IMAGE=$base" --build-arg "VERSION=$version" -f "$2" \
+                -t "localhost/leasekeeper/$1:$version" . >"$log" 2>&1 || { tail -n 20 "$log" >&2; exit 1; }
 }
 
 build agent compose/agent/Dockerfile
 build app-mariadb compose/app/Dockerfile.mariadb
-printf 'FROM leasekeeper/agent:%s\nENTRYPOINT ["sleep", "infinity"]\n' "$version" | docker build -t leasekeeper/pause:test - >"$log" 2>&1
-docker save -o "$archive" "leasekeeper/agent:$version" "leasekeeper/app-mariadb:$version" leasekeeper/pause:test
+printf 'FROM localhost/leasekeeper/agent:%s\nENTRYPOINT ["sleep", "infinity"]\n' "$version" |
+        docker build -t leasekeeper/pause:test - >"$log" 2>&1
+docker save -o "$archive" "localhost/leasekeeper/agent:$version" "localhost/leasekeeper/app-mariadb:$version" leasekeeper/pause:test
