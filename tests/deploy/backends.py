@@ -48,8 +48,8 @@ def replace_once(text, old, new):
 
 
 def complaints(log):
-    """Return the agent's own warnings and errors."""
-    return [line for line in log.splitlines() if re.match(r"\S+ (warn|error) ", line) and "warning from Vault" not in line]
+    """Return the warnings and errors in a daemon's log."""
+    return [line for line in log.splitlines() if re.match(r"\S+ (warn|error) ", line)]
 
 
 def files_with_a_token(directories):

@@ -1,5 +1,6 @@
 """The stack of compose/ for tests: brought up by its own commands, on ports and under a project of its own."""
 
+import contextlib
 import json
 import os
 import re
@@ -115,6 +116,40 @@ class Stack:
     def compose(self, *words):
         return run(sys.executable, STACK, "compose", *words, env=self.env)
 
+    def _as_typed(self, command):
+        """Return the arguments of subprocess that run a command from the manual in the top of the tree."""
+        if not self.has_compose_two:
+            command = command.replace("docker compose ", "docker-compose ")
+        env = {k: v for k, v in self.env.items() if k not in ("MAKEFLAGS", "MAKELEVEL", "MFLAGS")}
+        return {"args": ["bash", "-e", "-o", "pipefail", "-c", command], "cwd": TOP, "stderr": subprocess.STDOUT,
+                "stdin": subprocess.DEVNULL, "env": env}
+
+    def shell(self, command):
+        """Run a command from the manual. Return its output, or raise Failed."""
+        done = subprocess.run(**self._as_typed(command), stdout=subprocess.PIPE, text=True, check=False, timeout=900)
+        if done.returncode:
+            raise Failed(f"{command}: ended with {done.returncode}: {done.stdout[-3000:]}")
+        return done.stdout
+
+    @contextlib.contextmanager
+    def following_queries(self, command, log):
+        """Run the command as in a second terminal, and end it with Ctrl-C. Yield a function that returns its output so far."""
+        with open(log, "wb") as out, subprocess.Popen(**self._as_typed(command), stdout=out, start_new_session=True) as follower:
+            try:
+                wait_until("the query log to be on", lambda: self.sql("SELECT @@general_log") == [["1"]])
+                yield lambda: log.read_text(encoding="utf-8", errors="replace")
+            finally:
+                os.killpg(follower.pid, signal.SIGINT)
+        wait_until("the query log to be off", lambda: self.sql("SELECT @@general_log") == [["0"]])
+
+    @contextlib.contextmanager
+    def rotating(self):
+        """Afterwards, wait until the database user and the certificate are replaced, and the old user is dropped."""
+        before, users = self.versions(), self.users()
+        yield
+        wait_until("new versions", lambda: all(self.versions()[n] != before[n] for n in ("db", "tls")), 180, 0.5)
+        wait_until("the old user to be dropped", lambda: not users & self.users())
+
     def up(self):
         self.make("up")
         root_ca = self.exec("agent", "cat", "/run/credentials/notes-ca.pem")
@@ -171,8 +206,8 @@ class Stack:
             raise Failed(f"in {service}, {words}: ended with {done.returncode}: {(done.stdout + done.stderr)[-1000:]}")
         return done.stdout
 
-    def log(self, service):
-        done = subprocess.run(["docker", "logs", self.name(service)], capture_output=True, text=True, check=False)
+    def log(self, service, since="0"):
+        done = subprocess.run(["docker", "logs", "--since", since, self.name(service)], capture_output=True, text=True, check=False)
         return done.stdout + done.stderr
 
     def tails(self):
@@ -237,6 +272,18 @@ class Unchanged:
             now = self._look()
             changed = {what: (self._before[what], now[what]) for what in now if now[what] != self._before[what]}
             assert not changed, changed
+
+
+def read_page(path):
+    with open(os.path.join(TOP, path), encoding="utf-8") as f:
+        return f.read()
+
+
+def readme_command(beginning):
+    """Return the first command in the README that begins with this pattern: inline code, or a line without its comment."""
+    found = re.search(rf"`((?={beginning})[^`\n]+)`|^(?:\$ | {{4}})?((?={beginning}).+?)(?: +#.*)?$", read_page("README.md"), re.M)
+    assert found, f"README.md has no command that begins with {beginning}"
+    return found[1] or found[2]
 
 
 def one_line(text):

@@ -1,6 +1,6 @@
 """The two Compose recipes of docs/PROXY.md, with the bao command as the application.
 
-A second Compose file adds what the page leaves to the reader: the images, the agent's configuration and a server.
+A second Compose file adds what the page leaves to the reader: the application's image, the agent's state and a server.
 """
 
 import re
@@ -38,15 +38,14 @@ def agent_config(listener):
 class Project(Stack):
     def __init__(self, directory, images):
         super().__init__("proxy-recipe")
-        self.directory, self.config = directory, directory / "config"
+        self.directory, self.config = directory, directory / "agent"
         self.config.mkdir()
         self.config.chmod(0o755)
         services = {
             "vault": {"image": images["vault"], "entrypoint": [
                 "bao", "server", "-dev-tls", "-dev-tls-cert-dir=/tmp", "-dev-listen-address=0.0.0.0:8200", "-dev-no-store-token",
                 "-dev-root-token-id=root"], "environment": {"VAULT_CACERT": "/tmp/vault-ca.pem", "VAULT_TOKEN": "root"}},
-            "agent": {"image": images["agent"], "volumes": [f"{self.config}:/etc/leasekeeper:ro"],
-                      "tmpfs": [f"/state:uid={AGENT_UID},mode=0700"]},
+            "agent": {"tmpfs": [f"/state:uid={AGENT_UID},mode=0700"]},
             "app": {"image": images["vault"], "entrypoint": ["sleep", "1800"], "stop_signal": "SIGKILL"}}
         (directory / "test.yaml").write_text(yaml.safe_dump({"services": services, "networks": {"default": {"internal": True}}}))
 

@@ -2,7 +2,6 @@
 
 import os
 import re
-import subprocess
 
 import pytest
 
@@ -56,6 +55,12 @@ def add_in_browser(url):
         browser.close()
 
 
+def check_step(stack, command, lines):
+    seen = stack.shell(command)
+    assert pattern(lines).fullmatch(seen if seen.endswith("\n") or not seen else seen + "\n"), (
+        f"$ {command}\nwanted:\n" + "\n".join(lines) + f"\nseen:\n{seen}")
+
+
 @pytest.fixture
 def fresh():
     """A stack of the reader's own, not yet up; the images are there."""
@@ -67,21 +72,25 @@ def fresh():
 
 
 @pytest.mark.nightly
-def test_the_tour(stack, fresh):
+def test_the_tour(stack, fresh, tmp_path):
     assert stack.app.is_ready()  # it stays beside the reader's
     ports = {"5000": fresh.ports["NOTES_PORT"], "5443": fresh.ports["NOTES_TLS_PORT"], "9090": fresh.ports["PROMETHEUS_PORT"]}
     all_steps = steps()
     assert len(all_steps) > 10
-    env = {k: v for k, v in fresh.env.items() if k not in ("MAKEFLAGS", "MAKELEVEL", "MFLAGS")}
+    [follow], [logged] = (re.findall(rf"^```{kind}\n(.*?)\n```$", TOUR, re.M | re.S) for kind in ("sh", "text"))
     for command, lines in all_steps:
-        if not fresh.has_compose_two:
-            command = re.sub("^docker compose ", "docker-compose ", command)
-        done = subprocess.run(["bash", "-c", shown_as(command, ports)], cwd=TOP, env=env,
-                              capture_output=True, text=True, check=False, timeout=900)
-        seen = done.stdout + done.stderr
-        wanted = pattern([shown_as(line, ports) for line in lines])
-        assert wanted.fullmatch(seen if seen.endswith("\n") or not seen else seen + "\n"), (
-            f"$ {command}\nwanted:\n" + "\n".join(lines) + f"\nseen (exit {done.returncode}):\n{seen}")
+        command = shown_as(command, ports).replace(" ca.pem", f" {tmp_path}/ca.pem").replace(">ca.pem", f">{tmp_path}/ca.pem")
+        if "Watch the log" in command:
+            with fresh.following_queries(follow, tmp_path / "queries") as queries:
+                check_step(fresh, command, lines)
+                check_step(fresh, "make rotate", dict(all_steps)["make rotate"])
+                expected = pattern(["...", *(part for line in logged.splitlines() for part in (line, "..."))])
+                wait_until("the rotation in the query log", lambda: expected.match(queries()))
+        elif "kill -s HUP" in command:
+            with fresh.rotating():
+                check_step(fresh, command, lines)
+        elif command != "make rotate":
+            check_step(fresh, command, [shown_as(line, ports) for line in lines])
         if command == "make up":
             add_in_browser(f"http://localhost:{ports['5000']}/")
     assert not fresh.ids()

@@ -1,0 +1,108 @@
+"""The decisions of compose/stack.py, with a script in place of docker, and the image names in the shipped files."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from box import TOP, run
+from compose_stack import one_line, read_page
+from servers import free_port
+
+# It answers as an engine on which no container runs, and records each other command. Compose's `up` fails, which ends `make up`.
+DOCKER = """#!/bin/sh
+case $* in
+version* | "compose version") ;;
+info*) echo "$ENGINE" ;;
+"volume inspect"*) [ -n "${VOLUME:-}" ] && echo "$VOLUME" ;;
+"image inspect"*) case " debian:bookworm-slim ${IMAGES:-} " in *" $3 "*) ;; *) exit 1 ;; esac ;;
+ps*) for service in ${RUNNING:-}; do echo "id-of-$service $service"; done ;;
+*" config") for service in agent vault; do printf '  %s:\\n    user: x\\n    image: %s\\n' $service "$PREFIX/$service:1"; done ;;
+*" config --services") echo agent ;;
+*) echo "$* ${TMPFS_MORE:-}" | sed 's/^compose -f [^ ]* //; s/ *$//' >>"$CALLS"; [ "${4:-}" != up ] ;;
+esac
+"""
+
+
+@pytest.fixture
+def script(tmp_path):
+    """Return a function that runs a copy of stack.py, and returns the result and the recorded commands."""
+    shutil.copytree(os.path.join(TOP, "compose"), tmp_path / "compose")
+    (tmp_path / "docker").write_text(DOCKER)
+    (tmp_path / "docker").chmod(0o755)
+    calls = tmp_path / "calls"
+
+    def run_script(command, **variables):
+        calls.write_text("")
+        env = {"PATH": f"{tmp_path}:/usr/bin:/bin", "CALLS": str(calls), "ENGINE": "6.1.0 []", "PREFIX": "localhost/leasekeeper",
+               **{name: str(free_port()) for name in ("NOTES_PORT", "NOTES_TLS_PORT", "PROMETHEUS_PORT")}, **variables}
+        done = subprocess.run([sys.executable, "-B", tmp_path / "compose/stack.py", *command.split()], env=env, capture_output=True,
+                              text=True, check=False)
+        return done, calls.read_text().splitlines()
+    return run_script
+
+
+@pytest.mark.parametrize(("value", "deletes"), [("1", True), ("yes", True), ("", False), ("0", False), ("No", False)])
+def test_down_deletes_the_data_only_on_request(script, value, deletes):
+    done, [call] = script("down", VOLUMES=value)
+    assert done.returncode == 0 and call.endswith(" -v") == deletes
+
+
+def test_down_refuses_an_unclear_request(script):
+    done, calls = script("down", VOLUMES="keep")
+    assert "VOLUMES=keep is not valid" in one_line(done.stderr) and not calls
+
+
+@pytest.mark.parametrize(("variables", "has_noswap"), [
+    ({"ENGINE": "6.4.0-1-amd64 [name=seccomp,profile=default]"}, True),
+    ({"ENGINE": "6.1.0 []"}, False),
+    ({"ENGINE": "6.12.1 [name=seccomp,profile=builtin name=rootless]"}, False),
+    ({"ENGINE": "6.12.1 []", "VOLUME": "map[o:size=8m]"}, False),
+    ({"ENGINE": "6.12.1 []", "VOLUME": "map[o:size=8m,noswap]"}, True),
+])
+def test_noswap_is_used_if_the_engine_can_mount_it(script, variables, has_noswap):
+    assert script("compose ps", **variables)[1] == ["ps ,noswap" if has_noswap else "ps"]
+
+
+BUILD_VAULT = ["build vault", "tag localhost/leasekeeper/vault:1 leasekeeper/vault:1"]
+
+
+@pytest.mark.parametrize(("variables", "calls"), [
+    ({"IMAGES": "localhost/leasekeeper/agent:1"}, BUILD_VAULT),
+    ({"IMAGES": "localhost/leasekeeper/agent:1 localhost/leasekeeper/vault:1"}, []),
+    ({"IMAGES": "localhost/leasekeeper/agent:1 localhost/leasekeeper/vault:1", "OPENBAO_IMAGE": "other"}, BUILD_VAULT),
+    ({"IMAGES": "leasekeeper/agent:1 localhost/leasekeeper/vault:1"}, ["tag leasekeeper/agent:1 localhost/leasekeeper/agent:1"]),
+    ({"PREFIX": "leasekeeper"}, ["build agent vault"]),
+    ({"PREFIX": "registry.example/leasekeeper"}, []),
+])
+def test_up_builds_what_is_missing_unless_a_registry_has_it(script, variables, calls):
+    assert script("up", **variables)[1] == [*calls, "up -d"]
+
+
+def test_up_opens_only_the_shipped_configuration_to_the_containers(script, tmp_path):
+    compose = tmp_path / "compose"
+    (compose / "agent/token").write_text("a file of the user's")
+    run("chmod", "-R", "go=", str(compose))
+    script("up")
+    opened = set(run("find", ".", "-type", "f", "-perm", "-o=r", "!", "-path", "./vault/ca/*", cwd=compose).split())
+    mounted = run("git", "ls-files", "agent/*.hcl", "prometheus/*.yml", "grafana", cwd=os.path.join(TOP, "compose")).split()
+    assert opened == {f"./{path}" for path in mounted}
+    directories = {parent for path in mounted for parent in (compose / path).parents if compose in parent.parents}
+    assert all(directory.stat().st_mode & 0o5 == 0o5 for directory in directories)
+
+
+@pytest.mark.parametrize(("command", "running", "stopped"), [("rotate", "db vault", "agent"), ("vault-revoke", "db", "vault"),
+                                                             ("db-users", "agent vault", "db")])
+def test_a_command_names_the_stopped_service_that_it_needs(script, command, running, stopped):
+    done, calls = script(command, RUNNING=running)
+    assert done.returncode == 1 and not calls
+    assert one_line(done.stderr).endswith(f"start {stopped}")
+
+
+def test_no_shipped_file_names_an_image_on_docker_hub_that_the_project_does_not_own():
+    unqualified = re.compile(r"(?:image\W+|IMAGES(?:=|:-)|FROM )leasekeeper\b(?!-)")
+    paths = run("git", "ls-files", "compose", "docs/*.md", "README.md", cwd=TOP).split()
+    assert [path for path in paths if unqualified.search(read_page(path))] == []
