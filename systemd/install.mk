@@ -51,8 +51,9 @@ install-agent: $(BUILD)/leasekeeperd $(BUILD)/leasekeeper
 	ln -sfn leasekeeper $(DESTDIR)$(COMPLETIONS)/leasekeeperd
 	for p in $(MAN_PAGES); do to=$(DESTDIR)$(PREFIX)/share/man/man$${p##*.}/$${p##*/}; \
 	        install -d $${to%/*} && sed '$(DOC_PATHS)' $$p >$$to && chmod 0644 $$to || exit 1; done
-# What an operator wrote under /etc stays.
+# What an operator wrote under /etc stays, including the links of systemctl enable, so that a new make install starts at boot again.
 uninstall:
+	$(if $(DESTDIR),,systemd/uninstall.sh $(PREFIX) $(UNIT_DIR))
 	rm -f $(addprefix $(DESTDIR)$(PREFIX)/,sbin/leasekeeperd sbin/notesd bin/leasekeeper lib/sysusers.d/leasekeeper.conf \
 	        lib/tmpfiles.d/leasekeeper.conf include/leasekeeper.h) \
 	        $(addprefix $(DESTDIR)$(LIB_DIR)/,$(notdir $(LIB)) libleasekeeper.so pkgconfig/leasekeeper.pc) $(addprefix $(DESTDIR)$(UNIT_DIR)/,$(AGENT_UNITS) $(APP_UNITS))
@@ -61,5 +62,6 @@ uninstall:
 	rm -f $(addprefix $(DESTDIR)$(UNIT_DIR)/,$(AGENT_WANTS))
 	rmdir $(addprefix $(DESTDIR)$(UNIT_DIR)/,$(dir $(AGENT_WANTS))) 2>/dev/null || :
 	rm -rf $(DESTDIR)$(DOC_DIR)
+	$(if $(DESTDIR),,[ ! -w /run/systemd/system ] || systemctl daemon-reload)
 deb:
 	$(Q)systemd/make-deb.sh $(VERSION)

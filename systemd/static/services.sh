@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# What the tarball's install.sh and the RPM do to the running system. It matches the Debian package's maintainer scripts.
+# What install.sh, the RPM and make uninstall do to the running system. It matches the Debian package's maintainer scripts.
 
 TMPFILES_LINK=/etc/tmpfiles.d/leasekeeper.conf
 
@@ -33,8 +33,8 @@ services_enable() {
         fi
 }
 
-# Runs before the files are removed. It deletes the state, which holds the token, and keeps the configuration and the users.
-services_remove() {
+# Stops the agents and deletes their state, which holds the token.
+services_stop() {
         if has_systemd; then
                 systemctl stop 'leasekeeperd*.socket' 'leasekeeperd*.service' || return
                 for directory in /run/leasekeeper /run/leasekeeper.d; do
@@ -44,6 +44,11 @@ services_remove() {
                         rm -rf $directory
                 done
         fi
+}
+
+# Runs before the files are removed. It keeps the configuration and the users.
+services_remove() {
+        services_stop || return
         rm -f /etc/systemd/system/*.wants/leasekeeperd*.service /etc/systemd/system/*.wants/leasekeeperd*.socket \
                 /etc/systemd/system/*.wants/run-leasekeeper*.mount
         rmdir /etc/systemd/system/leasekeeperd*.wants 2>/dev/null || :
