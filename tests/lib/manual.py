@@ -24,9 +24,11 @@ def tutorial_steps(text):
         exports += "".join(re.findall(r"^export .*\n", script, re.M))
 
 
-def readme_steps():
-    """Return the README's three scripts: the make targets, the live check, and the installation from the tarball."""
-    return [script for script, _ in shell_steps(pathlib.Path(TOP, "README.md").read_text())]
+def code_of(page, beginning):
+    """Return the one code block or inline command of a page that has this beginning."""
+    pieces = re.findall(r"^```\w*\n(.*?)^```$|`([^`\n]+)`", pathlib.Path(TOP, page).read_text(), re.M | re.S)
+    (code,) = {block or inline for block, inline in pieces if (block or inline).startswith(beginning)}
+    return code
 
 
 def check_step(script, expected, done):
@@ -36,6 +38,11 @@ def check_step(script, expected, done):
     else:
         pattern = ".*".join(map(re.escape, expected.strip().split("...")))
         assert re.fullmatch(pattern, seen.strip(), re.S), f"$ {script}\n{seen}"
+
+
+def has_rotated(metrics):
+    """Return whether notesd's metrics show that it has replaced its first database user and certificate."""
+    return all(f'swaps_total{{secret="{name}",outcome="ok"}} 2' in metrics for name in ("db", "tls"))
 
 
 def replace_all(text, replacements):

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from manual import readme_steps
+from manual import code_of
 from roots import BUILD, TOP, VERSION, output, run, tarball
 
 UNPACKED = f"/leasekeeper-{VERSION}-linux-amd64"
@@ -42,10 +42,10 @@ def unpacked(root):
 
 
 @pytest.mark.parametrize("system", ["debian", "busybox"])
-def test_readme_leads_from_the_tarball_to_the_first_secret(root, server, system):
+def test_manual_leads_from_the_tarball_to_the_first_secret(root, server, system):
     getattr(root, f"add_{system}")()
     assert system == "debian" or not list(root.path.rglob("*.so*"))
-    _, _, install = readme_steps()
+    install = code_of("docs/INSTALL.md", "tar -xzf")
     root.copy(tarball(), os.path.relpath(tarball(), TOP))
     output(root.sh(install))
 

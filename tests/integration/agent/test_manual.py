@@ -4,12 +4,13 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import subprocess
 
 import pytest
 
-from manual import check_step, empty_servers, readme_steps, replace_all, tutorial_steps
-from servers import Process, free_port
+from manual import check_step, code_of, empty_servers, has_rotated, replace_all, tutorial_steps
+from servers import Process, free_port, wait_until
 from stand import TOP
 
 # There is no service manager and only one user here. Reader.systemctl() starts the daemons.
@@ -66,6 +67,11 @@ class Reader:
                                      self.home / f"{unit}.log", {"RUNTIME_DIRECTORY": self.env["RUNTIME_DIRECTORY"]})
         self.daemons[unit].wait_for(f"{unit} to be ready", lambda: self.run(self.localize(ready)).returncode == 0, 60)
 
+    def reload(self):
+        """Send the agent SIGHUP, and wait for notesd to switch, which is sooner than a reader can type the next command."""
+        os.kill(self.daemons["leasekeeperd"].pid, signal.SIGHUP)
+        wait_until("notesd to switch", lambda: has_rotated(self.run(self.localize("curl -s http://localhost:5000/metrics")).stdout))
+
     def follow(self, steps):
         for script, expected in steps:
             if expected and "permission denied" in expected:
@@ -73,7 +79,9 @@ class Reader:
             commands, _, systemctl = self.localize(script).partition("systemctl ")
             assert "\n" not in systemctl.strip(), "systemctl must be the last command of its block"
             check_step(commands, expected, self.run(commands))
-            if systemctl:
+            if systemctl.startswith("reload"):
+                self.reload()
+            elif systemctl:
                 self.systemctl(systemctl.split()[-1])
 
 
@@ -114,15 +122,15 @@ def test_tutorial_leads_to_a_running_agent_and_program(reader, name):
 @pytest.mark.vault
 @pytest.mark.quick
 def test_readme_previews_a_switch_on_an_existing_vault(reader):
-    make, check, install = readme_steps()
-    # tests/deploy/static runs the installation, test_demo.py runs make demo, and this test is a part of make test.
+    make, check = code_of("README.md", "make demo "), code_of("README.md", "leasekeeperd agent -config")
+    install = code_of("docs/INSTALL.md", "tar -xzf")
+    # tests/deploy runs the installation and make up, test_demo.py runs make demo, and this test is a part of make test.
     version = reader.run("leasekeeper -version").stdout.split()[1]
     assert set(re.findall(r"leasekeeper-(.*?)-linux", install)) == {version}
-    assert re.findall(r"^(make \S+) +#", make, re.M) == ["make demo", "make test"] and make.count("\n") == 2
+    assert re.findall(r"^(make \S+) +#", make, re.M) == ["make demo", "make up", "make test"] and make.count("\n") == 3
 
     (reader.home / ".vault-token").write_text(reader.env.pop("VAULT_TOKEN"))
     assert reader.run("vault secrets enable -path=secret kv && vault kv put secret/app password=hunter2").returncode == 0
-    (reader.home / "build").symlink_to(reader.prefix / "sbin")
     (reader.home / "app.conf").write_text("hunter2")
     (reader.home / "vault-agent.hcl").write_text("""
         auto_auth {

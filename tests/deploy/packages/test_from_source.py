@@ -1,0 +1,67 @@
+"""The README's make install, and make uninstall, on a machine that runs systemd."""
+
+import pytest
+
+from box import INSTALL, TOP, derive_image, run
+from instance import Instance
+from manual import code_of
+
+# The machine has no compiler, so make takes the programs as they were built here. tests/deploy/static runs make deps-build.
+BUILT = [f"build/release/{name}" for name in ("leasekeeperd", "leasekeeper", "notesd", "libleasekeeper.so.0")]
+MAKE = f"cd /var/tmp/tree; make() {{ command make {' '.join(f'-o {name}' for name in [*BUILT, 'deps-build'])} \"$@\"; }}\n"
+UNITS = ("leasekeeperd", "notesd", "leasekeeperd@web")
+
+
+@pytest.fixture
+def image(image):
+    return derive_image(image, f"apt-get update -qq; {INSTALL} make")
+
+
+@pytest.fixture
+def running(own_box, tmp_path):
+    """Both daemons and an instance, installed as the README says."""
+    d = own_box
+    run("make", "-C", TOP, *BUILT)
+    run("tar", "-C", TOP, "-chf", f"{tmp_path}/tree.tar", "Makefile", "README.md", "agent", "app", "common", "compose", "docs",
+        "systemd", "tests/tests.mk", *BUILT)
+    d.box.copy_in(tmp_path / "tree.tar", "/var/tmp/tree.tar")
+    d.box.sh("mkdir /var/tmp/tree && tar -C /var/tmp/tree -xf /var/tmp/tree.tar")
+    d.box.sh(f"set -e; {MAKE}{code_of('README.md', 'make deps-build')}")
+    d.provision()
+    d.configure()
+    d.start()
+    d.box.sh(f"systemctl start {Instance(d, 'web').unit}")
+    return d
+
+
+def test_uninstall_stops_the_daemons_that_it_removes(running):
+    box = running.box
+    pids = [box.pid(unit) for unit in UNITS]
+    for elsewhere in ("DESTDIR=/var/tmp/stage", "PREFIX=/opt/other"):
+        box.sh(f"{MAKE}make uninstall {elsewhere}")
+        assert [box.pid(unit) for unit in UNITS] == pids
+
+    box.sh(f"{MAKE}make uninstall")
+    assert box.try_sh("pgrep -a 'leasekeeper|notesd'").stdout == ""
+    assert box.sh("find /run /dev/shm -name tokens.json") == ""
+    assert box.sh("systemctl list-units --no-legend 'leasekeeper*' 'notesd*'") == ""
+    box.sh(f"{MAKE}make uninstall")
+
+    box.sh(f"set -e; {MAKE}{code_of('README.md', 'make deps-build')}")
+    box.reboot()
+    box.wait_up()
+    running.wait_ready()
+    running.app.add("installed again")
+
+
+@pytest.mark.nightly
+def test_uninstall_leaves_the_daemons_to_a_package(running, debs):
+    box = running.box
+    box.install(debs, "dpkg -i --force-confold")
+    logins = running.logins()
+    assert "also installed as a package" in box.sh(f"{MAKE}make uninstall")
+    assert all(box.is_active(unit) for unit in UNITS)
+    box.sh(f"systemctl restart {' '.join(UNITS)}")
+    running.wait_ready()
+    assert box.sh(f"readlink /proc/{box.pid('leasekeeperd')}/exe") == "/usr/sbin/leasekeeperd\n"
+    assert running.logins() == logins
