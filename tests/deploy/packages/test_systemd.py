@@ -279,12 +279,14 @@ def test_nginx_is_reloaded_by_its_unit_under_load(deployed):
         d.box.sh("leasekeeper reload")
         wait_until("the file", lambda: d.box.try_sh("test -s /run/leasekeeper/out/nginx.pem").returncode == 0)
         start_nginx(d, port)
+        pid = d.box.pid("nginx")
         client.start()
         wait_until("a handshake", lambda: client.serials)
         for count in (2, 3):
             d.box.sh("leasekeeper rotate web")
             wait_until(f"{count} certificates on the wire", lambda n=count: len(client.serials) >= n)
         assert client.failures == []
+        assert d.box.pid("nginx") == pid
     finally:
         client.ended.set()
         d.box.put("/etc/leasekeeper/agent.hcl", config, "0640", "root:leasekeeper")

@@ -264,7 +264,7 @@ def test_the_example_of_a_migration_runs_as_it_is(run, servers):
                  .replace("systemctl restart app", "echo ran >@DIR@/out/ran"))
     login = dict(line.split("=", 1) for line in theirs.wait_for("db.env").splitlines())
     theirs.wait_for("ran")
-    ours = run(after.replace("/run/app", "@DIR@/out").replace('group = "app"', "").replace('unit = "app.service"', "")
+    ours = run(after.replace("/run/leasekeeper", "@DIR@").replace('group = "app"', "").replace('unit = "app.service"', "")
                .replace('action = "restart"', 'exec = ["/bin/cp", "@DIR@/out/db.env", "@DIR@/out/ran"]'))
     ours.wait_for("ran")
     assert len(login) == len(ours.read("db.env").splitlines()) == 2
