@@ -1597,27 +1597,6 @@ static void on_due(void *arg)
 
 /* --- loading the saved state --- */
 
-static void load_wish(struct keeper *k, const char *saved)
-{
-        static const enum life_why wishes[] = {LIFE_WHY_ROTATE, LIFE_WHY_SIGNAL, LIFE_WHY_REJECTED, LIFE_WHY_GONE};
-
-        for (size_t i = 0; saved && i < array_len(wishes); i++)
-                if (strcmp(saved, life_why_text(wishes[i])) == 0)
-                        life_wish(&k->life, wishes[i], 0);
-        k->saved_wish = life_open_wish(&k->life);
-}
-
-static void load_replaced(struct keeper *k, const json_t *list)
-{
-        struct lease l;
-        json_t *item;
-        size_t i;
-
-        json_array_foreach (list, i, item)
-                if (keeper_record_lease(item, k->all->ctx.auth, &l) == 0)
-                        life_adopt_replaced(&k->life, keeper_now(), &l);
-}
-
 /* Steals the members of v. A template can wait a moment, so that a revoked certificate does not return to its file. */
 static void serve_saved(struct keeper *k, struct store_version *v)
 {
@@ -1641,31 +1620,24 @@ static void serve_saved(struct keeper *k, struct store_version *v)
 }
 
 /* The saved current version: served at once, to its saved end. */
-static void load_current(struct keeper *k, const json_t *top)
+static void load_current(struct keeper *k, const struct saved_secret *saved)
 {
         struct instant now = keeper_now();
-        struct store_version v;
-        struct lease l;
+        struct store_version v = saved->version;
+        struct lease l = saved->current;
 
-        if (keeper_record_lease(json_object_get(top, "current"), k->all->ctx.auth, &l) < 0)
-                return;
-        if (!k->cfg) {
-                life_adopt_replaced(&k->life, now, &l);
-                keeper_note_removal(k, keeper_now());
-                return;
-        }
-        json_u64(top, "fetched_by", &k->fetched_by);
-        v = keeper_record_version(top, k->cfg);
+        k->fetched_by = saved->fetched_by;
         if (!v.data || entrance_refuses_json(k->all->ctx.auth, v.envelope ? v.envelope : v.data)) {
                 store_version_done(&v);
                 life_adopt_replaced(&k->life, now, &l);
+                if (!k->cfg)
+                        keeper_note_removal(k, now);
                 return;
         }
         if (*l.id != '\0' && l.end_wall_usec == USEC_NEVER)
                 l.verify_usec = 0; /* is it still alive? Asked as soon as Vault allows */
-        if (json_u64(top, "ttl_usec", &k->life.ttl_usec))
-                k->life.ttl_decides =
-                        k->life.ttl_usec > 0 && (json_flag(top, "ttl_decides") || l.end_usec != USEC_NEVER);
+        k->life.ttl_usec = saved->ttl_usec;
+        k->life.ttl_decides = saved->ttl_usec > 0 && (saved->ttl_decides || l.end_usec != USEC_NEVER);
         l.unconfirmed = l.renewable; /* Unlike a lookup, a renewal reaches the database. */
         life_adopt_current(&k->life, now, &l);
         if (lease_end_usec(&k->life.current, now) <= now.boot_usec) { /* nobody gets it: the first step loses it */
@@ -1694,18 +1666,15 @@ static void save_rights(struct keeper *k, const json_t *saved)
 }
 
 /* As it was saved, where that is still what is asked for. */
-static void load_kind(struct keeper *k, const json_t *top)
+static void load_kind(struct keeper *k, const struct saved_secret *saved)
 {
         cleanup_free char *wanted = k->cfg ? spec_identity(&k->cfg->spec) : NULL;
-        const char *identity = json_str(top, "identity");
-        uint64_t kind;
 
         if (k->cfg && source_of(&k->cfg->spec)->asks_mount)
-                mounts_load(&k->all->mounts, json_object_get(top, "mount"), k->cfg->spec.path);
-        if (json_u64(top, "kind", &kind) && kind <= KIND_CERTIFICATE &&
-            (!k->cfg || (identity && strcmp(identity, wanted) == 0))) {
+                mounts_load(&k->all->mounts, saved->mount, k->cfg->spec.path);
+        if (saved->has_kind && (!k->cfg || (saved->identity && strcmp(saved->identity, wanted) == 0))) {
                 k->kind_known = k->cfg != NULL;
-                set_kind(k, (enum secret_kind)kind);
+                set_kind(k, saved->kind);
         }
         guess_kind(k);
 }
@@ -1734,28 +1703,33 @@ static bool keeps_overlap(const struct keeper *k)
 static int load(struct keeper *k)
 {
         cleanup_json json_t *top = NULL;
-        uint64_t last;
+        struct saved_secret saved;
         int r = state_load_secret(k->all->ctx.state, k->name, &top);
 
         if (r < 0)
                 return r;
-        take_name(k, json_str(top, "name"));
+        saved = keeper_record_read(top, k->all->ctx.auth, k->cfg);
+        take_name(k, saved.name);
         k->life.config.keeps_overlap = keeps_overlap(k);
-        load_kind(k, top);
-        if (json_u64(top, "last_number", &last))
-                k->life.last_number = last;
-        if (!k->cfg) /* it went with the name; where it is damaged the default stays */
-                json_u64(top, "grace_usec", &k->life.config.grace_usec);
+        load_kind(k, &saved);
+        if (saved.last_number > 0)
+                k->life.last_number = saved.last_number;
+        if (!k->cfg && saved.grace_usec != USEC_NEVER) /* The configuration no longer has it. */
+                k->life.config.grace_usec = saved.grace_usec;
         if (k->budget && !k->all->ctx.is_one_shot) /* Whoever starts a run is waiting for it. */
-                mint_budget_load(k->budget, json_object_get(top, "bucket"));
-        load_replaced(k, json_object_get(top, "replaced"));
+                mint_budget_load(k->budget, saved.bucket);
+        for (size_t i = 0; i < saved.replaced_len; i++)
+                life_adopt_replaced(&k->life, keeper_now(), &saved.replaced[i]);
+        mem_free(saved.replaced);
         if (k->secret) /* before the current version is there: they are told apart by their order */
-                store_load_readers(k->secret, json_object_get(top, "readers"));
-        load_current(k, top);
-        if (k->cfg && !json_object_get(top, "current")) /* It was leaving, but is still wanted. */
+                store_load_readers(k->secret, saved.readers);
+        if (saved.has_current)
+                load_current(k, &saved);
+        else if (k->cfg) /* It was leaving, but is still wanted. */
                 life_withdraw_request(&k->life);
-        load_wish(k, json_str(top, "wish"));
-        save_rights(k, json_object_get(top, "rights"));
+        life_wish(&k->life, saved.wish, 0);
+        k->saved_wish = life_open_wish(&k->life);
+        save_rights(k, saved.rights);
         return 0;
 }
 

@@ -1,7 +1,8 @@
-/* agent/keeper/keeper_record.c: converts a keeper to the JSON of its state file, and parts of that back. */
+/* agent/keeper/keeper_record.c: converts a keeper to the JSON of its state file, and parses such a file. */
 #include "agent/keeper/keeper_record.h"
 
 #include <errno.h>
+#include <string.h>
 
 #include "agent/login/auth.h"
 #include "agent/rules/token.h"
@@ -55,7 +56,7 @@ static json_t *pack_lease(const struct lease *l)
 }
 
 /* What a lease with a token that nobody knows any more is good for: it lives to its end, and is replaced soon. */
-int keeper_record_lease(const json_t *j, const struct auth *auth, struct lease *ret_lease)
+static int read_lease(const json_t *j, const struct auth *auth, struct lease *ret_lease)
 {
         const char *id = json_str(j, "id");
         struct lease l = {.revoke_usec = USEC_NEVER, .verify_usec = USEC_NEVER};
@@ -146,7 +147,7 @@ static struct secret *text_of(const json_t *obj, const char *key)
 }
 
 /* If the configuration asks for something else now, the version says what it was made for, and for whom. */
-struct store_version keeper_record_version(const json_t *top, const struct config_secret *cfg)
+static struct store_version read_version(const json_t *top, const struct config_secret *cfg)
 {
         const char *identity = json_str(top, "identity");
         struct store_version v = {.data = text_of(top, "data"),
@@ -161,4 +162,42 @@ struct store_version keeper_record_version(const json_t *top, const struct confi
         else
                 v.before = rights_load(json_object_get(top, "rights"));
         return v;
+}
+
+static enum life_why read_wish(const char *text)
+{
+        static const enum life_why wishes[] = {LIFE_WHY_ROTATE, LIFE_WHY_SIGNAL, LIFE_WHY_REJECTED, LIFE_WHY_GONE};
+
+        for (size_t i = 0; text && i < array_len(wishes); i++)
+                if (strcmp(text, life_why_text(wishes[i])) == 0)
+                        return wishes[i];
+        return LIFE_WHY_NONE;
+}
+
+struct saved_secret keeper_record_read(const json_t *top, const struct auth *auth, const struct config_secret *cfg)
+{
+        const json_t *replaced = json_object_get(top, "replaced");
+        struct saved_secret s = {.name = json_str(top, "name"),
+                                 .identity = json_str(top, "identity"),
+                                 .mount = json_object_get(top, "mount"),
+                                 .bucket = json_object_get(top, "bucket"),
+                                 .readers = json_object_get(top, "readers"),
+                                 .rights = json_object_get(top, "rights"),
+                                 .grace_usec = time_of(top, "grace_usec"),
+                                 .replaced = mem_array(json_array_size(replaced) + 1, sizeof(struct lease)),
+                                 .wish = read_wish(json_str(top, "wish")),
+                                 .ttl_decides = json_flag(top, "ttl_decides")};
+        uint64_t kind = 0;
+
+        json_u64(top, "last_number", &s.last_number);
+        json_u64(top, "fetched_by", &s.fetched_by);
+        json_u64(top, "ttl_usec", &s.ttl_usec);
+        s.has_kind = json_u64(top, "kind", &kind) && kind <= KIND_CERTIFICATE;
+        s.kind = s.has_kind ? (enum secret_kind)kind : KIND_STATIC;
+        for (size_t i = 0; i < json_array_size(replaced); i++)
+                s.replaced_len += read_lease(json_array_get(replaced, i), auth, &s.replaced[s.replaced_len]) == 0;
+        s.has_current = read_lease(json_object_get(top, "current"), auth, &s.current) == 0;
+        if (s.has_current && cfg)
+                s.version = read_version(top, cfg);
+        return s;
 }

@@ -6,8 +6,25 @@
 
 /* Return: new. v is the content of the current version; it and mount may be NULL. */
 json_t *keeper_record_pack(const struct keeper *k, const struct store_version *v, const struct mount *mount);
-int keeper_record_lease(const json_t *j, const struct auth *auth, struct lease *ret_lease); /* -EBADMSG */
-/* Return: the saved version with new members; its data is NULL if there is none. */
-struct store_version keeper_record_version(const json_t *top, const struct config_secret *cfg);
+
+/* The content of a state file. Its strings and JSON values are borrowed from that, and are NULL if they are absent. */
+struct saved_secret {
+        const char *name, *identity;
+        const json_t *mount, *bucket, *readers, *rights;
+        uint64_t last_number;  /* 0 if it is absent. */
+        uint64_t grace_usec;   /* USEC_NEVER if it is absent. */
+        uint64_t fetched_by;   /* 0 if it is absent. */
+        uint64_t ttl_usec;     /* The lifetime that a write stated; 0 if it stated none. */
+        struct lease current;  /* Only if has_current is set. */
+        struct lease *replaced;
+        size_t replaced_len;
+        struct store_version version; /* The content of the current version. Its data is NULL if there is none. */
+        enum secret_kind kind;        /* Only if has_kind is set. */
+        enum life_why wish;           /* The pending rotation. */
+        bool has_kind, has_current, ttl_decides;
+};
+
+/* The caller owns the leases, the array `replaced` and the members of `version`. Without cfg, no content is read. */
+struct saved_secret keeper_record_read(const json_t *top, const struct auth *auth, const struct config_secret *cfg);
 
 #endif
