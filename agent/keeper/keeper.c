@@ -567,9 +567,7 @@ static const char *why_lease_is_unfit(const struct keeper *k)
 {
         if (k->all->ctx.is_one_shot && k->all->config->compat)
                 return "each one-shot run of `leasekeeperd agent` gets a lease of its own";
-        if (!k->life.current.movable)
-                return "its lease cannot be renewed";
-        return k->life.no_look_ups && k->life.current.failing ? "its lease cannot be looked up" : NULL;
+        return k->life.current.movable ? NULL : "its lease cannot be renewed";
 }
 
 static const char *why_unconfirmable(const struct keeper *k)
@@ -608,8 +606,7 @@ static void check_confirmable(struct keeper *k)
         why = why_unconfirmable(k);
         if (why)
                 give_up_saved(k, why);
-        else if (lease->verify_usec == USEC_NEVER &&
-                 (k->life.kind == KIND_CERTIFICATE || (has_lease(k) && !k->life.no_look_ups)))
+        else if (lease->verify_usec == USEC_NEVER && k->life.kind != KIND_STATIC)
                 lease->verify_usec = 0;
 }
 
@@ -757,6 +754,7 @@ static void replace_broken(struct keeper *k, const char *why)
         }
         log_warn("%s: replacing version %llu because %s", k->name, (unsigned long long)k->life.current.number, why);
         life_on_broken(&k->life);
+        k->life.current.unconfirmed = false;
         set_state(k, KEEPER_ACTIVE);
 }
 
@@ -768,6 +766,49 @@ static bool reports_dropped_user(const struct keeper *k, const struct vault_repl
         const char *user = json_str(data, "username"), *named = user && *user ? strstr(reply->error, user) : NULL;
 
         return named && (strstr(named, "\" does not exist") == named + strlen(user) || strstr(named, "SQLSTATE 42704"));
+}
+
+/* Classifies the response to a check, and plans its repetition. A failure that persists counts as a denial. */
+static enum trust_verdict verdict_of(struct keeper *k, const struct vault_reply *reply)
+{
+        enum trust_verdict verdict = keeper_verify_classify(reply, k->request.token == auth_token(k->all->ctx.auth));
+        struct lease *l = &k->life.current;
+        uint64_t retry_usec;
+
+        if (verdict != VERDICT_LATER) {
+                k->failed_checks = 0;
+                return verdict;
+        }
+        retry_usec = lease_retry_usec(l, keeper_now(), reply->retry_after_usec, keeper_is_withheld(k));
+        if (++k->failed_checks >= (keeper_is_withheld(k) ? WITHHELD_CHECKS_MAX : CHECKS_MAX)) {
+                k->failed_checks = 0;
+                return VERDICT_DENIED;
+        }
+        l->verify_usec = k->request.kind == REQUEST_LOOK_UP ? usec_min(l->verify_usec, retry_usec) : retry_usec;
+        return VERDICT_LATER;
+}
+
+/* was_doubtful: a renewal had reported that the lease may be gone. */
+static void on_lease_check(struct keeper *k, const struct vault_reply *reply, bool was_doubtful)
+{
+        struct lease *l = &k->life.current;
+        bool is_renewal = k->request.kind == REQUEST_RENEW;
+        enum trust_verdict verdict;
+
+        if (!k->life.has_current || l->number != k->life.in_flight_number || !l->unconfirmed || l->gone ||
+            (is_renewal && !l->check_renews && reply->outcome != VAULT_OK))
+                return;
+        verdict = verdict_of(k, reply);
+        if (verdict == VERDICT_DENIED && is_renewal) {
+                l->check_renews = false;
+                l->verify_usec = 0;
+                return;
+        }
+        l->unconfirmed = verdict == VERDICT_LATER;
+        if (verdict == VERDICT_DENIED && was_doubtful && k->life.no_look_ups)
+                replace_broken(k, "Vault refused to renew its lease, and the policy forbids a lookup");
+        else if (verdict == VERDICT_DENIED && keeper_is_withheld(k))
+                give_up_saved(k, "its lease cannot be looked up");
 }
 
 static void renewed(struct keeper *k, const struct vault_reply *reply)
@@ -878,19 +919,11 @@ static char *first_issuer_path(const struct keeper *k)
         return v && !v->made_for ? keeper_certificate_issuer_path(&k->cfg->spec, v->data) : NULL;
 }
 
-/* A gateway's refusal of one of these paths counts as a denial by the policy, and so does an error that persists. */
 static void on_issuer(struct keeper *k, const struct vault_reply *reply)
 {
-        bool is_temporary = reply->status == 0 || reply->status == 429 || reply->status >= 500 ||
-                            (reply->outcome == VAULT_FORBIDDEN && k->request.token != auth_token(k->all->ctx.auth));
         const char *why;
 
-        if (is_temporary && ++k->failed_checks < (keeper_is_withheld(k) ? WITHHELD_CHECKS_MAX : CHECKS_MAX)) {
-                life_on_look_up_failed(&k->life, keeper_now(), reply->retry_after_usec);
-                return;
-        }
-        k->failed_checks = 0;
-        k->is_ca_unchecked = reply->outcome != VAULT_OK;
+        k->is_ca_unchecked = k->is_ca_unchecked || reply->outcome != VAULT_OK;
         why = keeper_certificate_issuer_fault(current_of(k)->data, reply, &k->issuer_path);
         if (why)
                 replace_broken(k, why);
@@ -900,13 +933,16 @@ static void on_issuer(struct keeper *k, const struct vault_reply *reply)
 
 void keeper_check_again(struct keeper *k)
 {
-        char *path = k->is_ca_unchecked && k->state == KEEPER_ACTIVE ? first_issuer_path(k) : NULL;
+        const struct store_version *v = k->is_ca_unchecked && k->state == KEEPER_ACTIVE ? current_of(k) : NULL;
+        cleanup_free char *path = v ? keeper_certificate_path(&k->cfg->spec, v->data) : NULL;
 
         k->failed_checks = 0;
-        if (!path)
+        if (!v || v->made_for)
                 return;
+        k->is_ca_unchecked = false;
         set_state(k, KEEPER_UNVERIFIED);
-        check_issuer(k, path);
+        if (!path)
+                check_issuer(k, first_issuer_path(k));
 }
 
 /* If a secret with new content is the public key of an SSH CA, the certificates of that mount must follow it. */
@@ -926,10 +962,8 @@ static void recheck_certificates_of(const struct keeper *ca)
 /* A certificate stays in use unless Vault says that it is revoked. */
 static void on_verification(struct keeper *k, const struct vault_reply *reply)
 {
-        if (reply->outcome == VAULT_UNREACHABLE || reply->outcome == VAULT_UNAVAILABLE ||
-            reply->outcome == VAULT_SEALED || reply->outcome == VAULT_THROTTLED)
-                life_on_look_up_failed(&k->life, keeper_now(), reply->retry_after_usec);
-        else if (keeper_certificate_status(reply) == CERTIFICATE_REVOKED)
+        k->is_ca_unchecked = keeper_certificate_status(reply) == CERTIFICATE_UNKNOWN;
+        if (keeper_certificate_status(reply) == CERTIFICATE_REVOKED)
                 life_on_gone(&k->life);
         else
                 check_issuer(k, first_issuer_path(k));
@@ -959,7 +993,7 @@ static void on_confirmation(struct keeper *k, const struct vault_reply *reply)
 
 static void on_certificate(struct keeper *k, const struct vault_reply *reply)
 {
-        if (!life_on_checked(&k->life) || !current_of(k))
+        if (!life_on_checked(&k->life) || !current_of(k) || verdict_of(k, reply) == VERDICT_LATER)
                 return;
         if (k->issuer_path)
                 on_issuer(k, reply);
@@ -994,9 +1028,10 @@ static void ask_about_lease(struct keeper *k, const struct life_action *action)
                 (void)life_on_checked(&k->life);
         } else if (action->step == LIFE_RENEW) {
                 vault_request_lease(&request, VAULT_LEASE_RENEW, lease->id);
-                send_request(
-                        k, lease->unconfirmed && lease->renew_usec > clock_boottime_usec() ? LINK_LOOK_UP : LINK_RENEW,
-                        &request, REQUEST_RENEW);
+                send_request(k,
+                             lease_check_renews(lease) && lease->renew_usec > clock_boottime_usec() ? LINK_LOOK_UP
+                                                                                                    : LINK_RENEW,
+                             &request, REQUEST_RENEW);
         } else if (action->step == LIFE_LOOK_UP) {
                 vault_request_lease(&request, VAULT_LEASE_LOOKUP, lease->id);
                 send_request(k, lease->rejected ? LINK_DOUBT : LINK_LOOK_UP, &request, REQUEST_LOOK_UP);
@@ -1379,6 +1414,7 @@ static void apply_response(struct keeper *k, const struct vault_reply *reply)
 {
         bool is_check = (k->request.kind == REQUEST_RENEW || k->request.kind == REQUEST_LOOK_UP) &&
                         k->life.in_flight_number == k->life.current.number;
+        bool was_doubtful = k->life.current.doubtful;
 
         if (reply->outcome == VAULT_FORBIDDEN && k->request.token)
                 on_denied(k);
@@ -1401,6 +1437,8 @@ static void apply_response(struct keeper *k, const struct vault_reply *reply)
         case REQUEST_REVOKE: revoked(k, reply); break;
         case REQUEST_CERTIFICATE: on_certificate(k, reply); break;
         }
+        if (is_check)
+                on_lease_check(k, reply, was_doubtful);
         if (k->state != KEEPER_UNCONFIRMED || reply->outcome != VAULT_OK || k->life.current.gone ||
             why_unconfirmable(k))
                 return;
@@ -1634,11 +1672,12 @@ static void load_current(struct keeper *k, const struct saved_secret *saved)
                         keeper_note_removal(k, now);
                 return;
         }
-        if (*l.id != '\0' && l.end_wall_usec == USEC_NEVER)
+        l.unconfirmed = *l.id != '\0' && l.end_wall_usec == USEC_NEVER;
+        if (l.unconfirmed)
                 l.verify_usec = 0; /* is it still alive? Asked as soon as Vault allows */
         k->life.ttl_usec = saved->ttl_usec;
         k->life.ttl_decides = saved->ttl_usec > 0 && (saved->ttl_decides || l.end_usec != USEC_NEVER);
-        l.unconfirmed = l.renewable; /* Unlike a lookup, a renewal reaches the database. */
+        l.check_renews = l.renewable; /* Unlike a lookup, a renewal reaches the database. */
         life_adopt_current(&k->life, now, &l);
         if (lease_end_usec(&k->life.current, now) <= now.boot_usec) { /* nobody gets it: the first step loses it */
                 store_version_done(&v);

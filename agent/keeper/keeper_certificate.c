@@ -12,6 +12,19 @@
 #define ISSUERS     "issuers/"
 #define CONTENT_MAX ((size_t)64 << 20) /* more than a file and a response can contain */
 
+enum trust_verdict keeper_verify_classify(const struct vault_reply *reply, bool is_token_current)
+{
+        switch (reply->outcome) {
+        case VAULT_OK: return VERDICT_GOOD;
+        case VAULT_UNREACHABLE:
+        case VAULT_UNAVAILABLE:
+        case VAULT_SEALED:
+        case VAULT_THROTTLED: return VERDICT_LATER;
+        case VAULT_FORBIDDEN: return is_token_current ? VERDICT_DENIED : VERDICT_LATER;
+        default: return VERDICT_DENIED;
+        }
+}
+
 static json_t *read_object(const struct secret *text)
 {
         return json_read(secret_bytes(text), secret_len(text), NULL, 0);

@@ -5,6 +5,11 @@
 #include "agent/rules/lease.h"
 #include "agent/store/store.h"
 
+enum trust_verdict { VERDICT_GOOD, VERDICT_BAD, VERDICT_DENIED, VERDICT_LATER };
+
+/* Classifies the response to any check, without looking at its data. is_token_current: the request's token is still in use. */
+enum trust_verdict keeper_verify_classify(const struct vault_reply *reply, bool is_token_current);
+
 struct certificate_offer {
         struct secret *data; /* new */
         struct lease_grant grant;

@@ -205,7 +205,7 @@ uint64_t lease_check_usec(const struct lease *l)
 
 bool lease_check_renews(const struct lease *l)
 {
-        return l->unconfirmed && !l->doubtful;
+        return l->unconfirmed && l->check_renews && !l->doubtful;
 }
 
 void lease_renewed(struct lease *l, struct instant now, uint64_t asked_usec, uint64_t duration_usec, bool renewable)
@@ -219,7 +219,6 @@ void lease_renewed(struct lease *l, struct instant now, uint64_t asked_usec, uin
         l->late_usec = 0;
         l->failing = false;
         l->doubtful = false;
-        l->unconfirmed = false;
         l->renewable = renewable;
         if (!renewable || duration_usec < l->first_usec)
                 l->movable = false;
@@ -231,27 +230,17 @@ void lease_renewed(struct lease *l, struct instant now, uint64_t asked_usec, uin
 void lease_renew_failed(struct lease *l, struct instant now, enum vault_outcome outcome, enum vault_lease_word word,
                         uint64_t retry_after_usec)
 {
-        bool is_early = l->unconfirmed && !(l->movable && l->renew_usec <= now.boot_usec);
+        bool is_early = lease_check_renews(l) && !(l->movable && l->renew_usec <= now.boot_usec);
 
         if (outcome == VAULT_UNREACHABLE || outcome == VAULT_MALFORMED)
                 l->late_usec = usec_add(now.boot_usec, l->first_usec);
-        if (is_early && outcome == VAULT_REFUSED && word != VAULT_LEASE_UNKNOWN) {
-                l->doubtful = true; /* It stays unconfirmed until the lookup, which the policy may forbid. */
-                l->verify_usec = now.boot_usec;
-                return;
-        }
-        /* A confirmation is repeated after an outage. After any other failure, the lookup that is still due takes its place. */
-        l->unconfirmed =
-                is_early && (outcome == VAULT_UNREACHABLE || outcome == VAULT_SEALED || outcome == VAULT_THROTTLED);
-        if (l->unconfirmed)
-                lease_look_up_failed(l, now, retry_after_usec);
-        if (is_early)
-                return;
-        l->failing = true;
         if (outcome == VAULT_REFUSED && word != VAULT_LEASE_UNKNOWN)
                 l->doubtful = true;
         if (l->doubtful)
                 l->verify_usec = now.boot_usec;
+        if (is_early) /* It was only a check, so the lease is not stale and its regular renewal stays planned. */
+                return;
+        l->failing = true;
         l->renew_usec = usec_add(now.boot_usec, retry_wait_usec(now.boot_usec, backoff_next(&l->backoff, now.random),
                                                                 retry_after_usec, lease_end_usec(l, now)));
         l->extend_usec = l->extend_usec > 0 && !l->doubtful ? l->renew_usec : 0;
@@ -283,7 +272,6 @@ void lease_looked_up(struct lease *l, struct instant now, uint64_t asked_usec, u
 void lease_fix_end(struct lease *l, struct instant now)
 {
         l->doubtful = false;
-        l->unconfirmed = false;
         l->movable = false;
         plan_replacement(l, now);
 }
@@ -302,22 +290,27 @@ void lease_vault_back(struct lease *l, struct instant now, uint64_t outage_usec)
         if (outage_usec > 0 && l->replace_wall_usec <= now.wall_usec)
                 l->replace_wall_usec = usec_add(now.wall_usec, usec_sub(resume_usec, now.boot_usec));
         if (l->verify_usec > 0 && l->verify_usec <= now.boot_usec && !l->doubtful && !l->rejected)
-                l->verify_usec = l->unconfirmed ? resume_usec
-                                                : usec_add(now.boot_usec, fraction(l->verify_every_usec, now.random));
+                l->verify_usec = l->unconfirmed || l->end_wall_usec != USEC_NEVER
+                                         ? resume_usec
+                                         : usec_add(now.boot_usec, fraction(l->verify_every_usec, now.random));
+}
+
+uint64_t lease_retry_usec(struct lease *l, struct instant now, uint64_t retry_after_usec, bool is_awaited)
+{
+        uint64_t wait = is_awaited ? USEC_PER_SEC : usec_max(backoff_next(&l->backoff, now.random), USEC_PER_SEC / 2);
+
+        return usec_add(now.boot_usec, retry_wait_usec(now.boot_usec, wait, retry_after_usec, lease_end_usec(l, now)));
 }
 
 void lease_look_up_failed(struct lease *l, struct instant now, uint64_t retry_after_usec)
 {
-        uint64_t wait = usec_max(backoff_next(&l->backoff, now.random), USEC_PER_SEC / 2);
-
-        l->verify_usec =
-                usec_add(now.boot_usec, retry_wait_usec(now.boot_usec, wait, retry_after_usec, lease_end_usec(l, now)));
+        l->verify_usec = lease_retry_usec(l, now, retry_after_usec, false);
 }
 
 void lease_replaced(struct lease *l, struct instant now, uint64_t grace_usec)
 {
         l->revoke_usec = usec_add(now.boot_usec, grace_of(l, grace_usec));
-        l->doubtful = false;
+        l->doubtful = l->unconfirmed = false;
         if (l->replaced_usec == 0)
                 l->replaced_usec = now.boot_usec;
 }

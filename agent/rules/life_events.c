@@ -424,8 +424,6 @@ void life_on_look_up_forbidden(struct life *l, struct instant now)
                 return;
         lease->verify_every_usec = 0;
         lease->verify_usec = USEC_NEVER;
-        if (lease == &l->current && lease->doubtful && lease->unconfirmed)
-                life_on_broken(l);
         if (lease->doubtful)
                 lease_fix_end(lease, now);
         if (lease == &l->current)

@@ -110,8 +110,7 @@ static void rule_10_any_other_failed_renewal_falls_back_to_a_lookup(void **state
 {
         static const struct world_path failures[] = {{.status = 400, .error = NO_DATABASE},
                                                      {.status = 400, .error = NO_ROLE("readers")},
-                                                     {.status = 403, .error = "permission denied"},
-                                                     {.status = 500, .error = "plugin is shut down"}};
+                                                     {.status = 403, .error = "permission denied"}};
 
         configure(SECRET(FILE_BLOCK("out")));
         for (size_t i = 0; i < array_len(failures); i++) {
@@ -121,6 +120,19 @@ static void rule_10_any_other_failed_renewal_falls_back_to_a_lookup(void **state
                 assert_int_equal(world_asked(LOOKUP), i + 1);
                 assert_first_version_is_healthy();
         }
+        (void)state;
+}
+
+static void rule_10_renewal_that_keeps_failing_falls_back_to_a_lookup(void **state)
+{
+        world.lease_s = 36000;
+        configure(SECRET(FILE_BLOCK("out")));
+        refuse_renewals(500, "plugin is shut down");
+        restart();
+        world_run_for(3600);
+        assert_int_equal(world_asked(RENEW), 12);
+        assert_int_equal(world_asked(LOOKUP), 1);
+        assert_first_version_is_healthy();
         (void)state;
 }
 
@@ -321,6 +333,21 @@ static void rule_10_ca_check_that_always_fails_is_given_up(void **state)
         (void)state;
 }
 
+static void rule_10_ca_check_that_always_fails_does_not_block_a_one_shot_run(void **state)
+{
+        world_pki_mount();
+        configure(TEMPLATE("out", "{{ (secret `" PKI_ISSUE "` `common_name=a.test`).Data.serial_number }}", ""));
+        world_at(PKI_LIST)->status = 502;
+        world_kill();
+        delete_file("out");
+        world.exit_after_auth = true;
+        world_start();
+        world_run_for(4);
+        assert_file("out", "01");
+        assert_false(world.running);
+        (void)state;
+}
+
 #define world_test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -332,6 +359,7 @@ int main(void)
                 world_test(rule_10_one_shot_run_does_not_write_a_dropped_user),
                 world_test(rule_4_dropped_user_is_stale_until_it_can_be_replaced),
                 world_test(rule_10_any_other_failed_renewal_falls_back_to_a_lookup),
+                world_test(rule_10_renewal_that_keeps_failing_falls_back_to_a_lookup),
                 world_test(rule_10_revoked_lease_is_replaced_if_the_policy_forbids_lookups),
                 world_test(rule_10_confirmation_waits_for_the_end_of_an_outage),
                 world_test(rule_7_denied_revocation_or_lookup_causes_no_login),
@@ -345,6 +373,7 @@ int main(void)
                 world_test(rule_10_denied_ca_check_is_repeated_after_a_login),
                 world_test(rule_10_ca_check_is_repeated_after_a_502),
                 world_test(rule_10_ca_check_that_always_fails_is_given_up),
+                world_test(rule_10_ca_check_that_always_fails_does_not_block_a_one_shot_run),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
