@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "agent/config/config_namespace.h"
-#include "agent/keeper/keeper_certificate.h"
 #include "agent/keeper/keeper_record.h"
 #include "agent/login/auth.h"
 #include "agent/login/entrance.h"
@@ -27,15 +26,12 @@
 #define GONE_GRACE_USEC     (30 * USEC_PER_SEC) /* the default, if the state does not tell what was configured */
 #define TIMEOUT_LEAST_USEC  (2 * USEC_PER_SEC)
 #define UNKNOWN_LEASE_USEC  (86400 * USEC_PER_SEC) /* how long to try to revoke a lease of unknown duration */
-#define VERIFY_WAIT_USEC    (2 * USEC_PER_SEC)     /* for Vault to say whether a saved certificate is revoked */
 #define NEW_TOKEN_WAIT_USEC (2 * USEC_PER_SEC)
 #define MOUNT_WAIT_USEC     (5 * USEC_PER_SEC) /* for another secret's lookup, whose response ends the wait */
 #define STEPS_MAX           16                 /* of one secret at once; more would be an endless loop */
 #define WARNINGS_MAX        10                 /* log lines for one response */
 #define REFUSALS_MAX        2                  /* A single 403 may only mean that the token has died. */
-#define CHECKS_MAX          12
-#define WITHHELD_CHECKS_MAX 3
-#define EARLIER_IDENTITY    1 /* Stands for an earlier identity whose fingerprint was not saved. */
+#define EARLIER_IDENTITY    1                  /* Stands for an earlier identity whose fingerprint was not saved. */
 
 static void on_answer(const struct vault_reply *reply, void *arg);
 
@@ -59,11 +55,6 @@ static const char *label_of(const struct keeper *k)
 static bool has_lease(const struct keeper *k)
 {
         return k->life.has_current && *k->life.current.id != '\0';
-}
-
-static bool is_adopting(const struct keeper *k)
-{
-        return k->state == KEEPER_ADOPTING || k->state == KEEPER_ADOPTING_CHAIN;
 }
 
 /* The content of life.current, whether it is published or not. NULL: there is none. */
@@ -255,19 +246,9 @@ static void set_state(struct keeper *k, enum keeper_state state)
         }
         k->all->leaving += (state == KEEPER_LEAVING) - (k->state == KEEPER_LEAVING);
         k->state = state;
-        k->issuer_path = mem_free(k->issuer_path);
         switch (state) {
         case KEEPER_ACTIVE:
         case KEEPER_SUPERSEDED: break;
-        case KEEPER_UNVERIFIED:
-        case KEEPER_ADOPTING:
-        case KEEPER_ADOPTING_CHAIN: k->life.current.verify_usec = 0; break;
-        case KEEPER_UNCONFIRMED:
-                if (k->life.kind == KIND_STATIC)
-                        k->life.refresh_usec = 0;
-                else if (k->life.current.movable) /* A renewal also gives the program a full TTL. */
-                        k->life.current.renew_usec = 0;
-                break;
         case KEEPER_LEAVING:
                 k->life.leaving = true;
                 keeper_follow_outputs(k);
@@ -303,8 +284,9 @@ void keeper_save(struct keeper *k)
         if (k->secret)
                 forget_versions(k);
         /* A certificate from a file is not saved before Vault has vouched for it. A failure is reported by the state itself. */
-        (void)state_save_secret(k->all->ctx.state, k->name,
-                                keeper_record_pack(k, is_adopting(k) ? NULL : current_of(k), mount_of(k)));
+        (void)state_save_secret(
+                k->all->ctx.state, k->name,
+                keeper_record_pack(k, keeper_trust(k)->is_from_file ? NULL : current_of(k), mount_of(k)));
         k->saved_wish = life_open_wish(&k->life);
 }
 
@@ -429,16 +411,6 @@ static void publish_version(struct keeper *k, struct store_version *v)
         count_valid(k, had);
 }
 
-/* Steals the members of v, which is the content of life.current. The next step publishes it if the state is KEEPER_ACTIVE. */
-static void stage(struct keeper *k, const struct store_version *v, enum keeper_state state)
-{
-        free_unpublished(k);
-        k->unpublished = mem_new(sizeof(*v));
-        *k->unpublished = *v;
-        k->unpublished_usec = clock_boottime_usec();
-        set_state(k, state);
-}
-
 static void publish_expiry(struct keeper *k)
 {
         const struct store_version *served = k->secret && !k->unpublished ? current_of(k) : NULL;
@@ -473,9 +445,7 @@ static void expect_outputs(struct keeper *k)
 /* Return: CLOCK_BOOTTIME: when the staged version may be published. */
 static uint64_t publish_usec(const struct keeper *k)
 {
-        if (!k->unpublished || keeper_is_withheld(k))
-                return USEC_NEVER;
-        return k->state == KEEPER_UNVERIFIED ? k->unpublished_usec + VERIFY_WAIT_USEC : 0;
+        return k->unpublished ? trust_usable_at(keeper_trust(k), READER_STORE) : USEC_NEVER;
 }
 
 /* Saves the staged version and then publishes it, so that a restart finds what its readers have. */
@@ -492,7 +462,8 @@ static void publish(struct keeper *k)
                 free_unpublished(k);
                 return;
         }
-        life_put_off(&k->life, now.boot_usec - k->unpublished_usec); /* Nobody could switch to it until now. */
+        life_put_off(&k->life,
+                     usec_sub(now.boot_usec, keeper_trust(k)->since_usec)); /* Nobody could switch to it until now. */
         v = *k->unpublished; /* Its readers save the state again, which must then have the published version. */
         k->unpublished = mem_free(k->unpublished);
         publish_version(k, &v);
@@ -501,9 +472,7 @@ static void publish(struct keeper *k)
 /*
  * --- values that are served only while Vault vouches for them ---
  *
- * A long-running agent serves a saved value at once and corrects it later. A one-shot run or the program of an exec
- * block gets no correction, so there a saved value stays in k->unpublished until Vault has renewed or found its lease,
- * returned the same content, or reported its certificate as not revoked.
+ * rules/trust.c decides how long a saved value stays in k->unpublished, and how it is checked.
  *
  * A value without a lease is not tied to a token, so it is tied to the identity that fetched it.
  */
@@ -551,63 +520,86 @@ static void assume_identity(struct keeper *k)
  * The lease, if there is one, is revoked after the grace period: the previous run may have left it in a file. A one-shot run lets
  * a lease of its token expire instead, because the job of an earlier run may still be using it.
  */
-static void give_up_saved(struct keeper *k, const char *why)
+static void give_up_saved(struct keeper *k)
 {
-        log_info("%s: the saved version is not used because %s; fetching a new one", k->name, why);
+        log_info("%s: the saved version is not used because %s; fetching a new one", k->name, keeper_trust(k)->reason);
         if (k->all->ctx.is_one_shot && has_lease(k) && auth_spares(k->all->ctx.auth, k->life.current.claim.token))
                 life_on_abandoned(&k->life);
         else
                 life_on_retired(&k->life, keeper_now());
         free_unpublished(k);
-        set_state(k, KEEPER_ACTIVE);
 }
 
-/* Only a full renewal makes a saved lease as good as a new one. Any other may be nearly over, or good for a single use. */
-static const char *why_lease_is_unfit(const struct keeper *k)
-{
-        if (k->all->ctx.is_one_shot && k->all->config->compat)
-                return "each one-shot run of `leasekeeperd agent` gets a lease of its own";
-        return k->life.current.movable ? NULL : "its lease cannot be renewed";
-}
-
-static const char *why_unconfirmable(const struct keeper *k)
+static struct trust_facts facts_of(const struct keeper *k)
 {
         const struct token *token = auth_token(k->all->ctx.auth);
-        cleanup_free char *path = NULL;
+        const struct store_version *v = current_of(k);
+        const struct lease *lease = &k->life.current;
 
-        if (k->unpublished->made_for)
-                return "its path or parameters have changed";
-        if (is_foreign(k))
-                return "it was fetched by another identity";
-        if (has_lease(k) && token && token != k->life.current.claim.token)
-                return "its lease belongs to an earlier token";
-        if (has_lease(k) && k->life.kind != KIND_CERTIFICATE)
-                return why_lease_is_unfit(k);
-        if (k->life.kind == KIND_STATIC)
-                return NULL;
-        path = keeper_certificate_path(&k->cfg->spec, k->unpublished->data);
-        return path ? NULL : "Vault cannot be asked about it";
+        return (struct trust_facts){.kind = k->life.kind,
+                                    .has_lease = has_lease(k),
+                                    .is_renewable = lease->renewable,
+                                    .is_extendable = lease->movable,
+                                    .is_created = life_mints(&k->life) || k->life.config.writes,
+                                    .expires = lease->end_usec != USEC_NEVER,
+                                    .has_other_parameters = v && v->made_for,
+                                    .has_other_identity = is_foreign(k),
+                                    .has_other_token = has_lease(k) && token && token != lease->claim.token,
+                                    .is_implicit = k->origin == ORIGIN_IMPLICIT,
+                                    .is_compat = k->all->config->compat,
+                                    .is_one_shot = k->all->ctx.is_one_shot,
+                                    .must_confirm = k->all->ctx.confirms_saved};
+}
+
+static struct verify_subject certificate_of(const struct keeper *k)
+{
+        return (struct verify_subject){.spec = &k->cfg->spec, .data = current_of(k)->data, .trust = keeper_trust(k)};
+}
+
+enum source_of_version { FROM_VAULT, FROM_STATE, FROM_FILE };
+
+/* Steals the members of v, which is the content of life.current. A later step publishes it, once its trust allows that. */
+static void stage(struct keeper *k, const struct store_version *v, enum source_of_version source)
+{
+        struct verify_subject subject;
+        struct trust_facts facts;
+
+        free_unpublished(k);
+        k->unpublished = mem_new(sizeof(*v));
+        *k->unpublished = *v;
+        subject = certificate_of(k);
+        facts = facts_of(k);
+        facts.is_saved = source == FROM_STATE;
+        facts.is_from_file = source == FROM_FILE;
+        if (k->life.kind == KIND_CERTIFICATE && !v->made_for)
+                keeper_verify_describe(&subject, &facts);
+        lease_begin_trust(&k->life.current, keeper_now(), &facts);
+        if (trust_next(keeper_trust(k)) == BY_REPLACEMENT)
+                k->life.refresh_usec = 0;
+}
+
+static void review_trust(struct keeper *k)
+{
+        struct trust_facts facts;
+
+        if (trust_next(keeper_trust(k)) == BY_NOTHING)
+                return;
+        facts = facts_of(k);
+        trust_review(&k->life.current.trust, &facts);
 }
 
 /* Before each step: gives up a version that Vault cannot vouch for, so that a new one is fetched. */
-static void check_confirmable(struct keeper *k)
+static void follow_trust(struct keeper *k)
 {
-        struct lease *lease = &k->life.current;
-        const char *why;
-
         assume_identity(k);
-        if (!keeper_is_withheld(k) && k->life.in_flight != LIFE_MINT && is_foreign(k))
+        if (!keeper_trust(k)->is_withheld && k->life.in_flight != LIFE_MINT && is_foreign(k))
                 life_wish(&k->life, LIFE_WHY_TOKEN, 0);
         if (k->secret && k->life.has_current && k->life.in_flight != LIFE_MINT &&
-            store_dependents(k->secret)->unfit == lease->number)
+            store_dependents(k->secret)->unfit == k->life.current.number)
                 life_wish(&k->life, LIFE_WHY_ROTATE, 0);
-        if (!keeper_is_withheld(k) || k->life.in_flight != LIFE_WAIT)
-                return;
-        why = why_unconfirmable(k);
-        if (why)
-                give_up_saved(k, why);
-        else if (lease->verify_usec == USEC_NEVER && k->life.kind != KIND_STATIC)
-                lease->verify_usec = 0;
+        review_trust(k);
+        if (trust_is_given_up(keeper_trust(k)) && k->life.in_flight == LIFE_WAIT)
+                give_up_saved(k);
 }
 
 /*
@@ -745,70 +737,43 @@ static void report_failed_renewal(struct keeper *k, const struct vault_reply *re
         report_failure(k, "renewing the lease", &explained, lease->renew_usec);
 }
 
-/* Readers keep a published version until the next one arrives, because it may still be better than none. */
-static void replace_broken(struct keeper *k, const char *why)
+static bool is_token_current(const struct keeper *k)
 {
-        if (keeper_is_withheld(k)) {
-                give_up_saved(k, why);
+        return k->request.token == auth_token(k->all->ctx.auth);
+}
+
+/* Readers keep a broken version until the next one arrives, because it may still be better than none. A revoked one is not. */
+static void apply_verdict(struct keeper *k, enum trust_verdict verdict, const char *reason,
+                          const struct vault_reply *reply)
+{
+        bool is_revocation = trust_next(keeper_trust(k)) == BY_SERIAL;
+
+        review_trust(k);
+        lease_on_verdict(&k->life.current, keeper_now(), verdict, reason, reply->retry_after_usec);
+        if (verdict != VERDICT_BAD || keeper_trust(k)->is_withheld)
+                return;
+        if (is_revocation) {
+                life_on_gone(&k->life);
                 return;
         }
-        log_warn("%s: replacing version %llu because %s", k->name, (unsigned long long)k->life.current.number, why);
+        log_warn("%s: replacing version %llu because %s", k->name, (unsigned long long)k->life.current.number, reason);
         life_on_broken(&k->life);
-        k->life.current.unconfirmed = false;
-        set_state(k, KEEPER_ACTIVE);
 }
 
-/* Does PostgreSQL report the current version's own role as missing? The SQLSTATE covers translated messages. */
-static bool reports_dropped_user(const struct keeper *k, const struct vault_reply *reply)
-{
-        const struct store_version *v = reply->outcome == VAULT_REFUSED ? current_of(k) : NULL;
-        cleanup_json json_t *data = v ? json_read(secret_bytes(v->data), secret_len(v->data), NULL, 0) : NULL;
-        const char *user = json_str(data, "username"), *named = user && *user ? strstr(reply->error, user) : NULL;
-
-        return named && (strstr(named, "\" does not exist") == named + strlen(user) || strstr(named, "SQLSTATE 42704"));
-}
-
-/* Classifies the response to a check, and plans its repetition. A failure that persists counts as a denial. */
-static enum trust_verdict verdict_of(struct keeper *k, const struct vault_reply *reply)
-{
-        enum trust_verdict verdict = keeper_verify_classify(reply, k->request.token == auth_token(k->all->ctx.auth));
-        struct lease *l = &k->life.current;
-        uint64_t retry_usec;
-
-        if (verdict != VERDICT_LATER) {
-                k->failed_checks = 0;
-                return verdict;
-        }
-        retry_usec = lease_retry_usec(l, keeper_now(), reply->retry_after_usec, keeper_is_withheld(k));
-        if (++k->failed_checks >= (keeper_is_withheld(k) ? WITHHELD_CHECKS_MAX : CHECKS_MAX)) {
-                k->failed_checks = 0;
-                return VERDICT_DENIED;
-        }
-        l->verify_usec = k->request.kind == REQUEST_LOOK_UP ? usec_min(l->verify_usec, retry_usec) : retry_usec;
-        return VERDICT_LATER;
-}
-
-/* was_doubtful: a renewal had reported that the lease may be gone. */
+/* was_doubtful: a renewal had reported that the lease may be gone. A regular renewal that succeeds also counts as the check. */
 static void on_lease_check(struct keeper *k, const struct vault_reply *reply, bool was_doubtful)
 {
-        struct lease *l = &k->life.current;
-        bool is_renewal = k->request.kind == REQUEST_RENEW;
-        enum trust_verdict verdict;
+        enum trust_check check = trust_next(keeper_trust(k));
+        enum trust_verdict verdict = keeper_verify_classify(reply, is_token_current(k));
 
-        if (!k->life.has_current || l->number != k->life.in_flight_number || !l->unconfirmed || l->gone ||
-            (is_renewal && !l->check_renews && reply->outcome != VAULT_OK))
+        if ((check != BY_RENEWAL && check != BY_LOOKUP) || k->life.current.gone ||
+            (check == BY_LOOKUP && k->request.kind == REQUEST_RENEW && verdict != VERDICT_GOOD))
                 return;
-        verdict = verdict_of(k, reply);
-        if (verdict == VERDICT_DENIED && is_renewal) {
-                l->check_renews = false;
-                l->verify_usec = 0;
-                return;
-        }
-        l->unconfirmed = verdict == VERDICT_LATER;
         if (verdict == VERDICT_DENIED && was_doubtful && k->life.no_look_ups)
-                replace_broken(k, "Vault refused to renew its lease, and the policy forbids a lookup");
-        else if (verdict == VERDICT_DENIED && keeper_is_withheld(k))
-                give_up_saved(k, "its lease cannot be looked up");
+                apply_verdict(k, VERDICT_BAD, "Vault refused to renew its lease, and the policy forbids a lookup",
+                              reply);
+        else
+                apply_verdict(k, verdict, NULL, reply);
 }
 
 static void renewed(struct keeper *k, const struct vault_reply *reply)
@@ -827,8 +792,8 @@ static void renewed(struct keeper *k, const struct vault_reply *reply)
                                      reply->retry_after_usec);
         }
         lease = life_find(&k->life, number);
-        if (lease == &k->life.current && reports_dropped_user(k, reply))
-                replace_broken(k, "its database user no longer exists");
+        if (lease == &k->life.current && current_of(k) && keeper_verify_is_user_dropped(current_of(k)->data, reply))
+                apply_verdict(k, VERDICT_BAD, "its database user no longer exists", reply);
         else if (lease && reply->outcome != VAULT_OK && lease->failing)
                 report_failed_renewal(k, reply, lease);
         else if (lease && reply->outcome != VAULT_OK)
@@ -903,128 +868,42 @@ static void revoked(struct keeper *k, const struct vault_reply *reply)
         keeper_save(k);
 }
 
-/* Steals path, which is the next request about the CA. If it is NULL, the certificate has passed all checks. */
-static void check_issuer(struct keeper *k, char *path)
-{
-        bool is_done = !path && !(keeper_is_withheld(k) && why_unconfirmable(k));
-
-        set_state(k, is_done ? KEEPER_ACTIVE : k->state);
-        k->issuer_path = path;
-}
-
-static char *first_issuer_path(const struct keeper *k)
-{
-        const struct store_version *v = k->life.kind == KIND_CERTIFICATE ? current_of(k) : NULL;
-
-        return v && !v->made_for ? keeper_certificate_issuer_path(&k->cfg->spec, v->data) : NULL;
-}
-
-static void on_issuer(struct keeper *k, const struct vault_reply *reply)
-{
-        const char *why;
-
-        k->is_ca_unchecked = k->is_ca_unchecked || reply->outcome != VAULT_OK;
-        why = keeper_certificate_issuer_fault(current_of(k)->data, reply, &k->issuer_path);
-        if (why)
-                replace_broken(k, why);
-        else
-                check_issuer(k, mem_strdup(k->issuer_path));
-}
-
-void keeper_check_again(struct keeper *k)
-{
-        const struct store_version *v = k->is_ca_unchecked && k->state == KEEPER_ACTIVE ? current_of(k) : NULL;
-        cleanup_free char *path = v ? keeper_certificate_path(&k->cfg->spec, v->data) : NULL;
-
-        k->failed_checks = 0;
-        if (!v || v->made_for)
-                return;
-        k->is_ca_unchecked = false;
-        set_state(k, KEEPER_UNVERIFIED);
-        if (!path)
-                check_issuer(k, first_issuer_path(k));
-}
-
 /* If a secret with new content is the public key of an SSH CA, the certificates of that mount must follow it. */
 static void recheck_certificates_of(const struct keeper *ca)
 {
         for (struct keeper *k = strstr(ca->cfg->spec.path, "/config/ca") ? ca->all->first : NULL; k; k = k->next) {
-                cleanup_free char *path = k->state == KEEPER_ACTIVE ? first_issuer_path(k) : NULL;
-
-                if (!path || strcmp(path, ca->cfg->spec.path) != 0)
+                if (!current_of(k) || !keeper_verify_is_ssh_ca(&k->cfg->spec, ca->cfg->spec.path))
                         continue;
-                set_state(k, KEEPER_UNVERIFIED);
-                check_issuer(k, mem_strdup(path));
+                trust_on_new_ssh_ca(&k->life.current.trust);
                 loop_timer_in(k->timer, 0);
-        }
-}
-
-/* A certificate stays in use unless Vault says that it is revoked. */
-static void on_verification(struct keeper *k, const struct vault_reply *reply)
-{
-        k->is_ca_unchecked = keeper_certificate_status(reply) == CERTIFICATE_UNKNOWN;
-        if (keeper_certificate_status(reply) == CERTIFICATE_REVOKED)
-                life_on_gone(&k->life);
-        else
-                check_issuer(k, first_issuer_path(k));
-}
-
-static void on_confirmation(struct keeper *k, const struct vault_reply *reply)
-{
-        enum certificate_status status = keeper_certificate_status(reply);
-
-        if (k->state == KEEPER_ADOPTING_CHAIN) {
-                if (keeper_certificate_take_chain(&k->cfg->spec, &k->unpublished->data, reply))
-                        set_state(k, KEEPER_ACTIVE);
-                else
-                        give_up_saved(k, "Vault did not supply the chain of its issuer");
-        } else if (status != CERTIFICATE_GOOD) {
-                give_up_saved(k, status == CERTIFICATE_REVOKED ? "the certificate was revoked"
-                                                               : "Vault did not confirm the certificate");
-        } else if (k->state == KEEPER_ADOPTING) {
-                if (keeper_certificate_is_vaults(k->unpublished->data, reply))
-                        set_state(k, KEEPER_ADOPTING_CHAIN);
-                else
-                        give_up_saved(k, "the certificate differs from Vault's copy");
-        } else {
-                check_issuer(k, first_issuer_path(k));
         }
 }
 
 static void on_certificate(struct keeper *k, const struct vault_reply *reply)
 {
-        if (!life_on_checked(&k->life) || !current_of(k) || verdict_of(k, reply) == VERDICT_LATER)
-                return;
-        if (k->issuer_path)
-                on_issuer(k, reply);
-        else if (k->state == KEEPER_UNVERIFIED)
-                on_verification(k, reply);
-        else if (keeper_is_withheld(k))
-                on_confirmation(k, reply);
-}
+        struct verify_subject subject;
+        struct verify_result r;
 
-/* Return: new: where Vault is asked about the current certificate in this state; NULL if it is not. */
-static char *certificate_path(const struct keeper *k)
-{
-        if (k->life.kind != KIND_CERTIFICATE || k->state == KEEPER_ACTIVE || !k->cfg || !current_of(k))
-                return NULL;
-        if (k->issuer_path)
-                return mem_strdup(k->issuer_path);
-        return k->state == KEEPER_ADOPTING_CHAIN ? keeper_certificate_chain_path(&k->cfg->spec)
-                                                 : keeper_certificate_path(&k->cfg->spec, current_of(k)->data);
+        if (!life_on_checked(&k->life) || trust_next(keeper_trust(k)) < BY_SERIAL || !current_of(k))
+                return;
+        subject = certificate_of(k);
+        r = keeper_verify_certificate(&k->verify, &subject, reply, is_token_current(k));
+        if (r.data)
+                secret_replace(&k->unpublished->data, r.data);
+        apply_verdict(k, r.verdict, r.reason, reply);
 }
 
 static void ask_about_lease(struct keeper *k, const struct life_action *action)
 {
         const struct lease *lease = life_find(&k->life, action->number);
-        cleanup_free char *path =
-                action->step == LIFE_LOOK_UP && lease == &k->life.current ? certificate_path(k) : NULL;
         struct vault_request request;
 
-        if (path) {
-                (path[strlen(path) - 1] == '/' ? vault_request_list : vault_request_read)(&request, path);
+        if (action->step == LIFE_LOOK_UP && trust_next(&lease->trust) >= BY_SERIAL) {
+                const struct verify_subject subject = certificate_of(k);
+
+                keeper_verify_request(&k->verify, &subject, &request);
                 send_request(k, k->unpublished ? LINK_URGENT : LINK_LOOK_UP, &request, REQUEST_CERTIFICATE);
-        } else if (*lease->id == '\0') { /* A reload has changed the path of an unverified certificate. */
+        } else if (*lease->id == '\0') { /* There is no lease to ask about. */
                 (void)life_on_checked(&k->life);
         } else if (action->step == LIFE_RENEW) {
                 vault_request_lease(&request, VAULT_LEASE_RENEW, lease->id);
@@ -1149,7 +1028,7 @@ static void take_content(struct keeper *k, const struct vault_reply *reply, cons
                                       .request_id = mem_strdup(reply->request_id),
                                       .warnings = warnings_of(k, reply),
                                       .lease_usec = c->grant.duration_usec},
-              KEEPER_ACTIVE);
+              FROM_VAULT);
         metric_inc(k->all->rotations, 1, label_of(k), life_why_text(k->why));
         log_info("%s: version %llu (%s, %s)%s", k->name, (unsigned long long)k->life.current.number,
                  secret_kind_text(c->kind), life_why_text(k->why), fate_of_previous(k));
@@ -1162,6 +1041,7 @@ static void take_content(struct keeper *k, const struct vault_reply *reply, cons
 static void take_same(struct keeper *k, const struct source_content *c)
 {
         life_on_same(&k->life, keeper_now(), c->change_usec);
+        trust_end(&k->life.current.trust);
         take_lifetime(k, c);
         secret_free(c->data);
         take_metadata(k, c->envelope);
@@ -1249,7 +1129,6 @@ static void on_fetched(struct keeper *k, const struct vault_reply *reply)
 
         if (r.outcome == FETCH_CONTENT || r.outcome == FETCH_SAME) {
                 succeed(k);
-                k->is_saved = k->is_ca_unchecked = false;
                 k->kind_known = true;
                 set_kind(k, r.content.kind);
         }
@@ -1265,7 +1144,7 @@ static void on_fetched(struct keeper *k, const struct vault_reply *reply)
                             "processing Vault's response");
                 break;
         }
-        k->is_awaited = k->is_awaited && k->is_saved;
+        k->is_awaited = k->is_awaited && keeper_trust(k)->is_saved;
         mem_free(r.error);
         settle_invalidation(k, r.outcome);
         if (k->life.kind == KIND_STATIC && !k->fetch.tries_config) /* Otherwise the settings are read next. */
@@ -1409,7 +1288,6 @@ static void on_denied(const struct keeper *k)
                 auth_verify(k->all->ctx.auth, k->request.token);
 }
 
-/* Passes a response to its handler, and notes whether it confirms a withheld version. */
 static void apply_response(struct keeper *k, const struct vault_reply *reply)
 {
         bool is_check = (k->request.kind == REQUEST_RENEW || k->request.kind == REQUEST_LOOK_UP) &&
@@ -1439,13 +1317,6 @@ static void apply_response(struct keeper *k, const struct vault_reply *reply)
         }
         if (is_check)
                 on_lease_check(k, reply, was_doubtful);
-        if (k->state != KEEPER_UNCONFIRMED || reply->outcome != VAULT_OK || k->life.current.gone ||
-            why_unconfirmable(k))
-                return;
-        /* A fetch that brought other content has replaced the withheld version by now. */
-        if (is_check || (k->request.kind == REQUEST_FETCH && k->life.kind == KIND_STATIC && !k->error &&
-                         k->fetch.mount != FETCH_MOUNT_SUSPECT && !k->fetch.continues))
-                set_state(k, KEEPER_ACTIVE);
 }
 
 static void on_answer(const struct vault_reply *response, void *arg)
@@ -1477,11 +1348,11 @@ static void lose(struct keeper *k, enum life_why why)
 {
         bool is_denied = k->life.current.end_usec == 0 && is_foreign(k);
         bool is_deleted = !is_denied && why == LIFE_WHY_GONE && k->life.kind == KIND_STATIC;
-        const char *reason = is_denied                       ? "it was fetched by another identity"
-                             : is_deleted                    ? "it was deleted at Vault"
-                             : why != LIFE_WHY_GONE          ? "it has expired"
-                             : k->state == KEEPER_UNVERIFIED ? "the certificate was revoked"
-                                                             : "Vault no longer knows its lease";
+        const char *reason = is_denied                                ? "it was fetched by another identity"
+                             : is_deleted                             ? "it was deleted at Vault"
+                             : why != LIFE_WHY_GONE                   ? "it has expired"
+                             : keeper_trust(k)->state == TRUST_BROKEN ? keeper_trust(k)->reason
+                                                                      : "Vault no longer knows its lease";
         uint64_t number = k->life.current.number;
         cleanup_free char *text =
                 k->error && why != LIFE_WHY_GONE ? mem_printf("%s; %s", reason, k->error) : mem_strdup(reason);
@@ -1489,7 +1360,6 @@ static void lose(struct keeper *k, enum life_why why)
         mem_free(k->gone_lease);
         k->gone_lease = why == LIFE_WHY_GONE && has_lease(k) ? mem_strdup(k->life.current.id) : NULL;
         free_unpublished(k);
-        set_state(k, KEEPER_ACTIVE);
         log_msg(k->origin == ORIGIN_PROXY && !k->error ? LOG_LEVEL_INFO : LOG_LEVEL_WARN,
                 "%s: version %llu is no longer served: %s", k->name, (unsigned long long)number, text);
         publish_loss(k, is_deleted ? LOSS_DELETED : LOSS_ENDED, text);
@@ -1601,7 +1471,7 @@ void keeper_step(struct keeper *k)
         if (k->all->phase == KEEPERS_STOPPED || k->state == KEEPER_FINISHED)
                 return;
         publish(k);
-        check_confirmable(k);
+        follow_trust(k);
         life_match(&k->life, keeper_is_outdated(k));
         for (unsigned i = 0; i < STEPS_MAX && has_more; i++) {
                 finish_if_done(k);
@@ -1635,28 +1505,6 @@ static void on_due(void *arg)
 
 /* --- loading the saved state --- */
 
-/* Steals the members of v. A template can wait a moment, so that a revoked certificate does not return to its file. */
-static void serve_saved(struct keeper *k, struct store_version *v)
-{
-        bool is_certificate = k->life.kind == KIND_CERTIFICATE && !v->made_for;
-        cleanup_free char *path = is_certificate ? keeper_certificate_path(&k->cfg->spec, v->data) : NULL;
-
-        if (path && keeper_certificate_is_unvouched(v->data)) {
-                stage(k, v, KEEPER_ADOPTING);
-        } else if (k->all->ctx.confirms_saved) {
-                stage(k, v, KEEPER_UNCONFIRMED);
-        } else if (path && k->origin == ORIGIN_IMPLICIT) {
-                stage(k, v, KEEPER_UNVERIFIED);
-        } else {
-                /* Vault keeps no record of an SSH certificate, so only its CA is checked. */
-                char *ca_path = is_certificate && !path ? keeper_certificate_issuer_path(&k->cfg->spec, v->data) : NULL;
-
-                set_state(k, path || ca_path ? KEEPER_UNVERIFIED : KEEPER_ACTIVE);
-                k->issuer_path = ca_path;
-                publish_version(k, v);
-        }
-}
-
 /* The saved current version: served at once, to its saved end. */
 static void load_current(struct keeper *k, const struct saved_secret *saved)
 {
@@ -1672,12 +1520,8 @@ static void load_current(struct keeper *k, const struct saved_secret *saved)
                         keeper_note_removal(k, now);
                 return;
         }
-        l.unconfirmed = *l.id != '\0' && l.end_wall_usec == USEC_NEVER;
-        if (l.unconfirmed)
-                l.verify_usec = 0; /* is it still alive? Asked as soon as Vault allows */
         k->life.ttl_usec = saved->ttl_usec;
         k->life.ttl_decides = saved->ttl_usec > 0 && (saved->ttl_decides || l.end_usec != USEC_NEVER);
-        l.check_renews = l.renewable; /* Unlike a lookup, a renewal reaches the database. */
         life_adopt_current(&k->life, now, &l);
         if (lease_end_usec(&k->life.current, now) <= now.boot_usec) { /* nobody gets it: the first step loses it */
                 store_version_done(&v);
@@ -1685,11 +1529,11 @@ static void load_current(struct keeper *k, const struct saved_secret *saved)
         }
         if (*l.id != '\0' && !l.claim.token)
                 life_wish(&k->life, LIFE_WHY_TOKEN, now.boot_usec);
-        /* A secret ID may have been used or destroyed, which Vault cannot be asked. A restart of Vault Agent gets a new one. */
-        if (k->all->config->compat && k->life.kind == KIND_STATIC && l.end_usec != USEC_NEVER)
-                k->life.refresh_usec = 0;
-        k->is_saved = true;
-        serve_saved(k, &v);
+        stage(k, &v, FROM_STATE);
+        if (publish_usec(k) > now.boot_usec)
+                return;
+        k->unpublished = mem_free(k->unpublished); /* The state already has it, and its readers. */
+        publish_version(k, &v);
 }
 
 /* Rights that were changed while nobody was there are those of what is there from now on. */
@@ -1868,7 +1712,7 @@ void keeper_free(struct keeper *k)
         mem_free(k->error);
         mem_free(k->revoke_error);
         mem_free(k->gone_lease);
-        mem_free(k->issuer_path);
+        keeper_verify_done(&k->verify);
         mem_free(k);
 }
 
@@ -1925,7 +1769,7 @@ uint64_t keeper_take_lease(struct keeper *k, const struct lease_grant *grant, co
         bucket_take(k->life.bucket, now.boot_usec);
         number = life_on_content(&k->life, now, grant);
         succeed(k);
-        stage(k, v, KEEPER_ACTIVE);
+        stage(k, v, FROM_VAULT);
         metric_inc(k->all->mints, 1, label_of(k));
         log_info("%s: version %llu", k->name, (unsigned long long)number);
         publish(k);
@@ -1954,7 +1798,7 @@ void keepers_adopt_certificate(struct store_secret *s, const struct store_found_
         if (!k->all->is_cold || !k->implicit || has_begun || !spec_verb_is(&k->cfg->spec, "issue"))
                 return;
         keeper_follow_outputs(k);
-        why = keeper_certificate_offer(&k->cfg->spec, found, keeper_now(), k->life.config.renew_at, &offer);
+        why = keeper_verify_offer(&k->cfg->spec, found, keeper_now(), k->life.config.renew_at, &offer);
         if (why) {
                 log_info("%s: the certificate in %s is not adopted: %s", k->name, found->path, why);
                 return;
@@ -1963,5 +1807,5 @@ void keepers_adopt_certificate(struct store_secret *s, const struct store_found_
         k->kind_known = true;
         set_kind(k, KIND_CERTIFICATE);
         life_on_content(&k->life, offer.issued, &offer.grant);
-        stage(k, &(struct store_version){.data = offer.data}, KEEPER_ADOPTING);
+        stage(k, &(struct store_version){.data = offer.data}, FROM_FILE);
 }

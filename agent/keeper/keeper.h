@@ -8,18 +8,15 @@
 #include "agent/client/vault_link.h"
 #include "agent/config/config.h"
 #include "agent/keeper/fetch.h"
+#include "agent/keeper/keeper_verify.h"
 #include "agent/keeper/keepers.h"
 #include "agent/keeper/mint_budget.h"
 #include "agent/store/store.h"
 #include "common/loop/loop.h"
 
-/* set_state() in keeper.c makes every transition. The states before KEEPER_LEAVING have a configuration and a place in the store. */
+/* set_state() in keeper.c makes every transition. Only an active keeper has a configuration and a place in the store. */
 enum keeper_state {
         KEEPER_ACTIVE,
-        KEEPER_UNVERIFIED,     /* the current version is a certificate that may have been revoked, or lost its CA */
-        KEEPER_UNCONFIRMED,    /* `unpublished` is a saved version that Vault has yet to confirm */
-        KEEPER_ADOPTING,       /* `unpublished` is a certificate from a file, to be compared with Vault's copy */
-        KEEPER_ADOPTING_CHAIN, /* it equals Vault's copy, and waits for Vault's chain */
         KEEPER_LEAVING,        /* the secret is no longer configured or used, and its leases are still to be revoked */
         KEEPER_SUPERSEDED,     /* the same, but another keeper has its name and its place in the saved state */
         KEEPER_FINISHED,       /* it is freed in the next loop iteration */
@@ -44,13 +41,12 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
         struct store_secret *secret;
         struct life life;
         struct fetch fetch;
+        struct keeper_verify verify;
         struct request request;
         struct mint_budget *budget; /* NULL: a static secret */
         struct loop_timer *timer;   /* the next step */
 
         struct store_version *unpublished; /* the content of life.current, if the store does not have it yet */
-        uint64_t unpublished_usec;         /* CLOCK_BOOTTIME: since when */
-        char *issuer_path;                 /* The next request of a check of the certificate's CA; NULL outside such a check. */
         char *error;                       /* the last failure; NULL */
         char *gone_lease;                  /* The ID of the last lease, if Vault no longer knows it and none has followed. */
         char *revoke_error;                /* why the last revocation failed, unless with a 403; NULL */
@@ -63,11 +59,8 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
         enum life_why why;        /* of the last mint */
         enum life_why saved_wish; /* the pending rotation that the saved state has */
         uint8_t refusals;         /* consecutive reads that Vault denied */
-        uint8_t failed_checks;    /* consecutive checks of the CA without a usable response */
-        bool is_ca_unchecked;     /* The check of the CA gave no result, so a login or the end of an outage repeats it. */
         bool kind_known;          /* a response has shown the kind of what is configured */
         bool said_budget;         /* the wait for the budget was logged */
-        bool is_saved;            /* The current version was loaded, and has not been fetched since. */
         bool is_awaited;          /* A template waits for the next fetch. */
         bool in_template;         /* a template has asked for it */
         bool is_named;            /* A template has asked for it since the configuration was last loaded. */
@@ -131,7 +124,6 @@ void keeper_set_refresh(struct keeper *k, uint64_t refresh_usec);          /* of
 /* Publishes a lease that the proxy has fetched. Steals the members of v. Return: its version. */
 uint64_t keeper_take_lease(struct keeper *k, const struct lease_grant *grant, const struct store_version *v);
 bool keeper_invalidate(struct keeper *k); /* Reads the secret again. Return: false if fetching it is more than a read. */
-void keeper_check_again(struct keeper *k); /* after a login or an outage */
 void keeper_use_in_template(struct keeper *k);
 void keeper_on_config(struct keeper *k); /* A start or reload. After a reload, the templates ask for their secrets again. */
 /* Bring life.retiring, `required` and each lease's `held` up to date with the store's dependents and holds. */
@@ -142,10 +134,12 @@ uint64_t keeper_kept_until_usec(const struct keeper *k, const struct lease *leas
 void keeper_withdraw(struct keeper *k); /* at shutdown with revocation: readers lose the current version */
 void keeper_leave(struct keeper *k);    /* The secret leaves the store, and its leases are replaced by nothing. */
 
-/* Is the current version kept from its readers until Vault vouches for it? */
-static inline bool keeper_is_withheld(const struct keeper *k)
+/* Without a current version, there is nothing to check or to wait for. */
+static inline const struct trust *keeper_trust(const struct keeper *k)
 {
-        return k->state >= KEEPER_UNCONFIRMED && k->state <= KEEPER_ADOPTING_CHAIN;
+        static const struct trust none;
+
+        return k->life.has_current ? &k->life.current.trust : &none;
 }
 
 bool keeper_cannot_replace(const struct keeper *k); /* A new version is needed, and the last attempt to get one failed. */

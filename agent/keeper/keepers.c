@@ -177,10 +177,8 @@ static bool look_at_gate(struct keepers *all)
                 mounts_forget_hidden(&all->mounts);
         for (struct keeper *k = all->first; k; k = k->next) {
                 if (can_ask)
-                        keeper_check_again(k);
-                if (can_ask)
                         life_on_vault_back(&k->life, now,
-                                           keeper_is_withheld(k) ? 0 : vault_link_outage_usec(all->ctx.link));
+                                           keeper_trust(k)->is_withheld ? 0 : vault_link_outage_usec(all->ctx.link));
                 else
                         life_on_vault_away(&k->life);
         }
@@ -216,7 +214,7 @@ void keepers_on_token(struct keepers *all, struct token *t)
                 uint64_t end, spread;
 
                 k->life.no_look_ups = false;
-                keeper_check_again(k);
+                trust_on_login(&k->life.current.trust);
                 if (t->is_requested && k->origin != ORIGIN_PROXY)
                         life_on_request(&k->life, now);
                 if (t->is_new_identity) /* It has other permissions. The next step replaces unleased values. */
@@ -301,17 +299,10 @@ json_t *keepers_leases(const struct store_secret *s)
         return snapshot;
 }
 
-/* Of a secret without a lease another value may be there since. */
-static bool is_unread(const struct keeper *k)
-{
-        return k->life.kind == KIND_STATIC && k->life.has_current && k->refreshed_usec == 0 && !k->error &&
-               *vault_link_error(k->all->ctx.link) == '\0';
-}
-
 bool keepers_is_outdated(const struct keepers *all)
 {
         for (const struct keeper *k = all->first; k; k = k->next)
-                if (k->cfg && (k->cfg->required || k->implicit) && (keeper_is_outdated(k) || is_unread(k)))
+                if (k->cfg && (k->cfg->required || k->implicit) && keeper_is_outdated(k))
                         return true;
         return false;
 }
@@ -401,7 +392,7 @@ bool keepers_refetch_saved(struct store_secret *s)
 {
         struct keeper *k = store_tag(s);
 
-        if (!k->is_saved || !k->life.has_current)
+        if (!keeper_trust(k)->is_saved)
                 return false;
         if ((life_mints(&k->life) || k->life.config.writes) && k->life.in_flight != LIFE_MINT &&
             k->life.wish == LIFE_WHY_NONE) {
@@ -416,7 +407,7 @@ bool keepers_refetch_saved(struct store_secret *s)
 bool keepers_await_confirmation(const struct keepers *all)
 {
         for (const struct keeper *k = all->first; k; k = k->next)
-                if (keeper_is_withheld(k) && !k->error && *vault_link_error(all->ctx.link) == '\0')
+                if (keeper_trust(k)->is_withheld && !k->error && *vault_link_error(all->ctx.link) == '\0')
                         return true;
         return false;
 }

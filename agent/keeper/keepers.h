@@ -142,7 +142,7 @@ int keepers_rotate(struct keepers *all, const char *name, enum life_why why, jso
                    uint64_t *ret_retry_after_usec);
 json_t *keepers_describe(const struct store_secret *s); /* new: its entry in the status */
 
-/* Is anything not as it is configured now: of other parameters, or saved by an earlier life and not read again while Vault could be asked? */
+/* Was a secret that is needed made for other parameters than are configured now? */
 bool keepers_is_outdated(const struct keepers *all);
 unsigned keepers_missing(const struct keepers *all); /* secrets that have nothing to serve, required or not */
 bool keepers_required_ready(const struct keepers *all,

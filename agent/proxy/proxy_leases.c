@@ -536,7 +536,8 @@ struct proxy_lease *proxy_leases_offer(const struct proxy_leases *all, const cha
         const struct lease *kept = l && content_of(l) ? kept_as(l) : NULL;
         uint64_t now_usec = clock_boottime_usec();
 
-        if (!kept || kept->gone || kept->broken || lease_boot_end_usec(kept) <= now_usec)
+        if (!kept || kept->gone || trust_usable_at(&kept->trust, READER_PROXY) > now_usec ||
+            lease_boot_end_usec(kept) <= now_usec)
                 return NULL;
         *ret_is_fresh = proxy_lease_is_fresh(&(struct proxy_lease_facts){
                 .first_usec = kept->first_usec,

@@ -200,12 +200,12 @@ uint64_t lease_replace_usec(const struct lease *l, struct instant now, uint64_t 
 
 uint64_t lease_check_usec(const struct lease *l)
 {
-        return l->verify_usec;
+        return usec_min(l->verify_usec, trust_due_usec(&l->trust));
 }
 
 bool lease_check_renews(const struct lease *l)
 {
-        return l->unconfirmed && l->check_renews && !l->doubtful;
+        return trust_next(&l->trust) == BY_RENEWAL && !l->doubtful;
 }
 
 void lease_renewed(struct lease *l, struct instant now, uint64_t asked_usec, uint64_t duration_usec, bool renewable)
@@ -290,27 +290,51 @@ void lease_vault_back(struct lease *l, struct instant now, uint64_t outage_usec)
         if (outage_usec > 0 && l->replace_wall_usec <= now.wall_usec)
                 l->replace_wall_usec = usec_add(now.wall_usec, usec_sub(resume_usec, now.boot_usec));
         if (l->verify_usec > 0 && l->verify_usec <= now.boot_usec && !l->doubtful && !l->rejected)
-                l->verify_usec = l->unconfirmed || l->end_wall_usec != USEC_NEVER
-                                         ? resume_usec
-                                         : usec_add(now.boot_usec, fraction(l->verify_every_usec, now.random));
+                l->verify_usec = usec_add(now.boot_usec, fraction(l->verify_every_usec, now.random));
+        trust_on_vault_back(&l->trust, now.boot_usec, resume_usec);
 }
 
-uint64_t lease_retry_usec(struct lease *l, struct instant now, uint64_t retry_after_usec, bool is_awaited)
+static uint64_t retry_usec(const struct lease *l, struct instant now, uint64_t wait_usec, uint64_t retry_after_usec)
 {
-        uint64_t wait = is_awaited ? USEC_PER_SEC : usec_max(backoff_next(&l->backoff, now.random), USEC_PER_SEC / 2);
-
-        return usec_add(now.boot_usec, retry_wait_usec(now.boot_usec, wait, retry_after_usec, lease_end_usec(l, now)));
+        return usec_add(now.boot_usec, retry_wait_usec(now.boot_usec, usec_max(wait_usec, USEC_PER_SEC / 2),
+                                                       retry_after_usec, lease_end_usec(l, now)));
 }
 
 void lease_look_up_failed(struct lease *l, struct instant now, uint64_t retry_after_usec)
 {
-        l->verify_usec = lease_retry_usec(l, now, retry_after_usec, false);
+        l->verify_usec = retry_usec(l, now, backoff_next(&l->backoff, now.random), retry_after_usec);
+}
+
+/* A renewal also gives the reader of a withheld lease a full TTL. */
+void lease_begin_trust(struct lease *l, struct instant now, const struct trust_facts *facts)
+{
+        trust_begin(&l->trust, facts, now.boot_usec);
+        if (l->trust.is_withheld && l->movable)
+                l->renew_usec = 0;
+}
+
+/* Readers have nothing while a version is withheld, so its few tries follow each other closely. */
+void lease_on_verdict(struct lease *l, struct instant now, enum trust_verdict verdict, const char *reason,
+                      uint64_t retry_after_usec)
+{
+        uint64_t at_usec = 0;
+
+        if (verdict == VERDICT_LATER)
+                at_usec =
+                        retry_usec(l, now, l->trust.is_withheld ? USEC_PER_SEC : backoff_next(&l->backoff, now.random),
+                                   retry_after_usec);
+        if (verdict == VERDICT_LATER &&
+            l->verify_usec <= now.boot_usec) /* The same request served a consumer's reject. */
+                l->verify_usec = at_usec;
+        trust_on_verdict(&l->trust, verdict, reason, at_usec);
 }
 
 void lease_replaced(struct lease *l, struct instant now, uint64_t grace_usec)
 {
         l->revoke_usec = usec_add(now.boot_usec, grace_of(l, grace_usec));
-        l->doubtful = l->unconfirmed = false;
+        l->doubtful = false;
+        l->verify_usec = lease_check_usec(l);
+        trust_end(&l->trust);
         if (l->replaced_usec == 0)
                 l->replaced_usec = now.boot_usec;
 }

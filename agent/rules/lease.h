@@ -7,6 +7,7 @@
 
 #include "agent/rules/instant.h"
 #include "agent/rules/token_claim.h"
+#include "agent/rules/trust.h"
 #include "agent/vault/vault_api.h"
 #include "common/backoff.h"
 
@@ -32,13 +33,11 @@ struct lease {
         uint64_t verify_usec;       /* rule 15: the next look-up; USEC_NEVER */
         uint64_t verify_every_usec; /* 0: never */
         struct backoff backoff;
+        struct trust trust;
         bool renewable;       /* Vault accepts renewals, even if they no longer extend it. */
-        bool unconfirmed;     /* It is from the saved state, and has yet to be checked. */
-        bool check_renews;    /* That check is a renewal instead of a lookup. */
         bool movable;         /* a renewal can still move its end */
         bool failing;         /* the last renewal failed: stale */
         bool doubtful;        /* a renewal's answer says it may be gone: look it up now */
-        bool broken;          /* Its database user or its issuer is gone. */
         bool gone;            /* Vault does not know it any more */
         bool acked, rejected; /* by its consumers */
         bool held;            /* by an output or a consumer: it is renewed and not revoked, even when it has been replaced */
@@ -84,8 +83,9 @@ void lease_renew_failed(struct lease *l, struct instant now, enum vault_outcome 
                         uint64_t retry_after_usec); /* rule 4: never a reason to mint by itself */
 void lease_looked_up(struct lease *l, struct instant now, uint64_t asked_usec, uint64_t ttl_usec); /* ttl_usec 0: gone */
 void lease_look_up_failed(struct lease *l, struct instant now, uint64_t retry_after_usec);         /* asked again with back-off */
-/* Return: when to repeat a failed check. is_awaited: readers have nothing until it ends. */
-uint64_t lease_retry_usec(struct lease *l, struct instant now, uint64_t retry_after_usec, bool is_awaited);
+void lease_begin_trust(struct lease *l, struct instant now, const struct trust_facts *facts);
+/* As trust_on_verdict(), with the back-off of the lease. Call it after the function above that takes the same response. */
+void lease_on_verdict(struct lease *l, struct instant now, enum trust_verdict verdict, const char *reason, uint64_t retry_after_usec);
 void lease_fix_end(struct lease *l, struct instant now);                                           /* it lives, and its end cannot be moved any more */
 void lease_vault_back(struct lease *l, struct instant now, uint64_t outage_usec); /* Reschedules what is overdue (outage.h). */
 void lease_replaced(struct lease *l, struct instant now, uint64_t grace_usec);                     /* another version is current: g begins (rule 3) */

@@ -516,7 +516,7 @@ void life_on_abandoned(struct life *l)
 
 void life_on_broken(struct life *l)
 {
-        l->current.failing = l->current.broken = true;
+        l->current.failing = true;
         life_wish(l, LIFE_WHY_GONE, 0);
 }
 

@@ -1,0 +1,268 @@
+/* agent/keeper/keeper_verify.c: the requests and responses that show whether a version is still good. */
+#include "agent/keeper/keeper_verify.h"
+
+#include <string.h>
+
+#include "agent/config/config_read.h"
+#include "agent/pki/certificate_file.h"
+#include "agent/pki/certificate_ssh.h"
+#include "common/mem.h"
+#include "common/secret.h"
+
+#define SSH_CA      "config/ca"
+#define CONTENT_MAX ((size_t)64 << 20) /* more than a file and a response can contain */
+
+enum trust_verdict keeper_verify_classify(const struct vault_reply *reply, bool is_token_current)
+{
+        switch (reply->outcome) {
+        case VAULT_OK: return VERDICT_GOOD;
+        case VAULT_UNREACHABLE:
+        case VAULT_UNAVAILABLE:
+        case VAULT_SEALED:
+        case VAULT_THROTTLED: return VERDICT_LATER;
+        case VAULT_FORBIDDEN: return is_token_current ? VERDICT_DENIED : VERDICT_LATER;
+        default: return VERDICT_DENIED;
+        }
+}
+
+void keeper_verify_done(struct keeper_verify *v)
+{
+        v->next_path = mem_free(v->next_path);
+}
+
+static json_t *read_object(const struct secret *text)
+{
+        return json_read(secret_bytes(text), secret_len(text), NULL, 0);
+}
+
+static struct secret *write_object(const json_t *object)
+{
+        cleanup_secret struct secret *text = secret_new(CONTENT_MAX);
+
+        (void)json_write_secret(object, text);
+        return secret_new_from(secret_bytes(text), secret_len(text));
+}
+
+static const char *why_unusable(const struct certificate_offer *offer, struct instant now, float renew_at)
+{
+        struct lease lease;
+        uint64_t due_usec;
+
+        lease_begin(&lease, offer->issued, &offer->grant, 0);
+        lease_set_renew_at(&lease, offer->issued, renew_at);
+        due_usec = lease.replace_wall_usec;
+        lease_end(&lease);
+        if (offer->issued.wall_usec > now.wall_usec)
+                return "it is not valid yet";
+        return due_usec <= now.wall_usec ? "it is due for replacement" : NULL;
+}
+
+const char *keeper_verify_offer(const struct spec *spec, const struct store_found_certificate *found,
+                                struct instant now, float renew_at, struct certificate_offer *ret)
+{
+        cleanup_json json_t *parameters = read_object(spec->parameters), *data = NULL;
+        struct certificate_facts facts;
+        const char *why = certificate_from_file(secret_bytes(found->text), parameters, &data, &facts);
+
+        if (why)
+                return why;
+        *ret = (struct certificate_offer){.grant = {.id = "", .not_after_usec = facts.not_after_usec}, .issued = now};
+        ret->issued.wall_usec = facts.not_before_usec;
+        why = why_unusable(ret, now, renew_at);
+        if (!why)
+                ret->data = write_object(data);
+        return why;
+}
+
+/* The SQLSTATE covers translated messages of PostgreSQL. */
+bool keeper_verify_is_user_dropped(const struct secret *data, const struct vault_reply *reply)
+{
+        cleanup_json json_t *fields = reply->outcome == VAULT_REFUSED ? read_object(data) : NULL;
+        const char *user = json_str(fields, "username"), *named = user && *user ? strstr(reply->error, user) : NULL;
+
+        return named && (strstr(named, "\" does not exist") == named + strlen(user) || strstr(named, "SQLSTATE 42704"));
+}
+
+/* Return: the part of a PKI request's path that follows the mount; NULL if it is no such request. */
+static const char *verb_of(const char *path)
+{
+        static const char *const verbs[] = {"/issuer/", "/issue/", "/sign/", "/sign-verbatim"};
+        const char *verb = NULL;
+
+        for (size_t i = 0; !verb && i < array_len(verbs); i++)
+                verb = strstr(path, verbs[i]);
+        return verb;
+}
+
+/* Return: new: a path in the mount of a request that verb_of() accepts. */
+static char *path_in_mount(const struct spec *spec, const char *prefix, const char *rest)
+{
+        return mem_printf("%.*s/%s%s", (int)(verb_of(spec->path) - spec->path), spec->path, prefix, rest);
+}
+
+bool keeper_verify_is_ssh_ca(const struct spec *certificate, const char *path)
+{
+        cleanup_free char *own = verb_of(certificate->path) ? path_in_mount(certificate, SSH_CA, "") : NULL;
+
+        return own && strcmp(own, path) == 0;
+}
+
+/* Release 0.4.0 marked an adopted certificate with an object, and took its chain from the file, so it is adopted again. */
+void keeper_verify_describe(const struct verify_subject *s, struct trust_facts *facts)
+{
+        cleanup_json json_t *fields = verb_of(s->spec->path) ? read_object(s->data) : NULL;
+
+        facts->has_serial = json_str(fields, "serial_number") && json_str(fields, "certificate");
+        facts->has_issuer = json_str(fields, "issuing_ca") != NULL;
+        facts->has_ssh_ca = json_str(fields, "signed_key") != NULL;
+        if (facts->has_serial && json_is_object(json_object_get(fields, STORE_ADOPTED)))
+                facts->is_from_file = true;
+}
+
+static char *chain_path(const struct spec *spec)
+{
+        const char *path = spec->path, *verb = verb_of(path);
+        const char *after_issuer = strncmp(verb, "/issuer/", 8) == 0 ? strchr(verb + 8, '/') : NULL;
+
+        return after_issuer ? mem_printf("%.*s/json", (int)(after_issuer - path), path)
+                            : path_in_mount(spec, "cert/", "ca_chain");
+}
+
+void keeper_verify_request(const struct keeper_verify *v, const struct verify_subject *s, struct vault_request *ret)
+{
+        cleanup_json json_t *fields = read_object(s->data);
+        enum trust_check check = trust_next(s->trust);
+        cleanup_free char *path = NULL;
+
+        switch (check) {
+        case BY_SERIAL: path = path_in_mount(s->spec, "cert/", json_str(fields, "serial_number")); break;
+        case BY_CHAIN: path = chain_path(s->spec); break;
+        case BY_ISSUERS: path = path_in_mount(s->spec, "issuers/", ""); break;
+        case BY_ISSUER: path = mem_strdup(v->next_path); break;
+        default: path = path_in_mount(s->spec, SSH_CA, ""); break;
+        }
+        (check == BY_ISSUERS ? vault_request_list : vault_request_read)(ret, path);
+}
+
+static struct verify_result bad_if(bool is_bad, const char *reason)
+{
+        return (struct verify_result){.verdict = is_bad ? VERDICT_BAD : VERDICT_GOOD, .reason = reason};
+}
+
+static bool is_revoked(const json_t *response)
+{
+        uint64_t revoked;
+
+        return json_u64(response, "revocation_time", &revoked) && revoked > 0;
+}
+
+/* The list of issuers and the status of a root need no permission. The status of an intermediate CA does. */
+static struct verify_result find_issuer(struct keeper_verify *v, const struct verify_subject *s, const char *pem,
+                                        json_t *issuers)
+{
+        cleanup_free char *error = NULL;
+        struct certificate_facts facts;
+        const char *id;
+        json_t *issuer;
+
+        if (json_object_size(issuers) == 0 || certificate_read(pem, &facts, &error) < 0)
+                return (struct verify_result){.verdict = VERDICT_DENIED};
+        json_object_foreach (issuers, id, issuer) {
+                const char *serial = json_str(issuer, "serial_number");
+
+                if (!serial || !*serial) /* The list cannot show that an issuer is absent. */
+                        return (struct verify_result){.verdict = VERDICT_DENIED};
+                if (strcmp(serial, facts.serial) != 0)
+                        continue;
+                mem_free(v->next_path);
+                v->next_path = certificate_is_root(pem) ? path_in_mount(s->spec, "cert/", serial)
+                                                        : path_in_mount(s->spec, "issuer/", id);
+                return (struct verify_result){.verdict = VERDICT_GOOD};
+        }
+        return bad_if(true, "its issuer was deleted");
+}
+
+/* A serial number proves nothing, because anybody can put one into a certificate of their own. */
+static bool is_vaults(const json_t *fields, const json_t *response)
+{
+        cleanup_json json_t *copy = certificate_blocks(json_str(response, "certificate"));
+
+        return json_array_size(copy) == 1 &&
+               json_equal(json_array_get(copy, 0), json_object_get(fields, "certificate"));
+}
+
+static struct verify_result judge_record(const struct verify_subject *s, const json_t *fields, const json_t *response)
+{
+        if (!json_is_integer(json_object_get(response, "revocation_time")))
+                return (struct verify_result){.verdict = VERDICT_DENIED};
+        if (is_revoked(response))
+                return bad_if(true, "the certificate was revoked");
+        return bad_if(s->trust->is_from_file && !is_vaults(fields, response),
+                      "the certificate differs from Vault's copy");
+}
+
+static json_t *without_roots(const json_t *chain)
+{
+        json_t *rest = json_array();
+
+        for (size_t i = 0; i < json_array_size(chain); i++)
+                if (!certificate_is_root(json_string_value(json_array_get(chain, i))))
+                        json_array_append(rest, json_array_get(chain, i));
+        return rest;
+}
+
+/* Return: new: the chain of an issuer, which is a list, or that of the mount, which is one string. */
+static json_t *chain_in(const json_t *data)
+{
+        const json_t *list = json_object_get(data, "ca_chain");
+        json_t *chain = certificate_blocks(json_is_array(list) ? NULL : json_str(data, "certificate"));
+
+        for (size_t i = 0; i < json_array_size(list); i++) {
+                cleanup_json json_t *blocks = certificate_blocks(json_string_value(json_array_get(list, i)));
+
+                json_array_extend(chain, blocks);
+        }
+        return chain;
+}
+
+/* Replaces the chain in fields by the one in the response, if that issuer signed the certificate. */
+static struct verify_result take_chain(const struct spec *spec, json_t *fields, const json_t *response)
+{
+        cleanup_json json_t *parameters = read_object(spec->parameters), *chain = chain_in(response);
+        cleanup_json json_t *issuer = json_pack("{s:O}", "issuing_ca", json_array_get(chain, 0));
+        const char *key_pem = json_str(fields, "private_key"),
+                   *removal = json_str(parameters, "remove_roots_from_chain");
+        cleanup_secret struct secret *key = key_pem ? secret_new_from(key_pem, strlen(key_pem)) : NULL;
+        cleanup_free char *error = NULL;
+        struct certificate_facts facts;
+        bool removes_roots = false;
+
+        if (!issuer || !key || certificate_check(json_str(fields, "certificate"), key, issuer, &facts, &error) < 0)
+                return (struct verify_result){.verdict = VERDICT_DENIED};
+        if (removal)
+                (void)config_parse_bool(removal, &removes_roots);
+        json_object_update(fields, issuer);
+        json_object_set_new(fields, "ca_chain", removes_roots ? without_roots(chain) : json_incref(chain));
+        json_object_set_new(fields, STORE_ADOPTED, json_true());
+        return (struct verify_result){.verdict = VERDICT_GOOD, .data = write_object(fields)};
+}
+
+struct verify_result keeper_verify_certificate(struct keeper_verify *v, const struct verify_subject *s,
+                                               const struct vault_reply *reply, bool is_token_current)
+{
+        enum trust_verdict verdict = keeper_verify_classify(reply, is_token_current);
+        cleanup_json json_t *fields = read_object(s->data);
+        const char *ca = json_str(reply->data, "public_key");
+
+        switch (verdict == VERDICT_GOOD ? trust_next(s->trust) : BY_NOTHING) {
+        case BY_SERIAL: return judge_record(s, fields, reply->data);
+        case BY_CHAIN: return take_chain(s->spec, fields, reply->data);
+        case BY_ISSUERS:
+                return find_issuer(v, s, json_str(fields, "issuing_ca"), json_object_get(reply->data, "key_info"));
+        case BY_ISSUER: return bad_if(is_revoked(reply->data), "its issuer was revoked");
+        case BY_SSH_CA:
+                return bad_if(ca && certificate_ssh_has_other_ca(json_str(fields, "signed_key"), ca),
+                              "the SSH CA was replaced");
+        default: return (struct verify_result){.verdict = verdict};
+        }
+}

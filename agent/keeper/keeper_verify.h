@@ -1,0 +1,48 @@
+/* agent/keeper/keeper_verify.h: builds the requests that check a version, and turns their responses into verdicts (trust.h). */
+#ifndef AGENT_KEEPER_VERIFY_H
+#define AGENT_KEEPER_VERIFY_H
+
+#include "agent/rules/lease.h"
+#include "agent/store/store.h"
+
+struct keeper_verify {
+        char *next_path; /* Where the list of issuers said to ask about the certificate's issuer; NULL before that. */
+};
+
+struct verify_subject { /* The certificate that is checked. All is borrowed. */
+        const struct spec *spec;
+        const struct secret *data;
+        const struct trust *trust;
+};
+
+struct verify_result {
+        enum trust_verdict verdict;
+        const char *reason;  /* A static string, with VERDICT_BAD. */
+        struct secret *data; /* New, after BY_CHAIN: the certificate with Vault's chain. */
+};
+
+struct certificate_offer {
+        struct secret *data; /* new */
+        struct lease_grant grant;
+        struct instant issued;
+};
+
+void keeper_verify_done(struct keeper_verify *v);
+
+/* Reads the certificate in a template's destination. Return: why it cannot serve the request; NULL if ret is filled. */
+const char *keeper_verify_offer(const struct spec *spec, const struct store_found_certificate *found, struct instant now,
+                                float renew_at, struct certificate_offer *ret);
+void keeper_verify_describe(const struct verify_subject *s, struct trust_facts *facts); /* Adds the facts that are in the data. */
+bool keeper_verify_is_ssh_ca(const struct spec *certificate, const char *path);         /* Is its CA's public key at that path? */
+
+/* Builds the request for trust_next(), which must be a check of a certificate. */
+void keeper_verify_request(const struct keeper_verify *v, const struct verify_subject *s, struct vault_request *ret);
+
+/* Classifies the response to any check, without looking at its data. is_token_current: the request's token is still in use. */
+enum trust_verdict keeper_verify_classify(const struct vault_reply *reply, bool is_token_current);
+struct verify_result keeper_verify_certificate(struct keeper_verify *v, const struct verify_subject *s,
+                                               const struct vault_reply *reply, bool is_token_current);
+/* Does this response to a renewal report that the database user in data no longer exists? */
+bool keeper_verify_is_user_dropped(const struct secret *data, const struct vault_reply *reply);
+
+#endif

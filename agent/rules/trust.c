@@ -1,0 +1,187 @@
+/* agent/rules/trust.c: decides how a version is checked, and who may use it until then (LEASES.md, rule 10). */
+#include "agent/rules/trust.h"
+
+#include "agent/rules/instant.h"
+
+#define DELAY_USEC         (2 * USEC_PER_SEC) /* so that a revoked certificate does not return to its file */
+#define TRIES_MAX          12
+#define WITHHELD_TRIES_MAX 3
+
+static void plan(struct trust *t, enum trust_check check)
+{
+        t->check = check;
+        t->due_usec = 0;
+        t->failures = 0;
+        t->state = TRUST_PENDING;
+        if (check != BY_NOTHING)
+                return;
+        t->state = t->has_gap ? TRUST_UNCHECKABLE : TRUST_GOOD;
+        t->is_withheld = t->is_delayed = t->is_from_file = false;
+}
+
+static void stop(struct trust *t, enum trust_state state, const char *reason)
+{
+        t->state = state;
+        t->reason = reason;
+        t->is_delayed = false;
+}
+
+static enum trust_check first_check(const struct trust_facts *f)
+{
+        if (f->kind == KIND_CERTIFICATE && f->has_serial)
+                return BY_SERIAL;
+        if (f->kind == KIND_CERTIFICATE) /* Vault keeps no record of an SSH certificate. */
+                return f->has_ssh_ca ? BY_SSH_CA : BY_NOTHING;
+        if (f->has_lease)
+                return f->is_renewable ? BY_RENEWAL : BY_LOOKUP;
+        if (f->kind != KIND_STATIC)
+                return BY_NOTHING;
+        /* Vault cannot be asked whether a secret ID was used up. A restart of Vault Agent gets a new one. */
+        if (f->is_created)
+                return f->must_confirm || (f->is_compat && f->expires) ? BY_REPLACEMENT : BY_NOTHING;
+        return BY_READ;
+}
+
+void trust_begin(struct trust *t, const struct trust_facts *facts, uint64_t now_usec)
+{
+        *t = (struct trust){.since_usec = now_usec,
+                            .first_check = first_check(facts),
+                            .is_saved = facts->is_saved,
+                            .is_from_file = facts->is_from_file,
+                            .has_issuer = facts->has_issuer};
+        if (!facts->is_saved && !facts->is_from_file)
+                return;
+        t->state = t->first_check == BY_NOTHING ? TRUST_UNCHECKABLE : TRUST_PENDING;
+        t->check = t->first_check;
+        t->is_withheld = facts->must_confirm || facts->is_from_file;
+        t->is_delayed = facts->is_implicit && t->check == BY_SERIAL;
+        if (t->check == BY_NOTHING || (t->is_withheld && t->check == BY_SSH_CA))
+                stop(t, TRUST_UNCHECKABLE, "Vault cannot be asked about it");
+        trust_review(t, facts);
+}
+
+void trust_end(struct trust *t)
+{
+        *t = (struct trust){.since_usec = t->since_usec};
+}
+
+/* Only a full renewal makes a saved lease as good as a new one. Any other may be nearly over, or good for a single use. */
+static const char *why_unconfirmable(const struct trust_facts *f)
+{
+        if (f->has_other_parameters)
+                return "its path or parameters have changed";
+        if (f->has_other_identity)
+                return "it was fetched by another identity";
+        if (f->has_other_token)
+                return "its lease belongs to an earlier token";
+        if (!f->has_lease || f->kind == KIND_CERTIFICATE)
+                return NULL;
+        if (f->is_one_shot && f->is_compat)
+                return "each one-shot run of `leasekeeperd agent` gets a lease of its own";
+        return f->is_extendable ? NULL : "its lease cannot be renewed";
+}
+
+/* The paths of a certificate's checks come from the configuration, so they say nothing about one for other parameters. */
+void trust_review(struct trust *t, const struct trust_facts *facts)
+{
+        const char *reason = why_unconfirmable(facts);
+
+        if (t->state == TRUST_BROKEN || !reason)
+                return;
+        if (t->is_withheld || (facts->has_other_parameters && trust_next(t) >= BY_SERIAL))
+                stop(t, TRUST_UNCHECKABLE, reason);
+}
+
+enum trust_check trust_next(const struct trust *t)
+{
+        return t->state == TRUST_PENDING ? t->check : BY_NOTHING;
+}
+
+uint64_t trust_due_usec(const struct trust *t)
+{
+        return trust_next(t) >= BY_RENEWAL ? t->due_usec : USEC_NEVER;
+}
+
+uint64_t trust_usable_at(const struct trust *t, enum trust_reader reader)
+{
+        if (t->is_withheld)
+                return USEC_NEVER;
+        if (reader == READER_PROXY)
+                return t->state == TRUST_BROKEN ? USEC_NEVER : 0;
+        return t->is_delayed ? usec_add(t->since_usec, DELAY_USEC) : 0;
+}
+
+bool trust_is_given_up(const struct trust *t)
+{
+        return t->is_withheld && t->state != TRUST_PENDING;
+}
+
+static enum trust_check next_check(const struct trust *t)
+{
+        if (t->check == BY_SERIAL && t->is_from_file)
+                return BY_CHAIN;
+        if (t->check == BY_SERIAL && t->has_issuer)
+                return BY_ISSUERS;
+        return t->check == BY_ISSUERS ? BY_ISSUER : BY_NOTHING;
+}
+
+/* Many policies deny the checks of a CA, so even a withheld certificate passes without them. */
+static void on_denied(struct trust *t)
+{
+        if (t->check == BY_RENEWAL) {
+                plan(t, BY_LOOKUP);
+        } else if (t->is_withheld && t->check == BY_LOOKUP) {
+                stop(t, TRUST_UNCHECKABLE, "its lease cannot be looked up");
+        } else if (t->is_withheld && t->check == BY_SERIAL) {
+                stop(t, TRUST_UNCHECKABLE, "Vault did not confirm the certificate");
+        } else if (t->check == BY_CHAIN) {
+                stop(t, TRUST_UNCHECKABLE, "Vault did not supply the chain of its issuer");
+        } else {
+                t->has_gap = true;
+                plan(t, t->check == BY_SERIAL ? next_check(t) : BY_NOTHING);
+        }
+}
+
+/* The tries are bounded, because a gateway may always fail one path. During an outage, nothing is sent and nothing counts. */
+void trust_on_verdict(struct trust *t, enum trust_verdict verdict, const char *reason, uint64_t retry_usec)
+{
+        if (verdict == VERDICT_BAD) {
+                stop(t, TRUST_BROKEN, reason);
+        } else if (t->state != TRUST_PENDING) {
+                return;
+        } else if (verdict == VERDICT_GOOD) {
+                plan(t, next_check(t));
+        } else if (verdict == VERDICT_LATER && t->failures + 1 < (t->is_withheld ? WITHHELD_TRIES_MAX : TRIES_MAX)) {
+                t->failures++;
+                t->due_usec = retry_usec;
+        } else {
+                on_denied(t);
+        }
+}
+
+static void check_again(struct trust *t)
+{
+        t->has_gap = false;
+        plan(t, t->first_check);
+}
+
+/* A lease needs no repetition, because it has regular lookups, and a login replaces it. */
+void trust_on_login(struct trust *t)
+{
+        t->failures = 0;
+        if (t->state == TRUST_UNCHECKABLE && t->has_gap && !t->is_withheld && t->first_check >= BY_SERIAL)
+                check_again(t);
+}
+
+void trust_on_vault_back(struct trust *t, uint64_t now_usec, uint64_t resume_usec)
+{
+        trust_on_login(t);
+        if (t->due_usec > 0 && t->due_usec <= now_usec)
+                t->due_usec = resume_usec;
+}
+
+void trust_on_new_ssh_ca(struct trust *t)
+{
+        if (t->first_check == BY_SSH_CA && t->state != TRUST_BROKEN && !t->is_withheld)
+                check_again(t);
+}
