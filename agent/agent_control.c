@@ -238,7 +238,7 @@ void agent_control_set(struct agent *a)
                 .trouble = keepers_trouble,
                 .leases = keepers_leases,
                 .reread = keepers_reread,
-                .refetch_saved = keepers_refetch_saved,
+                .await = keepers_await,
                 .refuses = on_refuses,
                 .unsaved = agent_on_unsaved,
                 .give_up = on_give_up,

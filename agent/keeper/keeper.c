@@ -98,6 +98,7 @@ __attribute__((format(printf, 2, 3))) static void fail(struct keeper *k, const c
         first = !k->error;
         mem_free(k->error);
         k->error = mem_strdup(text);
+        trust_on_fetch_failed(&k->life.current.trust);
         if (first && k->secret)
                 store_tell_failing(k->all->ctx.store, k->secret);
 }
@@ -569,7 +570,7 @@ static void stage(struct keeper *k, const struct store_version *v, enum source_o
         *k->unpublished = *v;
         subject = certificate_of(k);
         facts = facts_of(k);
-        facts.is_saved = source == FROM_STATE;
+        facts.is_from_state = source == FROM_STATE;
         facts.is_from_file = source == FROM_FILE;
         if (k->life.kind == KIND_CERTIFICATE && !v->made_for)
                 keeper_verify_describe(&subject, &facts);
@@ -588,15 +589,16 @@ static void review_trust(struct keeper *k)
         trust_review(&k->life.current.trust, &facts);
 }
 
-/* Before each step: gives up a version that Vault cannot vouch for, so that a new one is fetched. */
+/* Before each step: notifies the templates whose wait is over, and gives up a version that Vault cannot vouch for. */
 static void follow_trust(struct keeper *k)
 {
         assume_identity(k);
         if (!keeper_trust(k)->is_withheld && k->life.in_flight != LIFE_MINT && is_foreign(k))
                 life_wish(&k->life, LIFE_WHY_TOKEN, 0);
-        if (k->secret && k->life.has_current && k->life.in_flight != LIFE_MINT &&
-            store_dependents(k->secret)->unfit == k->life.current.number)
-                life_wish(&k->life, LIFE_WHY_ROTATE, 0);
+        if (trust_wake_usec(keeper_trust(k)) <= clock_boottime_usec()) {
+                trust_on_woken(&k->life.current.trust);
+                store_tell_usable(k->all->ctx.store, k->secret);
+        }
         review_trust(k);
         if (trust_is_given_up(keeper_trust(k)) && k->life.in_flight == LIFE_WAIT)
                 give_up_saved(k);
@@ -1045,8 +1047,6 @@ static void take_same(struct keeper *k, const struct source_content *c)
         take_lifetime(k, c);
         secret_free(c->data);
         take_metadata(k, c->envelope);
-        if (k->is_awaited)
-                store_tell_usable(k->all->ctx.store, k->secret);
         if (note_identity(k))
                 keeper_save(k);
 }
@@ -1144,7 +1144,6 @@ static void on_fetched(struct keeper *k, const struct vault_reply *reply)
                             "processing Vault's response");
                 break;
         }
-        k->is_awaited = k->is_awaited && keeper_trust(k)->is_saved;
         mem_free(r.error);
         settle_invalidation(k, r.outcome);
         if (k->life.kind == KIND_STATIC && !k->fetch.tries_config) /* Otherwise the settings are read next. */
@@ -1404,14 +1403,15 @@ static void save_wish(struct keeper *k)
 
 static void wait_for(struct keeper *k, const struct life_action *action, struct instant now)
 {
+        uint64_t readers_usec = usec_min(publish_usec(k), trust_wake_usec(keeper_trust(k)));
+
         publish_expiry(k);
         save_wish(k);
         tell_wait(k, action, now);
         if (k->life.away)
                 vault_link_secret_urgent_at(k->all->ctx.link, life_urgent_usec(&k->life, now));
         loop_timer_at(k->timer,
-                      is_unused(k) ? 0
-                                   : usec_min(usec_min(action->at_usec, publish_usec(k)), next_release_usec(k, now)));
+                      is_unused(k) ? 0 : usec_min(usec_min(action->at_usec, readers_usec), next_release_usec(k, now)));
 }
 
 static void finish_if_done(struct keeper *k)

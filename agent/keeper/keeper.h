@@ -61,7 +61,6 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
         uint8_t refusals;         /* consecutive reads that Vault denied */
         bool kind_known;          /* a response has shown the kind of what is configured */
         bool said_budget;         /* the wait for the budget was logged */
-        bool is_awaited;          /* A template waits for the next fetch. */
         bool in_template;         /* a template has asked for it */
         bool is_named;            /* A template has asked for it since the configuration was last loaded. */
 };

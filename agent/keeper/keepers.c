@@ -387,21 +387,32 @@ void keepers_wake(struct keepers *all, const char *name)
                         wake(k);
 }
 
+static void request_replacement(struct keeper *k, const char *what)
+{
+        if (k->life.in_flight == LIFE_MINT || k->life.wish != LIFE_WHY_NONE)
+                return;
+        log_info("%s: replacing %s", k->name, what);
+        life_wish(&k->life, LIFE_WHY_ROTATE, 0);
+}
+
 /* Every start repeats the plain reads anyway, so they are only waited for. */
-bool keepers_refetch_saved(struct store_secret *s)
+bool keepers_await(struct store_secret *s, enum store_need need)
 {
         struct keeper *k = store_tag(s);
+        bool must_wait = true;
 
-        if (!keeper_trust(k)->is_saved)
+        if (need == STORE_NEEDS_FRESH && !keeper_trust(k)->is_from_state)
                 return false;
-        if ((life_mints(&k->life) || k->life.config.writes) && k->life.in_flight != LIFE_MINT &&
-            k->life.wish == LIFE_WHY_NONE) {
-                log_info("%s: replacing the saved version, because the destination of a template is missing", k->name);
-                life_wish(&k->life, LIFE_WHY_ROTATE, 0);
-                wake(k);
-        }
-        k->is_awaited = !k->error;
-        return k->is_awaited;
+        if (need == STORE_NEEDS_RESPONSE)
+                request_replacement(k,
+                                    "the certificate that was adopted from a file, because a template uses `secret`, "
+                                    "which returns Vault's whole response");
+        else if (life_mints(&k->life) || k->life.config.writes)
+                request_replacement(k, "the saved version, because the destination of a template is missing");
+        if (need == STORE_NEEDS_FRESH)
+                must_wait = trust_await(&k->life.current.trust, READER_MISSING_FILE, clock_boottime_usec());
+        wake(k);
+        return must_wait;
 }
 
 bool keepers_await_confirmation(const struct keepers *all)

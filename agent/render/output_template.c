@@ -112,16 +112,6 @@ static void write_up(struct metric_rows *rows, void *arg)
                 metric_row(rows, g->items[i]->delivery.state == DELIVERY_WRITTEN, target_name(g->items[i]));
 }
 
-static void on_fallback(void *arg)
-{
-        struct renders *all = arg;
-
-        all->fallback = loop_timer_free(all->fallback);
-        for (size_t i = 0; i < all->group->len; i++)
-                if (render_at(all, i)->wants_fresh && render_at(all, i)->missing > 0)
-                        target_changed(all->group->items[i], 0, 0);
-}
-
 /* Every template runs at once, so that it has asked for its saved secrets before the rest of the state counts as unused. */
 static int start(const struct output_context *ctx, void **ret_self)
 {
@@ -132,8 +122,6 @@ static int start(const struct output_context *ctx, void **ret_self)
         all->swept = json_object();
         all->judge = loop_timer_new(ctx->loop, render_on_judge, all);
         all->patience = loop_timer_new(ctx->loop, on_patience, all);
-        all->fallback = loop_timer_new(ctx->loop, on_fallback, all);
-        loop_timer_in(all->fallback, PATIENCE_USEC);
         all->child = child_new(all, ctx->config);
         configure(all, ctx->config);
         metrics_add_rows(ctx->metrics, METRIC_GAUGE, "leasekeeper_template_up",
@@ -249,7 +237,6 @@ static void stop(void *self)
         json_decref(all->swept);
         loop_timer_free(all->judge);
         loop_timer_free(all->patience);
-        loop_timer_free(all->fallback);
         mem_free(all);
 }
 

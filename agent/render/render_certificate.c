@@ -69,28 +69,22 @@ void render_offer_certificate(const struct render *r, struct store_secret *s)
                 store_control(r->target.group->all->ctx.store, &arg)->adopt_certificate(s, &found);
 }
 
-bool render_awaits(const struct render *r, struct store_secret *s)
+static bool await(const struct render *r, struct store_secret *s, enum store_need need)
 {
         void *arg;
 
-        return r->wants_fresh && store_control(r->target.group->all->ctx.store, &arg)->refetch_saved(s) &&
-               renders_of(&r->target)->fallback;
+        return store_control(r->target.group->all->ctx.store, &arg)->await(s, need);
+}
+
+bool render_awaits(const struct render *r, struct store_secret *s)
+{
+        return r->wants_fresh && await(r, s, STORE_NEEDS_FRESH);
 }
 
 bool render_refuses_adopted(const struct render *r, struct store_secret *s)
 {
         const struct store_version *v = store_usable(s);
 
-        if (!v || v->request_id || store_kind(s) != KIND_CERTIFICATE ||
-            !strstr(secret_bytes(v->data), "\"" STORE_ADOPTED "\":"))
-                return false;
-        if (store_dependents(s)->unfit != v->number) {
-                log_info("%s: replacing the certificate that was adopted from a file, for template %s: the template "
-                         "uses "
-                         "`secret`, which returns Vault's whole response",
-                         store_name(s), r->cfg->destination);
-                store_dependents(s)->unfit = v->number;
-                store_wake(r->target.group->all->ctx.store, store_name(s));
-        }
-        return true;
+        return v && !v->request_id && store_kind(s) == KIND_CERTIFICATE &&
+               strstr(secret_bytes(v->data), "\"" STORE_ADOPTED "\":") && await(r, s, STORE_NEEDS_RESPONSE);
 }

@@ -4,6 +4,7 @@
 #include "agent/rules/instant.h"
 
 #define DELAY_USEC         (2 * USEC_PER_SEC) /* so that a revoked certificate does not return to its file */
+#define FETCH_WAIT_USEC    (5 * USEC_PER_SEC)
 #define TRIES_MAX          12
 #define WITHHELD_TRIES_MAX 3
 
@@ -46,10 +47,10 @@ void trust_begin(struct trust *t, const struct trust_facts *facts, uint64_t now_
 {
         *t = (struct trust){.since_usec = now_usec,
                             .first_check = first_check(facts),
-                            .is_saved = facts->is_saved,
+                            .is_from_state = facts->is_from_state,
                             .is_from_file = facts->is_from_file,
                             .has_issuer = facts->has_issuer};
-        if (!facts->is_saved && !facts->is_from_file)
+        if (!facts->is_from_state && !facts->is_from_file)
                 return;
         t->state = t->first_check == BY_NOTHING ? TRUST_UNCHECKABLE : TRUST_PENDING;
         t->check = t->first_check;
@@ -62,7 +63,7 @@ void trust_begin(struct trust *t, const struct trust_facts *facts, uint64_t now_
 
 void trust_end(struct trust *t)
 {
-        *t = (struct trust){.since_usec = t->since_usec};
+        *t = (struct trust){.since_usec = t->since_usec, .is_awaited = t->is_awaited};
 }
 
 /* Only a full renewal makes a saved lease as good as a new one. Any other may be nearly over, or good for a single use. */
@@ -102,18 +103,50 @@ uint64_t trust_due_usec(const struct trust *t)
         return trust_next(t) >= BY_RENEWAL ? t->due_usec : USEC_NEVER;
 }
 
+/* A saved version is better than none, so the wait for a newer one is short. */
+static uint64_t fetch_wait_usec(const struct trust *t)
+{
+        return t->is_from_state && !t->has_failed ? usec_add(t->since_usec, FETCH_WAIT_USEC) : 0;
+}
+
 uint64_t trust_usable_at(const struct trust *t, enum trust_reader reader)
 {
         if (t->is_withheld)
                 return USEC_NEVER;
         if (reader == READER_PROXY)
                 return t->state == TRUST_BROKEN ? USEC_NEVER : 0;
+        if (reader == READER_MISSING_FILE)
+                return fetch_wait_usec(t);
         return t->is_delayed ? usec_add(t->since_usec, DELAY_USEC) : 0;
 }
 
 bool trust_is_given_up(const struct trust *t)
 {
         return t->is_withheld && t->state != TRUST_PENDING;
+}
+
+bool trust_await(struct trust *t, enum trust_reader reader, uint64_t now_usec)
+{
+        uint64_t at_usec = trust_usable_at(t, reader);
+
+        if (at_usec > now_usec && at_usec != USEC_NEVER)
+                t->is_awaited = true;
+        return at_usec > now_usec;
+}
+
+uint64_t trust_wake_usec(const struct trust *t)
+{
+        return t->is_awaited ? fetch_wait_usec(t) : USEC_NEVER;
+}
+
+void trust_on_woken(struct trust *t)
+{
+        t->is_awaited = false;
+}
+
+void trust_on_fetch_failed(struct trust *t)
+{
+        t->has_failed = true;
 }
 
 static enum trust_check next_check(const struct trust *t)

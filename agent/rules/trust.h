@@ -39,13 +39,14 @@ enum trust_verdict {
 
 enum trust_reader {
         READER_STORE, /* The socket, file blocks, templates and exec all get a version when the store has it. */
+        READER_MISSING_FILE, /* A template whose destination was deleted to get new secrets. */
         READER_PROXY,
 };
 
 struct trust_facts {
         enum secret_kind kind;
-        bool is_saved;     /* An earlier run fetched it. */
-        bool is_from_file; /* It is a certificate from a template's destination. */
+        bool is_from_state; /* An earlier run fetched it. */
+        bool is_from_file;  /* It is a certificate from a template's destination. */
         bool has_lease, is_renewable, is_extendable;
         bool is_created; /* Each fetch creates or writes something, unlike a plain read. */
         bool expires;
@@ -64,10 +65,12 @@ struct trust {
         enum trust_check check : 8;
         enum trust_check first_check : 8; /* A repetition of a certificate's checks begins here. */
         uint8_t failures;                 /* Consecutive LATER verdicts. */
-        bool is_saved : 1, is_from_file : 1, has_issuer : 1;
+        bool is_from_state : 1, is_from_file : 1, has_issuer : 1;
         bool is_withheld : 1; /* No reader gets the version until Vault has confirmed it. */
         bool is_delayed : 1;  /* Templates wait a moment for the checks. */
         bool has_gap : 1;     /* One of the checks gave no result. */
+        bool is_awaited : 1;  /* A template waits for the next fetch, and must be notified when that wait ends. */
+        bool has_failed : 1;  /* That fetch has failed. */
 };
 
 void trust_begin(struct trust *t, const struct trust_facts *facts, uint64_t now_usec);
@@ -80,6 +83,11 @@ uint64_t trust_due_usec(const struct trust *t); /* When that check needs a reque
 /* Return: from when the reader may use the version; USEC_NEVER if another event must happen first. */
 uint64_t trust_usable_at(const struct trust *t, enum trust_reader reader);
 bool trust_is_given_up(const struct trust *t); /* No reader has the version, and none will get it. */
+
+bool trust_await(struct trust *t, enum trust_reader reader, uint64_t now_usec); /* Return: must that reader wait? */
+uint64_t trust_wake_usec(const struct trust *t); /* When to notify the waiting readers and call trust_on_woken(); or USEC_NEVER. */
+void trust_on_woken(struct trust *t);
+void trust_on_fetch_failed(struct trust *t);
 
 /* BAD needs a reason, and may come in any state. LATER needs retry_usec, and counts as DENIED if it comes too often. */
 void trust_on_verdict(struct trust *t, enum trust_verdict verdict, const char *reason, uint64_t retry_usec);

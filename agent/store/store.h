@@ -62,7 +62,6 @@ struct store_dependents { /* The outputs that use a secret; agent/output/depende
         TAILQ_HEAD(dependency_list, dependency) list;
         unsigned required; /* how many of them the agent's readiness depends on */
         float renew_at;    /* the lowest that a template among them sets; 0: none does */
-        uint64_t unfit;    /* the number of an adopted certificate that lacks what one of them needs; 0: none */
 };
 
 #define STORE_ADOPTED "leasekeeper:adopted" /* A field of an adopted certificate's data. It is true once Vault has vouched for all of it. */
@@ -146,6 +145,11 @@ enum store_rejection {
         STORE_DENIED,   /* The server refused the login. */
 };
 
+enum store_need { /* Why a template cannot use the current version of a secret. */
+        STORE_NEEDS_FRESH,    /* Its destination is missing, so it wants a version that this run has fetched. */
+        STORE_NEEDS_RESPONSE, /* The version is an adopted certificate, which lacks the rest of Vault's response. */
+};
+
 struct store_control {
         /* A reader, named or not, was given the current version for the first time; called before it has it. */
         void (*given)(struct store_secret *s, void *arg);
@@ -173,8 +177,8 @@ struct store_control {
         const char *(*trouble)(const struct store_secret *s, unsigned *ret_tries);
         json_t *(*leases)(const struct store_secret *s); /* new: the snapshot of its current and replaced leases */
         void (*reread)(struct store_secret *s, uint64_t at_usec); /* A template cannot use its content: read it by then, if free. */
-        /* Replaces a version that an earlier run created. Return: is a new version on its way, without a failure so far? */
-        bool (*refetch_saved)(struct store_secret *s);
+        /* Requests what a template needs. Return: must the template wait? The store notifies it when that ends. */
+        bool (*await)(struct store_secret *s, enum store_need need);
         bool (*refuses)(const void *bytes, size_t len, void *arg); /* Do bytes from this host contain a token of the agent? */
         void (*unsaved)(int error, void *arg);                     /* An output's record could not be saved. */
         void (*give_up)(const char *why, void *arg); /* the process ends with 1: the configuration wants it so */
