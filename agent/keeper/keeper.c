@@ -98,7 +98,6 @@ __attribute__((format(printf, 2, 3))) static void fail(struct keeper *k, const c
         first = !k->error;
         mem_free(k->error);
         k->error = mem_strdup(text);
-        trust_on_fetch_failed(&k->life.current.trust);
         if (first && k->secret)
                 store_tell_failing(k->all->ctx.store, k->secret);
 }
@@ -930,11 +929,12 @@ static void mint_failed(struct keeper *k, const struct vault_reply *reply, const
                 life_on_mint_turned_away(&k->life, keeper_now(), reply->retry_after_usec);
         else
                 life_on_mint_failed(&k->life, keeper_now(), reply->outcome, reply->retry_after_usec);
-        if (reply->outcome == VAULT_FORBIDDEN && k->request.token != auth_token(k->all->ctx.auth))
+        if (reply->outcome == VAULT_FORBIDDEN && !is_token_current(k))
                 keeper_retry_now(k); /* The refusal of a replaced token says nothing about the path. */
-        if (reply->outcome == VAULT_FORBIDDEN &&
-            (k->request.token != auth_token(k->all->ctx.auth) || auth_is_relogging_in(k->all->ctx.auth)))
+        if (reply->outcome == VAULT_FORBIDDEN && (!is_token_current(k) || auth_is_relogging_in(k->all->ctx.auth)))
                 backoff_reset(&k->life.mint_backoff); /* It must not count towards num_retries either. */
+        else
+                trust_on_fetch_failed(&k->life.current.trust);
         report_failure(k, what, reply, k->life.mint_retry_usec);
 }
 
@@ -1297,6 +1297,7 @@ static void apply_response(struct keeper *k, const struct vault_reply *reply)
                 on_denied(k);
         if (reply->asked_usec == 0) { /* Vault became unreachable while the request was queued. */
                 life_on_unsent(&k->life, keeper_now());
+                trust_on_fetch_failed(&k->life.current.trust);
                 fail(k, "the request could not be sent to Vault: %s", reply->error);
                 return;
         }
