@@ -45,8 +45,7 @@ void render_on_secret(struct dependency *d, enum store_change change)
         }
         if (change == STORE_FAILING) /* Commands no longer wait for this template. */
                 loop_timer_in(renders_of(d->target)->patience, 0);
-        if (change == STORE_NEW || change == STORE_METADATA || change == STORE_LOST ||
-            (change == STORE_FAILING && r->wants_fresh && store_usable(d->secret)))
+        if (change == STORE_NEW || change == STORE_METADATA || change == STORE_LOST)
                 on_input(r);
 }
 

@@ -26,7 +26,6 @@ struct renders {
         struct target_group *group;
         const struct renders_config *config;
         struct loop_timer *judge, *patience;
-        struct loop_timer *fallback; /* Templates that want fresh secrets wait until it fires; NULL afterwards. */
         struct child *child;
         json_t *swept;          /* for place_sweep() */
         uint64_t patience_usec; /* CLOCK_BOOTTIME: after a start or reload, actions wait until then for all files */

@@ -302,6 +302,82 @@ static void use_references(void)
         //@ assert \dangling(&t);
 }
 
+/* --- trust --- */
+
+static struct trust any_trust(void)
+{
+        return (struct trust){
+                .since_usec = any_usec(),
+                .due_usec = any_usec(),
+                .state = any_int(TRUST_GOOD, TRUST_BROKEN),
+                .check = any_int(BY_NOTHING, BY_SSH_CA),
+                .first_check = any_int(BY_NOTHING, BY_SSH_CA),
+                .failures = any_int(0, UINT8_MAX),
+                .is_from_state = any_flag(),
+                .is_from_file = any_flag(),
+                .has_issuer = any_flag(),
+                .is_withheld = any_flag(),
+                .is_delayed = any_flag(),
+                .has_gap = any_flag(),
+                .is_awaited = any_flag(),
+                .has_failed = any_flag(),
+        };
+}
+
+static struct trust_facts any_facts(void)
+{
+        return (struct trust_facts){
+                .kind = any_int(KIND_STATIC, KIND_CERTIFICATE),
+                .is_from_state = any_flag(),
+                .is_from_file = any_flag(),
+                .has_lease = any_flag(),
+                .is_renewable = any_flag(),
+                .is_extendable = any_flag(),
+                .is_created = any_flag(),
+                .expires = any_flag(),
+                .has_serial = any_flag(),
+                .has_issuer = any_flag(),
+                .has_ssh_ca = any_flag(),
+                .has_other_parameters = any_flag(),
+                .has_other_identity = any_flag(),
+                .has_other_token = any_flag(),
+                .is_implicit = any_flag(),
+                .is_compat = any_flag(),
+                .is_one_shot = any_flag(),
+                .must_confirm = any_flag(),
+        };
+}
+
+/* The entry point of the proof "trust". */
+void use_trust(void)
+{
+        struct trust t = any_trust();
+        struct trust_facts facts = any_facts();
+        struct lease l = {
+                .trust = any_trust(), .backoff = any_backoff(), .verify_usec = any_usec(), .movable = any_flag()};
+        enum trust_reader reader = any_int(READER_STORE, READER_PROXY);
+        enum trust_verdict verdict = any_int(VERDICT_GOOD, VERDICT_LATER);
+
+        switch (any_int(0, 15)) {
+        case 0: trust_begin(&t, &facts, any_usec()); break;
+        case 1: trust_end(&t); break;
+        case 2: trust_review(&t, &facts); break;
+        case 3: (void)(trust_next(&t) && trust_due_usec(&t)); break;
+        case 4: trust_usable_at(&t, reader); break;
+        case 5: trust_is_given_up(&t); break;
+        case 6: trust_await(&t, reader, any_usec()); break;
+        case 7: trust_wake_usec(&t); break;
+        case 8: trust_on_woken(&t); break;
+        case 9: trust_on_fetch_failed(&t); break;
+        case 10: trust_on_verdict(&t, verdict, "reason", any_usec()); break;
+        case 11: trust_on_login(&t); break;
+        case 12: trust_on_vault_back(&t, any_usec(), any_usec()); break;
+        case 13: trust_on_new_ssh_ca(&t); break;
+        case 14: lease_begin_trust(&l, any_instant(), &facts); break;
+        default: lease_on_verdict(&l, any_instant(), verdict, "reason", any_usec()); break;
+        }
+}
+
 /* --- a secret's life --- */
 
 static struct lease any_lease(struct token *t)
@@ -322,7 +398,7 @@ static struct lease any_lease(struct token *t)
                 .verify_every_usec = any_usec(),
                 .backoff = any_backoff(),
                 .renewable = any_flag(),
-                .unconfirmed = any_flag(),
+                .trust = any_trust(),
                 .movable = any_flag(),
                 .failing = any_flag(),
                 .doubtful = any_flag(),

@@ -8,7 +8,7 @@ set -eu
 cd "$(dirname "$0")/../../.."
 mkdir -p build/proof
 
-PROOFS="vault 4 3 2 1 0 session delivery" # the slowest first
+PROOFS="vault 4 3 2 1 0 session trust delivery" # the slowest first
 
 # unreached LOG SOURCE...: names the functions of these files in which Eva did not reach every statement.
 unreached() {
@@ -50,12 +50,17 @@ vault)
         prove "rules-$1" "agent/rules, $1 replaced versions" -cpp-extra-args="-DREPLACED=$1" -eva-domains octagon -eva-slevel 40 \
                 -eva-auto-loop-unroll 8 -eva-slevel-function lease_to_evict:1000 -eva-split-return-function lease_to_evict:0:1:2:3 \
                 tests/verify/proof/rules.c agent/rules/bucket.c agent/rules/kind.c agent/rules/lease.c \
-                agent/rules/life*.c agent/rules/revocation.c agent/rules/token.c common/backoff.c
+                agent/rules/life*.c agent/rules/revocation.c agent/rules/token.c agent/rules/trust.c common/backoff.c
         ;;
 session)
         reach_all=agent/rules/session.c
         prove session "agent/rules, session" -main use_session -cpp-extra-args=-DREPLACED=0 -eva-domains octagon -eva-slevel 10 \
                 tests/verify/proof/rules.c agent/rules/session.c agent/rules/token.c common/backoff.c
+        ;;
+trust)
+        reach_all=agent/rules/trust.c
+        prove trust "agent/rules, trust" -main use_trust -cpp-extra-args=-DREPLACED=0 -eva-slevel 10 \
+                tests/verify/proof/rules.c agent/rules/trust.c agent/rules/lease.c common/backoff.c
         ;;
 delivery)
         reach_all="agent/rules/delivery.c agent/rules/snapshot.c"
