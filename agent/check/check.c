@@ -61,7 +61,7 @@ static void compare_directory(struct check_row *row, const struct config_output 
 static void check_file(struct check *c, const struct config_secret *cfg, const struct config_output *o)
 {
         struct check_row *row = check_row_new(&c->report, "%s", o->path);
-        const struct format_settings settings = {o->field, o->password_file};
+        const struct format_settings settings = {o->field, o->password_file, o->alias};
         const struct fs_owner owner = {o->uid, o->gid, o->mode};
         const struct secret *data = data_of(c, cfg, row);
         cleanup_free char *error = NULL;

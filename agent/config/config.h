@@ -80,7 +80,7 @@ struct config_allow { /* all that is set must hold */
 struct config_output {
         char *path;
         const struct format *format;
-        char *field, *password_file; /* of the formats that take them; NULL: not given */
+        char *field, *password_file, *alias; /* of the formats that take them; NULL: not given */
         uid_t uid; /* (uid_t)-1: leave */
         gid_t gid; /* (gid_t)-1: leave */
         mode_t mode;

@@ -15,6 +15,7 @@ static void secret_done(struct config_secret *s)
                 mem_free(s->outputs[i].path);
                 mem_free(s->outputs[i].field);
                 mem_free(s->outputs[i].password_file);
+                mem_free(s->outputs[i].alias);
                 mem_free(s->outputs[i].where);
         }
         mem_free(s->outputs);

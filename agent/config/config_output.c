@@ -42,6 +42,7 @@ static const struct config_key file_keys[] = {
         {"in_place", CONFIG_KEY_BUILT, config_read_bool, AT(in_place), NULL},
         {"field", CONFIG_KEY_BUILT, config_read_string, AT(field), NULL},
         {"password_file", CONFIG_KEY_BUILT, config_read_string, AT(password_file), NULL},
+        {"alias", CONFIG_KEY_BUILT, config_read_string, AT(alias), NULL},
 };
 static const struct config_schema file_schema = {file_keys, array_len(file_keys)};
 
@@ -161,6 +162,8 @@ static void check_format(struct config_reader *r, const struct hcl_node *body, c
                 config_error(r, body, "%s: format \"%s\" %s", title, f->name, misfit);
         check_setting(r, body, title, "field", o->field, f->takes_field, f);
         check_setting(r, body, title, "password_file", o->password_file, f->takes_password_file, f);
+        if (!f->takes_alias)
+                check_setting(r, body, title, "alias", o->alias, false, f);
         config_check_key_access(r, body, "password_file", o->password_file);
         if (o->password_file && f->takes_password_file &&
             config_check_path(r, o->where, "password_file", o->password_file) && r->depth == CONFIG_FULL)

@@ -25,6 +25,7 @@ struct formatted { /* one file without a name, or those of a directory */
 struct format_settings { /* keys of a file block that few formats have; borrowed, NULL: not given */
         const char *field;         /* the member that is written alone */
         const char *password_file; /* its first line protects the file */
+        const char *alias;         /* the name of the key in a keystore */
 };
 
 struct format {
@@ -32,6 +33,7 @@ struct format {
         const char *not_for_secrets;      /* why, and what to use instead; NULL: it is for them */
         const char *not_for_certificates; /* the same */
         bool takes_field, takes_password_file; /* it needs that setting; no other format has it */
+        bool takes_alias;                      /* That setting is optional. */
         bool names_vary;                       /* The names of a directory's files depend on the secret. */
         /* data: an object; ret: zeroed. -errno: ret_error (new) says what does not fit and what to do, and nothing of the values. */
         int (*build)(struct json_text data, const struct format_settings *settings, struct formatted *ret, char **ret_error);

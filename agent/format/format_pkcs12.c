@@ -8,7 +8,8 @@
 #include "common/mem.h"
 #include "common/secret.h"
 
-#define PASSWORD_MAX 4096
+#define PASSWORD_MAX  4096
+#define DEFAULT_ALIAS "leasekeeper"
 
 /* The first line, without its end. */
 static int read_password(const char *path, struct secret **ret, char **ret_error)
@@ -36,7 +37,8 @@ static int build(struct json_text data, const struct format_settings *settings, 
         if (err == 0)
                 err = format_pem.build(data, settings, &pem, ret_error);
         if (err == 0)
-                err = pkcs12_from_pem(pem.files[0].text, password, &der, ret_error);
+                err = pkcs12_from_pem(pem.files[0].text, password, settings->alias ? settings->alias : DEFAULT_ALIAS,
+                                      &der, ret_error);
         if (err == 0)
                 formatted_add(ret, NULL, der);
         formatted_done(&pem);
@@ -47,5 +49,6 @@ const struct format format_pkcs12 = {
         .name = "pkcs12",
         .not_for_secrets = "is for certificates; use \"json\" or \"env\"",
         .takes_password_file = true,
+        .takes_alias = true,
         .build = build,
 };

@@ -31,7 +31,7 @@ static int write_content(const struct block *b, const struct store_version *v, s
                          char **ret_error)
 {
         const struct config_output *cfg = b->cfg;
-        const struct format_settings settings = {cfg->field, cfg->password_file};
+        const struct format_settings settings = {cfg->field, cfg->password_file, cfg->alias};
         const struct place place = {.path = cfg->path,
                                     .owner = {cfg->uid, cfg->gid, cfg->mode},
                                     .allow_disk = cfg->allow_disk,
@@ -170,7 +170,7 @@ static bool same_text(const char *a, const char *b)
 
 static bool same_content(const struct config_output *a, const struct config_output *b)
 {
-        return a && a->format == b->format && same_text(a->field, b->field) &&
+        return a && a->format == b->format && same_text(a->field, b->field) && same_text(a->alias, b->alias) &&
                same_text(a->password_file, b->password_file) && a->uid == b->uid && a->gid == b->gid &&
                a->mode == b->mode && a->has_perms == b->has_perms;
 }

@@ -5,8 +5,10 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <linux/capability.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "common/log.h"
@@ -147,13 +149,22 @@ static int write_content(const struct place *p, const struct fs_file *files, siz
         return place_has_files(p, files, len) ? PLACE_SAME : fs_swap_directory(p->path, files, len, &p->owner);
 }
 
+static bool has_cap_chown(void)
+{
+        struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+        struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {0};
+
+        return syscall(SYS_capget, &header, sets) == 0 && (sets[0].effective & CAP_TO_MASK(CAP_CHOWN));
+}
+
 char *place_explain_owner(const struct fs_owner *owner)
 {
-        if (geteuid() == 0)
+        if (geteuid() == 0 || has_cap_chown())
                 return NULL;
         if (owner->uid != (uid_t)-1 && owner->uid != geteuid())
-                return mem_printf("only root can give a file to user %u; set group instead of user",
-                                  (unsigned)owner->uid);
+                return mem_printf(
+                        "only root can give a file to user %u; set group instead of user, or give the agent CAP_CHOWN",
+                        (unsigned)owner->uid);
         if (owner->gid != (gid_t)-1 && owner->gid != getegid() && !group_member(owner->gid))
                 return mem_printf("the agent is not a member of group %u; add that group with SupplementaryGroups= in "
                                   "its unit, or with group_add in Compose",

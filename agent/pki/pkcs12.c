@@ -13,13 +13,13 @@
 #include <stdbool.h>
 #include <string.h>
 
-#define ALIAS      "leasekeeper"
 #define ITERATIONS 10000 /* as Java's own */
 #define SALT_LEN   16
 #define KEY_ID_LEN 32
 
 struct protection {
         const struct secret *pem, *password;
+        const char *alias;
 };
 
 /*
@@ -58,11 +58,11 @@ static X509_SIG *encrypt_key(const struct protection *p, EVP_PKEY *key)
 }
 
 /* The alias, and what ties the key to its certificate. */
-static bool add_names(PKCS12_SAFEBAG *bag, X509 *cert)
+static bool add_names(PKCS12_SAFEBAG *bag, X509 *cert, const char *alias)
 {
         unsigned char id[KEY_ID_LEN];
 
-        return X509_digest(cert, EVP_sha256(), id, NULL) && PKCS12_add_friendlyname_utf8(bag, ALIAS, -1) &&
+        return X509_digest(cert, EVP_sha256(), id, NULL) && PKCS12_add_friendlyname_utf8(bag, alias, -1) &&
                PKCS12_add_localkeyid(bag, id, KEY_ID_LEN);
 }
 
@@ -78,13 +78,13 @@ static bool add_key(const struct protection *p, EVP_PKEY *key, X509 *cert, STACK
         else if (!bags || sk_PKCS12_SAFEBAG_push(bags, bag) <= 0)
                 PKCS12_SAFEBAG_free(bag);
         else
-                good = add_names(bag, cert) && PKCS12_add_safe(safes, bags, -1, 0, NULL);
+                good = add_names(bag, cert, p->alias) && PKCS12_add_safe(safes, bags, -1, 0, NULL);
         sk_PKCS12_SAFEBAG_pop_free(bags, PKCS12_SAFEBAG_free);
         return good;
 }
 
 /* The first is the key's; the rest is its chain. They are no secret: not encrypted, as nothing else would be gained. */
-static bool add_certificates(STACK_OF(X509) * certs, STACK_OF(PKCS7) * *safes)
+static bool add_certificates(STACK_OF(X509) * certs, const char *alias, STACK_OF(PKCS7) * *safes)
 {
         STACK_OF(PKCS12_SAFEBAG) *bags = NULL;
         bool good = true;
@@ -92,7 +92,7 @@ static bool add_certificates(STACK_OF(X509) * certs, STACK_OF(PKCS7) * *safes)
         for (int i = 0; i < sk_X509_num(certs) && good; i++) {
                 PKCS12_SAFEBAG *bag = PKCS12_add_cert(&bags, sk_X509_value(certs, i));
 
-                good = bag && (i > 0 || add_names(bag, sk_X509_value(certs, i)));
+                good = bag && (i > 0 || add_names(bag, sk_X509_value(certs, i), alias));
         }
         good = good && PKCS12_add_safe(safes, bags, -1, 0, NULL);
         sk_PKCS12_SAFEBAG_pop_free(bags, PKCS12_SAFEBAG_free);
@@ -105,7 +105,7 @@ static PKCS12 *pack(const struct protection *p, EVP_PKEY *key, STACK_OF(X509) * 
         unsigned char salt[SALT_LEN];
         PKCS12 *whole = NULL;
 
-        if (add_certificates(certs, &safes) && add_key(p, key, sk_X509_value(certs, 0), &safes))
+        if (add_certificates(certs, p->alias, &safes) && add_key(p, key, sk_X509_value(certs, 0), &safes))
                 whole = PKCS12_add_safes(safes, 0);
         if (whole && (!make_salt(p, "mac", salt) ||
                       !PKCS12_set_mac(whole, secret_bytes(p->password), (int)secret_len(p->password), salt, SALT_LEN,
@@ -156,9 +156,10 @@ static STACK_OF(X509) * read_certificates(const struct secret *pem)
         return certs;
 }
 
-int pkcs12_from_pem(const struct secret *pem, const struct secret *password, struct secret **ret, char **ret_error)
+int pkcs12_from_pem(const struct secret *pem, const struct secret *password, const char *alias, struct secret **ret,
+                    char **ret_error)
 {
-        const struct protection p = {pem, password};
+        const struct protection p = {pem, password, alias};
         BIO *bio = BIO_new_mem_buf(secret_bytes(pem), (int)secret_len(pem));
         EVP_PKEY *key = bio ? PEM_read_bio_PrivateKey(bio, NULL, no_password, NULL) : NULL;
         STACK_OF(X509) *certs = key ? read_certificates(pem) : NULL;

@@ -5,9 +5,9 @@
 struct secret;
 
 /*
- * pem: the key, its certificate, the chain. The same content and password give the same bytes. The key's alias is "leasekeeper".
+ * pem: the key, its certificate, the chain. The same content and password give the same bytes. alias names the key.
  * -EINVAL: ret_error (new) says what is wrong. ret: new
  */
-int pkcs12_from_pem(const struct secret *pem, const struct secret *password, struct secret **ret, char **ret_error);
+int pkcs12_from_pem(const struct secret *pem, const struct secret *password, const char *alias, struct secret **ret, char **ret_error);
 
 #endif

@@ -10,6 +10,7 @@
 
 #include "agent/config/config_flags.h"
 #include "agent/config/config_read.h"
+#include "agent/output/place.h"
 #include "agent/template/template.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -281,5 +282,9 @@ int render_file_write(const struct render_file *f, const void *bytes, size_t len
                 return -EINVAL;
         }
         r = examine(&file, &old);
-        return r < 0 ? r : replace(&file, &old, bytes, len, ret_error);
+        if (r == 0)
+                r = replace(&file, &old, bytes, len, ret_error);
+        if (r == -EPERM)
+                *ret_error = place_explain_owner(&file.owner);
+        return r;
 }

@@ -197,12 +197,42 @@ static int write_all(int fd, const char *bytes, size_t len)
         return 0;
 }
 
-/* The owner first: a mode with group bits must not hold for the old group, and chown clears bits. */
-static int set_owner(int fd, const struct fs_owner *owner)
+/*
+ * The group comes first, because a mode with group bits must not apply to the old group. Another user comes last, because a process
+ * that has only CAP_CHOWN cannot change the mode of a file that it has given away.
+ */
+int fs_set_owner(int fd, const struct fs_owner *owner)
 {
-        if ((owner->uid != (uid_t)-1 || owner->gid != (gid_t)-1) && fchown(fd, owner->uid, owner->gid) < 0)
+        bool gives_away = owner->uid != (uid_t)-1 && owner->uid != geteuid();
+        uid_t first = gives_away ? (uid_t)-1 : owner->uid;
+
+        if ((first != (uid_t)-1 || owner->gid != (gid_t)-1) && fchown(fd, first, owner->gid) < 0)
                 return -errno;
-        return fchmod(fd, owner->mode & 0777) < 0 ? -errno : 0;
+        if (fchmod(fd, owner->mode & 0777) < 0)
+                return -errno;
+        return gives_away && fchown(fd, owner->uid, (gid_t)-1) < 0 ? -errno : 0;
+}
+
+void fs_take_back(int folder_fd, const char *name)
+{
+        int fd = openat(folder_fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+        struct stat st;
+
+        if (fd < 0)
+                return;
+        if (fstat(fd, &st) == 0 && st.st_uid != geteuid() &&
+            (S_ISDIR(st.st_mode) || (S_ISREG(st.st_mode) && st.st_nlink == 1)))
+                (void)!fchownat(fd, "", geteuid(), (gid_t)-1, AT_EMPTY_PATH);
+        close(fd);
+}
+
+/* In a directory with the sticky bit, a file can be removed only by its owner. */
+static void remove_temporary(int folder_fd, const char *name)
+{
+        if (unlinkat(folder_fd, name, 0) == 0 || errno != EPERM)
+                return;
+        fs_take_back(folder_fd, name);
+        unlinkat(folder_fd, name, 0);
 }
 
 static int write_new(const struct fs_place *place, const char *name, const void *bytes, size_t len,
@@ -215,7 +245,7 @@ static int write_new(const struct fs_place *place, const char *name, const void 
                 return -errno;
         r = write_all(fd, bytes, len);
         if (r == 0)
-                r = set_owner(fd, owner);
+                r = fs_set_owner(fd, owner);
         if (r == 0 && !place->is_memory && fsync(fd) < 0)
                 r = -errno;
         if (r == 0 && ret_st && fstat(fd, ret_st) < 0)
@@ -224,7 +254,7 @@ static int write_new(const struct fs_place *place, const char *name, const void 
         if (close(fd) < 0 && r == 0)
                 r = -errno;
         if (r < 0)
-                unlinkat(place->folder_fd, name, 0);
+                remove_temporary(place->folder_fd, name);
         return r;
 }
 
@@ -243,7 +273,7 @@ int fs_place_write(const struct fs_place *place, const void *bytes, size_t len, 
                 r = write_new(place, temporary, bytes, len, owner, ret_st);
         if (r == 0 && renameat(place->folder_fd, temporary, place->folder_fd, place->name) < 0) {
                 r = -errno;
-                unlinkat(place->folder_fd, temporary, 0);
+                remove_temporary(place->folder_fd, temporary);
         }
         /* Every reader has the new file by now: a folder that cannot be synced only matters to a disk that loses power. */
         if (r == 0 && !place->is_memory)
@@ -288,7 +318,7 @@ static bool is_owned(const struct stat *st, const struct fs_owner *owner)
                (owner->gid == (gid_t)-1 || st->st_gid == owner->gid) && (st->st_mode & 07777) == (owner->mode & 0777);
 }
 
-/* A file of our own may be read-only. set_owner() takes the permission away again. */
+/* A file of our own may be read-only. fs_set_owner() takes the permission away again. */
 static int open_to_overwrite(const char *path, unsigned how, const struct fs_owner *owner, struct stat *ret_st)
 {
         int fd = fs_open(path, O_WRONLY, how, ret_st);
@@ -310,7 +340,7 @@ int fs_overwrite_via(const char *path, unsigned how, const void *bytes, size_t l
         if (fd < 0)
                 return FS_NOT_OVERWRITTEN;
         if ((!fs_is_trusted(st.st_uid) && st.st_uid != owner->uid) ||
-            (owner->mode != FS_MODE_LEAVE && !is_owned(&st, owner) && set_owner(fd, owner) < 0))
+            (owner->mode != FS_MODE_LEAVE && !is_owned(&st, owner) && fs_set_owner(fd, owner) < 0))
                 r = FS_NOT_OVERWRITTEN;
         else if (len > 0 && fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, (off_t)len) < 0 &&
                  (errno == ENOSPC || errno == EDQUOT))

@@ -24,10 +24,12 @@ static DIR *open_dir_at(int folder_fd, const char *name)
 
 static int remove_folder(int folder_fd, const char *name)
 {
-        DIR *dir = open_dir_at(folder_fd, name);
         struct dirent *entry;
         int r = 0;
+        DIR *dir;
 
+        fs_take_back(folder_fd, name);
+        dir = open_dir_at(folder_fd, name);
         if (!dir)
                 return errno == ENOENT ? 0 : -errno;
         /* Its own mode (0500) keeps even its owner from removing files in it. */
@@ -93,12 +95,10 @@ static int fill_folder(int fd, const struct fs_file *files, size_t files_len, co
 
         for (size_t i = 0; i < files_len && r == 0; i++)
                 r = fs_write_new(fd, files[i].name, files[i].bytes, files[i].len, &file_owner);
+        if (r == 0)
+                r = fs_set_owner(fd, owner);
         if (r < 0)
                 return r;
-        if ((owner->uid != (uid_t)-1 || owner->gid != (gid_t)-1) && fchown(fd, owner->uid, owner->gid) < 0)
-                return -errno;
-        if (fchmod(fd, owner->mode & 0777) < 0)
-                return -errno;
         return fsync(fd) < 0 ? -errno : 0;
 }
 

@@ -19,6 +19,10 @@ bool fs_is_trusted(uid_t owner);
 int fs_temporary_name(const char *name, char ret_temporary[NAME_MAX + 1]); /* ".NAME.RANDOM"; -ENAMETOOLONG */
 bool fs_is_temporary_of(const char *entry, const char *name);              /* name NULL: of any */
 
+int fs_set_owner(int fd, const struct fs_owner *owner);
+/* Makes this user the owner of a temporary file or directory that it gave away, if it has CAP_CHOWN. No link is followed. */
+void fs_take_back(int folder_fd, const char *name);
+
 /* Written to the end of fsync(2); nobody else can open it before owner and mode are set. -EEXIST; on failure nothing is left. */
 int fs_write_new(int folder_fd, const char *name, const void *bytes, size_t len, const struct fs_owner *owner);
 

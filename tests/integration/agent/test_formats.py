@@ -8,6 +8,7 @@ import os
 import re
 import shutil
 import socketserver
+import signal
 import subprocess
 import sys
 import threading
@@ -298,6 +299,19 @@ def test_openssl_opens_the_pkcs12_file(stand, keystore):
     data = stand.secret("tls")["data"]
     assert data["certificate"].strip() in certificates and data["ca_chain"][0].strip() in certificates
     assert run("openssl", "pkcs12", "-in", path, "-passin", f"file:{password}", "-nocerts", "-nodes").count("PRIVATE KEY") == 2
+
+
+def test_a_reload_changes_the_alias_of_the_pkcs12_file(stand, keystore):
+    path, password = keystore
+
+    def aliases():
+        text = run("openssl", "pkcs12", "-in", path, "-passin", f"file:{password}", "-nodes")
+        return [line.split()[1] for line in text.splitlines() if "friendlyName:" in line]
+
+    assert aliases() == ["leasekeeper"] * 2
+    stand.agent.edit('format = "pkcs12"', 'format = "pkcs12"  alias = "user"')
+    stand.agent.process.popen.send_signal(signal.SIGHUP)
+    wait_until("the new alias", lambda: aliases() == ["user"] * 2)
 
 
 def test_java_opens_the_pkcs12_file(stand, keystore):

@@ -43,7 +43,7 @@ static void pack(const char *certificate, const char *key)
                                      *file = NULL;
         char *error = NULL;
 
-        must((pkcs12_from_pem(pem, password, &file, &error) == 0) == (error == NULL));
+        must((pkcs12_from_pem(pem, password, "alias", &file, &error) == 0) == (error == NULL));
         must((file != NULL) == (error == NULL));
         mem_free(error);
 }
