@@ -138,7 +138,7 @@ static void refuse_token_output(struct config_reader *r)
 static void check_somebody_gets_something(struct config_reader *r)
 {
         const struct config *c = r->config;
-        bool has_socket = r->has_socket, anybody = c->proxies_len > 0 && !c->process.exit_after_auth;
+        bool has_socket = r->has_socket, anybody = config_proxy_will_serve(r);
 
         if (r->has_templates)
                 return;

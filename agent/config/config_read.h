@@ -234,6 +234,7 @@ void config_add_proxy(struct config *c, const struct config_proxy *proxy); /* st
 /* Appends the allow blocks of one key to *allow. */
 void config_read_allow(struct config_reader *r, const struct hcl_node *value, struct config_allow **allow, size_t *allow_len);
 bool config_is_injected(void); /* the injector of Vault or OpenBao started this container */
+bool config_proxy_will_serve(const struct config_reader *r);
 void config_check_process(struct config_reader *r);
 void config_read_secret(struct config_reader *r, const struct hcl_node *value, void *config);
 void config_read_certificate(struct config_reader *r, const struct hcl_node *value, void *config);

@@ -293,11 +293,23 @@ void config_read_token_user(struct config_reader *r, const struct hcl_node *valu
 
 /* --- whether they act --- */
 
-/* The placeholder is of use only with a proxy that keeps running. */
+/*
+ * In a pod, a one-shot run is the init container. The injector gives it the sidecar's configuration, so the sidecar serves the proxy.
+ * Elsewhere nothing is known to follow a one-shot run, and its sink may still belong to a running Vault Agent.
+ */
+bool config_proxy_will_serve(const struct config_reader *r)
+{
+        const struct config *c = r->config;
+        bool is_init_container = r->compat && (config_is_injected() || config_is_in_pod());
+
+        return c->proxies_len > 0 && (!c->process.exit_after_auth || is_init_container);
+}
+
+/* The placeholder is of use only with a proxy. */
 static void check_sinks(struct config_reader *r)
 {
         struct config *c = r->config;
-        bool has_proxy = r->compat && c->proxies_len > 0 && r->has_socket && !c->process.exit_after_auth;
+        bool has_proxy = r->compat && r->has_socket && config_proxy_will_serve(r);
 
         while (!has_proxy && c->sinks_len > 0)
                 mem_free(c->sinks[--c->sinks_len].path);

@@ -20,7 +20,7 @@ REVOKE = f"/bin/sleep 1 && /bin/vault token revoke -address={ADDRESS} -ca-cert=/
 TEMPLATE = '{{ with secret "database/creds/notes" }}{{ range $k, $v := .Data }}{{ $k }}: {{ $v }}\n{{ end }}{{ end }}'
 
 
-def agent_config(is_init, persist, enable_quit):
+def agent_config(is_init, persist, enable_quit, proxy_only):
     method = {"type": "kubernetes", "mount_path": "auth/kubernetes",
               "config": {"role": NAMESPACE, "token_path": "/var/run/secrets/kubernetes.io/serviceaccount/token"}}
     config = {"auto_auth": {"method": method, "sink": [{"type": "file", "config": {"path": "/home/vault/.vault-token"}}]},
@@ -36,15 +36,18 @@ def agent_config(is_init, persist, enable_quit):
         config["cache"] = {"use_auto_auth_token": "true", "persist": {"type": "kubernetes", "path": "/vault/agent-cache"}}
     if enable_quit:
         config["listener"][0]["agent_api"] = {"enable_quit": True}
+    if proxy_only:
+        del config["template"]
+        config["auto_auth"]["sink"].append({"type": "file", "config": {"path": "/vault/secrets/token"}})
     return base64.b64encode(json.dumps(config).encode()).decode()
 
 
-def agent_container(image, is_init, persist, enable_quit):
+def agent_container(image, is_init, persist, enable_quit, proxy_only):
     mounts = {"home-init" if is_init else "home-sidecar": "/home/vault", "secrets": "/vault/secrets", "tls": "/vault/tls"}
     if persist:
         mounts["cache"] = "/vault/agent-cache"
     environment = {"VAULT_LOG_LEVEL": "info", "VAULT_LOG_FORMAT": "standard",
-                   "VAULT_CONFIG": agent_config(is_init, persist, enable_quit)}
+                   "VAULT_CONFIG": agent_config(is_init, persist, enable_quit, proxy_only)}
     return {"name": "vault-agent-init" if is_init else "vault-agent", "image": image, "command": ["/bin/sh", "-ec"], "args": [START],
             "env": [{"name": name, "value": value} for name, value in environment.items()],
             "volumeMounts": [{"name": name, "mountPath": path} for name, path in mounts.items()],
@@ -52,16 +55,18 @@ def agent_container(image, is_init, persist, enable_quit):
                                 "allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}}
 
 
-def injected_pod(name, image, persist=False, enable_quit=False, revoke=False, restart_policy="Always", grace_seconds=30):
-    """The options stand for agent-cache-enable, agent-enable-quit and agent-revoke-on-shutdown."""
-    sidecar = agent_container(image, False, persist, enable_quit)
+def injected_pod(name, image, persist=False, enable_quit=False, revoke=False, proxy_only=False, restart_policy="Always",
+                 grace_seconds=30):
+    """The options stand for agent-cache-enable, agent-enable-quit, agent-revoke-on-shutdown, and agent-inject-token without a template."""
+    init, sidecar = (agent_container(image, is_init, persist, enable_quit, proxy_only) for is_init in (True, False))
     if revoke:
         sidecar["lifecycle"] = {"preStop": {"exec": {"command": ["/bin/sh", "-c", REVOKE]}}}
+    read = "cat /vault/secrets/token; echo" if proxy_only else "grep username /vault/secrets/db"
     app = {"name": "app", "image": image, "volumeMounts": [{"name": "secrets", "mountPath": "/vault/secrets"}],
-           "command": ["sh", "-c", "trap 'exit 0' TERM; grep username /vault/secrets/db; sleep infinity & wait"]}
+           "command": ["sh", "-c", f"trap 'exit 0' TERM; {read}; sleep infinity & wait"]}
     volumes = [{"name": volume, "emptyDir": {"medium": "Memory"}} for volume in ("home-init", "home-sidecar", "secrets", "cache")]
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "namespace": NAMESPACE},
-            "spec": {"initContainers": [agent_container(image, True, persist, enable_quit)], "containers": [app, sidecar],
+            "spec": {"initContainers": [init], "containers": [app, sidecar],
                      "restartPolicy": restart_policy, "terminationGracePeriodSeconds": grace_seconds,
                      "volumes": [*volumes, {"name": "tls", "secret": {"secretName": "vault-tls"}}]}}
 
@@ -126,6 +131,17 @@ def test_the_sidecar_adopts_the_leases_of_the_init_container(inject, cluster, ba
     assert {user_at_start(cluster, pod)} == {user_in_file(cluster, pod)} == backends.users()
     assert backends.logins() == logins + 1
     assert cluster.files_with_a_token(pod, "vault-agent")
+    assert cluster.files_with_a_token(pod, "app") == []
+
+
+def test_a_pod_without_a_template_gets_the_placeholder_and_uses_the_proxy(inject, cluster, backends):
+    logins = backends.logins()
+    pod = inject("proxy-only", persist=True, proxy_only=True)
+    assert wait_until("the app to print its token", lambda: cluster.log(pod, "app")).strip() == "leasekeeper-placeholder"
+    response = cluster.shell(pod, "app", 'curl -fsS -H "X-Vault-Token: $(cat /vault/secrets/token)" '
+                                         "http://127.0.0.1:8200/v1/database/creds/notes")
+    assert {json.loads(response)["data"]["username"]} == backends.users()
+    assert backends.logins() == logins + 1
     assert cluster.files_with_a_token(pod, "app") == []
 
 

@@ -153,7 +153,21 @@ def test_nothing_else_opens_the_proxy_to_everything(agent, vault, words, text):
     assert get(agent.start(), KV).status == 403 and not vault.requests(KV)
 
 
-def test_one_shot_run_writes_no_placeholder(agent):
+@pytest.mark.parametrize("template", ["", TEMPLATE], ids=["proxy-only", "with-template"])
+@pytest.mark.parametrize("variable", ["VAULT_CONFIG=e30=", "KUBERNETES_SERVICE_HOST=127.0.0.1"])
+def test_init_container_logs_in_and_writes_the_placeholder(agent, vault, variable, template):
+    agent.before = ["env", variable]
+    add_sinks(agent.configure(FORCE + SOCKET + template + "exit_after_auth = true\n"), 'config = { path = "@/token" }')
+    assert agent.run() == 0 and agent.read("token") == PLACEHOLDER and len(vault.requests("auth/approle/login")) == 1
+
+
+def test_init_container_without_a_proxy_is_refused(agent):
+    agent.before = ["env", "VAULT_CONFIG=e30="]
+    add_sinks(agent.configure(SOCKET + "exit_after_auth = true\n"), 'config = { path = "@/token" }')
+    assert agent.run() != 0 and "the only output is a sink" in agent.log() and not agent.read("token")
+
+
+def test_one_shot_run_outside_a_pod_writes_no_placeholder(agent):
     add_sinks(agent.configure(FORCE + SOCKET + "exit_after_auth = true\n"), 'config = { path = "@/token" }')
     assert "its proxy ends with exit_after_auth" in agent.check().stdout
     agent.config_file.write_text(agent.config_file.read_text() + TEMPLATE.replace("@/", f"{agent.dir}/"))
