@@ -261,28 +261,25 @@ static char *serial_text(const X509 *leaf)
         const ASN1_INTEGER *serial = X509_get0_serialNumber(leaf);
         struct buf out = BUF_INIT;
 
-        for (int i = 0; i < serial->length; i++)
-                buf_printf(&out, "%s%02x", i > 0 ? ":" : "", serial->data[i]);
+        for (int i = 0; i < ASN1_STRING_length(serial); i++)
+                buf_printf(&out, "%s%02x", i > 0 ? ":" : "", ASN1_STRING_get0_data(serial)[i]);
         return buf_take(&out);
 }
 
 /* Where they are required: a certificate that client_ca vouches for, for clients (RFC 5280, 4.2.1.12), or no connection. */
 static void ask_clients(const struct tls *t, SSL_CTX *ctx)
 {
-        STACK_OF(X509_OBJECT) * objects;
+        STACK_OF(X509) * cas;
 
         if (!t->requires_clients || !t->client_ca)
                 return;
         SSL_CTX_set1_verify_cert_store(ctx, t->client_ca);
         SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
         /* The names tell a client with several certificates which one to show. */
-        objects = X509_STORE_get0_objects(t->client_ca);
-        for (int i = 0; i < sk_X509_OBJECT_num(objects); i++) {
-                X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
-
-                if (ca)
-                        SSL_CTX_add_client_CA(ctx, ca);
-        }
+        cas = X509_STORE_get1_all_certs(t->client_ca);
+        for (int i = 0; i < sk_X509_num(cas); i++)
+                SSL_CTX_add_client_CA(ctx, sk_X509_value(cas, i));
+        sk_X509_pop_free(cas, X509_free);
 }
 
 /* ctx: stolen. cut: what was accepted before is to end at once. Living connections keep what they need of the old one. */
@@ -327,7 +324,7 @@ int tls_swap(struct tls *t, const json_t *data, char **ret_error)
         leaf = read_leaf(certificate);
         key = read_key(private_key);
         error = fill_context(ctx, data, leaf, key, &end_usec);
-        if (!error && X509_cmp_current_time(X509_get0_notBefore(leaf)) > 0)
+        if (!error && ASN1_TIME_cmp_time_t(X509_get0_notBefore(leaf), time(NULL)) > 0)
                 log_warn("tls: the certificate is not valid yet by this machine's clock; using it anyway");
         X509_free(leaf);
         EVP_PKEY_free(key);
