@@ -178,12 +178,14 @@ def test_role_that_lacks_a_table_grant_is_reported_and_recovers(stand):
     def health():
         return stand.agent.ask("GET", "/agent/v1/health").json()
 
-    stand.vault.write(role, {**good, "creation_statements": [s.replace("SELECT, INSERT", "SELECT") for s in good["creation_statements"]]})
+    read_only = [s.replace("SELECT, INSERT", "SELECT") for s in good["creation_statements"]]
+    stand.vault.write(role, {**good, "creation_statements": read_only})
     stand.agent.ask("POST", "/agent/v1/rotate/db")
     wait_until("the agent to report the refusal", lambda: "refuses the current version" in str(health()["reasons"]), step=0.1)
     assert health()["status"] == "degraded"
     stand.vault.write(role, good)
-    wait_until("a user that works", lambda: stand.app.ask("GET", "/readyz").json()["reasons"] == [] and health()["status"] == "ok", 90, 0.1)
+    wait_until("a user that works", lambda: stand.app.ask("GET", "/readyz").json()["reasons"] == [], 90, 0.1)
+    wait_until("the agent to be healthy", lambda: health()["status"] == "ok", step=0.1)
     stand.app.add("repaired")
 
 

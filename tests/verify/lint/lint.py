@@ -549,7 +549,8 @@ def check_version(tree):
               "docs/CHANGELOG.md": r"^## (?!Unreleased$)(.*)", "systemd/debian/changelog": r"^leasekeeper \((.*)\)",
               "common/client/python/leasekeeper/__init__.py": r'^__version__ = "(.*)"',
               **{name: r"leasekeeper\}?/[\w-]+:(?:\$\{LEASEKEEPER_TAG:-)?([\d.]+)" for name in tree.all
-                 if name in ("compose/stack.yaml", "compose/sidecar/compose.yaml", "docs/PROXY.md") or name.startswith("compose/orchestrators/")}}
+                 if name in ("compose/stack.yaml", "compose/sidecar/compose.yaml", "docs/PROXY.md")
+                 or name.startswith("compose/orchestrators/")}}
     for name, pattern in places.items():
         found = re.findall(pattern, read(name), re.M)
         # Of a list of versions the newest stands first.
