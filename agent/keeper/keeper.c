@@ -553,7 +553,19 @@ static struct trust_facts facts_of(const struct keeper *k)
 
 static struct verify_subject certificate_of(const struct keeper *k)
 {
-        return (struct verify_subject){.spec = &k->cfg->spec, .data = current_of(k)->data, .trust = keeper_trust(k)};
+        return (struct verify_subject){.spec = &k->cfg->spec, .data = current_of(k)->data, .lease = &k->life.current};
+}
+
+/* Readers keep a published version until the next one arrives, because it may still be better than none. */
+static void replace_if_broken(struct keeper *k)
+{
+        const struct trust *t = keeper_trust(k);
+
+        if (t->state != TRUST_BROKEN || t->is_withheld)
+                return;
+        log_warn("%s: replacing version %llu because %s", k->name, (unsigned long long)k->life.current.number,
+                 t->reason);
+        life_on_broken(&k->life);
 }
 
 enum source_of_version { FROM_VAULT, FROM_STATE, FROM_FILE };
@@ -572,10 +584,11 @@ static void stage(struct keeper *k, const struct store_version *v, enum source_o
         facts.is_from_state = source == FROM_STATE;
         facts.is_from_file = source == FROM_FILE;
         if (k->life.kind == KIND_CERTIFICATE && !v->made_for)
-                keeper_verify_describe(&subject, &facts);
+                keeper_verify_describe(&subject, keeper_now(), &facts);
         lease_begin_trust(&k->life.current, keeper_now(), &facts);
         if (trust_next(keeper_trust(k)) == BY_REPLACEMENT)
                 k->life.refresh_usec = 0;
+        replace_if_broken(k);
 }
 
 static void review_trust(struct keeper *k)
@@ -743,7 +756,7 @@ static bool is_token_current(const struct keeper *k)
         return k->request.token == auth_token(k->all->ctx.auth);
 }
 
-/* Readers keep a broken version until the next one arrives, because it may still be better than none. A revoked one is not. */
+/* A revoked certificate is withdrawn, unlike one whose CA is gone. */
 static void apply_verdict(struct keeper *k, enum trust_verdict verdict, const char *reason,
                           const struct vault_reply *reply)
 {
@@ -751,14 +764,10 @@ static void apply_verdict(struct keeper *k, enum trust_verdict verdict, const ch
 
         review_trust(k);
         lease_on_verdict(&k->life.current, keeper_now(), verdict, reason, reply->retry_after_usec);
-        if (verdict != VERDICT_BAD || keeper_trust(k)->is_withheld)
-                return;
-        if (is_revocation) {
+        if (verdict == VERDICT_BAD && is_revocation && !keeper_trust(k)->is_withheld)
                 life_on_gone(&k->life);
-                return;
-        }
-        log_warn("%s: replacing version %llu because %s", k->name, (unsigned long long)k->life.current.number, reason);
-        life_on_broken(&k->life);
+        else if (verdict == VERDICT_BAD)
+                replace_if_broken(k);
 }
 
 /* was_doubtful: a renewal had reported that the lease may be gone. A regular renewal that succeeds also counts as the check. */
@@ -892,6 +901,10 @@ static void on_certificate(struct keeper *k, const struct vault_reply *reply)
         if (r.data)
                 secret_replace(&k->unpublished->data, r.data);
         apply_verdict(k, r.verdict, r.reason, reply);
+        if (r.has_default_issuer && !k->life.current.has_default_issuer) {
+                k->life.current.has_default_issuer = true;
+                keeper_save(k);
+        }
 }
 
 static void ask_about_lease(struct keeper *k, const struct life_action *action)

@@ -39,6 +39,7 @@ static json_t *pack_lease(const struct lease *l)
         set_flag(j, "movable", l->movable);
         set_flag(j, "capped", l->renewable && !l->movable);
         set_flag(j, "failing", l->failing);
+        set_flag(j, "default_issuer", l->has_default_issuer);
         set_flag(j, "acked", l->acked);
         set_flag(j, "rejected", l->rejected);
         set_flag(j, "revoke_refused", l->revoke_refused);
@@ -76,6 +77,7 @@ static int read_lease(const json_t *j, const struct auth *auth, struct lease *re
         l.movable = json_flag(j, "movable");
         l.renewable = l.movable || json_flag(j, "capped");
         l.failing = json_flag(j, "failing");
+        l.has_default_issuer = json_flag(j, "default_issuer");
         l.acked = json_flag(j, "acked");
         l.rejected = json_flag(j, "rejected");
         l.revoke_refused = json_flag(j, "revoke_refused");

@@ -107,13 +107,30 @@ bool keeper_verify_is_ssh_ca(const struct spec *certificate, const char *path)
         return own && strcmp(own, path) == 0;
 }
 
+static uint64_t not_after_usec(const char *pem)
+{
+        cleanup_free char *error = NULL;
+        struct certificate_facts facts;
+
+        return pem && certificate_read(pem, &facts, &error) == 0 ? facts.not_after_usec : USEC_NEVER;
+}
+
+/* Only a role with leaf_not_after_behavior = "permit" issues a certificate that outlives its issuer. */
+static bool has_outlived_issuer(const json_t *fields, struct instant now)
+{
+        uint64_t issuer_usec = not_after_usec(json_str(fields, "issuing_ca"));
+
+        return issuer_usec <= now.wall_usec && issuer_usec < not_after_usec(json_str(fields, "certificate"));
+}
+
 /* Release 0.4.0 marked an adopted certificate with an object, and took its chain from the file, so it is adopted again. */
-void keeper_verify_describe(const struct verify_subject *s, struct trust_facts *facts)
+void keeper_verify_describe(const struct verify_subject *s, struct instant now, struct trust_facts *facts)
 {
         cleanup_json json_t *fields = verb_of(s->spec->path) ? read_object(s->data) : NULL;
 
         facts->has_serial = json_str(fields, "serial_number") && json_str(fields, "certificate");
         facts->has_issuer = json_str(fields, "issuing_ca") != NULL;
+        facts->has_expired_issuer = facts->is_from_state && has_outlived_issuer(fields, now);
         facts->has_ssh_ca = json_str(fields, "signed_key") != NULL;
         if (facts->has_serial && json_is_object(json_object_get(fields, STORE_ADOPTED)))
                 facts->is_from_file = true;
@@ -131,7 +148,7 @@ static char *chain_path(const struct spec *spec)
 void keeper_verify_request(const struct keeper_verify *v, const struct verify_subject *s, struct vault_request *ret)
 {
         cleanup_json json_t *fields = read_object(s->data);
-        enum trust_check check = trust_next(s->trust);
+        enum trust_check check = trust_next(&s->lease->trust);
         cleanup_free char *path = NULL;
 
         switch (check) {
@@ -174,10 +191,13 @@ static struct verify_result find_issuer(struct keeper_verify *v, const struct ve
                         return (struct verify_result){.verdict = VERDICT_DENIED};
                 if (strcmp(serial, facts.serial) != 0)
                         continue;
+                if (s->lease->has_default_issuer && json_is_false(json_object_get(issuer, "is_default")))
+                        return bad_if(true, "its issuer is no longer the default");
                 mem_free(v->next_path);
                 v->next_path = certificate_is_root(pem) ? path_in_mount(s->spec, "cert/", serial)
                                                         : path_in_mount(s->spec, "issuer/", id);
-                return (struct verify_result){.verdict = VERDICT_GOOD};
+                return (struct verify_result){.verdict = VERDICT_GOOD,
+                                              .has_default_issuer = json_flag(issuer, "is_default")};
         }
         return bad_if(true, "its issuer was deleted");
 }
@@ -197,7 +217,7 @@ static struct verify_result judge_record(const struct verify_subject *s, const j
                 return (struct verify_result){.verdict = VERDICT_DENIED};
         if (is_revoked(response))
                 return bad_if(true, "the certificate was revoked");
-        return bad_if(s->trust->is_from_file && !is_vaults(fields, response),
+        return bad_if(s->lease->trust.is_from_file && !is_vaults(fields, response),
                       "the certificate differs from Vault's copy");
 }
 
@@ -254,7 +274,7 @@ struct verify_result keeper_verify_certificate(struct keeper_verify *v, const st
         cleanup_json json_t *fields = read_object(s->data);
         const char *ca = json_str(reply->data, "public_key");
 
-        switch (verdict == VERDICT_GOOD ? trust_next(s->trust) : BY_NOTHING) {
+        switch (verdict == VERDICT_GOOD ? trust_next(&s->lease->trust) : BY_NOTHING) {
         case BY_SERIAL: return judge_record(s, fields, reply->data);
         case BY_CHAIN: return take_chain(s->spec, fields, reply->data);
         case BY_ISSUERS:

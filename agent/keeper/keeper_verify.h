@@ -12,13 +12,14 @@ struct keeper_verify {
 struct verify_subject { /* The certificate that is checked. All is borrowed. */
         const struct spec *spec;
         const struct secret *data;
-        const struct trust *trust;
+        const struct lease *lease;
 };
 
 struct verify_result {
         enum trust_verdict verdict;
         const char *reason;  /* A static string, with VERDICT_BAD. */
         struct secret *data; /* New, after BY_CHAIN: the certificate with Vault's chain. */
+        bool has_default_issuer; /* After BY_ISSUERS. */
 };
 
 struct certificate_offer {
@@ -32,7 +33,8 @@ void keeper_verify_done(struct keeper_verify *v);
 /* Reads the certificate in a template's destination. Return: why it cannot serve the request; NULL if ret is filled. */
 const char *keeper_verify_offer(const struct spec *spec, const struct store_found_certificate *found, struct instant now,
                                 float renew_at, struct certificate_offer *ret);
-void keeper_verify_describe(const struct verify_subject *s, struct trust_facts *facts); /* Adds the facts that are in the data. */
+/* Adds the facts that are in the data. */
+void keeper_verify_describe(const struct verify_subject *s, struct instant now, struct trust_facts *facts);
 bool keeper_verify_is_ssh_ca(const struct spec *certificate, const char *path);         /* Is its CA's public key at that path? */
 
 /* Builds the request for trust_next(), which must be a check of a certificate. */

@@ -415,10 +415,17 @@ bool keepers_await(struct store_secret *s, enum store_need need)
         return must_wait;
 }
 
+/* The checks of a certificate may go on after it is published, and a one-shot run must not exit before their result. */
+static bool is_unsettled(const struct trust *t)
+{
+        return t->is_withheld || trust_next(t) >= BY_SERIAL || t->state == TRUST_BROKEN;
+}
+
 bool keepers_await_confirmation(const struct keepers *all)
 {
         for (const struct keeper *k = all->first; k; k = k->next)
-                if (keeper_trust(k)->is_withheld && !k->error && *vault_link_error(all->ctx.link) == '\0')
+                if (is_unsettled(keeper_trust(k)) && !k->life.retiring && !k->error &&
+                    *vault_link_error(all->ctx.link) == '\0')
                         return true;
         return false;
 }

@@ -38,6 +38,7 @@ struct lease {
         bool movable;         /* a renewal can still move its end */
         bool failing;         /* the last renewal failed: stale */
         bool doubtful;        /* a renewal's answer says it may be gone: look it up now */
+        bool has_default_issuer; /* Its issuer has been seen as the default one of its mount. */
         bool gone;            /* Vault does not know it any more */
         bool acked, rejected; /* by its consumers */
         bool held;            /* by an output or a consumer: it is renewed and not revoked, even when it has been replaced */

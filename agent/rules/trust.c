@@ -50,14 +50,18 @@ void trust_begin(struct trust *t, const struct trust_facts *facts, uint64_t now_
                             .is_from_state = facts->is_from_state,
                             .is_from_file = facts->is_from_file,
                             .has_issuer = facts->has_issuer};
-        if (!facts->is_from_state && !facts->is_from_file)
+        if (!facts->is_from_state && !facts->is_from_file) {
+                plan(t, t->first_check == BY_SERIAL && t->has_issuer ? BY_ISSUERS : BY_NOTHING);
                 return;
+        }
         t->state = t->first_check == BY_NOTHING ? TRUST_UNCHECKABLE : TRUST_PENDING;
         t->check = t->first_check;
         t->is_withheld = facts->must_confirm || facts->is_from_file;
         t->is_delayed = facts->is_implicit && t->check == BY_SERIAL;
         if (t->check == BY_NOTHING || (t->is_withheld && t->check == BY_SSH_CA))
                 stop(t, TRUST_UNCHECKABLE, "Vault cannot be asked about it");
+        if (facts->has_expired_issuer)
+                stop(t, TRUST_BROKEN, "its issuer has expired");
         trust_review(t, facts);
 }
 
@@ -155,7 +159,7 @@ static enum trust_check next_check(const struct trust *t)
                 return BY_CHAIN;
         if (t->check == BY_SERIAL && t->has_issuer)
                 return BY_ISSUERS;
-        return t->check == BY_ISSUERS ? BY_ISSUER : BY_NOTHING;
+        return t->check == BY_ISSUERS && t->is_from_state ? BY_ISSUER : BY_NOTHING;
 }
 
 /* Many policies deny the checks of a CA, so even a withheld certificate passes without them. */
@@ -175,13 +179,26 @@ static void on_denied(struct trust *t)
         }
 }
 
+/* For a certificate of this run, the list of issuers only shows whether its issuer is the default. A restart needs that fact. */
+static bool is_inquiry(const struct trust *t)
+{
+        return trust_next(t) == BY_ISSUERS && !t->is_from_state;
+}
+
 /* The tries are bounded, because a gateway may always fail one path. During an outage, nothing is sent and nothing counts. */
 void trust_on_verdict(struct trust *t, enum trust_verdict verdict, const char *reason, uint64_t retry_usec)
 {
-        if (verdict == VERDICT_BAD) {
+        if (is_inquiry(t)) {
+                t->first_check = BY_ISSUERS;
+                t->has_gap = verdict == VERDICT_LATER;
+                plan(t, BY_NOTHING);
+        } else if (verdict == VERDICT_BAD) {
                 stop(t, TRUST_BROKEN, reason);
         } else if (t->state != TRUST_PENDING) {
                 return;
+        } else if (verdict == VERDICT_GOOD && t->check == BY_CHAIN) {
+                t->is_withheld = t->is_from_file = false;
+                plan(t, BY_ISSUERS);
         } else if (verdict == VERDICT_GOOD) {
                 plan(t, next_check(t));
         } else if (verdict == VERDICT_LATER && t->failures + 1 < (t->is_withheld ? WITHHELD_TRIES_MAX : TRIES_MAX)) {
@@ -208,8 +225,10 @@ void trust_on_login(struct trust *t)
 
 void trust_on_vault_back(struct trust *t, uint64_t now_usec, uint64_t resume_usec)
 {
+        bool was_pending = t->state == TRUST_PENDING;
+
         trust_on_login(t);
-        if (t->due_usec > 0 && t->due_usec <= now_usec)
+        if (!was_pending || (t->due_usec > 0 && t->due_usec <= now_usec))
                 t->due_usec = resume_usec;
 }
 

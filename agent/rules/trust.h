@@ -25,7 +25,7 @@ enum trust_check {
         BY_LOOKUP,
         BY_SERIAL,      /* This and the following ones are about a certificate: is it revoked? */
         BY_CHAIN,       /* A certificate from a file takes its chain from Vault. */
-        BY_ISSUERS,     /* Does the mount still have its issuer? */
+        BY_ISSUERS,     /* Does the mount have its issuer, and is that the default one? */
         BY_ISSUER,      /* Is that issuer revoked? */
         BY_SSH_CA,
 };
@@ -51,6 +51,7 @@ struct trust_facts {
         bool is_created; /* Each fetch creates or writes something, unlike a plain read. */
         bool expires;
         bool has_serial, has_issuer, has_ssh_ca; /* Vault can be asked about these parts of a certificate. */
+        bool has_expired_issuer;
         bool has_other_parameters, has_other_identity, has_other_token;
         bool is_implicit; /* Only templates use it. */
         bool is_compat, is_one_shot;

@@ -1,4 +1,4 @@
-"""A restart replaces a saved certificate whose CA is gone, and keeps any other."""
+"""A restart replaces a saved certificate whose CA is gone or is no longer the default, and keeps any other."""
 
 import uuid
 
@@ -70,15 +70,31 @@ def test_certificate_follows_its_issuer(scratch, pair, mount, run, is_root, may_
         vault.write(f"sys/mounts/{path}", {"type": "pki"})
     new_default_issuer(vault, f"{mount}-root", is_root=True)
     old = new_default_issuer(vault, mount, is_root)
-    vault.write(f"{mount}/roles/app", {"allow_any_name": True, "key_type": "ec", "ttl": "1h"})
+    new_default_issuer(vault, mount, is_root)
+    role = {"allow_any_name": True, "key_type": "ec", "ttl": "1h"}
+    vault.write(f"{mount}/roles/app", role | {"issuer_ref": old})
     agent = new_agent(scratch, vault, mount, "common_name=a.test", may_read)
     first = run(agent)
-    new_default_issuer(vault, mount, is_root)
     assert run(agent) == first
+    vault.write(f"{mount}/roles/app", role | {"issuer_ref": "default"})
     vault.write(f"{mount}/issuer/{old}/revoke", {})
     assert (run(agent) != first) == bool(is_root or may_read)
     vault.call("DELETE", f"{mount}/issuer/{old}")
     assert run(agent) != first
+
+
+def test_certificate_follows_the_default_issuer(scratch, pair, mount):
+    vault = pair.bao.vault()
+    vault.write(f"sys/mounts/{mount}", {"type": "pki"})
+    new_default_issuer(vault, mount, is_root=True)
+    vault.write(f"{mount}/roles/app", {"allow_any_name": True, "key_type": "ec", "ttl": "1h"})
+    agent = new_agent(scratch, vault, mount, "common_name=a.test", "")
+    first = one_shot(agent)
+    vault.write(f"{mount}/root/generate/internal", {"common_name": "another root", "key_type": "ec"})
+    assert one_shot(agent) == first
+    new_default_issuer(vault, mount, is_root=True)
+    second = one_shot(agent)
+    assert first != second == one_shot(agent)
 
 
 @pytest.mark.parametrize("may_read", ["config/ca", ""])
