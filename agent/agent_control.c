@@ -239,6 +239,7 @@ void agent_control_set(struct agent *a)
                 .leases = keepers_leases,
                 .reread = keepers_reread,
                 .await = keepers_await,
+                .await_match = keepers_await_match,
                 .refuses = on_refuses,
                 .unsaved = agent_on_unsaved,
                 .give_up = on_give_up,

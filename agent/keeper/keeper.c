@@ -67,6 +67,13 @@ static const struct store_version *current_of(const struct keeper *k)
         return served && served->number == k->life.current.number ? served : NULL;
 }
 
+const struct secret *keeper_content(const struct keeper *k)
+{
+        const struct store_version *v = current_of(k);
+
+        return v && !v->made_for ? v->data : NULL;
+}
+
 bool keeper_is_outdated(const struct keeper *k)
 {
         const struct store_version *v = current_of(k);
@@ -878,17 +885,6 @@ static void revoked(struct keeper *k, const struct vault_reply *reply)
         keeper_save(k);
 }
 
-/* If a secret with new content is the public key of an SSH CA, the certificates of that mount must follow it. */
-static void recheck_certificates_of(const struct keeper *ca)
-{
-        for (struct keeper *k = strstr(ca->cfg->spec.path, "/config/ca") ? ca->all->first : NULL; k; k = k->next) {
-                if (!current_of(k) || !keeper_verify_is_ssh_ca(&k->cfg->spec, ca->cfg->spec.path))
-                        continue;
-                trust_on_new_ssh_ca(&k->life.current.trust);
-                loop_timer_in(k->timer, 0);
-        }
-}
-
 static void on_certificate(struct keeper *k, const struct vault_reply *reply)
 {
         struct verify_subject subject;
@@ -1031,6 +1027,7 @@ static const char *fate_of_previous(const struct keeper *k)
 static void take_content(struct keeper *k, const struct vault_reply *reply, const struct fetch_result *r)
 {
         const struct source_content *c = &r->content;
+        bool is_change = k->life.has_current;
 
         (void)note_identity(k);
         k->gone_lease = mem_free(k->gone_lease);
@@ -1050,7 +1047,7 @@ static void take_content(struct keeper *k, const struct vault_reply *reply, cons
         if (r->is_absent)
                 log_info("%s: the optional secret does not exist: %s", k->name, reply->error);
         log_warnings(k, reply);
-        recheck_certificates_of(k);
+        keepers_follow_ca(k, is_change);
 }
 
 static void take_same(struct keeper *k, const struct source_content *c)

@@ -107,6 +107,19 @@ bool keeper_verify_is_ssh_ca(const struct spec *certificate, const char *path)
         return own && strcmp(own, path) == 0;
 }
 
+char *keeper_verify_chain_path(const struct spec *certificate)
+{
+        return verb_of(certificate->path) ? path_in_mount(certificate, "cert/", "ca_chain") : NULL;
+}
+
+bool keeper_verify_lacks_issuer(const struct secret *chain, const struct secret *certificate)
+{
+        cleanup_json json_t *of_chain = read_object(chain), *fields = read_object(certificate);
+        const char *pems = json_str(of_chain, "certificate"), *issuer = json_str(fields, "issuing_ca");
+
+        return pems && issuer && !strstr(pems, issuer);
+}
+
 static uint64_t not_after_usec(const char *pem)
 {
         cleanup_free char *error = NULL;
@@ -142,7 +155,7 @@ static char *chain_path(const struct spec *spec)
         const char *after_issuer = strncmp(verb, "/issuer/", 8) == 0 ? strchr(verb + 8, '/') : NULL;
 
         return after_issuer ? mem_printf("%.*s/json", (int)(after_issuer - path), path)
-                            : path_in_mount(spec, "cert/", "ca_chain");
+                            : keeper_verify_chain_path(spec);
 }
 
 void keeper_verify_request(const struct keeper_verify *v, const struct verify_subject *s, struct vault_request *ret)

@@ -36,6 +36,8 @@ const char *keeper_verify_offer(const struct spec *spec, const struct store_foun
 /* Adds the facts that are in the data. */
 void keeper_verify_describe(const struct verify_subject *s, struct instant now, struct trust_facts *facts);
 bool keeper_verify_is_ssh_ca(const struct spec *certificate, const char *path);         /* Is its CA's public key at that path? */
+char *keeper_verify_chain_path(const struct spec *certificate); /* Return: new: MOUNT/cert/ca_chain; NULL if it is no certificate. */
+bool keeper_verify_lacks_issuer(const struct secret *chain, const struct secret *certificate);
 
 /* Builds the request for trust_next(), which must be a check of a certificate. */
 void keeper_verify_request(const struct keeper_verify *v, const struct verify_subject *s, struct vault_request *ret);

@@ -85,6 +85,7 @@ void keepers_acked(struct store_secret *s, void *unused);
 void keepers_rejected(struct store_secret *s, enum store_rejection how, void *unused);
 const char *keepers_refuse_keep(const struct store_secret *s, uint64_t version); /* as store_control.refuses_keep */
 bool keepers_await(struct store_secret *s, enum store_need need); /* as store_control.await */
+bool keepers_await_match(struct store_secret *leaf, struct store_secret *chain, bool has_old_file); /* as in store_control */
 void keepers_reread(struct store_secret *s, uint64_t at_usec); /* as store_control.reread */
 json_t *keepers_leases(const struct store_secret *s);      /* as store_control.leases */
 void keepers_wake(struct keepers *all, const char *name); /* as store_control.wake */

@@ -2,9 +2,11 @@
 #include "agent/render/render_certificate.h"
 
 #include <fcntl.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "agent/config/config.h"
 #include "common/log.h"
 #include "common/secret.h"
 
@@ -76,9 +78,36 @@ static bool await(const struct render *r, struct store_secret *s, enum store_nee
         return store_control(r->target.group->all->ctx.store, &arg)->await(s, need);
 }
 
+static bool is_chain(const struct store_secret *s)
+{
+        return strstr(store_config(s)->spec.path, STORE_CHAIN_PATH) != NULL;
+}
+
+static bool has_old_file(const struct render *r)
+{
+        struct stat st;
+
+        return r->cfg->is_variable ? r->variable != NULL : fs_stat(r->cfg->destination, FS_FOLLOW, &st) == 0;
+}
+
+/* The template may ask for the certificate and the chain in either order, and writeToFile may act between the two. */
+static bool awaits_match(const struct render *r, struct store_secret *s)
+{
+        void *arg;
+        const struct store_control *control = store_control(r->target.group->all->ctx.store, &arg);
+
+        if (!is_chain(s) && store_kind(s) == KIND_STATIC)
+                return false;
+        for (const struct dependency *d = r->target.dependencies; d; d = d->next)
+                if (d->secret && is_chain(d->secret) != is_chain(s) &&
+                    control->await_match(is_chain(s) ? d->secret : s, is_chain(s) ? s : d->secret, has_old_file(r)))
+                        return true;
+        return false;
+}
+
 bool render_awaits(const struct render *r, struct store_secret *s)
 {
-        return r->wants_fresh && await(r, s, STORE_NEEDS_FRESH);
+        return (r->wants_fresh && await(r, s, STORE_NEEDS_FRESH)) || awaits_match(r, s);
 }
 
 bool render_refuses_adopted(const struct render *r, struct store_secret *s)

@@ -110,7 +110,7 @@ uint64_t trust_due_usec(const struct trust *t)
 /* A saved version is better than none, so the wait for a newer one is short. */
 static uint64_t fetch_wait_usec(const struct trust *t)
 {
-        return t->is_from_state && !t->has_failed ? usec_add(t->since_usec, FETCH_WAIT_USEC) : 0;
+        return (t->is_from_state || t->is_unmatched) && !t->has_failed ? usec_add(t->since_usec, FETCH_WAIT_USEC) : 0;
 }
 
 uint64_t trust_usable_at(const struct trust *t, enum trust_reader reader)
@@ -121,6 +121,8 @@ uint64_t trust_usable_at(const struct trust *t, enum trust_reader reader)
                 return t->state == TRUST_BROKEN ? USEC_NEVER : 0;
         if (reader == READER_MISSING_FILE)
                 return fetch_wait_usec(t);
+        if (reader == READER_WITH_LEAF)
+                return t->is_unmatched ? fetch_wait_usec(t) : 0;
         return t->is_delayed ? usec_add(t->since_usec, DELAY_USEC) : 0;
 }
 
@@ -236,4 +238,11 @@ void trust_on_new_ssh_ca(struct trust *t)
 {
         if (t->first_check == BY_SSH_CA && t->state != TRUST_BROKEN && !t->is_withheld)
                 check_again(t);
+}
+
+void trust_on_unmatched_leaf(struct trust *t, uint64_t now_usec)
+{
+        t->is_unmatched = true;
+        t->has_failed = false;
+        t->since_usec = now_usec;
 }

@@ -40,6 +40,7 @@ enum trust_verdict {
 enum trust_reader {
         READER_STORE, /* The socket, file blocks, templates and exec all get a version when the store has it. */
         READER_MISSING_FILE, /* A template whose destination was deleted to get new secrets. */
+        READER_WITH_LEAF,    /* A template that uses this chain together with a certificate that does not match it. */
         READER_PROXY,
 };
 
@@ -72,6 +73,7 @@ struct trust {
         bool has_gap : 1;     /* One of the checks gave no result. */
         bool is_awaited : 1;  /* A template waits for the next fetch, and must be notified when that wait ends. */
         bool has_failed : 1;  /* That fetch has failed. */
+        bool is_unmatched : 1; /* It is a chain that lacks the issuer of a newer certificate, so it may be out of date. */
 };
 
 void trust_begin(struct trust *t, const struct trust_facts *facts, uint64_t now_usec);
@@ -95,5 +97,6 @@ void trust_on_verdict(struct trust *t, enum trust_verdict verdict, const char *r
 void trust_on_login(struct trust *t);
 void trust_on_vault_back(struct trust *t, uint64_t now_usec, uint64_t resume_usec); /* An overdue check waits until resume_usec. */
 void trust_on_new_ssh_ca(struct trust *t);
+void trust_on_unmatched_leaf(struct trust *t, uint64_t now_usec); /* For a chain, which the caller must read again. */
 
 #endif

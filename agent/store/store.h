@@ -66,6 +66,8 @@ struct store_dependents { /* The outputs that use a secret; agent/output/depende
 
 #define STORE_ADOPTED "leasekeeper:adopted" /* A field of an adopted certificate's data. It is true once Vault has vouched for all of it. */
 
+#define STORE_CHAIN_PATH "/cert/ca_chain" /* It follows the mount in the path of the default issuer's chain. */
+
 struct store_found_certificate { /* A template's destination that holds a certificate. All is borrowed. */
         const char *path;
         const struct secret *text;
@@ -179,6 +181,8 @@ struct store_control {
         void (*reread)(struct store_secret *s, uint64_t at_usec); /* A template cannot use its content: read it by then, if free. */
         /* Requests what a template needs. Return: must the template wait? The store notifies it when that ends. */
         bool (*await)(struct store_secret *s, enum store_need need);
+        /* The same for a template that uses both secrets, if they are a certificate and a chain that do not match yet. */
+        bool (*await_match)(struct store_secret *leaf, struct store_secret *chain, bool has_old_file);
         bool (*refuses)(const void *bytes, size_t len, void *arg); /* Do bytes from this host contain a token of the agent? */
         void (*unsaved)(int error, void *arg);                     /* An output's record could not be saved. */
         void (*give_up)(const char *why, void *arg); /* the process ends with 1: the configuration wants it so */

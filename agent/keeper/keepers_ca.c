@@ -1,0 +1,89 @@
+/* agent/keeper/keepers_ca.c: keeps certificates in step with the secrets that hold their CA (LEASES.md, rule 12). */
+#include <string.h>
+
+#include "agent/keeper/keeper.h"
+#include "common/log.h"
+#include "common/mem.h"
+
+/* Is chain the MOUNT/cert/ca_chain of leaf's mount, and does it lack the issuer of leaf? */
+static bool is_mismatch(const struct keeper *leaf, const struct keeper *chain)
+{
+        cleanup_free char *path = keeper_content(leaf) ? keeper_verify_chain_path(&leaf->cfg->spec) : NULL;
+
+        return path && keeper_content(chain) && strcmp(path, chain->cfg->spec.path) == 0 &&
+               keeper_verify_lacks_issuer(keeper_content(chain), keeper_content(leaf));
+}
+
+/* A consumer may withdraw its reject, so that does not count. */
+static bool is_being_replaced(const struct keeper *k)
+{
+        return (k->life.wish != LIFE_WHY_NONE && k->life.wish != LIFE_WHY_REJECTED) ||
+               (k->life.in_flight_wish != LIFE_WHY_NONE && k->life.in_flight_wish != LIFE_WHY_REJECTED);
+}
+
+/* Only a change of the chain asks for a certificate, so a role that pins another issuer causes no loop. */
+static void follow_chain(const struct keeper *chain)
+{
+        for (struct keeper *k = chain->all->first; k; k = k->next) {
+                if (!k->in_template || !is_mismatch(k, chain) || is_being_replaced(k))
+                        continue;
+                log_info("%s: replacing the certificate, because %s has changed and lacks its issuer", k->name,
+                         chain->cfg->spec.path);
+                life_wish(&k->life, LIFE_WHY_ROTATE, 0);
+                loop_timer_in(k->timer, 0);
+        }
+}
+
+/* A certificate may come from a new CA before the next regular read of the chain. */
+static void follow_leaf(const struct keeper *leaf)
+{
+        cleanup_free char *path = keeper_verify_chain_path(&leaf->cfg->spec);
+        const struct store *store = leaf->all->ctx.store;
+
+        for (struct store_secret *s = path ? store_next_at(store, path, NULL) : NULL; s;
+             s = store_next_at(store, path, s)) {
+                struct keeper *chain = store_tag(s);
+
+                if (!is_mismatch(leaf, chain))
+                        continue;
+                trust_on_unmatched_leaf(&chain->life.current.trust, clock_boottime_usec());
+                keepers_reread(s, 0);
+        }
+}
+
+static void follow_ssh_ca(const struct keeper *ca)
+{
+        for (struct keeper *k = ca->all->first; k; k = k->next) {
+                if (!keeper_content(k) || !keeper_verify_is_ssh_ca(&k->cfg->spec, ca->cfg->spec.path))
+                        continue;
+                trust_on_new_ssh_ca(&k->life.current.trust);
+                loop_timer_in(k->timer, 0);
+        }
+}
+
+void keepers_follow_ca(struct keeper *k, bool is_change)
+{
+        if (strstr(k->cfg->spec.path, "/config/ca"))
+                follow_ssh_ca(k);
+        else if (k->in_template && !strstr(k->cfg->spec.path, STORE_CHAIN_PATH))
+                follow_leaf(k);
+        else if (k->in_template && is_change)
+                follow_chain(k);
+}
+
+/* Without an old file to keep, a failed attempt to replace the certificate must not leave the template with nothing. */
+bool keepers_await_match(struct store_secret *leaf_secret, struct store_secret *chain_secret, bool has_old_file)
+{
+        struct keeper *leaf = store_tag(leaf_secret), *chain = store_tag(chain_secret), *awaited;
+
+        if (!is_mismatch(leaf, chain))
+                return false;
+        if (is_being_replaced(leaf) && has_old_file)
+                return true;
+        awaited = is_being_replaced(leaf) ? leaf : chain;
+        if (!trust_await(&awaited->life.current.trust, awaited == leaf ? READER_MISSING_FILE : READER_WITH_LEAF,
+                         clock_boottime_usec()))
+                return false;
+        keepers_wake(awaited->all, awaited->name);
+        return true;
+}
