@@ -321,6 +321,7 @@ static struct trust any_trust(void)
                 .has_gap = any_flag(),
                 .is_awaited = any_flag(),
                 .has_failed = any_flag(),
+                .is_unmatched = any_flag(),
         };
 }
 
@@ -338,6 +339,7 @@ static struct trust_facts any_facts(void)
                 .has_serial = any_flag(),
                 .has_issuer = any_flag(),
                 .has_ssh_ca = any_flag(),
+                .has_expired_issuer = any_flag(),
                 .has_other_parameters = any_flag(),
                 .has_other_identity = any_flag(),
                 .has_other_token = any_flag(),
@@ -358,7 +360,7 @@ void use_trust(void)
         enum trust_reader reader = any_int(READER_STORE, READER_PROXY);
         enum trust_verdict verdict = any_int(VERDICT_GOOD, VERDICT_LATER);
 
-        switch (any_int(0, 15)) {
+        switch (any_int(0, 16)) {
         case 0: trust_begin(&t, &facts, any_usec()); break;
         case 1: trust_end(&t); break;
         case 2: trust_review(&t, &facts); break;
@@ -374,6 +376,7 @@ void use_trust(void)
         case 12: trust_on_vault_back(&t, any_usec(), any_usec()); break;
         case 13: trust_on_new_ssh_ca(&t); break;
         case 14: lease_begin_trust(&l, any_instant(), &facts); break;
+        case 15: trust_on_unmatched_leaf(&t, any_usec()); break;
         default: lease_on_verdict(&l, any_instant(), verdict, "reason", any_usec()); break;
         }
 }
