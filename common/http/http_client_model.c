@@ -246,15 +246,32 @@ static CURLcode set_options(CURL *easy, const struct long_option *longs, size_t 
 }
 
 /* This runs for each new TLS connection, so a replaced CA file counts without a restart. */
+static CURLcode set_up_tls(SSL_CTX *ctx, struct http_trust *trust, bool is_for_proxy)
+{
+        if (http_trust_load(trust))
+                return CURLE_SSL_CACERT_BADFILE;
+        if (is_for_proxy)
+                http_trust_add_to(trust, ctx);
+        else if (!http_trust_install(trust, ctx))
+                return CURLE_OUT_OF_MEMORY;
+        http_verify_install(ctx, false);
+        http_client_tls_tune(ctx);
+        return CURLE_OK;
+}
+
 static CURLcode on_curl_tls(CURL *easy, void *ssl_ctx, void *trust)
 {
         (void)easy;
-        if (http_trust_load(trust))
-                return CURLE_SSL_CACERT_BADFILE;
-        http_trust_add_to(trust, SSL_CTX_get_cert_store(ssl_ctx));
-        http_verify_install(ssl_ctx, false);
-        http_client_tls_tune(ssl_ctx);
-        return CURLE_OK;
+        return set_up_tls(ssl_ctx, trust, false);
+}
+
+/* An HTTPS proxy may also have a certificate from the system's CAs. Its handshake is the one before the response to CONNECT. */
+static CURLcode on_curl_tls_with_proxy(CURL *easy, void *ssl_ctx, void *trust)
+{
+        long status = 0;
+        CURLcode code = curl_easy_getinfo(easy, CURLINFO_HTTP_CONNECTCODE, &status);
+
+        return code == CURLE_OK ? set_up_tls(ssl_ctx, trust, status == 0) : code;
 }
 
 static CURLcode on_curl_tls_with_name(CURL *easy, void *ssl_ctx, void *trust)
@@ -276,12 +293,15 @@ static bool is_https_proxy(const char *text)
 
 /*
  * libcurl's check of the host name is turned off only for a name of two labels, and only after its replacement is installed.
- * It stays on with an HTTPS proxy, because the callback cannot tell the proxy's handshake from the server's.
+ * It stays on with an HTTPS proxy.
  */
 static CURLcode set_verification(struct http_client_model *m, const char *proxy)
 {
-        bool checks_name = http_verify_has_short_name(m->base) && !(proxy && is_https_proxy(proxy));
-        curl_ssl_ctx_callback on_tls = checks_name ? on_curl_tls_with_name : on_curl_tls;
+        bool has_https_proxy = proxy && !m->socket_path && is_https_proxy(proxy);
+        bool checks_name = http_verify_has_short_name(m->base) && !has_https_proxy;
+        curl_ssl_ctx_callback on_tls = has_https_proxy ? on_curl_tls_with_proxy
+                                       : checks_name   ? on_curl_tls_with_name
+                                                       : on_curl_tls;
         CURLcode code = curl_easy_setopt(m->easy, CURLOPT_SSL_CTX_FUNCTION, on_tls);
 
         if (code == CURLE_OK)
@@ -303,14 +323,37 @@ static CURLcode set_system_trust(CURL *easy)
         return set_options(easy, NULL, 0, texts, array_len(texts));
 }
 
+/* Stores NULL if libcurl has no CA directory. Returns false before libcurl 7.84, which cannot report it. */
+static bool get_system_ca_dir(CURL *easy, const char **ret_dir)
+{
+        *ret_dir = SYSTEM_CA_DIR;
+        return STANDALONE || curl_easy_getinfo(easy, CURLINFO_CAPATH, ret_dir) == CURLE_OK;
+}
+
 /* libcurl does not cache the bundle if it also has a CA directory, as on Debian. So on_curl_tls() adds that directory instead. */
 static void allow_ca_cache(struct http_client_model *m)
 {
-        const char *dir = SYSTEM_CA_DIR;
+        const char *dir;
 
-        if ((STANDALONE || curl_easy_getinfo(m->easy, CURLINFO_CAPATH, &dir) == CURLE_OK) &&
-            curl_easy_setopt(m->easy, CURLOPT_CAPATH, NULL) == CURLE_OK)
+        if (get_system_ca_dir(m->easy, &dir) && curl_easy_setopt(m->easy, CURLOPT_CAPATH, NULL) == CURLE_OK)
                 http_trust_set_hashed_dir(m->trust, dir);
+}
+
+/*
+ * What libcurl loads without a CA file differs between releases: 8.21 and 8.22 load the system's bundle. So its store is
+ * replaced. The option is still cleared, because 7.88 fills the store only after on_curl_tls() has run.
+ */
+static CURLcode replace_system_bundle(struct http_client_model *m, bool keeps_system_dir)
+{
+        const char *dir = NULL;
+
+        if (!keeps_system_dir || get_system_ca_dir(m->easy, &dir))
+                http_trust_set_exclusive(m->trust);
+        else
+                dir = NULL; /* These old releases load only their directory, so their store can stay. */
+        if (dir)
+                http_trust_set_hashed_dir(m->trust, dir);
+        return curl_easy_setopt(m->easy, CURLOPT_CAINFO, NULL);
 }
 
 /* Configured CAs replace the system's. As in Go, system_ca_file replaces only its bundle and system_ca_dirs only its directory. */
@@ -330,10 +373,9 @@ static CURLcode set_trust(struct http_client_model *m, const struct http_client_
         if (curl_easy_setopt(m->easy, CURLOPT_CA_CACHE_TIMEOUT, adds ? 0L : SYSTEM_CA_SEC) == CURLE_OK && !adds)
                 allow_ca_cache(m);
         if (code == CURLE_OK && (has_own || config->system_ca_file))
-                code = curl_easy_setopt(m->easy, CURLOPT_CAINFO, NULL);
+                code = replace_system_bundle(m, !has_own && !config->system_ca_dirs);
         if (code == CURLE_OK && (has_own || config->system_ca_dirs))
-                code = curl_easy_setopt(m->easy, CURLOPT_CAPATH,
-                                        http_trust_is_unlistable(config->ca_path) ? config->ca_path : NO_CA_DIRECTORY);
+                code = curl_easy_setopt(m->easy, CURLOPT_CAPATH, NO_CA_DIRECTORY);
         return code != CURLE_OK || config->skip_verify ? code : set_verification(m, config->proxy);
 }
 

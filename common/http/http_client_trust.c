@@ -11,6 +11,7 @@
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/sha.h>
+#include <openssl/ssl.h>
 #include <openssl/x509.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -31,7 +32,8 @@
 #define BEGIN       "-----BEGIN "
 
 struct http_trust {
-        const char *hashed_dir;
+        bool is_exclusive;
+        char *hashed_dir;
         char *file, *dir, *pem, *system_file, *system_dirs;
         STACK_OF(X509) * certs;
         unsigned char digest[SHA256_DIGEST_LENGTH]; /* Of the sources that certs was parsed from. */
@@ -319,17 +321,41 @@ const char *http_trust_warning(const struct http_trust *t)
         return t->warning;
 }
 
-void http_trust_add_to(const struct http_trust *t, X509_STORE *store)
+void http_trust_add_to(const struct http_trust *t, SSL_CTX *ctx)
 {
+        X509_STORE *store = SSL_CTX_get_cert_store(ctx);
+
         for (int i = 0; i < sk_X509_num(t->certs); i++)
                 (void)X509_STORE_add_cert(store, sk_X509_value(t->certs, i)); /* A failure shows in the handshake. */
         if (t->hashed_dir)
                 (void)X509_STORE_load_path(store, t->hashed_dir);
 }
 
+bool http_trust_install(const struct http_trust *t, SSL_CTX *ctx)
+{
+        if (t->is_exclusive) {
+                X509_STORE *store = X509_STORE_new();
+
+                /* libcurl's parameters include the flag that lets an intermediate CA end a chain. */
+                if (!store || X509_STORE_set1_param(store, X509_STORE_get0_param(SSL_CTX_get_cert_store(ctx))) != 1) {
+                        X509_STORE_free(store);
+                        return false;
+                }
+                SSL_CTX_set_cert_store(ctx, store);
+        }
+        http_trust_add_to(t, ctx);
+        return true;
+}
+
+void http_trust_set_exclusive(struct http_trust *t)
+{
+        t->is_exclusive = true;
+}
+
 void http_trust_set_hashed_dir(struct http_trust *t, const char *dir)
 {
-        t->hashed_dir = dir;
+        mem_free(t->hashed_dir);
+        t->hashed_dir = mem_strdup(dir);
 }
 
 struct http_trust *http_trust_new(const struct http_client_config *config)
@@ -337,7 +363,10 @@ struct http_trust *http_trust_new(const struct http_client_config *config)
         struct http_trust *t = mem_new(sizeof(*t));
 
         t->file = mem_strdup(config->ca_cert);
-        t->dir = http_trust_is_unlistable(config->ca_path) ? NULL : mem_strdup(config->ca_path);
+        if (http_trust_is_unlistable(config->ca_path))
+                t->hashed_dir = mem_strdup(config->ca_path);
+        else
+                t->dir = mem_strdup(config->ca_path);
         t->pem = mem_strdup(config->ca_pem);
         if (!t->file && !config->ca_path && !t->pem) {
                 t->system_file = mem_strdup(config->system_ca_file);
@@ -351,6 +380,7 @@ struct http_trust *http_trust_free(struct http_trust *t)
         if (!t)
                 return NULL;
         forget(t);
+        mem_free(t->hashed_dir);
         mem_free(t->file);
         mem_free(t->dir);
         mem_free(t->pem);

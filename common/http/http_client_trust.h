@@ -6,21 +6,26 @@
 
 struct http_client_config;
 struct http_trust;
-struct x509_store_st; /* X509_STORE */
+struct ssl_ctx_st; /* SSL_CTX */
 
 /* New. Copies ca_cert, ca_path, ca_pem, system_ca_file and system_ca_dirs, and reads nothing yet. */
 struct http_trust *http_trust_new(const struct http_client_config *config);
 struct http_trust *http_trust_free(struct http_trust *t);
 
-/* A ca_path that can be searched but not listed, such as one with mode 0711, is left to libcurl, which opens files by hash name. */
+/* In a ca_path that can be searched but not listed, such as one with mode 0711, OpenSSL opens files by their hash names. */
 bool http_trust_is_unlistable(const char *dir);
 
 /* Reads the files, and parses them if they have changed. Returns NULL, or a borrowed message that names the file. */
 const char *http_trust_load(struct http_trust *t);
 const char *http_trust_error(const struct http_trust *t);   /* Borrowed: the result of the last load. */
 const char *http_trust_warning(const struct http_trust *t); /* Borrowed: the first file that it skipped, or NULL. */
-void http_trust_add_to(const struct http_trust *t, struct x509_store_st *store);
-/* http_trust_add_to() then also has OpenSSL look up CAs in this directory, by their hashes. dir is borrowed. */
+
+/* Adds the loaded CAs to those that ctx trusts already. */
+void http_trust_add_to(const struct http_trust *t, struct ssl_ctx_st *ctx);
+/* The same, but after http_trust_set_exclusive() it first gives ctx an empty store. Returns false if that fails. */
+bool http_trust_install(const struct http_trust *t, struct ssl_ctx_st *ctx);
+void http_trust_set_exclusive(struct http_trust *t);
+/* Both functions then also have OpenSSL look up CAs in this directory, by their hashes. dir may be NULL. */
 void http_trust_set_hashed_dir(struct http_trust *t, const char *dir);
 
 #endif

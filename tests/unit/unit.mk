@@ -27,6 +27,7 @@ $(patsubst %,$(BUILD)/tests/unit/test_http_%,limits server transport): LDFLAGS +
 # Each of these explains its replacement where it defines it.
 $(BUILD)/tests/unit/test_unit_credentials: LDFLAGS += $(call unit_wrap,poll)
 $(BUILD)/tests/unit/test_db_conn: LDFLAGS += $(call unit_wrap,mysql_options)
+$(BUILD)/tests/unit/test_http_client_trust: LDFLAGS += $(call unit_wrap,curl_easy_setopt)
 $(BUILD)/tests/unit/test_keymaker: LDFLAGS += $(call unit_wrap,keypair_new)
 $(BUILD)/tests/unit/test_manager: LDFLAGS += $(call unit_wrap,sd_bus_set_method_call_timeout)
 $(BUILD)/tests/unit/test_runner: LDFLAGS += $(call unit_wrap,loop_timer_in)

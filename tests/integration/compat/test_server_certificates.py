@@ -4,6 +4,7 @@ import contextlib
 import dataclasses
 import datetime
 import ipaddress
+import os
 import select
 import socket
 import socketserver
@@ -15,7 +16,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from daemons import Agent
-from programs import bao_program
+from programs import bao_program, is_vault
 from vault import FakeVault
 
 HOST, WILDCARD = "vault-0.vault-internal", "*.vault-internal"
@@ -54,6 +55,9 @@ def leaf(name, issuer="root", *extensions, subject="server", **options):
     return certificate(subject, issuer, x509.SubjectAlternativeName([entry]), *extensions, **options)
 
 
+ROOT, FOREIGN_ROOT = ca("root", "root"), ca("foreign", "foreign")
+
+
 @dataclasses.dataclass
 class Case:
     chain: bytes
@@ -61,7 +65,10 @@ class Case:
     host: str = HOST  # With a proxy, the host of the address. Otherwise tls_server_name.
     proxy: str = ""
     proxy_name: str = "127.0.0.1"
+    proxy_issuer: str = "root"
     system_trust: bool = False
+    trusted: bytes = ROOT  # The content of ca_cert. If it is empty, ca_cert is not set.
+    system_bundle: bytes = b""  # Replaces the content of the system's bundle.
     differs: bool = False  # The reference decides the other way; see MIGRATING.md.
 
 
@@ -118,6 +125,12 @@ CASES = {
     "copy_is_no_ca": Case(FOREIGN_CHAIN + certificate("issuer", "root", x509.BasicConstraints(False, None)), NO_ISSUER),
     "copy_is_for_other_names": Case(FOREIGN_CHAIN + ca("issuer", "root", ELSEWHERE_ONLY), NO_ISSUER),
     "copy_is_for_clients": Case(FOREIGN_CHAIN + ca("issuer", "root", CLIENTS_ONLY), NO_ISSUER),
+    "intermediate_as_ca_cert": Case(FOREIGN_CHAIN, trusted=ca("issuer", "foreign")),
+    "system_ca_without_ca_cert": Case(leaf(HOST, "foreign"), system_bundle=FOREIGN_ROOT, trusted=b""),
+    "ca_cert_beside_system_ca": Case(leaf(HOST), system_bundle=FOREIGN_ROOT),
+    "system_ca_beside_ca_cert": Case(leaf(HOST, "foreign"), NO_ISSUER, system_bundle=FOREIGN_ROOT),
+    "https_proxy_from_system_ca": Case(leaf(HOST), proxy="https", proxy_issuer="foreign", system_bundle=FOREIGN_ROOT, differs=True),
+    "https_proxy_to_system_ca": Case(leaf(HOST, "foreign"), "login request failed", proxy="https", system_bundle=FOREIGN_ROOT),
     "http_proxy_wildcard": Case(FOREIGN_CHAIN + TRUSTED_COPY, proxy="http"),
     "http_proxy_name_of_the_proxy": Case(leaf("127.0.0.1"), WRONG_NAME, proxy="http"),
     "https_proxy_exact_name": Case(leaf(HOST, "issuer") + ca("issuer", "foreign") + TRUSTED_COPY, proxy="https"),
@@ -147,7 +160,7 @@ class Site(contextlib.ExitStack):
         super().__init__()
         self.scratch, self.file = scratch, directory / "server.pem"
         self.ca_file = directory / "ca.pem"
-        self.ca_file.write_bytes(ca("root", "root"))
+        self.bundle = directory / "system.pem"
 
     def context(self, chain, context=None):
         key = KEYS["server"].private_bytes(PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
@@ -164,18 +177,28 @@ class Site(contextlib.ExitStack):
 
     def proxy(self, case):
         server = self.enter_context(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Tunnel))
-        server.tls = self.context(leaf(case.proxy_name)) if case.proxy == "https" else None
+        server.tls = self.context(leaf(case.proxy_name, case.proxy_issuer)) if case.proxy == "https" else None
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         self.callback(server.shutdown)
         return f"{case.proxy}://127.0.0.1:{server.server_address[1]}"
 
+    def replace_system_bundle(self, agent, content):
+        """Only this agent sees the change. A libcurl from conda-forge has a bundle of its own, which LIBCURL_BUNDLE names."""
+        self.bundle.write_bytes(content)
+        self.bundle.chmod(0o644)
+        for path in filter(None, ["/etc/ssl/certs/ca-certificates.crt", os.environ.get("LIBCURL_BUNDLE")]):
+            agent.before += ["unshare", "--mount", "sh", "-ec", 'mount --bind "$0" "$1"; shift; exec "$@"', str(self.bundle), path]
+
     def launch(self, which, vault, case):
+        self.ca_file.write_bytes(case.trusted)
         agent = Agent(self.scratch, f"https://{case.host if case.proxy else '127.0.0.1'}:{vault.port}",
-                      "" if case.system_trust else str(self.ca_file), mode="agent",
+                      "" if case.system_trust or not case.trusted else str(self.ca_file), mode="agent",
                       program=bao_program() if which == "reference" else "")
         agent.env["VAULT_MAX_RETRIES"] = "0"
         if case.system_trust:
             agent.env["SSL_CERT_FILE"] = str(self.ca_file)
+        if case.system_bundle:
+            self.replace_system_bundle(agent, case.system_bundle)
         if case.proxy:
             agent.env["HTTPS_PROXY"] = self.proxy(case)
         elif case.host:
@@ -197,19 +220,21 @@ def is_accepted(agent, vault):
 
 
 @pytest.mark.parametrize("agent", ["ours", "reference"])
-@pytest.mark.parametrize("name", CASES)
+@pytest.mark.parametrize("name", [pytest.param(name, marks=[pytest.mark.root] if case.system_bundle else [])
+                                  for name, case in CASES.items()])
 def test_certificate(site, name, agent):
     case = CASES[name]
     vault = site.vault(case.chain)
     running = site.launch(agent, vault, case)
     expected = bool(case.error) if case.differs and agent == "reference" else not case.error
+    if case.system_bundle and agent == "reference" and not is_vault():
+        expected = True  # Unlike Vault, OpenBao adds ca_cert to the system's CAs.
     assert is_accepted(running, vault) == expected, running.log()
     assert agent == "reference" or case.error in running.log()
 
 
 def test_two_cas_are_accepted_once_the_issuing_ca_is_trusted(site):
-    case = CASES["two_cas_with_the_trusted_copy_second"]
-    site.ca_file.write_bytes(ca("root", "root") + ca("issuer", "foreign"))
+    case = dataclasses.replace(CASES["two_cas_with_the_trusted_copy_second"], trusted=ROOT + ca("issuer", "foreign"))
     vault = site.vault(case.chain)
     assert is_accepted(site.launch("ours", vault, case), vault)
 
