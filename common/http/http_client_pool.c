@@ -8,6 +8,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/http/http_client.h"
+#include "common/http/http_client_options.h"
 #include "common/mem.h"
 #include "common/sys/thread.h"
 
@@ -332,6 +333,8 @@ struct http_pool *http_pool_new(struct loop *loop, unsigned conns_max, loop_fn o
         curl_multi_setopt(multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, (long)conns_max);
         curl_multi_setopt(multi, CURLMOPT_MAXCONNECTS, (long)conns_max);
         curl_multi_setopt(multi, CURLMOPT_PIPELINING, CURLPIPE_NOTHING);
+        /* From libcurl 8.20, the lookup threads belong to the multi handle, and freeing it would wait for them. */
+        (void)curl_multi_setopt(multi, CURLMOPT_QUICK_EXIT, 1L);
         return pool;
 }
 
