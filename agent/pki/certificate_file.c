@@ -154,6 +154,16 @@ static json_t *certified_names(const X509 *cert)
         return set;
 }
 
+static bool has_common_name(const X509 *cert, const char *expected)
+{
+        const X509_NAME *subject = X509_get_subject_name(cert);
+        int index = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+        const ASN1_STRING *name = index < 0 ? NULL : X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, index));
+        size_t len = name ? (size_t)ASN1_STRING_length(name) : 0;
+
+        return len == strlen(expected) && (len == 0 || memcmp(ASN1_STRING_get0_data(name), expected, len) == 0);
+}
+
 static bool has_requested_names(const char *pem, const json_t *parameters)
 {
         BIO *bio = BIO_new_mem_buf(pem, -1);
@@ -161,14 +171,12 @@ static bool has_requested_names(const char *pem, const json_t *parameters)
         cleanup_json json_t *certified = cert ? certified_names(cert) : NULL;
         cleanup_json json_t *requested = requested_names(parameters, certified);
         const char *requested_common = json_str(parameters, "common_name");
-        char common[512] = "";
+        bool has_name = cert && has_common_name(cert, requested_common ? requested_common : "");
 
-        if (cert)
-                (void)X509_NAME_get_text_by_NID(X509_get_subject_name(cert), NID_commonName, common, sizeof(common));
         X509_free(cert);
         BIO_free(bio);
         ERR_clear_error();
-        return json_equal(requested, certified) && strcmp(common, requested_common ? requested_common : "") == 0;
+        return json_equal(requested, certified) && has_name;
 }
 
 /* The role or the CA may have shortened the lifetime, so only a longer one shows another request. */

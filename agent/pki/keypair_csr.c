@@ -117,14 +117,19 @@ static char *set_names(X509_REQ *req, const struct spec_certificate *c)
 
 static char *set_subject(X509_REQ *req, const char *cn)
 {
+        X509_NAME *subject;
+        bool ok;
+
         if (!cn || !*cn)
                 return NULL;
         if (strlen(cn) > COMMON_NAME_MAX)
                 return mem_printf("common_name: \"%.80s\" is longer than %d characters", cn, COMMON_NAME_MAX);
-        if (!X509_NAME_add_entry_by_NID(X509_REQ_get_subject_name(req), NID_commonName, MBSTRING_UTF8,
-                                        (const unsigned char *)cn, -1, -1, 0))
-                return keypair_error("common_name");
-        return NULL;
+        subject = X509_NAME_new();
+        ok = subject &&
+             X509_NAME_add_entry_by_NID(subject, NID_commonName, MBSTRING_UTF8, (const unsigned char *)cn, -1, -1, 0) &&
+             X509_REQ_set_subject_name(req, subject);
+        X509_NAME_free(subject);
+        return ok ? NULL : keypair_error("common_name");
 }
 
 static char *write_pem(X509_REQ *req, char **ret_csr)

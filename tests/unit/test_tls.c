@@ -57,7 +57,7 @@ static char *pem_of(BIO *bio)
 static struct issued issue(const char *name, const struct issued *issuer, long from, long until)
 {
         struct issued i = {.key = EVP_EC_gen("P-256"), .cert = X509_new()};
-        X509_NAME *subject = X509_get_subject_name(i.cert);
+        X509_NAME *subject = X509_NAME_new();
         BIO *bio;
 
         X509_set_version(i.cert, 2);
@@ -65,7 +65,9 @@ static struct issued issue(const char *name, const struct issued *issuer, long f
         X509_gmtime_adj(X509_getm_notBefore(i.cert), from);
         X509_gmtime_adj(X509_getm_notAfter(i.cert), until);
         X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_ASC, (const unsigned char *)name, -1, -1, 0);
+        X509_set_subject_name(i.cert, subject);
         X509_set_issuer_name(i.cert, issuer ? X509_get_subject_name(issuer->cert) : subject);
+        X509_NAME_free(subject);
         X509_set_pubkey(i.cert, i.key);
         if (!issuer) { /* it may sign others: without this nobody takes it for an authority */
                 X509_EXTENSION *ca = X509V3_EXT_conf_nid(NULL, NULL, NID_basic_constraints, "critical,CA:TRUE");
@@ -216,9 +218,9 @@ static void assert_shown(struct talk *t, const char *name)
         char shown[64] = "";
 
         assert_non_null(cert);
-        X509_NAME_get_text_by_NID(X509_get_subject_name(cert), NID_commonName, shown, sizeof(shown));
+        X509_NAME_oneline(X509_get_subject_name(cert), shown, sizeof(shown));
         X509_free(cert);
-        assert_string_equal(shown, name);
+        assert_string_equal(shown + strlen("/CN="), name);
 }
 
 static int on_session(SSL *ssl, SSL_SESSION *session)
