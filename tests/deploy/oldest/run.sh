@@ -10,13 +10,8 @@ cd "$(dirname "$0")/../../.."
 
 top=$PWD/build/oldest
 deps=$top/deps
-
-conda() {
-        prefix=$1
-        shift
-        micromamba create --quiet --yes --root-prefix "$PWD/build/conda" --prefix "$top/$prefix" --override-channels \
-                --channel conda-forge "$@" >/dev/null
-}
+# shellcheck source=tests/deploy/libraries.sh
+. tests/deploy/libraries.sh
 
 # unpack_bullseye PACKAGE...: uses an apt configuration of its own, which leaves the system's alone.
 unpack_bullseye() (
@@ -40,39 +35,21 @@ EOT
 # Links only the chosen headers and libraries into one directory, so that the compiler cannot find a newer one.
 assemble() {
         host=/usr/lib/x86_64-linux-gnu old=$top/bullseye/usr
-        mkdir -p "$deps/include" "$deps/lib/pkgconfig"
+        mkdir -p "$deps/include" "$deps/lib"
         ln -s "$top/curl-headers/include/curl" "$top/tools/include/openssl" "$old"/include/* /usr/include/event2 \
-                /usr/include/cmocka.h "$deps/include/"
+                /usr/include/mariadb /usr/include/cmocka.h "$deps/include/"
         ln -s "$top"/tools/lib/libcurl.so* "$top"/tools/lib/libssl.so* "$top"/tools/lib/libcrypto.so* \
                 "$old"/lib/*/libjansson.so* "$old"/lib/*/libsystemd.so* \
                 $host/libevent.so $host/libevent_pthreads.so $host/libmariadb.so $host/libcmocka.so "$deps/lib/"
-        while IFS=: read -r name libs cflags; do
-                printf 'Name: %s\nDescription:\nVersion: 0\nLibs: %s\nCflags: -isystem %s %s\n' "$name" \
-                        "-L$deps/lib -Wl,-rpath,$deps/lib,--allow-shlib-undefined $libs" "$deps/include" "$cflags" \
-                        >"$deps/lib/pkgconfig/$name.pc"
-        done <<EOT
-libevent:-levent
-libevent_pthreads:-levent_pthreads
-libsystemd:-lsystemd
-jansson:-ljansson
-openssl:-lssl -lcrypto
-libcurl:-lcurl
-mysqlclient:-lmariadb:-I/usr/include/mariadb
-cmocka:-lcmocka
-EOT
+        describe "$deps"
 }
 
-pin=$(sha256sum tests/deploy/oldest/run.sh)
-if [ "$(cat "$top/.pin" 2>/dev/null || true)" != "${pin%% *}" ]; then
-        command -v micromamba >/dev/null || { echo "test-oldest: micromamba is not in PATH" >&2; exit 1; }
-        echo "test-oldest: installing the compiler and libraries in build/oldest"
-        rm -rf "$top"
+install_libraries() {
         conda tools gcc_impl_linux-64=11 sysroot_linux-64=2.34 openssl=3.0 libcurl=7.79.1
         conda curl-headers --no-deps libcurl=7.76.1
         unpack_bullseye libjansson4 libjansson-dev libsystemd0 libsystemd-dev
         assemble
-        echo "${pin%% *}" >"$top/.pin"
-fi
+}
 
-PKG_CONFIG_LIBDIR=$deps/lib/pkgconfig make --no-print-directory -j"${JOBS:-$(nproc)}" BUILD=build/oldest/out \
-        CC="$top/tools/bin/x86_64-conda-linux-gnu-gcc" binaries unit
+install_once pinned
+make_with "$deps" out CC="$top/tools/bin/x86_64-conda-linux-gnu-gcc" binaries unit
