@@ -157,14 +157,14 @@ static void only_the_first_field_of_the_final_header_counts(void **state)
         struct fake_answer a;
 
         (void)state;
-        fake_script(
-                "fields",
-                "[{\"raw\":\"HTTP/1.1 103 Early Hints\\r\\nLocation: /early\\r\\n\\r\\n"
-                "HTTP/1.1 307 Moved\\r\\nLocation-Hint: /other\\r\\nlocation: \\t/first \\r\\nLocation: /second\\r\\n"
-                "Transfer-Encoding: chunked\\r\\n\\r\\n0\\r\\nRetry-After: 7\\r\\n\\r\\n\"}]");
+        fake_script("fields", "[{\"raw\":\"HTTP/1.1 103 Early Hints\\r\\nLocation: /early\\r\\n\\r\\n"
+                              "HTTP/1.1 307 Moved\\r\\nLocation-Hint: /other\\r\\nlocation: \\t/first \\r\\n"
+                              "Date: Thu, 01 Jan 1970 00:00:05 GMT\\r\\nDate: Thu, 01 Jan 1970 00:00:09 GMT\\r\\n"
+                              "Transfer-Encoding: chunked\\r\\n\\r\\n0\\r\\nRetry-After: 7\\r\\n\\r\\n\"}]");
         a = fake_get(c, "/v1/fields");
         assert_int_equal(a.status, 307);
         assert_string_equal(a.location, "/first");
+        assert_int_equal(a.date_usec, 5 * USEC_PER_SEC);
         assert_int_equal(a.retry_after_usec, 0);
         secret_free(a.body);
         http_client_free(c);
