@@ -102,18 +102,33 @@ static void pass_on(struct store *store, const char *key)
                         pass_to_dependents(block, applied);
 }
 
+/* A pending run may be that of a closed template, so it waits until the configuration is corrected. */
+static bool must_wait(const struct targets *all, const char *key)
+{
+        cleanup_free char *name = snapshot_secret(key);
+
+        return all->ctx.config->has_closed_template && is_version(key, name, PENDING);
+}
+
 void handover_settle(struct targets *all)
 {
+        cleanup_json json_t *waiting = NULL;
         const char *key;
         json_t *unused;
 
         for (const struct target_group *g = all->groups; g; g = g->next)
                 if (!TAILQ_EMPTY(&g->queue))
                         return;
-        json_object_foreach (all->orphans, key, unused)
-                pass_on(all->ctx.store, key);
+        json_object_foreach (all->orphans, key, unused) {
+                cleanup_free char *name = must_wait(all, key) ? snapshot_secret(key) : NULL;
+
+                if (name)
+                        snapshot_add(&waiting, name, PENDING);
+                else
+                        pass_on(all->ctx.store, key);
+        }
         if (all->orphans || all->orphans_digest)
-                set_orphans(all, NULL);
+                set_orphans(all, waiting);
 }
 
 /* Any live lease of the target's secrets may be in its file or in use. */

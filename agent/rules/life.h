@@ -84,6 +84,7 @@ struct life { /* by size, not by sense: ten thousand of them are to be small */
 
         uint64_t in_flight_number;
         uint64_t denied_usec;         /* the first `denied` since the look-up said alive; 0: none */
+        uint64_t holds_known_usec;    /* After a restart, consumers have until then to repeat their requests to keep a lease. */
         uint64_t last_denied_usec;    /* the latest `denied` of the current version; 0: none */
         uint64_t denial_retry_usec;   /* Until then, denials do not replace a version that nobody has acknowledged. */
         uint64_t reject_look_up_usec; /* the last look-up that a reject asked for */

@@ -158,7 +158,7 @@ static void retire_current(struct life *l, struct instant now)
         if (unwanted && !old.unnamed)
                 old.revoke_usec =
                         usec_min(old.revoke_usec, usec_add(now.boot_usec, holds_replaced(l) ? KEEP_CHANCE_USEC : 0));
-        add_replaced(l, &old, true);
+        add_replaced(l, &old, now.boot_usec >= l->holds_known_usec);
 }
 
 /* How long it is until another one is needed, at most: the pace of the budget. */
@@ -528,10 +528,12 @@ void life_on_request(struct life *l, struct instant now)
                 request_replaced(l, now);
 }
 
+/* Closing an output requests nothing, so the request for such a lease was an operator's own, and stays. */
 void life_withdraw_request(struct life *l)
 {
         for (size_t i = 0; i < l->replaced_len; i++)
-                l->replaced[i].evidence.is_requested = false;
+                if (!l->replaced[i].evidence.has_closed_reader)
+                        l->replaced[i].evidence.is_requested = false;
 }
 
 void life_on_unconfirmed(struct life *l, uint64_t number)
@@ -685,6 +687,7 @@ void life_adopt_replaced(struct life *l, struct instant now, const struct lease 
         struct lease r = *lease;
 
         lease_replaced(&r, now, l->config.grace_usec);
+        l->holds_known_usec = usec_max(l->holds_known_usec, r.revoke_usec);
         add_replaced(l, &r, false); /* The holds may not be known yet. */
         l->last_number = usec_max(l->last_number, lease->number);
 }
