@@ -522,6 +522,8 @@ static size_t on_curl_body(char *bytes, size_t size, size_t count, void *arg)
                 call->too_long = true;
                 return 0;
         }
+        /* libcurl 8.23 keeps its receive buffer after the transfer has ended. */
+        secret_wipe(bytes, size * count);
         return size * count;
 }
 
