@@ -40,10 +40,21 @@ enum job_kind {
         JOB_MOUNT_LIST,
 };
 
+/* What a job waits for. Only set_phase() changes it. */
+enum job_phase {
+        PHASE_RUNNING,   /* Nothing: a function of this file is working on it. */
+        PHASE_FOLLOWING, /* The response to `leader`, an identical read. */
+        PHASE_QUEUED,    /* A token and a connection for `message`. */
+        PHASE_SENT,      /* Vault's response to `message`. */
+        PHASE_PAUSED,    /* `retry_timer`, after which `message` is queued again. */
+        PHASE_HELD,      /* `invalidation`, which reads the agent's copies again. Vault's response is in `body`. */
+};
+
 struct proxy_job { /* It copies what it needs of the configuration, which a reload may replace. */
         TAILQ_ENTRY(proxy_job) link;
         struct proxy *proxy;
         enum job_kind kind;
+        enum job_phase phase;
         struct proxy_request request;
         char *target;      /* as it is sent */
         bool is_anonymous; /* Its mount is unknown, so it is sent without the token. */
@@ -59,13 +70,14 @@ struct proxy_job { /* It copies what it needs of the configuration, which a relo
         char *lease_id, *lease_path; /* JOB_LEASE */
 
         char *name;               /* of the lease that this read would share; NULL: it shares none */
-        struct proxy_job *leader; /* the identical read that it waits for */
+        struct proxy_job *leader; /* NULL except in PHASE_FOLLOWING. */
+        unsigned followers_len;
         bool is_leader;
         char *subject;    /* the KV secret that it reads or changes; NULL on other mounts */
         bool is_outdated; /* That secret has changed since the read was sent. */
 
         struct keepers_write write;        /* Its path is NULL unless the request changes something in a mount. */
-        struct invalidation *invalidation; /* While the agent's copies are read again, the response waits in `body`. */
+        struct invalidation *invalidation; /* NULL unless the agent has copies of what the request changed. */
         int held_status;
 
         uint64_t began_usec;
@@ -75,6 +87,32 @@ struct proxy_job { /* It copies what it needs of the configuration, which a relo
         void (*reply)(const struct proxy_reply *reply, void *arg); /* NULL: the caller has gone */
         void *arg;
 };
+
+/* Ends whatever the job has been waiting for, except for a message whose callback is running. */
+static void set_phase(struct proxy_job *job, enum job_phase phase)
+{
+        switch (job->phase) {
+        case PHASE_FOLLOWING:
+                job->leader->followers_len--;
+                job->leader = NULL;
+                break;
+        case PHASE_QUEUED:
+        case PHASE_SENT:
+                if (phase != PHASE_SENT)
+                        proxy_queue_cancel(&job->message);
+                break;
+        case PHASE_PAUSED: loop_timer_cancel(job->retry_timer); break;
+        case PHASE_RUNNING:
+        case PHASE_HELD: break;
+        }
+        job->phase = phase;
+}
+
+/* Return: false if the message is one that the agent makes on the caller's behalf, such as a mount lookup. */
+static bool sends_own_request(const struct proxy_job *job)
+{
+        return job->message.request.path == job->target;
+}
 
 /* Return: the first block that grants the job, or NULL. */
 static const struct config_proxy *block_for(const struct proxy_job *job, struct policy_view *caller)
@@ -101,7 +139,7 @@ static void job_free(struct proxy_job *job)
         struct proxy *p = job->proxy;
 
         TAILQ_REMOVE(&p->jobs, job, link);
-        proxy_queue_cancel(&job->message);
+        set_phase(job, PHASE_RUNNING);
         loop_timer_free(job->retry_timer);
         keepers_invalidation_free(job->invalidation);
         proxy_request_done(&job->request);
@@ -181,6 +219,7 @@ static void pass_on(struct proxy_job *job, const struct http_client_reply *http)
                 secret_free(job->body);
                 job->body = secret_ref(http->body);
                 job->held_status = (int)http->status;
+                set_phase(job, PHASE_HELD);
                 return;
         }
         finish(job, PROXY_FROM_VAULT,
@@ -297,9 +336,9 @@ static uint64_t retry_pause_usec(const struct proxy_job *job, enum proxy_failure
 static void queue_message(struct proxy_job *job)
 {
         const char *path = job->lease_path ? job->lease_path : job->request.path;
-        const struct mount *mount =
-                job->message.request.path == job->target ? mounts_find(&job->proxy->mounts, path) : NULL;
+        const struct mount *mount = sends_own_request(job) ? mounts_find(&job->proxy->mounts, path) : NULL;
 
+        set_phase(job, PHASE_QUEUED);
         proxy_queue_send(job->proxy->queue, &job->message, mount ? mount->path : "");
 }
 
@@ -319,6 +358,7 @@ static bool retry(struct proxy_job *job, enum proxy_failure failure)
                 return false;
         if (!job->retry_timer)
                 job->retry_timer = loop_timer_new(job->proxy->ctx.loop, on_retry, job);
+        set_phase(job, PHASE_PAUSED);
         loop_timer_in(job->retry_timer, pause_usec);
         vault_link_recheck(job->proxy->ctx.link); /* The probe must not slow down while a client waits. */
         if (!job->reply)
@@ -331,7 +371,7 @@ void proxy_jobs_resume(struct proxy *p)
         struct proxy_job *job;
 
         TAILQ_FOREACH (job, &p->jobs, link)
-                if (job->retry_timer && loop_timer_due(job->retry_timer) != USEC_NEVER)
+                if (job->phase == PHASE_PAUSED)
                         loop_timer_in(job->retry_timer, 0);
 }
 
@@ -339,12 +379,12 @@ void proxy_jobs_resume(struct proxy *p)
 
 static struct proxy_job *take_follower(const struct proxy_job *leader)
 {
-        struct proxy_job *job = leader->is_leader ? TAILQ_FIRST(&leader->proxy->jobs) : NULL;
+        struct proxy_job *job = leader->followers_len > 0 ? TAILQ_FIRST(&leader->proxy->jobs) : NULL;
 
         while (job && job->leader != leader)
                 job = TAILQ_NEXT(job, link);
         if (job)
-                job->leader = NULL;
+                set_phase(job, PHASE_RUNNING);
         return job;
 }
 
@@ -424,6 +464,7 @@ static bool accept_response(struct proxy_job *job, const struct proxy_result *re
         enum proxy_failure failure;
 
         *ret = (struct proxy_response){0};
+        set_phase(job, PHASE_RUNNING);
         if (!http) {
                 bool is_outage = !vault_link_is_open(p->ctx.link);
 
@@ -543,6 +584,11 @@ static void on_response(const struct proxy_result *result, void *arg)
 
 /* --- the way to Vault --- */
 
+static void on_sent(void *arg)
+{
+        set_phase(arg, PHASE_SENT);
+}
+
 static void enqueue(struct proxy_job *job, const char *method, const char *target, bool is_repeatable,
                     void (*done)(const struct proxy_result *result, void *arg))
 {
@@ -559,6 +605,7 @@ static void enqueue(struct proxy_job *job, const char *method, const char *targe
                             .once = !is_repeatable},
                 .headers = {job->correlation_header, is_own ? job->request.content_header : NULL},
                 .is_anonymous = job->is_anonymous,
+                .sent = on_sent,
                 .done = done,
                 .arg = job};
         queue_message(job);
@@ -589,9 +636,13 @@ static bool follow(struct proxy_job *job)
         TAILQ_FOREACH (other, &job->proxy->jobs, link)
                 if (other->is_leader && strcmp(other->name, job->name) == 0)
                         break;
-        job->leader = other;
         job->is_leader = !other;
-        return other != NULL;
+        if (!other)
+                return false;
+        set_phase(job, PHASE_FOLLOWING);
+        job->leader = other;
+        other->followers_len++;
+        return true;
 }
 
 /* Return: true if the job has ended, or waits for another, instead of being sent. */
@@ -880,19 +931,20 @@ void proxy_serve_lease(struct proxy *p, const struct proxy_call *call, enum prox
 void proxy_abandon(struct proxy_job *job)
 {
         job->reply = NULL;
-        if (job->message.call || job->invalidation)
+        if (job->phase == PHASE_SENT || job->phase == PHASE_HELD)
                 return;
+        set_phase(job, PHASE_RUNNING);
         job->is_leader = false;
-        for (struct proxy_job *other = TAILQ_FIRST(&job->proxy->jobs); other; other = TAILQ_NEXT(other, link))
-                if (other->leader == job && !follow(other))
-                        send_request(other);
+        for (struct proxy_job *follower; (follower = take_follower(job));)
+                if (!follow(follower))
+                        send_request(follower);
         job_free(job);
 }
 
 /* A request in flight is not cancelled, because only its response names the lease that must be revoked. */
 static void withdraw(struct proxy_job *job)
 {
-        bool was_sent = job->invalidation || (job->message.call && job->message.request.path == job->target);
+        bool was_sent = job->phase == PHASE_HELD || (job->phase == PHASE_SENT && sends_own_request(job));
         cleanup_free char *error = mem_printf(
                 "%s: permission denied: a reload removed the caller's rule %s", job->request.path,
                 was_sent ? "after the request was sent; Vault may have carried it out" : "before the request was sent");
@@ -908,10 +960,8 @@ void proxy_jobs_recheck(struct proxy *p)
 
         TAILQ_FOREACH (job, &p->jobs, link) {
                 job->is_withdrawn = job->reply && !block_for(job, identity_view(job->caller));
-                if (job->is_withdrawn && !job->message.call) {
-                        proxy_queue_cancel(&job->message);
-                        job->leader = NULL;
-                }
+                if (job->is_withdrawn && (job->phase == PHASE_QUEUED || job->phase == PHASE_FOLLOWING))
+                        set_phase(job, PHASE_RUNNING);
         }
         job = TAILQ_FIRST(&p->jobs);
         for (struct proxy_job *next; job; job = next) {
@@ -923,9 +973,12 @@ void proxy_jobs_recheck(struct proxy *p)
 
 void proxy_jobs_cancel(struct proxy *p)
 {
+        for (struct proxy_job *job = TAILQ_FIRST(&p->jobs); job; job = TAILQ_NEXT(job, link))
+                if (job->phase == PHASE_FOLLOWING) /* Its leader may be freed first. */
+                        set_phase(job, PHASE_RUNNING);
         for (struct proxy_job *job = TAILQ_FIRST(&p->jobs), *next; job; job = next) {
                 next = TAILQ_NEXT(job, link);
-                if (job->invalidation)
+                if (job->phase == PHASE_HELD)
                         pass_on_held(job);
                 else
                         fail(job, 503, 0, "the agent is shutting down");

@@ -67,6 +67,7 @@ static void transmit(struct proxy_queue *q, struct proxy_message *m)
         m->request.idle_max_sec = IDLE_SEC;
         m->since_usec = clock_boottime_usec();
         m->call = vault_link_forward(q->ctx->link, &m->request, q->ctx->config->proxy_consistency, on_response, m);
+        m->sent(m->arg);
 }
 
 /* A user that has few requests to an engine is not held up by other users' requests to it. */

@@ -26,6 +26,7 @@ struct proxy_message { /* The sender owns it, and everything that it points to, 
         bool is_anonymous;  /* It is sent without the token. */
         struct http_client_request request; /* The sender sets method, path, body and once. */
         const char *headers[3];             /* NULL-terminated */
+        void (*sent)(void *arg);            /* It may run within proxy_queue_send(), and must not call into the queue. */
         void (*done)(const struct proxy_result *result, void *arg);
         void *arg;
 
@@ -43,7 +44,7 @@ struct proxy_message { /* The sender owns it, and everything that it points to, 
 struct proxy_queue *proxy_queue_new(const struct proxy_context *ctx, struct budget *budget); /* borrows both */
 struct proxy_queue *proxy_queue_free(struct proxy_queue *q);          /* Every message must have been cancelled. */
 
-/* engine names the mount that does the work, and is copied. This never calls back before it returns. */
+/* engine names the mount that does the work, and is copied. This never calls done() before it returns. */
 void proxy_queue_send(struct proxy_queue *q, struct proxy_message *m, const char *engine);
 void proxy_queue_cancel(struct proxy_message *m);                      /* does nothing if it is not in a queue */
 void proxy_queue_wake(struct proxy_queue *q);                          /* The token or the circuit breaker has changed. */
