@@ -16,6 +16,7 @@ struct budget_claim {
         struct tally *user; /* Its bytes in the pool. The cache counts as one user. */
         size_t size;
         size_t wanted; /* The size that it waits for, or 0. */
+        bool is_open_ended;
         TAILQ_ENTRY(budget_claim) link;
         void (*on_granted)(void *arg);
         void *arg;
@@ -25,6 +26,7 @@ struct budget {
         size_t pool_max, pool_used;
         size_t freed_in_heap; /* Bytes since the heap was last trimmed. */
         struct budget_claim *overflow;
+        struct budget_claim *growing;       /* The one open-ended claim that may grow, or NULL. */
         TAILQ_HEAD(, budget_claim) waiting; /* The oldest is first. */
         struct tallies users;
         struct tally *cache;
@@ -75,14 +77,29 @@ static bool fits(const struct budget_claim *c, size_t more, size_t evicted)
         return b->pool_used - evicted + more <= b->pool_max && own + more <= user_max(b);
 }
 
+static bool awaits_turn(const struct budget_claim *c)
+{
+        return c->is_open_ended && c->budget->growing && c->budget->growing != c;
+}
+
+static void end_turn(const struct budget_claim *c)
+{
+        if (c->budget->growing == c)
+                c->budget->growing = NULL;
+}
+
 /* Nothing is evicted unless that can make enough room. */
 static bool grow_in_pool(struct budget_claim *c, size_t size)
 {
         struct budget *b = c->budget;
 
+        if (awaits_turn(c))
+                return false;
         while (!fits(c, size - c->size, 0))
                 if (!fits(c, size - c->size, b->cache->used) || !b->evict_one(b->evict_arg))
                         return false;
+        if (c->is_open_ended)
+                b->growing = c;
         set_size(c, size);
         return true;
 }
@@ -99,13 +116,15 @@ static bool grow_in_overflow(struct budget_claim *c, size_t size)
 
 /*
  * A claim passes those that wait only if its user stays within the reserve, and keeps room for its own oldest waiting body.
- * Otherwise small claims would starve a large one.
+ * Otherwise small claims would starve a large one. The growing claim always passes, because the others may need its memory.
  */
 static bool may_overtake(const struct budget_claim *c, size_t size)
 {
         const struct budget *b = c->budget;
         size_t used = c->user->used + size - c->size;
 
+        if (c == b->growing)
+                return true;
         if (used > b->pool_max / RESERVE_PARTS)
                 return false;
         for (const struct budget_claim *w = TAILQ_FIRST(&b->waiting); w && w != c; w = TAILQ_NEXT(w, link))
@@ -120,7 +139,8 @@ static struct budget_claim *next_in_line(const struct budget *b, bool only_respo
         struct budget_claim *c, *best = NULL;
 
         TAILQ_FOREACH (c, &b->waiting, link)
-                if ((!only_responses || c->kind == BUDGET_RESPONSE) && (!best || c->user->used < best->user->used))
+                if ((!only_responses || c->kind == BUDGET_RESPONSE) && !awaits_turn(c) &&
+                    (!best || c->user->used < best->user->used))
                         best = c;
         return best;
 }
@@ -183,6 +203,11 @@ bool budget_has_waiters(const struct budget *b)
         return !TAILQ_EMPTY(&b->waiting);
 }
 
+bool budget_is_short(const struct budget *b)
+{
+        return next_in_line(b, false) != NULL;
+}
+
 struct budget_claim *budget_claim_new(struct budget *b, enum budget_kind kind, uid_t uid, void (*on_granted)(void *arg),
                                       void *arg)
 {
@@ -200,6 +225,7 @@ struct budget_claim *budget_claim_free(struct budget_claim *c)
         if (c->size < 2 * MAPPED_SIZE)
                 c->budget->freed_in_heap += c->size;
         stop_waiting(c);
+        end_turn(c);
         set_size(c, 0);
         if (c->budget->overflow == c)
                 c->budget->overflow = NULL;
@@ -228,6 +254,11 @@ bool budget_claim_grow(struct budget_claim *c, size_t size)
         return false;
 }
 
+void budget_claim_open_end(struct budget_claim *c)
+{
+        c->is_open_ended = true;
+}
+
 bool budget_claim_waits(const struct budget_claim *c)
 {
         return c && c->wanted > 0;
@@ -243,6 +274,7 @@ void budget_claim_attach(struct budget_claim *c, size_t size, const struct secre
         struct budget *b = c->budget;
 
         stop_waiting(c);
+        end_turn(c);
         if (size > c->size)
                 size = c->size;
         if (b->overflow == c && fits(c, size, 0)) { /* The next response need not wait until this one has been read. */

@@ -12,11 +12,14 @@
 #define WAIT_USEC (30 * USEC_PER_SEC)
 
 /*
- * A chunked body has no known length, and bodies that all wait to grow would deadlock. So it claims body_max, except that a few
- * may first try a small part of that. Those parts and one whole body fit into a user's share.
+ * A chunked body claims what has arrived, and only one grows at a time (budget.h). So that a slow sender does not hold up short
+ * bodies, a few may first try a small part of body_max. Those parts and one whole body fit into a user's share.
  */
 #define TRIALS_MAX  4
 #define TRIAL_PARTS 64
+
+/* A secret that has grown can take twice its length. Up to this length, a finished chunked body moves into one that fits. */
+#define REFIT_MAX ((size_t)512 << 10)
 
 #define SHORT_TARGET_LEN 256
 #define TARGET_COPIES                                                                                                  \
@@ -60,7 +63,14 @@ bool upload_reserve(struct http_conn *c, size_t len)
                 r->is_trial = r->head.chunked && target_size(r) == 0 && s->trials_len < TRIALS_MAX;
                 s->trials_len += r->is_trial;
         }
-        size = r->is_trial && len <= most / TRIAL_PARTS ? most / TRIAL_PARTS : most + target_size(r);
+        if (!r->head.chunked) {
+                size = len + target_size(r);
+        } else if (r->is_trial && len <= most / TRIAL_PARTS) {
+                size = most / TRIAL_PARTS;
+        } else {
+                budget_claim_open_end(r->claim);
+                size = budget_size_of_grown(len) + target_size(r);
+        }
         if (budget_claim_grow(r->claim, size < r->body_max ? size : r->body_max))
                 return true;
         io_want_read(&c->io, false);
@@ -88,9 +98,17 @@ void upload_take(struct http_conn *c, size_t len)
 void upload_finish(struct http_conn *c)
 {
         struct http_request *r = &c->request;
+        size_t len = secret_len(r->upload), size = budget_size_of_grown(len);
 
+        if (r->claim && r->head.chunked && len <= REFIT_MAX) {
+                struct secret *grown = r->upload;
+
+                r->upload = secret_new_from(secret_bytes(grown), len);
+                secret_free(grown);
+                size = len;
+        }
         if (r->claim)
-                budget_claim_attach(r->claim, budget_size_of_grown(secret_len(r->upload)) + target_size(r), r->upload);
+                budget_claim_attach(r->claim, size + target_size(r), r->upload);
         r->claim = NULL;
         c->server->trials_len -= r->is_trial;
         r->is_trial = false;

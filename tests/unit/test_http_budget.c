@@ -250,6 +250,58 @@ static void chunked_bodies_that_all_grow_do_not_deadlock(void **state)
                 wait_for(s, raw_has(&s->clients[i], "Length: 32771") && raw_has(&s->clients[i], "xend"));
 }
 
+static struct http_client_raw *begin_chunked(struct http_scene *s, const char *path, size_t len)
+{
+        cleanup_free char *head =
+                mem_printf("POST %s HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n%zx\r\n", path, len);
+        struct http_client_raw *c = http_scene_client(s);
+
+        raw_send(c, head);
+        send_filler(c, len);
+        http_scene_pass(s, USEC_PER_SEC);
+        return c;
+}
+
+static void chunked_body_claims_what_has_arrived(void **state)
+{
+        struct http_scene *s = *state;
+        struct http_client_raw *c;
+
+        assert_true(claim(s, 0, BUDGET_BODY, ALICE, POOL / 2));
+        c = begin_chunked(s, "/later", 20000);
+        assert_true(claim(s, 1, BUDGET_BODY, BOB, POOL / 4));
+        raw_send(c, "\r\n0\r\n\r\n");
+        wait_for(s, s->held);
+        assert_true(claim(s, 2, BUDGET_BODY, CAROL, POOL / 4 - 20000));
+        assert_false(claim(s, 3, BUDGET_BODY, CAROL, 1));
+}
+
+static void growing_body_passes_a_claim_that_needs_its_memory(void **state)
+{
+        struct http_scene *s = *state;
+        struct http_client_raw *c = begin_chunked(s, "/echo", 30000);
+
+        assert_false(claim(s, 0, BUDGET_BODY, ALICE, SHARE));
+        raw_send(c, "\r\n7530\r\n");
+        send_filler(c, 30000);
+        raw_send(c, "\r\n0\r\n\r\n");
+        wait_for(s, raw_has(c, "Length: 60000") && !budget_claim_waits(claims[0]));
+}
+
+static void chunked_body_that_awaits_its_turn_holds_up_nobody(void **state)
+{
+        struct http_scene *s = *state;
+        struct http_client_raw *stalled = begin_chunked(s, "/echo", 10000), *next = begin_chunked(s, "/echo", 10000);
+
+        raw_send(next, "\r\n0\r\n\r\n");
+        assert_true(budget_has_waiters(s->limits.budget) && !budget_is_short(s->limits.budget));
+        (void)claim(s, 0, BUDGET_BODY, ALICE, POOL / 2);
+        wait_for(s, !budget_claim_waits(claims[0]));
+        assert_int_equal(stalled->received.len + next->received.len, 0);
+        http_scene_pass(s, 11 * USEC_PER_SEC);
+        wait_for(s, raw_has(stalled, "HTTP/1.1 408") && raw_has(next, "Length: 10000"));
+}
+
 static void unread_response_is_dropped_only_if_somebody_waits(void **state)
 {
         cleanup_free char *bytes = mem_new(HTTP_SCENE_BIG);
@@ -288,6 +340,9 @@ int main(void)
                 T(waiting_body_gets_503_only_at_its_deadline),
                 T(body_that_never_arrives_loses_its_room),
                 T(chunked_bodies_that_all_grow_do_not_deadlock),
+                T(chunked_body_claims_what_has_arrived),
+                T(growing_body_passes_a_claim_that_needs_its_memory),
+                T(chunked_body_that_awaits_its_turn_holds_up_nobody),
                 T(unread_response_is_dropped_only_if_somebody_waits),
         };
 
