@@ -53,10 +53,22 @@ static void on_gone(struct http_request *req, void *arg)
         proxy_abandon(pending->job);
 }
 
+static bool has_closed(const void *arg)
+{
+        const struct pending *pending = arg;
+
+        return http_request_peer_has_closed(pending->call.req);
+}
+
 static struct proxy_call begin(const struct socket_call *call, struct policy_view *view, const struct secret *body)
 {
         struct pending *pending = mem_new(sizeof(*pending));
-        struct proxy_call c = {.view = view, .body = body, .reply = on_reply, .arg = pending, .ret_job = &pending->job};
+        struct proxy_call c = {.view = view,
+                               .body = body,
+                               .reply = on_reply,
+                               .has_closed = has_closed,
+                               .arg = pending,
+                               .ret_job = &pending->job};
 
         pending->call = *call;
         pending->call.name = NULL;

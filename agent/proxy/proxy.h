@@ -67,6 +67,8 @@ struct proxy_call { /* borrowed until the call returns */
         struct policy_view *view;
         const struct secret *body; /* The job may keep a reference. */
         void (*reply)(const struct proxy_reply *reply, void *arg); /* called once, unless the job is abandoned */
+        /* The caller sends no more. On TCP, that is the only sign that it may have gone. This may be NULL. */
+        bool (*has_closed)(const void *arg);
         void *arg;
         struct proxy_job **ret_job; /* set first; the job is borrowed until the reply */
 };

@@ -85,6 +85,7 @@ struct proxy_job { /* It copies what it needs of the configuration, which a relo
         struct proxy_message message;
         char *lookup, *correlation_header;
         void (*reply)(const struct proxy_reply *reply, void *arg); /* NULL: the caller has gone */
+        bool (*has_closed)(const void *arg);
         void *arg;
 };
 
@@ -589,6 +590,13 @@ static void on_sent(void *arg)
         set_phase(arg, PHASE_SENT);
 }
 
+static bool is_wanted(const void *arg)
+{
+        const struct proxy_job *job = arg;
+
+        return job->followers_len > 0 || (job->reply && !(job->has_closed && job->has_closed(job->arg)));
+}
+
 static void enqueue(struct proxy_job *job, const char *method, const char *target, bool is_repeatable,
                     void (*done)(const struct proxy_result *result, void *arg))
 {
@@ -606,6 +614,7 @@ static void enqueue(struct proxy_job *job, const char *method, const char *targe
                 .headers = {job->correlation_header, is_own ? job->request.content_header : NULL},
                 .is_anonymous = job->is_anonymous,
                 .sent = on_sent,
+                .is_wanted = is_wanted,
                 .done = done,
                 .arg = job};
         queue_message(job);
@@ -743,6 +752,7 @@ static struct proxy_job *job_new(struct proxy *p, const struct proxy_call *call,
                                   .uid = call->view->peer->uid,
                                   .pid = call->view->peer->pid,
                                   .reply = call->reply,
+                                  .has_closed = call->has_closed,
                                   .arg = call->arg};
         TAILQ_INSERT_TAIL(&p->jobs, job, link);
         *call->ret_job = job;
@@ -941,7 +951,7 @@ void proxy_abandon(struct proxy_job *job)
         job_free(job);
 }
 
-/* A request in flight is not cancelled, because only its response names the lease that must be revoked. */
+/* A request in flight goes on like one whose caller has gone, because only its response names the lease that must be revoked. */
 static void withdraw(struct proxy_job *job)
 {
         bool was_sent = job->phase == PHASE_HELD || (job->phase == PHASE_SENT && sends_own_request(job));

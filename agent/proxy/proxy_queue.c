@@ -1,5 +1,10 @@
-/* agent/proxy/proxy_queue.c: a request waits here for a token and for a connection. */
+/*
+ * agent/proxy/proxy_queue.c: a request waits here for a token and for a connection. A request in flight gives way to others if
+ * its caller has gone, or if it is stranded, which means that the circuit breaker has opened since it was sent.
+ */
 #include "agent/proxy/proxy_queue.h"
+
+#include <errno.h>
 
 #include "agent/client/vault_link.h"
 #include "agent/login/auth.h"
@@ -19,7 +24,11 @@
 #define RECEIVING_MAX 16   /* Longer responses at once. More would fill the budget with parts that cannot finish. */
 #define WAIT_USEC     (30 * USEC_PER_SEC)
 #define IDLE_SEC      30                 /* Occasional writes should not each wait for a TLS handshake. */
-#define POLL_USEC     (USEC_PER_SEC / 4) /* A failed login raises no event. */
+#define POLL_USEC     (USEC_PER_SEC / 4) /* A failed login raises no event, nor does a request that must give way. */
+
+/* A working Vault has responded after this time. Only the response names a lease that must be revoked, so it is worth the wait. */
+#define GIVE_WAY_USEC  (2 * USEC_PER_SEC)
+#define SMALL_BODY_LEN 2048 /* A body of up to this length has no claim on the budget. */
 
 TAILQ_HEAD(messages, proxy_message);
 
@@ -31,6 +40,7 @@ struct proxy_queue {
         unsigned places_used; /* Requests in flight, except for stranded ones. */
         struct tallies users, engines, users_by_engine;
         struct loop_timer *timer;
+        uint64_t outage_seen_usec; /* When the timer last found Vault unreachable. */
         bool is_closed;
 };
 
@@ -113,10 +123,22 @@ static void leave_place(struct proxy_message *m)
         m->of_both->used--;
 }
 
+static bool may_send(const struct proxy_queue *q)
+{
+        return !q->is_closed && vault_link_is_open(q->ctx->link);
+}
+
+/* Stranded requests keep their connections only as long as those and the others are no more than one engine can have. */
+static bool is_crowded(const struct proxy_queue *q)
+{
+        unsigned places = q->ctx->config->limits.requests;
+
+        return q->flying_len > q->places_used && q->flying_len > places - places / (ENGINE_RATIO + 1);
+}
+
 static void pump(struct proxy_queue *q)
 {
-        bool may_send = !q->is_closed && vault_link_is_open(q->ctx->link);
-        struct token *token = may_send ? auth_token(q->ctx->auth) : NULL;
+        struct token *token = may_send(q) ? auth_token(q->ctx->auth) : NULL;
 
         for (struct proxy_message *m; token && (m = pick(q));) {
                 take_place(m);
@@ -126,10 +148,12 @@ static void pump(struct proxy_queue *q)
                 q->flying_len++;
                 m->claim = token_claim(token);
                 transmit(q, m);
+                if (is_crowded(q))
+                        loop_timer_in(q->timer, 0);
         }
-        if (q->waiting_len > 0 && !may_send)
+        if (q->waiting_len > 0 && !may_send(q))
                 loop_timer_in(q->timer, 0);
-        else if (q->waiting_len > 0 && loop_timer_due(q->timer) == USEC_NEVER)
+        else if (q->waiting_len + q->flying_len > 0 && loop_timer_due(q->timer) == USEC_NEVER)
                 loop_timer_in(q->timer, POLL_USEC);
 }
 
@@ -170,6 +194,80 @@ static void on_response(const struct http_client_reply *http, void *arg)
         pump(q);
 }
 
+/* The order in which requests in flight give way. */
+enum standing {
+        UNWANTED,
+        STRANDED_REPEATABLE, /* Its job sends it again. */
+        STRANDED_ONCE,       /* Its caller gets an error, although the node may still respond. */
+        STAYS,
+};
+
+static enum standing standing_of(const struct proxy_message *m, uint64_t now_usec)
+{
+        if (m->room || now_usec - m->since_usec < GIVE_WAY_USEC) /* With a claim, the response is arriving. */
+                return STAYS;
+        if (!m->is_wanted(m->arg))
+                return UNWANTED;
+        if (m->has_place || now_usec - m->queue->outage_seen_usec < GIVE_WAY_USEC) /* The node may have recovered. */
+                return STAYS;
+        return m->request.once ? STRANDED_ONCE : STRANDED_REPEATABLE;
+}
+
+static bool takes_place_of_others(const struct proxy_message *m, enum standing standing)
+{
+        const struct proxy_queue *q = m->queue;
+
+        if (m->has_place)
+                return q->waiting_len > 0 && auth_token(q->ctx->auth);
+        return standing == STRANDED_ONCE ? q->flying_len > 2 * q->ctx->config->limits.requests
+                                         : q->places_used > 0 && is_crowded(q);
+}
+
+static bool has_large_body(const struct proxy_message *m, enum standing standing)
+{
+        return secret_len(m->request.body) > SMALL_BODY_LEN &&
+               standing != STRANDED_REPEATABLE; /* That would keep it. */
+}
+
+/* Ends the oldest request of the lowest standing that is in the way. Returns false if there is none. */
+static bool give_way(struct proxy_queue *q, bool (*is_in_the_way)(const struct proxy_message *, enum standing))
+{
+        uint64_t now_usec = clock_boottime_usec();
+        struct proxy_message *m, *first = NULL;
+        enum standing lowest = STAYS;
+        cleanup_secret struct secret *nothing = NULL;
+
+        TAILQ_FOREACH (m, &q->flying, link) {
+                enum standing standing = standing_of(m, now_usec);
+
+                if (standing < lowest && is_in_the_way(m, standing)) {
+                        lowest = standing;
+                        first = m;
+                }
+        }
+        if (!first)
+                return false;
+        vault_link_cancel(first->call);
+        nothing = secret_new_from("", 0);
+        on_response(&(struct http_client_reply){.error = -ETIMEDOUT,
+                                                .error_text = "cancelled to make room for other requests",
+                                                .body = nothing,
+                                                .content_type = "",
+                                                .location = "",
+                                                .kept_header = ""},
+                    first);
+        return true;
+}
+
+static void make_room(struct proxy_queue *q)
+{
+        while (may_send(q) && give_way(q, takes_place_of_others))
+                continue;
+        /* The budget hands out the memory from the loop, and only then is it known whether more is needed. */
+        if (may_send(q) && budget_is_short(q->budget) && give_way(q, has_large_body))
+                loop_timer_in(q->timer, USEC_PER_MSEC);
+}
+
 static const char *refusal_of(const struct proxy_queue *q, const struct proxy_message *m)
 {
         bool is_late = clock_boottime_usec() - m->since_usec >= WAIT_USEC;
@@ -190,6 +288,8 @@ static void on_timer(void *arg)
 {
         struct proxy_queue *q = arg;
 
+        if (!vault_link_is_open(q->ctx->link))
+                q->outage_seen_usec = clock_boottime_usec();
         for (unsigned left = q->waiting_len; left > 0 && q->waiting_len > 0; left--) {
                 struct proxy_message *m = TAILQ_FIRST(&q->waiting);
                 const struct proxy_result result = {.refusal = refusal_of(q, m)};
@@ -200,6 +300,7 @@ static void on_timer(void *arg)
                 m->done(&result, m->arg);
         }
         pump(q);
+        make_room(q);
 }
 
 struct proxy_queue *proxy_queue_new(const struct proxy_context *ctx, struct budget *budget)
@@ -250,7 +351,7 @@ void proxy_queue_wake(struct proxy_queue *q)
         if (!vault_link_is_open(q->ctx->link))
                 for (struct proxy_message *m = TAILQ_FIRST(&q->flying); m; m = TAILQ_NEXT(m, link))
                         leave_place(m);
-        if (q->waiting_len > 0)
+        if (q->waiting_len + q->flying_len > 0)
                 loop_timer_in(q->timer, 0);
 }
 

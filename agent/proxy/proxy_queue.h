@@ -27,6 +27,7 @@ struct proxy_message { /* The sender owns it, and everything that it points to, 
         struct http_client_request request; /* The sender sets method, path, body and once. */
         const char *headers[3];             /* NULL-terminated */
         void (*sent)(void *arg);            /* It may run within proxy_queue_send(), and must not call into the queue. */
+        bool (*is_wanted)(const void *arg); /* If not, it ends as if it had timed out when others need its place or memory. */
         void (*done)(const struct proxy_result *result, void *arg);
         void *arg;
 

@@ -167,6 +167,11 @@ char *http_request_param(const struct http_request *r, const char *name)
         return http_request_param_next(r, name, &pos);
 }
 
+bool http_request_peer_has_closed(const struct http_request *r)
+{
+        return request_conn(r)->eof;
+}
+
 void http_request_on_gone(struct http_request *r, void (*fn)(struct http_request *r, void *arg), void *arg)
 {
         r->on_gone = fn;

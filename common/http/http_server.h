@@ -82,6 +82,7 @@ uint64_t http_request_start_usec(const struct http_request *r); /* CLOCK_MONOTON
 char *http_request_param(const struct http_request *r, const char *name); /* the first */
 char *http_request_param_next(const struct http_request *r, const char *name, size_t *pos);
 /* fn: the peer went away before the answer, or the server gave up waiting for it. The request is dead when fn returns. */
+bool http_request_peer_has_closed(const struct http_request *r); /* It has gone, or only shut down its sending side. */
 void http_request_on_gone(struct http_request *r, void (*fn)(struct http_request *r, void *arg), void *arg);
 
 /* --- the answer; the request is gone then --- */

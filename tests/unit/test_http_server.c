@@ -365,8 +365,10 @@ static void half_closed_peer_gets_its_answer(void **state)
         http_scene_start(s, s->transport);
         c = http_scene_client(s);
         raw_send(c, GET("/later"));
-        raw_shut(c);
         wait_for(s, s->held);
+        assert_false(http_request_peer_has_closed(s->held));
+        raw_shut(c);
+        wait_for(s, http_request_peer_has_closed(s->held));
         for (unsigned i = 0; i < 5; i++)
                 http_scene_turn(s);
         assert_int_equal(s->gone, 0);
