@@ -18,7 +18,7 @@ struct consumer {
 struct consumers_of_uid {
         uid_t uid;
         unsigned len;
-        struct consumer **items;
+        struct consumer **items; /* Sorted by ID. */
 };
 
 struct consumers {
@@ -66,15 +66,28 @@ static struct consumers_of_uid *find_uid(const struct consumers *c, uid_t uid)
         return NULL;
 }
 
+/* Return: the index that the ID has, or would have if it were added. */
+static unsigned index_of(const struct consumers_of_uid *u, const char *id)
+{
+        unsigned low = 0, high = u->len;
+
+        while (low < high) {
+                unsigned middle = low + (high - low) / 2;
+
+                if (strcmp(u->items[middle]->id, id) < 0)
+                        low = middle + 1;
+                else
+                        high = middle;
+        }
+        return low;
+}
+
 struct consumer *consumers_find(const struct consumers *c, uid_t uid, const char *id)
 {
         const struct consumers_of_uid *u = find_uid(c, uid);
+        unsigned at = u ? index_of(u, id) : 0;
 
-        for (unsigned i = 0; u && i < u->len; i++) {
-                if (strcmp(u->items[i]->id, id) == 0)
-                        return u->items[i];
-        }
-        return NULL;
+        return u && at < u->len && strcmp(u->items[at]->id, id) == 0 ? u->items[at] : NULL;
 }
 
 void consumers_hear(struct consumers *c, struct consumer *who)
@@ -86,6 +99,7 @@ int consumers_hold(struct consumers *c, uid_t uid, const char *id, struct consum
 {
         struct consumer *who = consumers_find(c, uid, id);
         struct consumers_of_uid *u;
+        unsigned at;
 
         if (who) {
                 who->holds++;
@@ -108,7 +122,10 @@ int consumers_hold(struct consumers *c, uid_t uid, const char *id, struct consum
         consumers_hear(c, who);
         memcpy(who->id, id, strlen(id) + 1);
         u->items = mem_resize(u->items, u->len + 1, sizeof(struct consumer *));
-        u->items[u->len++] = who;
+        at = index_of(u, id);
+        memmove(&u->items[at + 1], &u->items[at], (u->len - at) * sizeof(struct consumer *));
+        u->items[at] = who;
+        u->len++;
         c->len++;
         *ret_consumer = who;
         return 0;
@@ -129,16 +146,14 @@ static void drop_uid(struct consumers *c, const struct consumers_of_uid *u)
 void consumers_release(struct consumers *c, struct consumer *who)
 {
         struct consumers_of_uid *u;
+        unsigned at;
 
         if (!who || --who->holds > 0)
                 return;
         u = find_uid(c, who->uid);
-        for (unsigned i = 0; i < u->len; i++) {
-                if (u->items[i] == who) {
-                        u->items[i] = u->items[--u->len];
-                        break;
-                }
-        }
+        at = index_of(u, who->id);
+        u->len--;
+        memmove(&u->items[at], &u->items[at + 1], (u->len - at) * sizeof(struct consumer *));
         c->len--;
         if (u->len == 0)
                 drop_uid(c, u);
