@@ -62,6 +62,12 @@ def footprint(pid: int, state_directory: str) -> dict[str, float]:
     return {"state_mb": mb(state), **{name: mb(status_kib(pids, key) + state) for name, key in fields.items()}}
 
 
+def socket_mb(condition: str) -> float:
+    """Return the kernel memory of the TCP sockets that match a filter of ss(8): both queues, and what is reserved for them."""
+    listing = subprocess.check_output(["ss", "-tmnH", condition], text=True)
+    return sum(int(size) for fields in re.findall(r"skmem:\(r(\d+),.*?,f(\d+),w(\d+),", listing) for size in fields) / 1e6
+
+
 def memory_kib(pids):
     """Return: {"Rss", "Pss", "Private_Dirty"} in KiB, added up."""
     total = {"Rss": 0, "Pss": 0, "Private_Dirty": 0}

@@ -1,9 +1,13 @@
-"""The API proxy beside `vault proxy` or `bao proxy` and bare_proxy.c: the cost of a request, and throughput with a distant Vault."""
+"""The API proxy beside `vault proxy` or `bao proxy` and bare_proxy.c: the cost of a request, throughput, large bodies and memory."""
 
 import contextlib
 import http.client
+import json
 import os
+import threading
+import time
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import ceilings
@@ -17,19 +21,36 @@ from servers import Failed, Process, free_port
 
 OURS, THEIRS = "leasekeeperd proxy", reference_agent().replace("agent", "proxy")
 BARE = "bare_proxy.c"
+NARROW_LIMIT = "max_requests = 74"  # One user can then have 64 requests at one engine.
+NARROW = f"{OURS}, {NARROW_LIMIT}"
 CONNECTIONS = 8
 DELAY_MS = 20
 THROUGHPUT_GOALS = {64: ">= 1.2", 256: ">= 1.0"}  # by the number of clients
+SLOW_MS, CHUNKED_BODIES = 500, 32
+CHUNKED = f"{CHUNKED_BODIES} chunked bodies of 200 KB"
 ENCRYPT, CACHED = "transit/encrypt", "cached lease"
 REQUESTS = {ENCRYPT: ("--path", "/v1/transit/encrypt/key", "--post", "--body", '{"plaintext":"c2l4dGVlbiBieXRlcyBsb25n"}'),
             CACHED: ("--path", "/v1/database/creds/r0")}
 
 
+def batch(items: int, size: int) -> bytes:
+    return json.dumps({"batch_input": [{"plaintext": "A" * size}] * items}).encode()
+
+
+def encrypt(connection: http.client.HTTPConnection, body: bytes, is_chunked: bool) -> bool:
+    """Return whether it succeeded."""
+    with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
+        connection.request("POST", REQUESTS[ENCRYPT][1], iter([body]) if is_chunked else body)
+        response = connection.getresponse()
+        return bool(response.read()) and response.status == 200
+    return False
+
+
 class Proxy(Candidate):  # type: ignore[misc]
     mode, log_level = "proxy", "info"
 
-    def __init__(self, ground: Ground, who: str, address: str):
-        self.program = "" if who == OURS else ground.bao.program
+    def __init__(self, ground: Ground, who: str, address: str, more: str):
+        self.program, self.more = ground.bao.program if who == THEIRS else "", more
         super().__init__(ground, Job("proxy", 0, 0), 0, address)
         self.launch()
 
@@ -38,6 +59,7 @@ class Proxy(Candidate):  # type: ignore[misc]
 cache {{ }}
 api_proxy {{ use_auto_auth_token = "force" }}
 listener "unix" {{ address = "{self.socket}"  tls_disable = true  socket_mode = "0666" }}
+{self.more}
 """
 
     def has_lease(self) -> bool:
@@ -68,12 +90,14 @@ class Bench:
             self.versions = self.ground.versions()
             self.measure_cost()
             self.measure_throughput()
+            self.measure_chunked_bodies()
+            self.measure_memory()
         finally:
             self.ground.stop()
 
     @contextlib.contextmanager
-    def proxy(self, who: str, address: str = "") -> Iterator[Proxy]:
-        proxy = Proxy(self.ground, who, address)
+    def proxy(self, who: str, address: str = "", more: str = "") -> Iterator[Proxy]:
+        proxy = Proxy(self.ground, who, address, f"limits {{ {NARROW_LIMIT} }}" if who == NARROW else more)
         try:
             proxy.process.wait_for("the first lease", proxy.has_lease, 120)
             os.chmod(proxy.socket, 0o666)  # The reference does not apply socket_mode alone.
@@ -126,12 +150,46 @@ class Bench:
     def measure_throughput(self) -> None:
         port, warm_up = free_port(), 2 * self.plan.seconds  # A proxy may first need a TLS handshake for each client.
         with self.tool(self.tools.delay, port, self.ground.bao.port, DELAY_MS):
-            for who in [OURS, THEIRS] * self.few_rounds:
+            for who in [OURS, NARROW, THEIRS] * self.few_rounds:
                 say(f"{who} with the server {DELAY_MS} ms away ...")
                 with self.proxy(who, f"https://127.0.0.1:{port}") as proxy:
-                    for clients in THROUGHPUT_GOALS:
+                    for clients in [256] if who == NARROW else THROUGHPUT_GOALS:
                         done = self.load(proxy.socket, ENCRYPT, clients, "--warm", warm_up, "--seconds", warm_up + self.plan.seconds)
                         self.results.add(f"{clients} clients", who, **done, **proxy.footprint())
+
+    def measure_chunked_bodies(self) -> None:
+        say(f"{CHUNKED} ...")
+        port, body = free_port(), batch(1, 200_000)
+        with self.tool(self.tools.delay, port, self.ground.bao.port, SLOW_MS), ThreadPoolExecutor(CHUNKED_BODIES) as pool:
+            for who in (OURS, THEIRS):
+                with self.proxy(who, f"https://127.0.0.1:{port}") as proxy:
+                    self.load(proxy.socket, ENCRYPT, CHUNKED_BODIES, "--seconds", 5)  # The relay also delays TLS handshakes.
+                    for _ in range(self.few_rounds):
+                        connections = [UnixConnection(proxy.socket, 120) for _ in range(CHUNKED_BODIES)]
+                        began = time.monotonic()
+                        if not all(pool.map(lambda connection: encrypt(connection, body, True), connections)):
+                            raise Failed(f"{who} failed a chunked request:\n{proxy.process.tail()}")
+                        self.results.add(CHUNKED, who, seconds=time.monotonic() - began)
+
+    def measure_memory(self) -> None:
+        """The kernel's buffers are sampled. They count against a container's limit, but are not part of the RSS."""
+        say("memory with 1,000 clients on TCP ...")
+        port, sockets_mb = free_port(), 0.0
+        bodies = [batch(40, 200_000)] * 8 + [batch(1, 300_000)] * 240 + [batch(1, 20_000)] * 752
+        everybody = threading.Barrier(len(bodies))
+
+        def send(number: int) -> bool:
+            everybody.wait(120)
+            return encrypt(http.client.HTTPConnection("127.0.0.1", port, timeout=120), bodies[number], number % 2 == 0)
+
+        listener = f'listener "tcp" {{ address = "127.0.0.1:{port}"  tls_disable = true }}'
+        with self.proxy(OURS, more=listener) as proxy, ThreadPoolExecutor(len(bodies)) as pool:
+            sent = [pool.submit(send, number) for number in range(len(bodies))]
+            while not all(request.done() for request in sent):
+                sockets_mb = max(sockets_mb, measure.socket_mb(f"sport = :{port} or dport = :{self.ground.bao.port}"))
+                time.sleep(0.05)
+            self.results.add("memory", OURS, sockets_mb=sockets_mb, failed=sum(not request.result() for request in sent),
+                             **proxy.footprint())
 
     def failures(self, clients: int, who: str) -> int:
         return sum(run["bad_status"] + run["errors"] for run in self.results.runs[(f"{clients} clients", who)])
@@ -143,6 +201,7 @@ class Bench:
                   for clients, wanted in THROUGHPUT_GOALS.items()),
                 report.Goal("proxy: requests refused or failed", "0", sum(self.failures(n, OURS) for n in THROUGHPUT_GOALS), 0),
                 report.Goal(f"proxy: CPU for {ENCRYPT}, of {BARE}'s", "<= 1.3", ratio(ENCRYPT, OURS, BARE, "app_us")),
+                report.Goal(f"proxy: time for {CHUNKED}, of {THEIRS}'s", "<= 1.5", ratio(CHUNKED, OURS, THEIRS, "seconds")),
                 report.Goal(f"proxy: system calls, of {BARE}'s", "<= 1.15", ratio(ENCRYPT, OURS, BARE, "calls")),
                 report.Goal(f"proxy: CPU for {ENCRYPT}, of {THEIRS}'s", "", ratio(ENCRYPT, OURS, THEIRS, "app_us"), 3),
                 report.Goal(f"proxy: CPU for a {CACHED}, of {THEIRS}'s", "", ratio(CACHED, OURS, THEIRS, "app_us"), 3),
@@ -158,10 +217,16 @@ class Bench:
             (f"CPU for `{ENCRYPT}`, µs", ENCRYPT, "app_us", 0), (f"System calls for `{ENCRYPT}`", ENCRYPT, "calls", 1),
             (f"CPU for a {CACHED}, µs", CACHED, "app_us", 1), (f"Reads of a {CACHED} per second", CACHED, "per_second", 0),
             ("Memory, MB", CACHED, "memory_mb", 1), ("Peak memory, MB", CACHED, "peak_mb", 1)])
+        rows = [self.throughput_row(clients, who) for clients in THROUGHPUT_GOALS for who in (OURS, THEIRS)]
         throughput = report.table(["clients: proxy", "requests/s", "p50, ms", "p99, ms", "peak memory, MB", "failed"],
-                                  [self.throughput_row(clients, who) for clients in THROUGHPUT_GOALS for who in (OURS, THEIRS)])
+                                  [*rows, self.throughput_row(256, NARROW)])
+        chunked = report.comparison(f"server {SLOW_MS} ms away", self.results, (OURS, THEIRS), [
+            (f"{CHUNKED}, s", CHUNKED, "seconds", 2)])
+        memory = report.comparison("1,000 clients on TCP", self.results, (OURS,), [
+            ("Peak memory, MB", "memory", "peak_mb", 1), ("Peak of TCP buffers, MB", "memory", "sockets_mb", 1),
+            ("Failed requests", "memory", "failed", 0)])
         return "\n\n".join([report.goals_table(self.targets()), cost, f"With the server {DELAY_MS} ms away:", throughput,
-                            f"Versions: {self.versions}.{self.calls.remark}\n"])
+                            chunked, memory, f"Versions: {self.versions}.{self.calls.remark}\n"])
 
 
 def bench(plan: Any, folder: str) -> Bench:
