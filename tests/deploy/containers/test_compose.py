@@ -11,8 +11,9 @@ import tempfile
 
 import pytest
 
+from backends import complaints
 from box import TOP, carry_load, install_on_host, run, wait_until
-from compose_stack import Stack, Unchanged, one_line
+from compose_stack import Stack, Unchanged, one_line, read_page, readme_command
 from load import Load
 from release import STACK
 from servers import free_port
@@ -36,6 +37,7 @@ def test_all_parts_are_up_and_the_notes_are_served(stack):
     note = stack.app.add("Milch für 3 €,日本 ✓", tls=True)
     assert note["id"] in [n["id"] for n in stack.app.notes()]
     assert stack.app.is_ready()
+    assert complaints(stack.log("agent")) == []
 
 
 def test_the_app_has_no_way_to_vault(stack):
@@ -178,14 +180,16 @@ def test_a_restarted_and_a_recreated_agent_adopt_too(stack):
     load.check(stack)
 
 
-def test_hup_rotates_under_load(stack):
-    before, users = stack.versions(), stack.users()
+def test_hup_rotates_under_load_and_a_crash_after_it_is_survived(stack):
+    started = stack.inspect("agent")["State"]["StartedAt"]
     with Load(stack.app, each=1, name="hup") as load:
         carry_load(load, 10)
-        stack.compose("kill", "-s", "HUP", "agent")
-        wait_until("new versions", lambda: all(stack.versions()[n] != before[n] for n in ("db", "tls")))
-        wait_until("the old user to be gone", lambda: not users & stack.users())
+        with stack.rotating():
+            stack.shell(readme_command("docker compose .*HUP"))
         wait_until("the new certificate to be served", lambda: len(load.serials) > 1)
+        assert complaints(stack.log("agent", since=started)) == []
+        stack.kill("agent")
+        stack.wait_healthy("agent")
         settle(stack, load)
         load.wait_enough()
     load.check(stack)
@@ -207,8 +211,8 @@ def test_vault_comes_back_unsealed(stack):
     wait_until("the old user to be dropped", lambda: users - stack.users())
 
 
-def test_a_machine_that_starts_again_needs_nobody(stack):
-    """All containers stop and start, in no order: memory is lost, so the agent logs in anew, with nobody at the keyboard."""
+def test_containers_that_start_in_any_order_recover(stack):
+    """The tmpfs is lost, so the agent logs in again. test_reboot.py checks that Docker starts the containers by itself."""
     note, logins = stack.app.add("before the machine went down"), stack.logins()
     ids = [stack.ids()[s] for s in SERVICES]
     run("docker", "kill", *ids)
@@ -241,12 +245,52 @@ def test_newer_images_adopt_too(stack):
     assert stack.versions() == versions
 
 
-def test_up_again_changes_nothing(stack):
+def test_up_again_changes_nothing(stack, tmp_path):
     ids = stack.ids()
     with Unchanged(stack):
-        shown = stack.make("up")
+        shown = stack.shell(readme_command("make up"))
+    copy_ca = re.search(r"^its CA: +(.*) >ca.pem$", shown, re.M)[1]
+    stack.shell(f"{copy_ca} >{tmp_path}/ca.pem")
+    stack.shell(f"curl --fail --cacert {tmp_path}/ca.pem https://localhost:{stack.ports['NOTES_TLS_PORT']}/readyz")
     assert f"http://localhost:{stack.ports['NOTES_PORT']}" in shown
     assert {s: stack.ids()[s] for s in SERVICES} == {s: ids[s] for s in SERVICES}
+
+
+def test_the_readme_adds_a_note_and_shows_and_revokes_its_user(stack, tmp_path):
+    add_note = readme_command("curl .*/api/v1/notes").replace(":5000/", f":{stack.ports['NOTES_PORT']}/")
+    users, notes = stack.users(), len(stack.table())
+    with stack.following_queries(readme_command("make db-query-logs"), tmp_path / "queries") as queries:
+        stack.shell(add_note)
+        wait_until("the statement in the log", lambda: "INSERT INTO notes" in queries())
+    shown = stack.shell(readme_command("make db-users"))
+    assert users and all(user in shown for user in users)
+    stack.shell(readme_command("make vault-revoke"))
+    assert not users & stack.users()
+    wait_until("a new user", lambda: stack.app.ask("GET", "/api/v1/notes").status == 200)
+    stack.shell(add_note)
+    assert len(stack.table()) == notes + 2
+
+
+def test_the_steps_after_a_compromise_drop_every_user(stack, tmp_path):
+    section = read_page("docs/SECURITY.md").partition("## After a compromise")[2].partition("\n## ")[0]
+    remove, revoke, list_users = re.findall(r"^ +((?:docker compose|make) .*)$", section, re.M)
+    assert stack.users()
+    try:
+        stack.shell(remove)
+        assert not {"agent", "app"} & set(stack.ids())
+        with stack.following_queries("make db-query-logs", tmp_path / "queries") as queries:
+            stack.shell(revoke)
+            wait_until("the revocation in the log", lambda: "DROP USER" in queries())
+        shown = stack.shell(list_users)
+        assert "root" in shown and "v-approle" not in shown
+    finally:
+        stack.up()
+
+
+def test_images_keep_their_names_without_localhost(images):
+    for name in set(images.values()):
+        assert name.startswith("localhost/leasekeeper/")
+        assert len(set(run("docker", "image", "inspect", "-f", "{{.Id}}", name, name.removeprefix("localhost/")).split())) == 1
 
 
 def test_the_query_log_is_on_while_watched_and_shows_no_password(stack, tmp_path):
@@ -355,6 +399,9 @@ def test_compose_1_29_and_the_notes_outlast_down(stack):
         note = old.app.add("to outlast it")
         assert old.mints() == 1
         old.rotate()
+        with old.rotating():
+            old.compose("kill", "-s", "HUP", "agent")
+        old.kill("agent")
         old.make("vault-revoke")
         wait_until("a new user", lambda: old.users() and old.app.is_ready())
         old.app.add("after the revocation")
@@ -368,3 +415,19 @@ def test_compose_1_29_and_the_notes_outlast_down(stack):
     left = run("docker", "volume", "ls", "-q", "--filter", f"name={old.project}_")
     assert not left.split()
     assert stack.app.is_ready()
+
+
+@pytest.mark.nightly
+def test_openbao_image_supplies_the_program(images):
+    """A script stands in for the program, because OpenBao's own image needs a registry."""
+    source, built = "localhost/leasekeeper-test/openbao", "localhost/leasekeeper-test/vault:1"
+    project = Stack("openbao", OPENBAO_IMAGE=source, LEASEKEEPER_IMAGES="localhost/leasekeeper-test", LEASEKEEPER_TAG="1")
+    run("docker", "build", "-t", source, "-", input=f"""FROM {project.env["BASE_IMAGE"]}
+        RUN printf '#!/bin/sh\\necho OpenBao v9.9.9\\n' >/usr/bin/bao && chmod 0555 /usr/bin/bao""")
+    try:
+        project.compose("build", "vault")
+        shown = run("docker", "run", "--rm", "--network=none", "--entrypoint=sh", built, "-c",
+                    "bao version && cat /usr/share/doc/leasekeeper/sbom.spdx.json")
+        assert shown.startswith("OpenBao v9.9.9\n") and '"9.9.9"' in shown
+    finally:
+        subprocess.run(["docker", "rmi", source, built], capture_output=True, check=False)
