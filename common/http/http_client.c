@@ -32,7 +32,8 @@
 struct generation {
         struct http_client *client;
         struct generation *older;
-        struct http_pool *pool;
+        /* Bulk calls have their own connections, because a call with `once` closes all of its pool that were idle for too long. */
+        struct http_pool *pool, *bulk_pool;
         uint64_t created_usec;
         unsigned calls_len;
 };
@@ -43,6 +44,7 @@ enum field { FIELD_LOCATION, FIELD_DATE, FIELD_RETRY_AFTER, FIELD_KEPT, FIELD_CO
 struct http_call {
         struct http_client *client;
         struct generation *generation;
+        struct http_pool *pool; /* One of the generation's. */
         LIST_ENTRY(http_call) entry;
         CURL *easy;
         struct http_transfer *transfer;
@@ -263,7 +265,7 @@ static int on_curl_lookup(void *resolver, void *reserved, void *arg)
 
         (void)resolver;
         (void)reserved;
-        http_pool_before_lookup(call->generation->pool);
+        http_pool_before_lookup(call->pool);
         if (call->excludes_lookup && !call->has_socket)
                 loop_timer_in(call->timer, usec_left(call));
         /* A lookup for a SOCKS proxy is not followed by on_curl_open(). */
@@ -286,7 +288,7 @@ static curl_socket_t on_curl_open(void *arg, curlsocktype purpose, struct curl_s
         curl_easy_setopt(call->easy, CURLOPT_CONNECTTIMEOUT_MS, HTTP_CONNECT_TIMEOUT_MSEC);
         if (call->is_abandoned)
                 return CURL_SOCKET_BAD;
-        return http_pool_open_socket(call->generation->pool, address);
+        return http_pool_open_socket(call->pool, address);
 }
 
 static bool watch_lookup(struct http_call *call)
@@ -308,6 +310,7 @@ static void abandon_lookup(struct http_call *call)
 
         *rest = (struct http_call){.client = c,
                                    .generation = call->generation,
+                                   .pool = call->pool,
                                    .transfer = call->transfer,
                                    .easy = call->easy,
                                    .headers = call->headers,
@@ -330,6 +333,7 @@ static struct generation *generation_free(struct generation *g)
         struct generation *older = g->older;
 
         http_pool_free(g->pool);
+        http_pool_free(g->bulk_pool);
         mem_free(g);
         return older;
 }
@@ -455,7 +459,8 @@ static void collect(void *arg)
         CURL *easy;
 
         c->busy++;
-        while (!c->is_dead && (easy = http_pool_next_done(g->pool, &code))) {
+        while (!c->is_dead &&
+               ((easy = http_pool_next_done(g->pool, &code)) || (easy = http_pool_next_done(g->bulk_pool, &code)))) {
                 char *call = NULL;
 
                 curl_easy_getinfo(easy, CURLINFO_PRIVATE, &call);
@@ -557,9 +562,10 @@ static bool add_pool(struct http_client *c)
         *g = (struct generation){.client = c,
                                  .older = c->generation,
                                  .pool = http_pool_new(c->loop, c->conns_max, collect, g),
+                                 .bulk_pool = http_pool_new(c->loop, c->conns_max, collect, g),
                                  .created_usec = clock_boottime_usec()};
-        if (!g->pool) {
-                mem_free(g);
+        if (!g->pool || !g->bulk_pool) {
+                (void)generation_free(g);
                 return false;
         }
         c->generation = g;
@@ -769,7 +775,7 @@ static const char *begin(struct http_call *call, const struct http_client_reques
                 return "libcurl refuses the options for a dedicated connection";
         refused = set_headers(call, request);
         if (!refused)
-                call->transfer = http_transfer_new(call->generation->pool, call->easy, request->is_bulk);
+                call->transfer = http_transfer_new(call->pool, call->easy, request->is_bulk);
         return refused;
 }
 
@@ -782,6 +788,7 @@ struct http_call *http_client_send(struct http_client *c, const struct http_clie
         call->client = c;
         call->generation = c->generation;
         call->generation->calls_len++;
+        call->pool = request->is_bulk ? c->generation->bulk_pool : c->generation->pool;
         call->on_reply = on_reply;
         call->arg = arg;
         call->start_usec = clock_monotonic_usec();

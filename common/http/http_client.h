@@ -41,7 +41,7 @@ struct http_client_request { /* borrowed until http_client_send() returns */
         bool once;                          /* it makes something: on a kept connection that dies it is not sent again */
         bool excludes_lookup;               /* timeout_usec starts when the server's name is resolved; the client's timeout still applies. */
         bool borrows_body;                  /* The body is not copied, so it must not change until the call ends. */
-        bool is_bulk;                       /* It starts after other calls, and within HTTP_CLIENT_HANDSHAKES. */
+        bool is_bulk;                       /* It uses a second pool of up to conns_max connections, which opens HTTP_CLIENT_HANDSHAKES at a time. */
         /*
          * If set, this is asked before the response's body grows to len, except for its first piece. Returning false
          * pauses the call until http_call_resume(), but not its timeout. It must not send or cancel a call.

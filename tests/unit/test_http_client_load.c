@@ -127,6 +127,31 @@ static void ordinary_call_overtakes_bulk_calls(void **state)
 }
 
 /* system_ca_dirs leaves the system's bundle in place, so libcurl loads it for each connection. */
+static void send_and_forget(struct http_client *c, struct http_client_request request)
+{
+        struct fake_answer a = fake_call(c, &request);
+
+        assert_int_equal(a.status, 200);
+        secret_free(a.body);
+}
+
+/* libcurl measures the idle time itself, in whole seconds, so this test needs real time. */
+static void ordinary_write_leaves_idle_bulk_connections_open(void **state)
+{
+        const struct http_client_request bulk = {.method = "GET", .path = "/v1/pool/bulk", .is_bulk = true};
+        struct http_client *c = fake_client(&fake_vault, (struct http_client_config){0});
+
+        (void)state;
+        fake_script("pool/bulk", "[{\"body\":\"ok\",\"forever\":true}]");
+        fake_script("pool/own", "[{\"body\":\"ok\",\"forever\":true}]");
+        send_and_forget(c, bulk);
+        fake_run_loop_for(2100 * USEC_PER_MSEC);
+        send_and_forget(c, (struct http_client_request){.method = "POST", .path = "/v1/pool/own", .once = true});
+        send_and_forget(c, bulk);
+        assert_int_equal(fake_connections("pool/bulk"), 1);
+        http_client_free(c);
+}
+
 static void connection_does_not_keep_the_system_cas(void **state)
 {
         const char *ca = json_str(fake_vault.told, "ca_cert");
@@ -306,6 +331,7 @@ int main(void)
                 cmocka_unit_test_setup(connection_does_not_keep_the_system_cas, fake_before_each),
                 cmocka_unit_test_setup(system_bundle_is_parsed_once_and_the_directory_still_counts, fake_before_each),
                 cmocka_unit_test_setup(ordinary_call_overtakes_bulk_calls, fake_before_each),
+                cmocka_unit_test_setup(ordinary_write_leaves_idle_bulk_connections_open, fake_before_each),
                 cmocka_unit_test_setup(paused_response_continues_when_resumed, fake_before_each),
                 cmocka_unit_test_setup(reused_handle_inherits_nothing, fake_before_each),
         };
