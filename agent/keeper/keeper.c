@@ -1714,6 +1714,7 @@ void keeper_free(struct keeper *k)
         keeper_cancel(k);
         token_unref(k->request.token);
         loop_timer_free(k->timer);
+        loop_timer_free(k->acks_timer);
         life_done(&k->life);
         if (k->budget)
                 mint_budget_put(&k->all->budgets, k->budget);

@@ -45,6 +45,7 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
         struct request request;
         struct mint_budget *budget; /* NULL: a static secret */
         struct loop_timer *timer;   /* the next step */
+        struct loop_timer *acks_timer; /* It exists while acknowledgements wait to be saved together. */
 
         struct store_version *unpublished; /* the content of life.current, if the store does not have it yet */
         char *error;                       /* the last failure; NULL */

@@ -317,28 +317,52 @@ void keepers_given(struct store_secret *s, void *unused)
         keeper_save(k); /* before the reader has it */
 }
 
+/* Ends the holds and grace periods that the acknowledgements so far have made unnecessary. */
+static void settle_acks(void *arg)
+{
+        struct keeper *k = arg;
+        struct instant now = keeper_now();
+
+        k->acks_timer = loop_timer_free(k->acks_timer);
+        if (!k->secret)
+                return;
+        keeper_follow_outputs(k); /* A hold must end first, because its end starts a grace period. */
+        for (size_t i = 0; i < k->life.replaced_len; i++)
+                if (store_all_moved_on(k->secret, k->life.replaced[i].number))
+                        life_all_moved_on(&k->life, now, k->life.replaced[i].number);
+        keeper_save(k); /* before a revocation follows from it */
+        keeper_step(k);
+}
+
+/*
+ * With many consumers, most acknowledgements are settled together. If a crash loses them, a replaced lease only lives longer. But
+ * one that shows that a version works is saved at once, because the version's grace period can depend on it.
+ */
 void keepers_acked(struct store_secret *s, void *unused)
 {
         struct keeper *k = store_tag(s);
-        struct instant now = keeper_now();
+        enum life_why wish = life_open_wish(&k->life);
+        bool is_urgent = !store_has_many_readers(s) || k->all->phase != KEEPERS_RUNNING;
 
         (void)unused;
-        keeper_follow_outputs(k); /* A hold must end first, because its end starts a grace period. */
         if (k->life.has_current && store_anyone_acked(s, k->life.current.number)) {
+                is_urgent = is_urgent || !k->life.current.acked || k->life.current.rejected;
                 life_on_acked(&k->life, k->life.current.number);
                 if (!store_anyone_denies(s, k->life.current.number))
                         life_withdraw_reject(&k->life);
         }
         for (size_t i = 0; i < k->life.replaced_len; i++) {
-                uint64_t number = k->life.replaced[i].number;
-
-                if (store_anyone_acked(s, number))
-                        life_on_acked(&k->life, number);
-                if (store_all_moved_on(s, number))
-                        life_all_moved_on(&k->life, now, number);
+                if (!k->life.replaced[i].acked && store_anyone_acked(s, k->life.replaced[i].number)) {
+                        life_on_acked(&k->life, k->life.replaced[i].number);
+                        is_urgent = true;
+                }
         }
-        keeper_save(k); /* before a revocation follows from it */
-        keeper_step(k);
+        if (is_urgent || life_open_wish(&k->life) != wish) {
+                settle_acks(k);
+        } else if (!k->acks_timer) {
+                k->acks_timer = loop_timer_new(k->all->ctx.loop, settle_acks, k);
+                loop_timer_in(k->acks_timer, USEC_PER_SEC);
+        }
 }
 
 void keepers_rejected(struct store_secret *s, enum store_rejection how, void *unused)

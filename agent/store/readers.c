@@ -10,6 +10,8 @@
 #include "common/parse.h"
 #include "common/sys/unixsock.h"
 
+#define FEW_READERS_MAX 32
+
 /* How readers without a consumer ID got a version. The values are saved. If the way is unknown, it counts as the socket. */
 enum { BY_SOCKET = 1, BY_OUTPUT = 2 };
 
@@ -224,6 +226,11 @@ static struct given *add_given(struct reader *reader, uint64_t version)
         return g;
 }
 
+bool readers_are_many(const struct readers *r)
+{
+        return r->len > FEW_READERS_MAX;
+}
+
 /**
  * readers_give() - somebody is given a version
  * @r:         the secret's readers
@@ -231,20 +238,22 @@ static struct given *add_given(struct reader *reader, uint64_t version)
  * @version:   a kept one
  * @uid:       the reader's user
  * @id:        the reader's name; NULL: it gave none
- * @ret_first: was that new?
+ * @ret_must_save: set if the saved state does not have this yet
  *
  * Return: 0; -ENOSPC: too many consumers of that user.
  */
-int readers_give(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id, bool *ret_first)
+int readers_give(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id,
+                 bool *ret_must_save)
 {
         struct kept *k = find_kept(r, version);
+        unsigned len_before = r->len;
         struct reader *reader;
         int err;
 
         if (!k)
                 return -ENOENT;
         if (!id) {
-                *ret_first = !(k->unnamed & BY_SOCKET);
+                *ret_must_save = !(k->unnamed & BY_SOCKET);
                 k->unnamed |= BY_SOCKET;
                 return 0;
         }
@@ -252,9 +261,13 @@ int readers_give(struct readers *r, struct consumers *c, uint64_t version, uid_t
         if (err < 0)
                 return err;
         consumers_hear(c, reader->who);
-        *ret_first = !find_given(reader, version);
-        if (*ret_first)
-                add_given(reader, version);
+        *ret_must_save = false;
+        if (find_given(reader, version))
+                return 0;
+        add_given(reader, version);
+        *ret_must_save = r->len > len_before || r->announced != version;
+        if (readers_are_many(r))
+                r->announced = version;
         return 0;
 }
 
@@ -334,12 +347,14 @@ bool readers_deny(struct readers *r, const struct consumers *c, uint64_t version
 
 bool readers_anyone_denies(const struct readers *r, uint64_t version)
 {
-        bool works = works_for_anyone(r, version);
+        bool is_denied = false;
 
-        for (unsigned i = 0; i < r->len; i++)
-                if (asks_for_replacement(&r->items[i], version, works))
+        for (unsigned i = 0; i < r->len; i++) {
+                if (asks_for_replacement(&r->items[i], version, true))
                         return true;
-        return false;
+                is_denied = is_denied || r->items[i].denied == version;
+        }
+        return is_denied && !works_for_anyone(r, version);
 }
 
 bool readers_is_refused(const struct readers *r, uint64_t version)
@@ -530,6 +545,8 @@ json_t *readers_save(const struct readers *r)
                         json_array_append_new(given, json_pack("[I,b]", (json_int_t)reader->given[k].version,
                                                                (int)reader->given[k].acked));
                 }
+                if (find_kept(r, r->announced) && !find_given(reader, r->announced))
+                        json_array_append_new(given, json_pack("[I,b]", (json_int_t)r->announced, 0));
                 saved = json_pack("{s:I,s:s,s:I,s:o}", "uid", (json_int_t)consumer_uid(reader->who), "id",
                                   consumer_id(reader->who), "acked", (json_int_t)reader->acked, "given", given);
                 if (reader->denied != 0)

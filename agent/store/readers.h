@@ -19,6 +19,11 @@ struct reader;
 struct readers {           /* of one secret; all zero: none */
         struct kept *kept; /* the versions that still matter, oldest first */
         struct reader *items;
+        /*
+         * With many readers, the saved state says that all of them have this version as soon as the first one has it, so that it
+         * need not be saved again for each. After a crash, every consumer that did get it can then keep and acknowledge it.
+         */
+        uint64_t announced;
         unsigned kept_len, len;
         bool damaged; /* what was loaded hides readers of the version that is published next */
 };
@@ -28,7 +33,8 @@ void readers_publish(struct readers *r, struct consumers *c, uint64_t version, b
 void readers_expect(struct readers *r, uint64_t version, bool leased);
 void readers_keep(struct readers *r, struct consumers *c, const uint64_t *versions, size_t len, uint64_t current);
 void readers_forget(struct readers *r, struct consumers *c, uint64_t version);
-int readers_give(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id, bool *ret_first);
+int readers_give(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id, bool *ret_must_save);
+bool readers_are_many(const struct readers *r); /* Saving them once for each of them would block the event loop. */
 bool readers_give_to_output(struct readers *r, uint64_t version); /* Return: true the first time. */
 void readers_lose_name(struct readers *r, struct consumers *c, const struct consumer *who);
 int readers_ack(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id, bool *ret_first);

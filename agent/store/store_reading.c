@@ -23,7 +23,7 @@ static bool make_room(struct store *st, uid_t uid)
 }
 
 /**
- * store_give() - notes that a reader is given the current version; tells control->given() where that is new
+ * store_give() - notes that a reader is given the current version; calls control->given() if that must be saved
  * @st:       the store
  * @s:        the secret
  * @uid:      the reader's user
@@ -34,17 +34,17 @@ static bool make_room(struct store *st, uid_t uid)
  */
 int store_give(struct store *st, struct store_secret *s, uid_t uid, const char *consumer)
 {
-        bool first;
+        bool must_save;
         int err;
 
         if (!s->current.data)
                 return -ENOENT;
-        err = readers_give(&s->readers, st->consumers, s->current.number, uid, consumer, &first);
+        err = readers_give(&s->readers, st->consumers, s->current.number, uid, consumer, &must_save);
         if (err == -ENOSPC && make_room(st, uid))
-                err = readers_give(&s->readers, st->consumers, s->current.number, uid, consumer, &first);
+                err = readers_give(&s->readers, st->consumers, s->current.number, uid, consumer, &must_save);
         if (err < 0)
                 return err;
-        if (first && st->control.given)
+        if (must_save && st->control.given)
                 st->control.given(s, st->control_arg);
         return 0;
 }
@@ -183,6 +183,11 @@ void store_release_consumer(struct store *st, struct consumer *holder)
 bool store_all_moved_on(const struct store_secret *s, uint64_t replaced)
 {
         return readers_all_moved_on(&s->readers, replaced);
+}
+
+bool store_has_many_readers(const struct store_secret *s)
+{
+        return readers_are_many(&s->readers);
 }
 
 bool store_read_unnamed(const struct store_secret *s, uint64_t version)

@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -395,6 +396,107 @@ static void rule_15_operators_rotation_behind_a_reject_is_saved(void **state)
         assert_int_equal(world.leases, 2);
 }
 
+#define CROWD 100
+
+static const char *member(unsigned number)
+{
+        static char id[16];
+
+        snprintf(id, sizeof(id), "worker-%u", number);
+        return id;
+}
+
+static uint64_t start_with_crowd(void)
+{
+        start("mint_burst = 10");
+        for (unsigned i = 0; i < CROWD; i++)
+                acknowledge(member(i));
+        world_run_for(2);
+        return store_current(db())->number;
+}
+
+static void crash(void)
+{
+        world_kill();
+        world_start();
+        world_run_for(1);
+}
+
+static void rotation_is_not_saved_once_for_each_of_many_consumers(void **state)
+{
+        unsigned saves = 0;
+
+        (void)state;
+        start_with_crowd();
+        rotate();
+        for (unsigned i = 0; i < CROWD; i++) {
+                cleanup_free char *before = world_read("state/secret-db.json"), *after = NULL;
+
+                assert_true(first_lease_lives());
+                acknowledge(member(i));
+                world_run_for(0.001);
+                after = world_read("state/secret-db.json");
+                saves += strcmp(before, after) != 0;
+        }
+        assert_int_equal(saves, 1);
+        world_run_for(1.1);
+        assert_false(first_lease_lives());
+}
+
+static void rule_3_each_of_many_consumers_can_keep_its_version_after_a_crash(void **state)
+{
+        start_with_crowd();
+        rotate();
+        for (unsigned i = 0; i < CROWD; i++)
+                receive(member(i));
+        receive("newcomer");
+        crash();
+        assert_null(keep("newcomer", store_current(db())->number));
+        assert_non_null(keep("stranger", store_current(db())->number));
+        for (unsigned i = 0; i < CROWD; i++)
+                assert_null(keep(member(i), store_current(db())->number));
+        (void)state;
+}
+
+static void rule_3_last_of_many_consumers_has_its_grace_period_after_a_crash(void **state)
+{
+        (void)state;
+        start_with_crowd();
+        rotate();
+        for (unsigned i = 0; i < CROWD; i++)
+                acknowledge(member(i));
+        crash();
+        world_run_for(35);
+        assert_false(first_lease_lives());
+        rotate();
+        for (unsigned i = 0; i < CROWD - 1; i++)
+                acknowledge(member(i));
+        world_run_for(25);
+        assert_true(world_lease_lives(&world.lease[1]));
+        world_run_for(10);
+        assert_false(world_lease_lives(&world.lease[1]));
+}
+
+static void shutdown_saves_the_acknowledgements_of_many_consumers(void **state)
+{
+        uint64_t old = start_with_crowd();
+
+        (void)state;
+        rotate();
+        for (unsigned i = 1; i < CROWD; i++)
+                acknowledge(member(i));
+        world_signal(SIGTERM);
+        world_run_for(0.5);
+        assert_false(world.running);
+        world_start();
+        world_run_for(1);
+        assert_true(first_lease_lives());
+        assert_non_null(keep(member(CROWD - 1), old));
+        acknowledge(member(0));
+        world_run_for(1.1);
+        assert_false(first_lease_lives());
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -432,6 +534,14 @@ int main(void)
                 cmocka_unit_test_setup_teardown(
                         rule_3_rejected_version_can_be_kept_by_a_consumer_that_could_not_acknowledge_it, world_setup,
                         world_teardown),
+                cmocka_unit_test_setup_teardown(rotation_is_not_saved_once_for_each_of_many_consumers, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_each_of_many_consumers_can_keep_its_version_after_a_crash,
+                                                world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_last_of_many_consumers_has_its_grace_period_after_a_crash,
+                                                world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(shutdown_saves_the_acknowledgements_of_many_consumers, world_setup,
+                                                world_teardown),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
