@@ -13,6 +13,7 @@
 #include "agent/proxy/proxy.h"
 #include "agent/store/policy.h"
 #include "agent/store/store.h"
+#include "common/http/budget.h"
 #include "common/mem.h"
 #include "common/secret.h"
 #include "common/sys/unixsock.h"
@@ -47,8 +48,16 @@ struct response {
         bool is_stale;
         char lease_id[32];
         int lease_s, content;
+        bool has_closed; /* Its client has closed a TCP connection, or half of it. */
         struct proxy_job *job;
 };
+
+static bool has_closed(const void *arg)
+{
+        const struct response *r = arg;
+
+        return r->has_closed;
+}
 
 static void on_reply(const struct proxy_reply *reply, void *arg)
 {
@@ -76,7 +85,8 @@ static void begin(struct response *r, uid_t uid, const char *method, const char 
         const struct peer peer = {.uid = uid, .gid = uid, .groups = &group, .groups_len = 1, .pidfd = -1};
         struct policy_view view = {.peer = &peer, .looked_up = true, .unit = *caller_unit ? caller_unit : NULL};
         cleanup_secret struct secret *body = secret_new_from("{}", 2);
-        const struct proxy_call call = {.view = &view, .body = body, .reply = on_reply, .arg = r, .ret_job = &r->job};
+        const struct proxy_call call = {
+                .view = &view, .body = body, .reply = on_reply, .has_closed = has_closed, .arg = r, .ret_job = &r->job};
         struct proxy_request request;
         const char *error;
 
@@ -870,6 +880,187 @@ static void hung_node_is_left_and_its_requests_block_nobody(void **state)
         assert_int_equal(world_asked(OWN), 2 + array_len(hung));
 }
 
+static void abandon_hung_requests(struct response *r, size_t len)
+{
+        for (size_t i = 0; i < len; i++)
+                begin_get(&r[i], ALICE, OWN);
+        world_run_for(0.5);
+        for (size_t i = 0; i < len; i++)
+                proxy_abandon(r[i].job);
+}
+
+static void abandoned_request_gives_way_only_to_one_that_needs_its_place(void **state)
+{
+        struct response gone[8], live;
+
+        (void)state;
+        start("");
+        get(ALICE, OWN);
+        world_at(OWN)->back_s = 50;
+        abandon_hung_requests(gone, array_len(gone));
+        world_run_for(10);
+        begin_get(&live, ALICE, "database/creds/app");
+        world_run_for(0.5);
+        assert_int_equal(live.status, 200);
+        world_run_for(60);
+        assert_int_equal(world_asked(OWN), 1 + array_len(gone));
+        assert_int_equal(world_asked(REVOKE), array_len(gone) - 1); /* The late leases of the others. */
+}
+
+static void client_that_has_closed_gets_its_response_unless_its_place_is_needed(void **state)
+{
+        struct response closed[8];
+
+        (void)state;
+        start("");
+        get(ALICE, OWN);
+        world_at(OWN)->back_s = 50;
+        for (size_t i = 0; i < array_len(closed); i++) {
+                begin_get(&closed[i], ALICE, OWN);
+                closed[i].has_closed = i > 0;
+        }
+        assert_int_equal(get(ALICE, DB).status, 200);
+        for (size_t i = 0; i < array_len(closed); i++)
+                assert_int_equal(await(&closed[i]).status, i == 1 ? 502 : 200);
+        assert_int_equal(world_asked(OWN), 1 + array_len(closed));
+}
+
+static void abandoned_request_keeps_its_place_while_vault_is_prompt(void **state)
+{
+        struct response gone[8];
+
+        (void)state;
+        start("");
+        get(ALICE, OWN);
+        world_at(OWN)->back_s = 1.5;
+        abandon_hung_requests(gone, array_len(gone));
+        assert_int_equal(get(ALICE, DB).status, 200);
+        world_run_for(10);
+        assert_int_equal(world_asked(REVOKE), array_len(gone));
+}
+
+static void abandoned_read_keeps_its_place_while_another_waits_for_its_lease(void **state)
+{
+        struct response leader, follower, others[9];
+
+        (void)state;
+        start("");
+        get(ALICE, OWN);
+        world_at(DB)->back_s = world_at(OWN)->back_s = 10;
+        begin_get(&leader, ALICE, DB);
+        begin_get(&follower, ALICE, DB);
+        for (size_t i = 0; i < array_len(others); i++)
+                begin_get(&others[i], ALICE, OWN);
+        world_run_for(1);
+        proxy_abandon(leader.job);
+        assert_int_equal(await(&follower).status, 200);
+        assert_int_equal(world_asked(DB), 1);
+        for (size_t i = 0; i < array_len(others); i++)
+                assert_int_equal(await(&others[i]).status, 200);
+}
+
+static void ignore_grant(void *arg)
+{
+        (void)arg;
+}
+
+static void abandoned_write_gives_up_its_memory_and_still_invalidates(void **state)
+{
+        struct budget *budget;
+        struct budget_claim *own, *next;
+        struct secret *body = secret_new(4096);
+        const struct peer peer = {.uid = ALICE, .gid = ALICE, .pidfd = -1};
+        struct policy_view view = {.peer = &peer, .looked_up = true};
+        struct response write = {0};
+        struct proxy_request request;
+        const char *error;
+        size_t half;
+
+        (void)state;
+        start("");
+        get(ALICE, KV);
+        budget = proxy_budget(proxy);
+        half = budget_response_max(budget) / 2;
+        own = budget_claim_new(budget, BUDGET_BODY, ALICE, NULL, NULL);
+        assert_true(budget_claim_grow(own, half));
+        while (secret_append_str(body, " ") == 0)
+                continue;
+        budget_claim_attach(own, half, body);
+        world_at(KV)->back_s = 50;
+        assert_int_equal(proxy_request_read(&(struct proxy_spelling){"POST", KV, "", NULL}, NULL, &request, &error), 0);
+        proxy_serve(proxy,
+                    &(struct proxy_call){
+                            .view = &view, .body = body, .reply = on_reply, .arg = &write, .ret_job = &write.job},
+                    &request);
+        secret_free(body);
+        world_run_for(1);
+        proxy_abandon(write.job);
+        world_run_for(10);
+        world_at(KV)->back_s = 0;
+        world.content = 7;
+        assert_int_not_equal(get(ALICE, KV).content, 7);
+        next = budget_claim_new(budget, BUDGET_BODY, ALICE, ignore_grant, NULL);
+        assert_false(budget_claim_grow(next, half));
+        world_run_for(0.5);
+        assert_false(budget_claim_waits(next));
+        budget_claim_free(next);
+        assert_int_equal(get(ALICE, KV).content, 7);
+        assert_int_equal(world_asked(KV), 3);
+}
+
+static void stranded_reads_give_way_and_are_repeated_but_writes_wait(void **state)
+{
+        struct response reads[4], writes[4], next[8];
+
+        (void)state;
+        start_on_two_nodes();
+        get(ALICE, KV);
+        world.node[1].hangs = true;
+        for (size_t i = 0; i < array_len(reads); i++) {
+                begin_get(&writes[i], ALICE, OWN);
+                begin_get(&reads[i], ALICE, "kv/b");
+        }
+        world_run_for(10);
+        assert_int_equal(reads[0].status, 0);
+        world_at(OWN)->back_s = 5;
+        for (size_t i = 0; i < array_len(next); i++)
+                begin_get(&next[i], ALICE, OWN);
+        world_run_for(8);
+        for (size_t i = 0; i < array_len(reads); i++) {
+                assert_int_equal(reads[i].status, 200);
+                assert_int_equal(writes[i].status, 0);
+        }
+        for (size_t i = 0; i < array_len(writes); i++)
+                assert_int_equal(await(&writes[i]).status, 502);
+        assert_int_equal(world_asked(OWN), 1 + array_len(writes) + array_len(next));
+}
+
+static void writes_on_two_hung_nodes_take_at_most_twice_the_connections(void **state)
+{
+        struct response r[3][8];
+        unsigned failed = 0;
+
+        (void)state;
+        world.address = "http://127.0.0.1:1,http://127.0.0.1:2,http://127.0.0.1:3";
+        start("");
+        world_at(OWN)->back_s = 1;
+        for (size_t node = 0; node < 3; node++) {
+                get(ALICE, OWN); /* A mount lookup that is due must not hang in place of a write. */
+                world.node[node + 1].hangs = node < 2;
+                for (size_t i = 0; i < 8; i++)
+                        begin_get(&r[node][i], ALICE, OWN);
+                world_run_for(10);
+        }
+        for (size_t i = 0; i < 8; i++) {
+                failed += r[0][i].status == 502;
+                assert_int_equal(r[1][i].status, 0);
+                assert_int_equal(r[2][i].status, 200);
+        }
+        assert_int_equal(failed, 3 * 8 - 2 * 10);
+        await(&r[1][7]);
+        assert_int_equal(world_asked(OWN), 3 + 3 * 8);
+}
+
 static void slow_engine_causes_no_failover(void **state)
 {
         (void)state;
@@ -1202,6 +1393,13 @@ int main(void)
                 T(record_of_callers_is_bounded_and_misses_no_rule),
                 T(removed_rule_ends_queued_and_running_requests),
                 T(hung_node_is_left_and_its_requests_block_nobody),
+                T(abandoned_request_gives_way_only_to_one_that_needs_its_place),
+                T(client_that_has_closed_gets_its_response_unless_its_place_is_needed),
+                T(abandoned_request_keeps_its_place_while_vault_is_prompt),
+                T(abandoned_read_keeps_its_place_while_another_waits_for_its_lease),
+                T(abandoned_write_gives_up_its_memory_and_still_invalidates),
+                T(stranded_reads_give_way_and_are_repeated_but_writes_wait),
+                T(writes_on_two_hung_nodes_take_at_most_twice_the_connections),
                 T(slow_engine_causes_no_failover),
                 T(third_failed_write_causes_a_failover),
                 T(client_cannot_keep_the_agent_moving),
