@@ -21,7 +21,17 @@
 
 #define DEBOUNCE_USEC (2 * USEC_PER_SEC) /* what changes together leads to one restart */
 #define EXPLAIN_USEC  (5 * USEC_PER_SEC)
+#define RECHECK_USEC  (100 * USEC_PER_MSEC) /* No signal reports that a process group has become empty. */
+#define KILLED_USEC   (5 * USEC_PER_SEC)    /* How long a group may take to disappear after SIGKILL. */
 #define GOES_ON       (-1)
+
+/* The processes that a stopped child has left in its group. They still use its secrets. */
+struct leftovers {
+        enum { LEFTOVERS_NONE, LEFTOVERS_TERMINATED, LEFTOVERS_KILLED } state;
+        pid_t group;
+        uint64_t deadline_usec; /* of the state */
+        int child_code;
+};
 
 struct exec {
         const struct exec_options *options;
@@ -39,6 +49,10 @@ struct exec {
         uint64_t kill_usec;   /* when a child that was told to end is killed */
         int code;             /* ours; GOES_ON until it is known */
 
+        bool has_group;     /* The child leads a process group that we created. */
+        sigset_t forwarded; /* The signals that were passed on to this child. */
+        struct leftovers leftovers;
+
         enum { AGENT_SILENT, AGENT_UP, AGENT_DOWN } agent;
         uint64_t explain_usec; /* when to check why the program cannot start yet */
         json_t *reasons;       /* the agent's health reasons that were printed last */
@@ -49,7 +63,7 @@ struct exec {
 static void start_child(struct exec *x)
 {
         cleanup_free const char **environment = exec_env_list(x->env, x->options->is_pristine ? NULL : environ);
-        int err = exec_child_start(x->options->command, environment, &x->mask_before, &x->pid);
+        int err = exec_child_start(x->options->command, environment, &x->mask_before, &x->pid, &x->has_group);
         const char *name;
         uint64_t version;
 
@@ -63,6 +77,7 @@ static void start_child(struct exec *x)
         x->reasons = NULL;
         x->has_started = true;
         x->restarts = false;
+        sigemptyset(&x->forwarded);
         exec_env_told(x->env);
         /* Nothing uses an older version from here on: the child before has ended. */
         for (size_t i = 0; (name = exec_env_secret(x->env, i, &version)); i++) {
@@ -74,20 +89,61 @@ static void start_child(struct exec *x)
         sdnotify_ready(NULL);
 }
 
-/* All that ended: process 1 of a container gets the orphans, too. */
+static void check_leftovers(struct exec *x, uint64_t now)
+{
+        struct leftovers *l = &x->leftovers;
+
+        if (kill(-l->group, 0) == 0 || errno != ESRCH) {
+                if (now < l->deadline_usec)
+                        return;
+                if (l->state == LEFTOVERS_TERMINATED) {
+                        ctl_note("processes that %s started did not exit in time; killing them", x->program);
+                        kill(-l->group, SIGKILL);
+                        l->state = LEFTOVERS_KILLED;
+                        l->deadline_usec = now + KILLED_USEC;
+                        return;
+                }
+                ctl_note("process group %d of %s cannot be killed; no longer waiting for it", (int)l->group,
+                         x->program);
+        }
+        l->state = LEFTOVERS_NONE;
+        if (!x->restarts)
+                x->code = l->child_code;
+}
+
+/* Any other signal, such as SIGHUP, may ask for a reload, so it counts only if it has terminated the child. */
+static bool was_told_to_stop(const struct exec *x, int status)
+{
+        return x->restarts || sigismember(&x->forwarded, SIGTERM) || sigismember(&x->forwarded, SIGINT) ||
+               sigismember(&x->forwarded, SIGQUIT) ||
+               (WIFSIGNALED(status) && sigismember(&x->forwarded, WTERMSIG(status)));
+}
+
+/* The group is signalled only now, so that a master process can drain its workers first. */
+static void on_child_exit(struct exec *x, int status)
+{
+        if (x->has_group && was_told_to_stop(x, status)) {
+                kill(-x->pid, SIGTERM);
+                x->leftovers = (struct leftovers){.state = LEFTOVERS_TERMINATED,
+                                                  .group = x->pid,
+                                                  .deadline_usec = clock_boottime_usec() + x->options->kill_after_usec,
+                                                  .child_code = exec_child_code(status)};
+        } else if (!x->restarts) {
+                x->code = exec_child_code(status);
+        }
+        x->pid = 0;
+        x->kill_usec = USEC_NEVER;
+}
+
+/* The child's orphans are reaped too. */
 static void reap(struct exec *x)
 {
         int status;
         pid_t pid;
 
-        while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
-                if (pid != x->pid)
-                        continue;
-                x->pid = 0;
-                x->kill_usec = USEC_NEVER;
-                if (!x->restarts)
-                        x->code = exec_child_code(status);
-        }
+        while ((pid = waitpid(-1, &status, WNOHANG)) > 0)
+                if (pid == x->pid)
+                        on_child_exit(x, status);
 }
 
 /* --- signals --- */
@@ -98,9 +154,10 @@ static void on_signal(struct exec *x, int signo, int code)
 
         if (signo == SIGTERM || signo == SIGINT || signo == SIGQUIT)
                 x->restarts = false;
+        sigaddset(&x->forwarded, signo);
         if (x->pid && !is_told)
                 kill(x->pid, signo);
-        if (!x->pid && exec_signal_ends(signo))
+        if (!x->pid && x->leftovers.state == LEFTOVERS_NONE && exec_signal_ends(signo))
                 x->code = 128 + signo;
         if (signo == SIGTSTP)
                 exec_stop_ourselves();
@@ -277,6 +334,10 @@ static void do_what_is_due(struct exec *x)
 {
         uint64_t now = clock_boottime_usec();
 
+        if (x->leftovers.state != LEFTOVERS_NONE)
+                check_leftovers(x, now);
+        if (x->leftovers.state != LEFTOVERS_NONE || x->code != GOES_ON)
+                return;
         if (x->pid == 0) {
                 if (exec_env_is_whole(x->env))
                         start_child(x);
@@ -303,7 +364,9 @@ static int timeout_ms(const struct exec *x)
 {
         uint64_t due = x->change_usec < x->kill_usec ? x->change_usec : x->kill_usec, now = clock_boottime_usec();
 
-        if (x->pid == 0)
+        if (x->leftovers.state != LEFTOVERS_NONE)
+                due = now + RECHECK_USEC < x->leftovers.deadline_usec ? now + RECHECK_USEC : x->leftovers.deadline_usec;
+        else if (x->pid == 0)
                 due = x->explain_usec;
         if (due == USEC_NEVER)
                 return -1;

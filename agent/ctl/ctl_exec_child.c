@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <spawn.h>
+#include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -40,18 +41,24 @@ static bool has_terminal(void)
  * in our process group, for the terminal's keys reach the group that stands in its foreground. Elsewhere it gets one of its own: who
  * signals our whole group then reaches the child once, through us.
  */
-int exec_child_start(char *const *command, const char *const *environment, const sigset_t *before, pid_t *ret_pid)
+int exec_child_start(char *const *command, const char *const *environment, const sigset_t *before, pid_t *ret_pid,
+                     bool *ret_has_group)
 {
         const union { /* POSIX has no const there, and changes nothing */
                 const char *const *ours;
                 char *const *theirs;
         } list = {environment};
-        short flags = (short)(POSIX_SPAWN_SETSIGMASK | (has_terminal() ? 0 : POSIX_SPAWN_SETPGROUP));
+        bool has_group = !has_terminal();
+        short flags = (short)(POSIX_SPAWN_SETSIGMASK | (has_group ? POSIX_SPAWN_SETPGROUP : 0));
         posix_spawnattr_t attributes;
         int err = posix_spawnattr_init(&attributes);
 
         if (err)
                 return -err;
+        /* A zombie counts as a member of its group, and process 1 of a container may never reap it. */
+        if (has_group)
+                (void)prctl(PR_SET_CHILD_SUBREAPER, 1UL, 0UL, 0UL, 0UL);
+        *ret_has_group = has_group;
         err = posix_spawnattr_setflags(&attributes, flags);
         err = err ? err : posix_spawnattr_setsigmask(&attributes, before);
         err = err ? err : posix_spawnp(ret_pid, command[0], NULL, &attributes, command, list.theirs);

@@ -747,6 +747,104 @@ static void a_stop_during_a_restart_starts_nothing_anew(void **state)
         run_done(&r);
 }
 
+/* --- the program's process group --- */
+
+/* A start script. Its worker reports SIGTERM but ignores it, and its first line has the worker's process ID. */
+#define WITH_WORKER(master)                                                                                            \
+        "sh -c 'trap \"echo worker term\" TERM; echo $$ works; while :; do sleep 0.05; done' & " master
+
+/* The command creates a group only without a terminal. */
+static int run_without_terminal(struct world *w, const char *arg)
+{
+        return setsid() < 0 ? 99 : run_words(w, arg);
+}
+
+/* Return: the worker's process ID. */
+static pid_t begin_script(struct world *w, struct run *r, const char *script)
+{
+        add_db(w);
+        words = (const char *const[]){"-env", "U=db.username", "--", "sh", "-c", script, NULL};
+        begin(w, r, run_without_terminal, NULL);
+        words = NULL;
+        last_command = r->pid;
+        wait_for_text(w, r, " works\n");
+        return (pid_t)strtol(buf_text(&r->text[0]), NULL, 10);
+}
+
+static void stop_reaches_the_group_after_the_master_has_exited(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+        pid_t worker = begin_script(
+                w, &r, "trap 'echo draining' TERM; trap 'exit 7' USR2; " WITH_WORKER("while :; do sleep 0.05; done"));
+
+        kill(r.pid, SIGTERM);
+        wait_for_text(w, &r, "draining\n");
+        pass_time(w, 60 * USEC_PER_SEC);
+        kill(r.pid, SIGUSR2);
+        wait_for_text(w, &r, "worker term\n");
+        wait_until_idle(w);
+        pass_time(w, 29 * USEC_PER_SEC);
+        assert_int_equal(kill(worker, 0), 0);
+        command_clock->now_usec += 2 * USEC_PER_SEC;
+        finish(w, &r);
+        assert_int_equal(r.code, 7);
+        assert_int_equal(kill(worker, 0), -1);
+        assert_string_equal(strchr(buf_text(&r.text[0]), ' '), " works\ndraining\nworker term\n");
+        assert_non_null(strstr(buf_text(&r.text[1]), "processes that sh started did not exit in time; killing them"));
+        run_done(&r);
+}
+
+static void restart_and_acknowledgement_wait_for_an_empty_group(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+        pid_t worker = begin_script(w, &r, "if [ $U = u2 ]; then " SERVICE "; fi; " WITH_WORKER("wait"));
+
+        wait_for_acks(w, 1);
+        world_publish(w, "db", "{\"username\":\"u2\"}", 60);
+        expire_timer(w);
+        wait_for_text(w, &r, "worker term\n");
+        kill(r.pid, SIGHUP); /* A reload at this moment must not end the service. */
+        pass_time(w, USEC_PER_SEC);
+        assert_int_equal(w->acked, 1);
+        kill(worker, SIGKILL);
+        wait_for_text(w, &r, "user u2\n");
+        wait_for_acks(w, 2);
+        kill(r.pid, SIGTERM);
+        finish(w, &r);
+        assert_null(strstr(buf_text(&r.text[1]), "killing"));
+        run_done(&r);
+}
+
+static void signal_that_terminates_the_program_stops_its_group(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+        pid_t worker = begin_script(w, &r, WITH_WORKER("wait"));
+
+        kill(r.pid, SIGUSR2);
+        wait_for_text(w, &r, "worker term\n");
+        kill(worker, SIGKILL);
+        finish(w, &r);
+        assert_int_equal(r.code, 128 + SIGUSR2);
+        run_done(&r);
+}
+
+static void program_that_exits_by_itself_keeps_its_background_processes(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+        pid_t worker = begin_script(w, &r, "trap 'exit 3' USR2; " WITH_WORKER("wait"));
+
+        kill(r.pid, SIGUSR2);
+        finish(w, &r);
+        assert_int_equal(kill(worker, SIGKILL), 0);
+        assert_int_equal(r.code, 3);
+        assert_null(strstr(buf_text(&r.text[0]), "worker term"));
+        run_done(&r);
+}
+
 /* --- the service manager --- */
 
 static void ready_is_said_once_the_program_lives(void **state)
@@ -818,6 +916,10 @@ int main(void)
                 on_a_world(a_program_that_does_not_end_is_killed),
                 on_a_world(a_signalled_program_acknowledges_nothing),
                 on_a_world(a_stop_during_a_restart_starts_nothing_anew),
+                on_a_world(stop_reaches_the_group_after_the_master_has_exited),
+                on_a_world(restart_and_acknowledgement_wait_for_an_empty_group),
+                on_a_world(signal_that_terminates_the_program_stops_its_group),
+                on_a_world(program_that_exits_by_itself_keeps_its_background_processes),
                 on_a_world(ready_is_said_once_the_program_lives),
         };
 
