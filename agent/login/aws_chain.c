@@ -345,22 +345,71 @@ static void try_web_identity(struct auth_fetch *f, json_t *values)
         }
 }
 
+/*
+ * A file that exists or that the variable names is a source that fails if it cannot be read. An inaccessible home directory, as with
+ * ProtectHome=, is not.
+ */
+static bool must_be_readable(const char *path, const char *variable)
+{
+        struct stat st;
+
+        if (!path || strcmp(path, "/dev/null") == 0)
+                return false;
+        return cloud_variable(variable) || (stat(path, &st) == 0 && S_ISREG(st.st_mode));
+}
+
+/* Returns 1 if the file has the profile without a source of credentials, and 0 if it lacks it. Otherwise replaces *error. */
+static int find_sourceless_profile(const char *path, const char *variable, const char *profile, char **error)
+{
+        cleanup_free char *problem = NULL;
+        bool exists = false;
+
+        if (!must_be_readable(path, variable) || aws_profile_check_no_source(path, profile, &exists, &problem) == 0)
+                return exists;
+        mem_free(*error);
+        *error = mem_printf("%.200s: %s", path, problem);
+        return -EINVAL;
+}
+
+/*
+ * A variable has selected a profile that has no keys. The profile is skipped only if it certainly asks for no other identity, so
+ * the config file is checked for a role, SSO or a process. Returns 0 to skip it, or -EINVAL. It may replace *error.
+ */
+static int check_selected_profile(const char *path, const char *profile, char **error)
+{
+        cleanup_free char *config_path = aws_profile_config_path(), *before = NULL;
+        bool has_named_file = cloud_variable("AWS_SHARED_CREDENTIALS_FILE") && strcmp(path, "/dev/null") != 0;
+        int r = find_sourceless_profile(path, "AWS_SHARED_CREDENTIALS_FILE", profile, error);
+        int in_config = r < 0 ? r : find_sourceless_profile(config_path, "AWS_CONFIG_FILE", profile, error);
+
+        if (in_config < 0)
+                return in_config;
+        if (r > 0 || in_config > 0 || (strcmp(profile, "default") == 0 && !has_named_file))
+                return 0;
+        if (cloud_variable("AWS_PROFILE")) {
+                before = *error;
+                *error = mem_printf("%s, and the config file has no profile [%.100s]; correct or unset AWS_PROFILE",
+                                    before, profile);
+        }
+        return -EINVAL;
+}
+
 /* These two return 1 and the keys. Otherwise they set ret_error (new), and return 0 if the source is not set up, or -EINVAL. */
 static int read_profile(struct aws_keys *ret, char **ret_error)
 {
         const char *profile = cloud_variable("AWS_PROFILE"), *file = cloud_variable("AWS_SHARED_CREDENTIALS_FILE");
         cleanup_free char *path = aws_profile_path(), *error = NULL;
         int r = path ? aws_profile_read(path, profile ? profile : "default", ret, &error) : -ENOENT;
-        struct stat st;
 
         if (r == 0)
                 return 1;
         *ret_error = path ? mem_printf("%.200s: %s", path, error)
                           : mem_strdup("neither HOME nor AWS_SHARED_CREDENTIALS_FILE is set");
-        if (profile || (file && strcmp(file, "/dev/null") != 0) || r == -EBADMSG)
+        if (r == -EBADMSG || (r != -ENOKEY && must_be_readable(path, "AWS_SHARED_CREDENTIALS_FILE")))
                 return -EINVAL;
-        /* An unreadable file is a source that fails. An inaccessible home directory, as with ProtectHome=, is not. */
-        return path && r != -ENOKEY && stat(path, &st) == 0 && S_ISREG(st.st_mode) ? -EINVAL : 0;
+        if (profile || (file && strcmp(file, "/dev/null") != 0))
+                return check_selected_profile(path, profile ? profile : "default", ret_error);
+        return 0;
 }
 
 static int read_environment(struct aws_keys *ret, char **ret_error)

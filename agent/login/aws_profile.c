@@ -18,6 +18,7 @@
 #include "common/text_encoding.h"
 
 #define FILE_MAX ((size_t)1 << 20)
+#define PREFIX   "profile"
 
 struct span {
         const char *start, *end;
@@ -27,6 +28,7 @@ struct parser {
         const char *profile;
         struct aws_keys keys;
         bool in_profile, has_profile;
+        bool allows_prefix;      /* The config file spells a header as [profile NAME]. */
         const char *unsupported; /* A key of the profile that names another way to get credentials, or NULL. */
         unsigned line;
         unsigned bad_line; /* The first line that might be part of the profile and was not understood, or 0. */
@@ -53,15 +55,25 @@ static char *home_directory(void)
         return home;
 }
 
-char *aws_profile_path(void)
+static char *file_path(const char *variable_name, const char *file_name)
 {
-        const char *variable = getenv("AWS_SHARED_CREDENTIALS_FILE");
+        const char *variable = getenv(variable_name);
         cleanup_free char *home = NULL;
 
         if (variable && *variable)
                 return mem_strdup(variable);
         home = home_directory();
-        return home ? mem_printf("%s/.aws/credentials", home) : NULL;
+        return home ? mem_printf("%s/.aws/%s", home, file_name) : NULL;
+}
+
+char *aws_profile_path(void)
+{
+        return file_path("AWS_SHARED_CREDENTIALS_FILE", "credentials");
+}
+
+char *aws_profile_config_path(void)
+{
+        return file_path("AWS_CONFIG_FILE", "config");
 }
 
 static size_t length(struct span s)
@@ -115,7 +127,8 @@ static void read_value(struct parser *p, const char *name, struct span value, st
 
 static void read_setting(struct parser *p, struct span key, struct span value)
 {
-        static const char *const unsupported[] = {"role_arn", "credential_process", "sso_session", "sso_start_url"};
+        static const char *const unsupported[] = {"role_arn",      "credential_process", "sso_session",
+                                                  "sso_start_url", "login_session",      "web_identity_token_file"};
 
         if (is_key(key, "aws_access_key_id"))
                 read_value(p, "aws_access_key_id", value, &p->keys.id);
@@ -143,6 +156,10 @@ static void read_section(struct parser *p, struct span line)
                 note_bad_line(p);
                 return;
         }
+        name = trim(name);
+        if (p->allows_prefix && length(name) > strlen(PREFIX) && memcmp(name.start, PREFIX, strlen(PREFIX)) == 0 &&
+            is_blank(name.start[strlen(PREFIX)]))
+                name.start += strlen(PREFIX);
         name = unquote(trim(name));
         p->in_profile = length(name) == strlen(p->profile) && memcmp(name.start, p->profile, length(name)) == 0;
         p->has_profile = p->has_profile || p->in_profile;
@@ -202,28 +219,42 @@ static char *find_problem(const struct parser *p)
                           p->keys.id ? "aws_secret_access_key" : "aws_access_key_id");
 }
 
-int aws_profile_read(const char *path, const char *profile, struct aws_keys *ret_keys, char **ret_error)
+/* Returns 0, -EBADMSG or the errno of the read. Unless it is 0, p->error is set. */
+static int parse_file(struct parser *p, const char *path)
 {
         cleanup_secret struct secret *content = NULL;
-        struct parser p = {.profile = profile};
         int r = secret_read_file(path, FILE_MAX, &content);
         struct span text;
 
         if (r < 0) {
-                *ret_error = mem_strdup(r == -EMSGSIZE ? "is larger than 1 MiB"
-                                        : r == -EINVAL ? "is not a regular file"
-                                                       : strerror(-r));
+                p->error = mem_strdup(r == -EMSGSIZE ? "is larger than 1 MiB"
+                                      : r == -EINVAL ? "is not a regular file"
+                                                     : strerror(-r));
                 return r;
         }
         text = (struct span){secret_bytes(content), secret_bytes(content) + secret_len(content)};
         if (strncmp(text.start, UTF8_BOM, strlen(UTF8_BOM)) == 0)
                 text.start += strlen(UTF8_BOM);
-        p.error = mem_strdup(text_encoding_problem(text.start, length(text)));
-        if (!p.error)
-                read_lines(&p, text);
-        r = p.error || p.keys.id || p.keys.secret || p.unsupported || p.bad_line > 0 ? -EBADMSG : -ENOKEY;
-        if (!p.error)
+        p->error = mem_strdup(text_encoding_problem(text.start, length(text)));
+        if (!p->error)
+                read_lines(p, text);
+        return p->error ? -EBADMSG : 0;
+}
+
+static bool may_name_a_source(const struct parser *p)
+{
+        return p->keys.id || p->keys.secret || p->unsupported || p->bad_line > 0;
+}
+
+int aws_profile_read(const char *path, const char *profile, struct aws_keys *ret_keys, char **ret_error)
+{
+        struct parser p = {.profile = profile};
+        int r = parse_file(&p, path);
+
+        if (r == 0) {
+                r = may_name_a_source(&p) ? -EBADMSG : -ENOKEY;
                 p.error = find_problem(&p);
+        }
         if (p.error) {
                 aws_keys_done(&p.keys);
                 *ret_error = p.error;
@@ -231,4 +262,27 @@ int aws_profile_read(const char *path, const char *profile, struct aws_keys *ret
         }
         *ret_keys = p.keys;
         return 0;
+}
+
+int aws_profile_check_no_source(const char *path, const char *profile, bool *ret_exists, char **ret_error)
+{
+        struct parser p = {.profile = profile, .allows_prefix = true};
+        int r = parse_file(&p, path);
+
+        if (r == 0 && may_name_a_source(&p)) {
+                r = -EBADMSG;
+                if (p.unsupported)
+                        p.error =
+                                mem_printf("profile [%.100s] uses %s, which is not supported", profile, p.unsupported);
+                else if (p.keys.id || p.keys.secret)
+                        p.error = mem_printf("profile [%.100s] has keys, but they are read only from [%.100s] in the "
+                                             "shared credentials file",
+                                             profile, profile);
+                else
+                        p.error = mem_printf("line %u is neither [PROFILE] nor KEY = VALUE", p.bad_line);
+        }
+        aws_keys_done(&p.keys);
+        *ret_exists = p.has_profile;
+        *ret_error = p.error;
+        return r;
 }

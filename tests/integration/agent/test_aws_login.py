@@ -276,6 +276,53 @@ def test_file_without_credentials_is_not_a_source(agent, file):
     assert agent.logs_in_as() == "instance"
 
 
+REGION = "region = eu-west-1\n"
+
+
+def select_profile(agent, name, credentials, config):
+    (agent.dir / ".aws").mkdir(exist_ok=True)
+    for file, text in (("credentials", credentials), ("config", config)):
+        if text is not None:
+            (agent.dir / ".aws" / file).write_text(text)
+    agent.env["AWS_PROFILE"] = name
+
+
+@pytest.mark.parametrize(("name", "credentials", "config"), [
+    ("default", None, None),
+    ("default", None, f"[default]\n{REGION}[profile other]\nrole_arn = a\n"),
+    ("team", None, f"[default]\nrole_arn = a\n[profile team]\n{REGION}"),
+    ("team", f"[team]\n{REGION}", None),
+])
+def test_selected_profile_without_a_source_is_skipped(agent, name, credentials, config):
+    select_profile(agent, name, credentials, config)
+    assert agent.logs_in_as() == "instance"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "credentials", "config", "reason"), [
+    ("taem", "[team]\n", "[profile team]\n", "the config file has no profile [taem]; correct or unset AWS_PROFILE"),
+    ("default", None, "[default]\nrole_arn = a\n", "/.aws/config: profile [default] uses role_arn"),
+    ("default", None, "[profile default]\nsso_session = a\n", "uses sso_session"),
+    ("team a", "[team a]\n", '[profile  "team a"]\ncredential_process = a\n', "uses credential_process"),
+    ("team", "[team]\nrole_arn = a\n", "[profile team]\n", "/.aws/credentials: profile [team] uses role_arn"),
+    ("team", None, "[profile team]\naws_access_key_id = a\naws_secret_access_key = b\n", "has keys, but"),
+    ("team", "[team]\n", "[profile team\nrole_arn = a\n", "/.aws/config: line 1 is neither"),
+])
+def test_selected_profile_with_another_identity_never_becomes_the_node(agent, aws, name, credentials, config, reason):
+    select_profile(agent, name, credentials, config)
+    assert reason in agent.failure() and aws.paths == []
+    agent.write_profile(".aws/credentials", name)
+    assert agent.logs_in_as() == "profile"
+
+
+@pytest.mark.slow
+def test_config_file_is_found_by_its_variable(agent, aws):
+    agent.env.update(AWS_PROFILE="default", AWS_CONFIG_FILE=f"{agent.dir}/elsewhere")
+    assert "/elsewhere: No such file" in agent.failure() and aws.paths == []
+    (agent.dir / "elsewhere").write_text(f"[default]\n{REGION}")
+    assert agent.provide("web").logs_in_as() == "web"
+
+
 @pytest.mark.slow
 def test_unreadable_default_file_ends_the_search(agent, aws):
     (agent.dir / ".aws").mkdir()
