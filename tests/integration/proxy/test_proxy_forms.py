@@ -150,6 +150,14 @@ def test_namespace_header_is_relative_only_with_the_setting(agent, fake, setting
     assert {request.headers["x-vault-namespace"] for request in fake.requests(KV)} == {"admin"}
 
 
+@pytest.mark.parametrize("namespace", ["admin", "kv"])
+def test_path_without_a_header_is_relative_to_the_agents_namespace(agent, fake, namespace):
+    """A mount may have the name of the agent's namespace, so that name is never removed from a path."""
+    agent.vault_lines = [f'namespace = "{namespace}"']
+    send = start(agent, block(rules(KV)))
+    assert [send("GET", path).status for path in (KV, f"{namespace}/{KV}")] == [200, 403]
+
+
 def test_allowed_hosts_adds_names_and_relaxes_nothing_else(agent):
     send = start(agent, block(rules(KV)), 'allowed_hosts = ["vault"]')
     expected = {"vault": 200, "VAULT:8200": 200, "localhost": 200, "vault.example": 403, "my-vault": 403}
