@@ -134,7 +134,13 @@ static void on_extend(void *arg)
         struct agent *a = arg;
         cleanup_free char *missing = NULL;
 
-        sdnotify_extend_timeout(EXTEND_BY_USEC);
+        if (!a->has_released_boot && a->phase == AGENT_RUNNING && agent_boot_may_continue(a)) {
+                a->has_released_boot = true;
+                log_info("Vault is down, but every required file exists, so other services may start");
+                sdnotify_ready("waiting for Vault; the existing files may be outdated");
+        }
+        if (!a->has_released_boot)
+                sdnotify_extend_timeout(EXTEND_BY_USEC);
         if (!keepers_required_ready(a->keepers, &missing))
                 tell_missing(a, missing);
         loop_timer_in(a->extend_timer, EXTEND_EVERY_USEC);
@@ -148,6 +154,8 @@ static void on_gate(bool open, void *arg)
 
         if (open)
                 auth_vault_back(a->auth);
+        else if (!a->ready)
+                loop_timer_in(a->extend_timer, 0);
         keepers_on_gate(a->keepers);
         proxy_on_gate(a->proxy);
 }
@@ -216,7 +224,7 @@ static void on_hup(void *arg)
         log_file_reopen();
         if (agent_reload(a, &body) == 200 && a->config->rotate_on_hup)
                 rotate_all(a);
-        if (a->ready)
+        if (a->ready || a->has_released_boot)
                 sdnotify_ready(a->reload.error ? a->reload.error : "configuration reloaded");
 }
 

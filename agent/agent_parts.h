@@ -56,6 +56,7 @@ struct agent {
         uint64_t start_usec;
         enum agent_phase phase;
         bool ready, looking;
+        bool has_released_boot; /* The service manager got READY=1 before the agent was ready. */
         bool revoke_requested; /* by `token revoke -self`, which overrides on_stop */
         bool has_revoked_all;
         struct agent_reload reload;
@@ -69,6 +70,9 @@ int agent_reload(struct agent *a, json_t **ret_body);
 void agent_reload_begin(struct agent *a); /* remembers the configuration of the start */
 void agent_reload_done(struct agent *a);
 void agent_configure_keepers(struct agent *a); /* passes on what template_config means for them */
+
+/* --- agent_boot.c --- */
+bool agent_boot_may_continue(const struct agent *a); /* Vault is down, but the required files exist. */
 
 /* --- agent_control.c --- */
 void agent_control_set(struct agent *a); /* answers what comes from below the seam */
