@@ -42,6 +42,11 @@ char *config_default_state_dir(const struct config_reader *r)
         return mem_strdup("/run/leasekeeper/state");
 }
 
+bool config_is_injected(void)
+{
+        return getenv("VAULT_CONFIG") || getenv("BAO_CONFIG");
+}
+
 bool config_is_in_pod(void)
 {
         const char *host = getenv("KUBERNETES_SERVICE_HOST");

@@ -48,11 +48,6 @@ static char *path_of(const struct hcl_node *value)
 
 /* --- sinks. They get only the placeholder, so their mode and owner protect nothing. --- */
 
-bool config_is_injected(void)
-{
-        return getenv("VAULT_CONFIG") || getenv("BAO_CONFIG");
-}
-
 /* The vault command looks for its token in ~/.vault-token. OpenBao's injector names that sink differently. */
 static bool is_helper_name(const char *name)
 {

@@ -57,13 +57,18 @@ def agent_container(image, is_init, persist, enable_quit, proxy_only):
 
 def injected_pod(name, image, persist=False, enable_quit=False, revoke=False, proxy_only=False, restart_policy="Always",
                  grace_seconds=30):
-    """The options stand for agent-cache-enable, agent-enable-quit, agent-revoke-on-shutdown, and agent-inject-token without a template."""
+    """The options stand for agent-cache-enable, agent-enable-quit and agent-revoke-on-shutdown.
+
+    proxy_only stands for agent-inject-token without a template.
+    """
     init, sidecar = (agent_container(image, is_init, persist, enable_quit, proxy_only) for is_init in (True, False))
     if revoke:
         sidecar["lifecycle"] = {"preStop": {"exec": {"command": ["/bin/sh", "-c", REVOKE]}}}
     read = "cat /vault/secrets/token; echo" if proxy_only else "grep username /vault/secrets/db"
     app = {"name": "app", "image": image, "volumeMounts": [{"name": "secrets", "mountPath": "/vault/secrets"}],
            "command": ["sh", "-c", f"trap 'exit 0' TERM; {read}; sleep infinity & wait"]}
+    if proxy_only:  # As with Vault Agent, a sink has mode 0640.
+        app["securityContext"] = {"runAsUser": 64014, "runAsGroup": 1000}
     volumes = [{"name": volume, "emptyDir": {"medium": "Memory"}} for volume in ("home-init", "home-sidecar", "secrets", "cache")]
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "namespace": NAMESPACE},
             "spec": {"initContainers": [init], "containers": [app, sidecar],
