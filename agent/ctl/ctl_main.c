@@ -34,7 +34,7 @@ static const char usage[] =
         "    -on-change WHAT         restart (default), signal:NAME or ignore\n"
         "    -keep                   keep the secrets valid until PROGRAM exits, within their keep_limit;\n"
         "                            -on-change then defaults to ignore\n"
-        "    -kill-after DURATION    time between SIGTERM and SIGKILL on a restart (default 30s)\n"
+        "    -kill-after DURATION    time between SIGTERM and SIGKILL (default 30s)\n"
         "\n"
         "  -socket PATH   the agent's socket; default: LEASEKEEPER_SOCKET, or " CTL_DEFAULT_SOCKET ",\n"
         "                 or the operators' socket of the only running agent\n"
