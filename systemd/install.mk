@@ -53,7 +53,7 @@ install-agent: $(BUILD)/leasekeeperd $(BUILD)/leasekeeper
 	        install -d $${to%/*} && sed '$(DOC_PATHS)' $$p >$$to && chmod 0644 $$to || exit 1; done
 # What an operator wrote under /etc stays, including the links of systemctl enable, so that a new make install starts at boot again.
 uninstall:
-	$(if $(DESTDIR),,systemd/uninstall.sh $(PREFIX) $(UNIT_DIR))
+	$(if $(DESTDIR),,systemd/uninstall.sh '$(PREFIX)' '$(UNIT_DIR)')
 	rm -f $(addprefix $(DESTDIR)$(PREFIX)/,sbin/leasekeeperd sbin/notesd bin/leasekeeper lib/sysusers.d/leasekeeper.conf \
 	        lib/tmpfiles.d/leasekeeper.conf include/leasekeeper.h) \
 	        $(addprefix $(DESTDIR)$(LIB_DIR)/,$(notdir $(LIB)) libleasekeeper.so pkgconfig/leasekeeper.pc) $(addprefix $(DESTDIR)$(UNIT_DIR)/,$(AGENT_UNITS) $(APP_UNITS))
