@@ -157,7 +157,7 @@ static void only_the_first_field_of_the_final_header_counts(void **state)
         struct fake_answer a;
 
         (void)state;
-        fake_script("fields", "[{\"raw\":\"HTTP/1.1 103 Early Hints\\r\\nLocation: /early\\r\\n\\r\\n"
+        fake_script("fields", "[{\"raw\":\"HTTP/1.1 103 Early Hints\\r\\nRetry-After: 3\\r\\n\\r\\n"
                               "HTTP/1.1 307 Moved\\r\\nLocation-Hint: /other\\r\\nlocation: \\t/first \\r\\n"
                               "Date: Thu, 01 Jan 1970 00:00:05 GMT\\r\\nDate: Thu, 01 Jan 1970 00:00:09 GMT\\r\\n"
                               "Transfer-Encoding: chunked\\r\\n\\r\\n0\\r\\nRetry-After: 7\\r\\n\\r\\n\"}]");
