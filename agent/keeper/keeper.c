@@ -67,13 +67,6 @@ static const struct store_version *current_of(const struct keeper *k)
         return served && served->number == k->life.current.number ? served : NULL;
 }
 
-const struct secret *keeper_content(const struct keeper *k)
-{
-        const struct store_version *v = current_of(k);
-
-        return v && !v->made_for ? v->data : NULL;
-}
-
 bool keeper_is_outdated(const struct keeper *k)
 {
         const struct store_version *v = current_of(k);
@@ -1047,7 +1040,7 @@ static void take_content(struct keeper *k, const struct vault_reply *reply, cons
         if (r->is_absent)
                 log_info("%s: the optional secret does not exist: %s", k->name, reply->error);
         log_warnings(k, reply);
-        keepers_follow_ca(k, is_change);
+        keepers_follow_ca(k, keeper_now(), is_change);
 }
 
 static void take_same(struct keeper *k, const struct source_content *c)

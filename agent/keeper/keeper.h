@@ -143,7 +143,6 @@ static inline const struct trust *keeper_trust(const struct keeper *k)
 }
 
 bool keeper_cannot_replace(const struct keeper *k); /* A new version is needed, and the last attempt to get one failed. */
-const struct secret *keeper_content(const struct keeper *k); /* Borrowed; NULL if there is none for the configured parameters. */
 bool keeper_is_outdated(const struct keeper *k); /* Was the current version made for other parameters than are configured? */
 
 /* keeper_evidence.c: collects the facts that rules/revocation.h weighs. After the first two return true, the keeper must be saved. */
@@ -156,7 +155,7 @@ bool keeper_shares_lease(const struct keeper *k, const struct lease *lease);
 bool keeper_has_had(const struct keeper *k, const char *id);
 
 /* keepers_ca.c: call it when k has new content, before that is published. is_change: it had other content before. */
-void keepers_follow_ca(struct keeper *k, bool is_change);
+void keepers_follow_ca(struct keeper *k, struct instant now, bool is_change);
 
 /* keepers_status.c */
 void keepers_metrics_add(struct keepers *all, struct metrics *m);

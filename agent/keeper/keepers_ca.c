@@ -5,13 +5,21 @@
 #include "common/log.h"
 #include "common/mem.h"
 
+/* Return: borrowed: the newest content, even if it is not published yet; NULL if there is none for the configured parameters. */
+static const struct secret *content_of(const struct keeper *k)
+{
+        const struct store_version *v = k->unpublished || !k->secret ? k->unpublished : store_current(k->secret);
+
+        return k->life.has_current && v && !v->made_for ? v->data : NULL;
+}
+
 /* Is chain the MOUNT/cert/ca_chain of leaf's mount, and does it lack the issuer of leaf? */
 static bool is_mismatch(const struct keeper *leaf, const struct keeper *chain)
 {
-        cleanup_free char *path = keeper_content(leaf) ? keeper_verify_chain_path(&leaf->cfg->spec) : NULL;
+        cleanup_free char *path = content_of(leaf) ? keeper_verify_chain_path(&leaf->cfg->spec) : NULL;
 
-        return path && keeper_content(chain) && strcmp(path, chain->cfg->spec.path) == 0 &&
-               keeper_verify_lacks_issuer(keeper_content(chain), keeper_content(leaf));
+        return path && content_of(chain) && strcmp(path, chain->cfg->spec.path) == 0 &&
+               keeper_verify_lacks_issuer(content_of(chain), content_of(leaf));
 }
 
 /* A consumer may withdraw its reject, so that does not count. */
@@ -35,7 +43,7 @@ static void follow_chain(const struct keeper *chain)
 }
 
 /* A certificate may come from a new CA before the next regular read of the chain. */
-static void follow_leaf(const struct keeper *leaf)
+static void follow_leaf(const struct keeper *leaf, struct instant now)
 {
         cleanup_free char *path = keeper_verify_chain_path(&leaf->cfg->spec);
         const struct store *store = leaf->all->ctx.store;
@@ -46,27 +54,28 @@ static void follow_leaf(const struct keeper *leaf)
 
                 if (!is_mismatch(leaf, chain))
                         continue;
-                trust_on_unmatched_leaf(&chain->life.current.trust, clock_boottime_usec());
-                keepers_reread(s, 0);
+                trust_on_unmatched_leaf(&chain->life.current.trust, now.boot_usec);
+                life_on_suspect(&chain->life, now);
+                loop_timer_in(chain->timer, 0);
         }
 }
 
 static void follow_ssh_ca(const struct keeper *ca)
 {
         for (struct keeper *k = ca->all->first; k; k = k->next) {
-                if (!keeper_content(k) || !keeper_verify_is_ssh_ca(&k->cfg->spec, ca->cfg->spec.path))
+                if (!content_of(k) || !keeper_verify_is_ssh_ca(&k->cfg->spec, ca->cfg->spec.path))
                         continue;
                 trust_on_new_ssh_ca(&k->life.current.trust);
                 loop_timer_in(k->timer, 0);
         }
 }
 
-void keepers_follow_ca(struct keeper *k, bool is_change)
+void keepers_follow_ca(struct keeper *k, struct instant now, bool is_change)
 {
         if (strstr(k->cfg->spec.path, "/config/ca"))
                 follow_ssh_ca(k);
         else if (k->in_template && !strstr(k->cfg->spec.path, STORE_CHAIN_PATH))
-                follow_leaf(k);
+                follow_leaf(k, now);
         else if (k->in_template && is_change)
                 follow_chain(k);
 }
@@ -84,6 +93,6 @@ bool keepers_await_match(struct store_secret *leaf_secret, struct store_secret *
         if (!trust_await(&awaited->life.current.trust, awaited == leaf ? READER_MISSING_FILE : READER_WITH_LEAF,
                          clock_boottime_usec()))
                 return false;
-        keepers_wake(awaited->all, awaited->name);
+        loop_timer_in(awaited->timer, 0);
         return true;
 }
