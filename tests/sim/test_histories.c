@@ -16,15 +16,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/inotify.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
-#include "common/backoff.h"
-#include "common/log.h"
+#include "agent/config/config_flags.h"
 #include "common/mem.h"
+#include "tests/sim/history.h"
 #include "tests/sim/world.h"
 #include "tests/sim/world_runner.h"
 
@@ -39,7 +38,6 @@
 #define LEASE_S     600
 #define RECOVERY_S  70 /* After an outage, a renewal may be backing off for a tenth of the TTL. */
 #define TOKEN_MAX_S 2400
-#define FOREVER_S   1e9
 #define REVOKE      "sys/leases/revoke"
 
 /* A program is named by one letter. Each output has three of its own, and one failure hook. */
@@ -90,6 +88,7 @@ struct action {
         struct content applied; /* The file when the last successful run started; before that, the first file. */
         struct content running; /* The file when the current run started. */
         const void *run;
+        bool was_interrupted; /* since the last successful run */
 };
 
 struct output {
@@ -101,7 +100,6 @@ struct output {
 };
 
 static struct {
-        uint64_t random;
         struct setup edited, loaded; /* The configuration being prepared, and the one that the agent has. */
         struct output output[OUTPUTS];
         unsigned writes;
@@ -114,31 +112,7 @@ static struct {
                 bool is_removed; /* Its block was removed, so it is revoked even if it is in use (rule 14). */
         } lease[array_len(world.lease)];
         unsigned leases;
-        char steps[1 << 15], fault[256];
 } h;
-
-static unsigned draw(unsigned below)
-{
-        h.random = h.random * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
-        return (unsigned)(h.random >> 33) % below;
-}
-
-#define append(buffer, ...) snprintf((buffer) + strlen(buffer), sizeof(buffer) - strlen(buffer), __VA_ARGS__)
-
-__attribute__((format(printf, 1, 2))) static void note(const char *fmt, ...)
-{
-        char text[256];
-        va_list ap;
-
-        va_start(ap, fmt);
-        vsnprintf(text, sizeof(text), fmt, ap);
-        va_end(ap);
-        append(h.steps, "%8.1f  %s\n", world.now_s, text);
-        log_info("STEP at %.1f: %s", world.now_s, text);
-}
-
-/* Records the first violation. An assertion cannot be used, because this may run on the agent's stack. */
-#define fault(fmt, ...) (*h.fault ? 0 : append(h.fault, "%8.1f  FAULT: " fmt, world.now_s, __VA_ARGS__))
 
 static bool is_block(unsigned o)
 {
@@ -214,6 +188,7 @@ static void end_run(const void *run, bool succeeded)
                                 continue;
                         if (succeeded && a->running.serial > 0)
                                 a->applied = a->running;
+                        a->was_interrupted = !succeeded && (a->was_interrupted || (!run && a->run));
                         a->run = NULL;
                         a->running = (struct content){0};
                 }
@@ -240,7 +215,7 @@ static void *on_child_begin(const struct program *p)
         void *run = mem_new(1);
 
         if (h.child_run)
-                fault("%s", "a second child was started");
+                fault("a second child was started");
         h.child_run = run;
         for (const char *const *entry = p->env; *entry; entry++)
                 if (strncmp(*entry, "SIM_V", 5) == 0)
@@ -444,13 +419,6 @@ static void write_config(void)
         world_config(all);
 }
 
-static void remove_file(const char *name)
-{
-        cleanup_free char *path = mem_printf("%s/%s", world.dir, name);
-
-        (void)unlink(path);
-}
-
 static int find_action(const struct output_config *c, const struct action_config *wanted)
 {
         for (int a = 0; a < ACTIONS; a++)
@@ -619,8 +587,20 @@ static void step_reload(void)
         world_signal(SIGHUP);
 }
 
+/* The agent does not repeat an action that two stops have interrupted, because the action may be their cause. */
+static bool would_interrupt_again(void)
+{
+        for (unsigned o = 0; o < OUTPUTS; o++)
+                for (const struct action *a = h.output[o].action; a < h.output[o].action + ACTIONS; a++)
+                        if (a->run && a->was_interrupted)
+                                return true;
+        return false;
+}
+
 static void step_restart(void)
 {
+        if (would_interrupt_again())
+                return;
         note("kill");
         world_kill();
         end_run(NULL, false);
@@ -873,26 +853,12 @@ static void check_restart(void)
 
 /* --- one history --- */
 
-static int inotify_fd;
-
-/* All runs of the agent share one instance, because closing it takes the kernel longer than a history takes. */
-int inotify_init1(int flags)
+static void begin(void)
 {
-        char stale[4096];
+        bool is_compat = draw(2);
 
-        (void)flags;
-        while (read(inotify_fd, stale, sizeof(stale)) > 0)
-                continue;
-        return dup(inotify_fd);
-}
-
-static void begin(unsigned seed)
-{
-        memset(&h, 0, sizeof(h));
-        memset(programs, 0, sizeof(programs));
-        world.random = h.random = seed * UINT64_C(0x9e3779b97f4a7c15);
-        while (world.random == h.random) /* Use up the random numbers that are buffered from the previous seed. */
-                (void)backoff_random();
+        config_flags_set(&(struct config_flags){.compat = is_compat});
+        note("%s mode", is_compat ? "compatibility" : "native");
         world.lease_s = LEASE_S;
         world.max_s = draw(3) ? FOREVER_S : 2 * LEASE_S;
         world.token_s = draw(2) ? 3600 : 900;
@@ -922,13 +888,14 @@ static void begin(unsigned seed)
         pass(1);
 }
 
-static bool history_passes(unsigned seed)
+enum outcome { HAS_WRITES, HAS_NO_WRITES = 10, HAS_FAULT }; /* A sanitizer exits with 1. */
+
+static int play(void)
 {
         static void (*const ending[])(void) = {end_failures, check_settled, check_idle, check_rotation, check_restart};
 
-        world_setup(NULL);
-        begin(seed);
-        for (unsigned i = 0; i < STEPS + array_len(ending) && !*h.fault; i++) {
+        begin();
+        for (unsigned i = 0; i < STEPS + array_len(ending) && !has_fault(); i++) {
                 if (!world.running)
                         fault("the agent exited with status %d", world.exit_code);
                 else if (i < STEPS)
@@ -936,33 +903,23 @@ static bool history_passes(unsigned seed)
                 else
                         ending[i - STEPS]();
         }
-        world_teardown(NULL);
-        if (*h.fault)
-                fprintf(stderr, "%s%s: SIM_SEED=%u\n", h.steps, h.fault, seed);
-        return !*h.fault;
-}
-
-static unsigned number_from_environment(const char *name, unsigned fallback)
-{
-        const char *text = getenv(name);
-
-        return text ? (unsigned)strtoul(text, NULL, 10) : fallback;
+        return has_fault() ? HAS_FAULT : h.writes > 0 ? HAS_WRITES : HAS_NO_WRITES;
 }
 
 static void rule_3_what_is_in_use_lives_and_nothing_else(void **state)
 {
-        unsigned first = number_from_environment("SIM_SEED", 1), failed = 0, writes = 0;
-        unsigned last = number_from_environment("SIM_SEEDS", getenv("SIM_SEED") ? first : SEEDS);
+        unsigned first, last, failed = 0, with_writes = 0;
 
-        inotify_fd = (int)syscall(SYS_inotify_init1, IN_NONBLOCK | IN_CLOEXEC);
-        assert_true(inotify_fd >= 0);
+        history_seeds(SEEDS, &first, &last);
         for (unsigned seed = first; seed <= last; seed++) {
-                failed += !history_passes(seed);
-                writes += h.writes;
+                int outcome = history_play(seed, play);
+
+                failed += outcome != HAS_WRITES && outcome != HAS_NO_WRITES;
+                with_writes += outcome == HAS_WRITES;
         }
         assert_int_equal(failed, 0);
         /* Check that renameat() above still sees the agent's writes. A single history may have no files. */
-        assert_true(writes > 0 || last - first < 10);
+        assert_true(with_writes > 0 || last - first < 10);
         (void)state;
 }
 

@@ -1,0 +1,325 @@
+/* tests/sim/history_apps.c: model applications that get their database users from files, the socket and the proxy. */
+#include "tests/sim/history_apps.h"
+
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "agent/proxy/proxy.h"
+#include "agent/store/policy.h"
+#include "agent/store/store.h"
+#include "common/clock.h"
+#include "common/secret.h"
+#include "common/sys/unixsock.h"
+#include "tests/sim/history.h"
+#include "tests/sim/history_checks.h"
+#include "tests/sim/world_runner.h"
+
+#define POLL_S 60
+
+struct app apps[APPS];
+const char *const role_paths[ROLES] = {"database/creds/a", "database/creds/b", "database/creds/c", "database/creds/p"};
+const char *const block_names[ROLES] = {"a", "b", "c", "p"};
+
+static const struct peer peer = {.uid = APP_UID, .gid = APP_UID, .pidfd = -1};
+static struct proxy *proxy;
+
+bool app_has_file(const struct app *a)
+{
+        return a->kind < CONSUMER;
+}
+
+bool app_has_action(const struct app *a)
+{
+        return a->kind >= RESTARTED && a->kind <= EDITS;
+}
+
+char app_program(const struct app *a)
+{
+        return (char)('a' + (a - apps));
+}
+
+bool app_can_log_in(const struct app *a, unsigned lease)
+{
+        const struct world_lease *l = lease > 0 ? &world.lease[lease - 1] : NULL;
+
+        return l && world_lease_lives(l) && !l->is_bad_user && !a->is_refused && world.now_s >= l->issued_s + a->lag_s;
+}
+
+bool app_holds(const struct app *a, unsigned lease)
+{
+        if (!a->exists || a->is_closed || lease == 0)
+                return false;
+        if (a->kind == PROXY_CLIENT)
+                return lease == a->used;
+        if (a->kind != CONSUMER)
+                return lease == a->offered || (app_has_action(a) && (lease == a->used || lease == a->starting));
+        if (lease == a->used || lease == a->job)
+                return world.now_s < checks_replaced_s(lease) + KEEP_LIMIT_S;
+        return lease == a->offered && world.now_s < checks_replaced_s(lease);
+}
+
+/* Call this before anything changes what the application holds. */
+static void record_holds(struct app *a)
+{
+        const unsigned leases[] = {a->offered, a->used, a->starting, a->job};
+
+        checks_follow_vault();
+        for (size_t i = 0; i < array_len(leases); i++)
+                if (app_holds(a, leases[i]))
+                        a->receipt[leases[i]].held_s = world.now_s;
+}
+
+static void receive(struct app *a, unsigned lease)
+{
+        record_holds(a);
+        a->offered = lease;
+        a->receipt[lease].is_received = true;
+        a->receipt[lease].has_moved_on = false;
+        a->receipt[lease].held_s = world.now_s;
+}
+
+static unsigned number_after(const char *text, const char *prefix)
+{
+        const char *found = text ? strstr(text, prefix) : NULL;
+
+        return found ? (unsigned)strtoul(found + strlen(prefix), NULL, 10) : 0;
+}
+
+/* --- files and commands --- */
+
+static unsigned read_file(const struct app *a)
+{
+        cleanup_free char *text = world_read(a->name);
+
+        return number_after(text, "u");
+}
+
+bool app_lacks_file(const struct app *a)
+{
+        return app_has_file(a) && a->offered > 0 && read_file(a) == 0;
+}
+
+static void on_written(struct app *a)
+{
+        receive(a, read_file(a));
+        a->is_moved = a->will_touch_file = false;
+        if (a->used == 0)
+                a->used = a->offered;
+}
+
+/* The agent replaces a file by renaming. Intercepting that call shows every write. */
+int renameat(int old_fd, const char *old_name, int new_fd, const char *new_name)
+{
+        int r = (int)syscall(SYS_renameat2, old_fd, old_name, new_fd, new_name, 0);
+
+        app_foreach (a)
+                if (r == 0 && strcmp(new_name, a->name) == 0)
+                        on_written(a);
+        return r;
+}
+
+static struct app *app_of(const struct program *p)
+{
+        return &apps[p - &programs['a']];
+}
+
+static void *on_command_begin(const struct program *p)
+{
+        app_of(p)->starting = read_file(app_of(p));
+        return NULL;
+}
+
+static void on_command_end(const struct program *p, const void *run)
+{
+        struct app *a = app_of(p);
+        bool has_same_file = a->starting == a->offered;
+
+        (void)run;
+        record_holds(a);
+        if (p->exit_code == 0 && a->starting > 0) {
+                a->repeats = a->has_run && a->starting == a->used ? a->repeats + 1 : 0;
+                a->has_run = true;
+                a->interrupted = 0;
+                for (unsigned lease = 1; lease <= world.leases; lease++)
+                        a->receipt[lease].is_in_doubt = false;
+                a->used = a->starting;
+                a->will_touch_file = has_same_file && (a->kind == DELETES || a->kind == EDITS);
+                a->is_moved = has_same_file && a->kind == MOVED;
+                if (a->is_moved)
+                        remove_file(a->name);
+        }
+        a->starting = 0;
+}
+
+static void on_command_drop(const struct program *p, const void *run)
+{
+        struct app *a = app_of(p);
+
+        (void)run;
+        record_holds(a);
+        a->interrupted += a->starting > 0;
+        a->receipt[a->starting].is_in_doubt = true;
+        a->starting = 0;
+}
+
+static void tick_file(struct app *a)
+{
+        bool polls = a->kind == POLLS && world.now_s >= a->next_s;
+
+        if (polls || (a->kind == READS_ONCE && !app_can_log_in(a, a->used))) {
+                unsigned lease = read_file(a);
+
+                a->used = lease > 0 ? lease : a->used;
+                a->next_s = world.now_s + POLL_S;
+        }
+        if (a->will_touch_file && a->kind == DELETES)
+                remove_file(a->name);
+        if (a->will_touch_file && a->kind == EDITS) {
+                cleanup_free char *text = mem_printf("u%u edited", a->used);
+
+                world_file(a->name, text);
+        }
+        a->will_touch_file = false;
+}
+
+/* --- the socket --- */
+
+void app_start_job(struct app *a, double seconds)
+{
+        record_holds(a);
+        a->job = a->used;
+        a->job_version = a->used_version;
+        a->job_end_s = world.now_s + seconds;
+}
+
+static void acknowledge(struct app *a, struct store_secret *s)
+{
+        if (a->receipt[a->offered].is_acknowledged && a->is_connected)
+                return;
+        (void)store_ack(world_store(), s, APP_UID, a->name, a->version);
+        for (unsigned lease = 1; lease <= world.leases; lease++)
+                a->receipt[lease].has_moved_on = lease != a->offered;
+        a->receipt[a->offered].is_acknowledged = a->receipt[a->offered].was_acknowledged = a->is_connected = true;
+}
+
+static void test_current_version(struct app *a, struct store_secret *s, const struct store_version *v)
+{
+        if (v->number != a->version || !a->is_connected) {
+                (void)store_give(world_store(), s, APP_UID, a->name);
+                receive(a, number_after(secret_bytes(v->data), "\"username\":\"u"));
+                a->is_connected = false;
+                a->version = v->number;
+        }
+        if (!app_can_log_in(a, a->offered)) {
+                a->receipt[a->offered].was_denied = true;
+                a->receipt[a->offered].is_acknowledged = false;
+                (void)store_reject(world_store(), s, APP_UID, a->name, a->version, STORE_DENIED);
+                return;
+        }
+        a->used = a->offered;
+        a->used_version = a->version;
+        if (a->job == 0 || a->job == a->used)
+                acknowledge(a, s);
+}
+
+static void tick_consumer(struct app *a)
+{
+        struct store_secret *s = world.running ? store_find(world_store(), block_names[a->role]) : NULL;
+
+        if (world.now_s >= a->job_end_s)
+                a->job = 0;
+        if (s && store_current(s))
+                test_current_version(a, s, store_current(s));
+        if (s && a->used != 0 && a->used != a->offered)
+                (void)store_keep(world_store(), s, &peer, a->name, a->used_version, clock_boottime_usec());
+        if (s && a->job != 0 && a->job != a->offered)
+                (void)store_keep(world_store(), s, &peer, a->name, a->job_version, clock_boottime_usec());
+}
+
+/* --- the proxy --- */
+
+struct proxy *__real_proxy_new(const struct proxy_context *ctx);
+struct proxy *__wrap_proxy_new(const struct proxy_context *ctx);
+struct proxy *__wrap_proxy_new(const struct proxy_context *ctx)
+{
+        proxy = __real_proxy_new(ctx);
+        return proxy;
+}
+
+static void on_proxy_reply(const struct proxy_reply *reply, void *arg)
+{
+        cleanup_free char *text =
+                reply->error ? NULL : mem_printf("%s%s", reply->before, reply->body ? secret_bytes(reply->body) : "");
+        unsigned lease = number_after(text, "\"username\":\"u");
+        struct app *a = arg;
+
+        a->is_waiting = false;
+        if (lease == 0)
+                return;
+        receive(a, lease);
+        a->used = lease;
+}
+
+static void tick_proxy_client(struct app *a)
+{
+        static struct proxy_job *job;
+        struct policy_view view = {.peer = &peer, .looked_up = true};
+        const struct proxy_call call = {.view = &view, .reply = on_proxy_reply, .arg = a, .ret_job = &job};
+        struct proxy_request request;
+        const char *error;
+
+        if (!world.running || a->is_waiting || a->is_closed || (world.now_s < a->next_s && app_can_log_in(a, a->used)))
+                return;
+        if (proxy_request_read(&(struct proxy_spelling){"GET", role_paths[a->role], "", NULL}, NULL, &request, &error))
+                abort();
+        a->is_waiting = true;
+        a->next_s = world.now_s + POLL_S;
+        proxy_serve(proxy, &call, &request);
+}
+
+/* --- all applications --- */
+
+void apps_reset(void)
+{
+        memset(apps, 0, sizeof(apps));
+        memset(programs, 0, sizeof(programs));
+}
+
+struct app *app_add(enum app_kind kind, unsigned role)
+{
+        struct app *a = apps;
+
+        while (a < apps + APPS && *a->name)
+                a++;
+        if (a == apps + APPS)
+                return NULL;
+        a->exists = true;
+        a->kind = kind;
+        a->role = role;
+        append(a->name, "app%u", (unsigned)(a - apps));
+        programs[(int)app_program(a)] =
+                (struct program){.on_begin = on_command_begin, .on_end = on_command_end, .on_drop = on_command_drop};
+        return a;
+}
+
+void apps_tick(void)
+{
+        app_foreach (a) {
+                record_holds(a);
+                if (a->kind == CONSUMER)
+                        tick_consumer(a);
+                else if (a->kind == PROXY_CLIENT)
+                        tick_proxy_client(a);
+                else
+                        tick_file(a);
+        }
+}
+
+void apps_on_agent_exit(void)
+{
+        app_foreach (a) {
+                on_command_drop(&programs[(int)app_program(a)], NULL);
+                a->is_connected = a->is_waiting = false;
+        }
+}

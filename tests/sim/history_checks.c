@@ -1,0 +1,648 @@
+/* tests/sim/history_checks.c: revoke only on evidence, never give up, report the truth, and clean up. */
+#include "tests/sim/history_checks.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include "agent/store/health.h"
+#include "agent/store/store.h"
+#include "tests/sim/history.h"
+#include "tests/sim/history_apps.h"
+
+#define GRACE_S       30
+#define LATENCY_S     0.0049 /* Slightly less than a request takes to reach Vault. */
+#define ROUNDING_S    2   /* Vault reports whole seconds, so the agent may take a lease for expired slightly early. */
+#define NOTICE_S      15  /* How long health may lag behind the facts. */
+#define DENIAL_S      90  /* A consumer with a job on an older version cannot withdraw its denial, which then lapses. */
+#define RELEASE_S     100 /* A consumer's hold outlasts its last request by a minute, and the grace period follows. */
+#define REPAIR_S      150 /* The mint budget allows one mint a minute, and then the application must read the user. */
+#define TRACKED_MAX   4   /* Further replaced leases are left to expire (rule 3). */
+#define REPEATS_MAX   2   /* A reload renders an edited file again, and one restore shows that the edit recurs. */
+#define FOR_OTHER_MAX 2   /* The version that a consumer had used, and one replacement that it could not use. */
+
+struct lease_facts {
+        unsigned role;
+        double served_s, replaced_s;
+        double needed_s;    /* when it was last held, or may have been */
+        double revocable_s; /* since when it must be revoked; 0: it need not be */
+        bool has_limit;     /* It belongs to a secret block or to native mode, so the grace period is a chosen limit. */
+        bool is_asked_for;  /* An operator asked for its replacement. */
+        bool is_rotated;    /* The request was `rotate`. */
+        bool must_go;       /* It was the current lease at that request. */
+        bool may_expire;    /* The agent is entitled to leave it to expire. */
+        bool is_abandoned;  /* Its output was closed, so it need not be renewed. */
+        bool is_removed;    /* Its block was removed, so it is revoked even if it is in use. */
+        bool was_near_closed; /* Some output was closed during its life. */
+        bool has_ended;
+};
+
+struct token_facts {
+        double end_s;
+        double needed_s;    /* when it was last the current token, or had a lease that was held */
+        bool is_asked_for;  /* An operator asked for its replacement. */
+        bool is_superseded; /* The identity has changed. */
+        bool is_refused;    /* Vault refused one of its renewals. */
+        bool is_last;       /* It cannot be extended, and the login to replace it was refused. */
+};
+
+struct role_facts {
+        unsigned current;
+        unsigned
+                replaced_for_other; /* Consecutive replacements of versions that one consumer denied and another used. */
+        double asked_s, denied_s;
+        double replacing_s; /* when a replaced lease was last held, or may have been in its grace period */
+        double refused_s;   /* since when every user of the current version denies it; 0: they do not */
+};
+
+static struct {
+        bool is_compat, may_revoke;
+        struct lease_facts lease[LEASES];
+        struct token_facts token[array_len(world.token) + 1];
+        struct role_facts role[ROLES];
+        unsigned current_token, refused_logins, ticks;
+        double may_expire_s, may_wait_s, may_degrade_s;
+        double started_s;
+        double ok_s;           /* when health was last ok, or had an excuse */
+        double broken_s[APPS]; /* since when the application has lacked a working user without an excuse */
+        enum rule violated;
+} f;
+
+/* A history ends at its first violation. SIM_RULES=TEXT ignores those whose message, such as "truth: health is ok...", lacks TEXT. */
+__attribute__((format(printf, 2, 3))) static void violate(enum rule rule, const char *fmt, ...)
+{
+        static const char *const names[RULES] = {"evidence", "recovery", "truth", "cleanup"};
+        const char *selected = getenv("SIM_RULES");
+        char text[360] = "";
+        va_list ap;
+
+        append(text, "%s: ", names[rule]);
+        va_start(ap, fmt);
+        vsnprintf(text + strlen(text), sizeof(text) - strlen(text), fmt, ap);
+        va_end(ap);
+        if (has_fault() || (selected && !strstr(text, selected)))
+                return;
+        f.violated = rule;
+        fault("%s", text);
+}
+
+enum rule checks_violated_rule(void)
+{
+        return f.violated;
+}
+
+/* --- facts --- */
+
+static double later(double a_s, double b_s)
+{
+        return a_s > b_s ? a_s : b_s;
+}
+
+static const struct world_lease *at_vault(unsigned lease)
+{
+        return &world.lease[lease - 1];
+}
+
+static bool lives(unsigned lease)
+{
+        return lease > 0 && world_lease_lives(at_vault(lease));
+}
+
+static const struct world_token *token_of(unsigned lease)
+{
+        return &world.token[at_vault(lease)->token - 1];
+}
+
+static double expiry_s(unsigned lease)
+{
+        return at_vault(lease)->end_s < token_of(lease)->end_s ? at_vault(lease)->end_s : token_of(lease)->end_s;
+}
+
+static bool is_at_max_ttl(unsigned lease)
+{
+        return at_vault(lease)->end_s > at_vault(lease)->max_end_s - 1;
+}
+
+static bool token_is_at_max_ttl(const struct world_token *t)
+{
+        return t->end_s > t->max_end_s - 1;
+}
+
+static bool is_asked_for(unsigned lease)
+{
+        return f.lease[lease].is_asked_for || f.token[at_vault(lease)->token].is_asked_for;
+}
+
+static bool is_current(unsigned lease)
+{
+        return f.role[f.lease[lease].role].current == lease;
+}
+
+double checks_replaced_s(unsigned lease)
+{
+        return f.lease[lease].replaced_s;
+}
+
+static double last_held_s(unsigned lease)
+{
+        double held_s = 0;
+
+        for (const struct app *a = apps; a < apps + APPS; a++)
+                held_s = later(held_s, a->receipt[lease].held_s);
+        return held_s;
+}
+
+/* What the applications of a role, and their receipts for one lease, have in common. */
+struct census {
+        unsigned apps, open, in_block, consumers;
+        unsigned receivers, acknowledging, denying, ever_denied, ever_acknowledged;
+        unsigned absent_acknowledging; /* The agent cannot know that a consumer has gone. */
+};
+
+static struct census census_of(unsigned role, unsigned lease)
+{
+        struct census c = {0};
+
+        for (const struct app *a = apps; a < apps + APPS; a++) {
+                const struct receipt *r = &a->receipt[lease];
+
+                c.ever_denied += r->was_denied;
+                c.ever_acknowledged += r->was_acknowledged;
+                c.absent_acknowledging += !a->exists && r->is_acknowledged;
+                if (!a->exists || a->role != role)
+                        continue;
+                c.apps++;
+                c.open += !a->is_closed;
+                c.in_block += a->is_in_block;
+                c.consumers += a->kind == CONSUMER;
+                c.receivers += r->is_received;
+                c.acknowledging += r->is_acknowledged;
+                c.denying += r->was_denied && !r->is_acknowledged && (a->used != lease || !app_can_log_in(a, lease));
+        }
+        return c;
+}
+
+bool checks_login_is_needed(void)
+{
+        const struct world_token *t = f.current_token > 0 ? &world.token[f.current_token - 1] : NULL;
+        const struct token_facts *facts = &f.token[f.current_token];
+
+        return !t || t->revoked || t->end_s < world.now_s + world.token_s / 10 || token_is_at_max_ttl(t) ||
+               facts->is_superseded || facts->is_refused;
+}
+
+/* --- revoke only on evidence --- */
+
+/* A replacement ends the renewals of a working lease, so it needs a reason too. */
+static void check_replacement(unsigned old, unsigned new)
+{
+        const struct lease_facts *l = &f.lease[old];
+        struct role_facts *role = &f.role[l->role];
+        struct census c = census_of(l->role, old);
+
+        if (!lives(old) || is_asked_for(old) || l->is_removed || l->is_abandoned || c.receivers == 0 ||
+            is_at_max_ttl(old) || token_is_at_max_ttl(token_of(old)) || token_of(old) != token_of(new) ||
+            world.now_s < f.may_expire_s)
+                role->replaced_for_other = 0;
+        else if (c.ever_denied == 0)
+                violate(EVIDENCE, "u%u is replaced by u%u without a reason", old, new);
+        else if (c.acknowledging > 0 && ++role->replaced_for_other > FOR_OTHER_MAX)
+                violate(RECOVERY, "one consumer keeps rotating what another uses, now u%u", old);
+}
+
+static void on_served(unsigned lease)
+{
+        struct lease_facts *l = &f.lease[lease];
+        struct role_facts *role;
+
+        while (strcmp(role_paths[l->role], at_vault(lease)->path) != 0)
+                l->role++;
+        role = &f.role[l->role];
+        l->served_s = at_vault(lease)->served_s;
+        l->replaced_s = FOREVER_S;
+        l->has_limit = !f.is_compat || census_of(l->role, lease).in_block > 0;
+        l->is_removed = false;
+        l->is_asked_for |= l->served_s < role->asked_s + LATENCY_S;
+        if (role->current != 0 && role->current != lease) {
+                check_replacement(role->current, lease);
+                f.lease[role->current].replaced_s = role->replacing_s = l->served_s;
+        }
+        role->current = lease;
+}
+
+void checks_follow_vault(void)
+{
+        for (unsigned token = 1; token <= world.tokens; token++)
+                if (f.current_token == 0 || world.token[token - 1].served_s > world.token[f.current_token - 1].served_s)
+                        f.current_token = token;
+        for (unsigned lease = 1; lease <= world.leases; lease++)
+                if (at_vault(lease)->served_s > f.lease[lease].served_s)
+                        on_served(lease);
+}
+
+/* Nothing tells the agent when this receiver has stopped using the lease. */
+static bool gives_no_evidence(const struct app *a, unsigned lease)
+{
+        if (a->kind == CONSUMER)
+                return !a->receipt[lease].has_moved_on;
+        return a->is_closed || !app_has_action(a);
+}
+
+/* Returns why an application that received the lease forbids its revocation, or NULL. */
+static const char *objection_of(const struct app *a, unsigned lease)
+{
+        const struct lease_facts *l = &f.lease[lease];
+        struct census c = census_of(l->role, lease);
+        bool is_rejected = c.ever_denied > 0 && c.ever_acknowledged == 0;
+        bool is_forgotten = a->receipt[lease].was_closed && a->offered != lease;
+
+        if (a->kind == PROXY_CLIENT && l->is_rotated)
+                return NULL;
+        if (a->kind == CONSUMER && is_rejected && !lives(a->job) && world.now_s < l->replaced_s + TICK_S)
+                return NULL; /* Only while an older lease is held does a consumer get the time to keep this one. */
+        if (is_forgotten && is_asked_for(lease))
+                return NULL;
+        if (app_holds(a, lease))
+                return "holds it";
+        if (a->kind == PROXY_CLIENT)
+                return is_asked_for(lease) ? NULL : "got it from the proxy";
+        if (a->kind == CONSUMER && (a->receipt[lease].has_moved_on || is_rejected))
+                return NULL;
+        if (gives_no_evidence(a, lease) && !is_asked_for(lease) && !(l->has_limit && !is_current(lease)))
+                return a->is_closed       ? "was closed, not removed"
+                       : a->used == lease ? "still uses it"
+                                          : "may still use it";
+        if (a->is_closed)
+                return NULL;
+        if (world.now_s < (a->kind == CONSUMER ? l->replaced_s : a->receipt[lease].held_s) + GRACE_S - 1)
+                return "is within the grace period";
+        return NULL;
+}
+
+static const struct app *find_objector(unsigned lease)
+{
+        app_foreach (a)
+                if (a->receipt[lease].is_received && !f.lease[lease].is_removed && objection_of(a, lease))
+                        return a;
+        return NULL;
+}
+
+static void check_expiry(unsigned lease);
+
+static void on_revoke(unsigned index)
+{
+        unsigned lease = index + 1;
+        const struct app *a;
+
+        checks_follow_vault();
+        f.lease[lease].has_ended = true;
+        a = find_objector(lease);
+        if (expiry_s(lease) < world.now_s + ROUNDING_S)
+                check_expiry(lease);
+        else if (a)
+                violate(EVIDENCE, "u%u is revoked, but %s %s", lease, a->name, objection_of(a, lease));
+}
+
+static void check_repeats(struct app *a)
+{
+        if (world.now_s < f.may_expire_s) /* A secret that was lost and has returned is rendered again. */
+                a->repeats = 0;
+        if (a->kind != DELETES && a->repeats > REPEATS_MAX)
+                violate(EVIDENCE, "%s was restarted %u times with u%u", a->name, a->repeats + 1, a->used);
+}
+
+/* --- never give up --- */
+
+/* Of the replaced tokens, only one with a lease that a consumer keeps must be renewed. */
+static bool is_renewable_for(const struct app *a, unsigned lease)
+{
+        const struct lease_facts *l = &f.lease[lease];
+        unsigned token = at_vault(lease)->token;
+
+        if (l->is_abandoned || l->is_removed || f.token[token].is_superseded || expiry_s(lease) < f.may_expire_s ||
+            (a->kind == PROXY_CLIENT && (!is_current(lease) || l->is_rotated)))
+                return false;
+        if (at_vault(lease)->end_s < token_of(lease)->end_s)
+                return !is_at_max_ttl(lease);
+        return !token_is_at_max_ttl(token_of(lease)) &&
+               (token == f.current_token || (a->kind == CONSUMER && l->replaced_s < expiry_s(lease) - GRACE_S));
+}
+
+static void check_expiry(unsigned lease)
+{
+        app_foreach (a)
+                if ((app_holds(a, lease) || a->receipt[lease].held_s > expiry_s(lease) - ROUNDING_S) &&
+                    is_renewable_for(a, lease))
+                        violate(RECOVERY, "u%u expires%s, but %s holds it and it could have been renewed", lease,
+                                at_vault(lease)->end_s < token_of(lease)->end_s ? "" : " with its token", a->name);
+}
+
+/* A consumer must be able to use the current version, because an older one ends at keep_limit. */
+static void check_works(const struct app *a)
+{
+        unsigned lease = a->kind == CONSUMER ? a->offered : a->used;
+        bool is_unreported = lives(lease) && at_vault(lease)->is_bad_user && census_of(a->role, lease).consumers == 0;
+        bool is_abandoned = a->interrupted > 1; /* The command may be what stops the agent, so it is not repeated. */
+        double *broken_s = &f.broken_s[a - apps];
+
+        if (*broken_s == 0 || app_can_log_in(a, lease) || world.now_s < f.may_wait_s || a->is_closed || a->is_refused ||
+            is_unreported || is_abandoned)
+                *broken_s = world.now_s;
+        else if (world.now_s > *broken_s + REPAIR_S + 4 * a->lag_s)
+                violate(RECOVERY, "%s has had no working user for %.0f s after the last failure; u%u %s", a->name,
+                        world.now_s - *broken_s, lease, lives(lease) ? "is refused" : "has ended");
+}
+
+/* --- report the truth --- */
+
+static bool health_is_ok(void)
+{
+        const char *status;
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+
+        control->health(NULL, &status, arg);
+        return strcmp(status, "ok") == 0;
+}
+
+static void report_false_alarm(void)
+{
+        struct health h = {.tells_all = true};
+        const char *status, *reason;
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+        cleanup_json json_t *reasons = NULL;
+
+        control->health(&h, &status, arg);
+        reasons = health_reasons(&h);
+        reason = json_string_value(json_array_get(reasons, 0));
+        violate(TRUTH, "nothing is wrong, but health is %s (%s)", status, reason ? reason : "no reason");
+}
+
+/* If only one of several users denies a version, the fault may be that consumer's. */
+static void check_health_of_role(unsigned r, bool is_ok)
+{
+        struct role_facts *role = &f.role[r];
+        unsigned lease = role->current;
+        struct census c = census_of(r, lease);
+
+        if (c.denying > 0)
+                role->denied_s = world.now_s;
+        if (c.acknowledging == 0 && world.now_s < role->denied_s + DENIAL_S)
+                checks_excuse(MAY_DEGRADE, NOTICE_S);
+        if (c.acknowledging == c.consumers)
+                role->replaced_for_other = 0;
+        if (c.denying == 0 || c.denying < c.apps || c.absent_acknowledging > 0 || !is_ok)
+                role->refused_s = 0;
+        else if (role->refused_s == 0)
+                role->refused_s = world.now_s;
+        else if (world.now_s > role->refused_s + NOTICE_S)
+                violate(TRUTH, "health is ok, but every consumer denies u%u", lease);
+        if (is_ok && lease > 0 && r != PROXY_ROLE && c.open > 0 && c.receivers > 0 && at_vault(lease)->revoked_s < 0 &&
+            !token_of(lease)->revoked && world.now_s > expiry_s(lease) + NOTICE_S)
+                violate(TRUTH, "health is ok, but the current lease u%u has expired", lease);
+}
+
+static void check_health_of_login(bool is_ok)
+{
+        struct token_facts *t = &f.token[f.current_token];
+        bool is_refused = strcmp(world.secret_id, "right") != 0;
+
+        if (world.refused_logins > f.refused_logins && f.current_token > 0)
+                t->is_last |= token_is_at_max_ttl(&world.token[f.current_token - 1]);
+        f.refused_logins = world.refused_logins;
+        if (is_ok && is_refused && t->is_last)
+                violate(TRUTH, "health is ok, but the login was refused and token %u ends", f.current_token);
+}
+
+static void check_status(unsigned r)
+{
+        const struct role_facts *role = &f.role[r];
+        struct census c = census_of(r, role->current);
+        const struct store_secret *s = store_find(world_store(), c.in_block > 0 ? block_names[r] : role_paths[r]);
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+        cleanup_json json_t *status = s && c.open > 0 && lives(role->current) ? control->describe(s, arg) : NULL;
+
+        if (!status || world.now_s < role->denied_s + DENIAL_S + NOTICE_S || world.now_s < f.may_wait_s + RELEASE_S)
+                return;
+        if (strcmp(json_str(status, "next_action"), "lose") == 0 && !is_at_max_ttl(role->current) &&
+            at_vault(role->current)->token == f.current_token && !checks_login_is_needed())
+                violate(TRUTH, "status predicts the loss of u%u, whose token is being renewed", role->current);
+        if (strcmp(json_str(status, "state"), "valid") != 0 && world.now_s > role->replacing_s + RELEASE_S + NOTICE_S)
+                violate(TRUTH, "u%u is in use and nothing is pending, but its state is %s", role->current,
+                        json_str(status, "state"));
+}
+
+static void check_health(void)
+{
+        bool is_ok = health_is_ok();
+
+        check_health_of_login(is_ok);
+        for (unsigned r = 0; r < ROLES; r++)
+                check_health_of_role(r, is_ok);
+        app_foreach (a)
+                if (a->interrupted > 1 || (!is_ok && a->kind == DELETES && app_lacks_file(a)))
+                        checks_excuse(MAY_DEGRADE, NOTICE_S);
+        if (is_ok || world.now_s < f.may_degrade_s)
+                f.ok_s = world.now_s;
+        else if (world.now_s > f.ok_s + NOTICE_S)
+                report_false_alarm();
+        for (unsigned r = 0; r < PROXY_ROLE && f.ticks % 8 == 0 && world.now_s >= f.may_degrade_s; r++)
+                check_status(r);
+}
+
+/* --- cleanup --- */
+
+static bool is_left_to_expire(unsigned lease)
+{
+        const struct lease_facts *l = &f.lease[lease];
+        unsigned others = 0;
+
+        for (unsigned other = 1; other <= world.leases; other++)
+                others += other != lease && f.lease[other].role == l->role && lives(other);
+        app_foreach (a)
+                if (a->receipt[lease].is_received && !l->must_go &&
+                    (a->kind == PROXY_CLIENT || (!l->has_limit && gives_no_evidence(a, lease))))
+                        return true;
+        return others > TRACKED_MAX;
+}
+
+/* The agent may keep a lease for these reasons too, although nothing is harmed if it does not (rule 3). */
+static bool may_be_needed_by(const struct app *a, unsigned lease)
+{
+        const struct lease_facts *l = &f.lease[lease];
+        struct census current = census_of(l->role, f.role[l->role].current);
+
+        if (a->kind != CONSUMER)
+                return a->receipt[lease].is_in_doubt;
+        if (a->receipt[lease].was_acknowledged && current.ever_denied > 0 && current.acknowledging == 0)
+                return true;
+        /* A consumer's holds are not saved, so keep_limit begins again at a restart. */
+        return (a->used == lease || a->job == lease) && world.now_s < later(l->replaced_s, f.started_s) + KEEP_LIMIT_S;
+}
+
+static void check_cleanup(unsigned lease)
+{
+        struct lease_facts *l = &f.lease[lease];
+        double needed_s = later(l->needed_s, is_current(lease) ? 0 : l->replaced_s);
+
+        if (is_current(lease) && census_of(l->role, lease).apps > 0)
+                return;
+        f.role[l->role].replacing_s = later(f.role[l->role].replacing_s, needed_s);
+        /* The proxy cannot know whether a client still uses an earlier lease, so it renews that as long as it can. */
+        if (at_vault(lease)->renewed_s > needed_s + RELEASE_S && needed_s > 0 && l->role != PROXY_ROLE)
+                violate(CLEANUP, "u%u is renewed %.0f s after it was last needed", lease,
+                        at_vault(lease)->renewed_s - needed_s);
+        l->may_expire |= !is_current(lease) && is_left_to_expire(lease);
+        if (!f.may_revoke || l->may_expire || (l->was_near_closed && !l->must_go) || find_objector(lease) ||
+            world.now_s < f.may_wait_s || l->revocable_s == 0)
+                l->revocable_s = world.now_s;
+        else if (world.now_s > l->revocable_s + RELEASE_S + NOTICE_S)
+                violate(CLEANUP, "u%u of %s is not revoked, although there is evidence that nobody needs it", lease,
+                        at_vault(lease)->path);
+}
+
+static void check_token_cleanup(unsigned token)
+{
+        struct token_facts *t = &f.token[token];
+
+        /* During a failure, a lease that has expired meanwhile may still be the current one. */
+        if (token == f.current_token || t->end_s == 0 || world.now_s < f.may_expire_s)
+                t->needed_s = world.now_s;
+        if (world.token[token - 1].end_s > t->end_s && world.now_s > t->needed_s + RELEASE_S + TICK_S)
+                violate(CLEANUP, "token %u is renewed %.0f s after it was last needed", token,
+                        world.now_s - t->needed_s);
+        t->end_s = world.token[token - 1].end_s;
+}
+
+/* --- the history --- */
+
+static void check_lease(unsigned lease)
+{
+        struct lease_facts *l = &f.lease[lease];
+        struct token_facts *t = &f.token[at_vault(lease)->token];
+
+        if (lives(lease)) {
+                l->needed_s = later(l->needed_s, last_held_s(lease));
+                app_foreach (a) /* The agent cannot know which secrets the file of a closed template has. */
+                        l->was_near_closed |= a->is_closed;
+                app_foreach (a)
+                        if (a->receipt[lease].is_received && !is_current(lease) && may_be_needed_by(a, lease))
+                                l->needed_s = l->revocable_s = world.now_s;
+                t->needed_s = later(t->needed_s, l->needed_s);
+                check_cleanup(lease);
+                return;
+        }
+        l->has_ended = true;
+        if (at_vault(lease)->revoked_s < 0 && !token_of(lease)->revoked)
+                check_expiry(lease);
+}
+
+void checks_tick(void)
+{
+        f.ticks++;
+        checks_follow_vault();
+        for (unsigned lease = 1; lease <= world.leases; lease++)
+                if (!f.lease[lease].has_ended)
+                        check_lease(lease);
+        for (unsigned token = 1; token <= world.tokens; token++)
+                check_token_cleanup(token);
+        app_foreach (a) {
+                check_repeats(a);
+                check_works(a);
+        }
+        if (world.running)
+                check_health();
+}
+
+void checks_reset(bool is_compat, bool may_revoke)
+{
+        memset(&f, 0, sizeof(f));
+        f.is_compat = is_compat;
+        f.may_revoke = may_revoke;
+        world.on_revoke = on_revoke;
+}
+
+void checks_excuse(unsigned excuses, double seconds)
+{
+        if (excuses & MAY_EXPIRE)
+                f.may_expire_s = later(f.may_expire_s, world.now_s + seconds);
+        if (excuses & MAY_WAIT)
+                f.may_wait_s = later(f.may_wait_s, world.now_s + seconds);
+        if (excuses & MAY_DEGRADE)
+                f.may_degrade_s = later(f.may_degrade_s, world.now_s + seconds);
+}
+
+#define lease_foreach(l, of_role)                                                                                      \
+        for (struct lease_facts * (l) = f.lease + 1; (l) <= f.lease + world.leases; (l)++)                             \
+                if ((l)->role == (of_role))
+
+void checks_on_start(void)
+{
+        f.started_s = f.ok_s = world.now_s;
+        checks_excuse(MAY_EXPIRE | MAY_WAIT | MAY_DEGRADE, LATENCY_S);
+}
+
+void checks_on_deleted_destination(unsigned role)
+{
+        checks_follow_vault();
+        f.role[role].asked_s = world.now_s;
+        lease_foreach (l, role)
+                l->is_asked_for = true;
+}
+
+void checks_on_rotate(unsigned role)
+{
+        checks_follow_vault();
+        f.role[role].asked_s = world.now_s;
+        f.lease[f.role[role].current].must_go = true;
+        lease_foreach (l, role)
+                l->is_asked_for = l->is_rotated = true;
+}
+
+static void ask_for_tokens(unsigned except)
+{
+        for (unsigned token = 1; token <= world.tokens; token++)
+                f.token[token].is_asked_for |= token != except;
+}
+
+void checks_on_relogin(bool has_succeeded)
+{
+        unsigned previous = f.current_token;
+
+        checks_follow_vault();
+        f.refused_logins = world.refused_logins;
+        if (!has_succeeded)
+                return;
+        ask_for_tokens(f.current_token);
+        for (unsigned r = 0; r < PROXY_ROLE && previous != f.current_token; r++)
+                if (lives(f.role[r].current) && at_vault(f.role[r].current)->token == previous)
+                        f.lease[f.role[r].current].must_go = true;
+}
+
+void checks_on_new_identity(void)
+{
+        checks_follow_vault();
+        ask_for_tokens(0);
+        for (unsigned token = 1; token <= world.tokens; token++)
+                f.token[token].is_superseded = true;
+}
+
+void checks_on_block_removed(unsigned role)
+{
+        checks_follow_vault();
+        lease_foreach (l, role)
+                l->is_removed = true;
+}
+
+void checks_on_closed(struct app *a)
+{
+        checks_follow_vault();
+        lease_foreach (l, a->role)
+                l->is_abandoned = a->receipt[l - f.lease].was_closed = true;
+}
+
+void checks_on_renewal_refused(void)
+{
+        f.token[f.current_token].is_refused = true;
+}

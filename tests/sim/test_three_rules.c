@@ -1,0 +1,668 @@
+/*
+ * tests/sim/test_three_rules.c: plays random histories of an operator, failures and model applications, in both modes and with both
+ * policies. history_checks.c looks for violations of the three rules of docs/LEASES.md meanwhile.
+ *
+ * SIM_SEEDS=3000 sets the number of histories. SIM_SEED=7 runs one, and SIM_TRACE=1 adds the agent's log.
+ */
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "agent/config/config_flags.h"
+#include "agent/store/store.h"
+#include "tests/sim/history.h"
+#include "tests/sim/history_apps.h"
+#include "tests/sim/history_checks.h"
+#include "tests/sim/world.h"
+#include "tests/sim/world_runner.h"
+
+#define SEEDS       60
+#define STEPS       25
+#define FIRST_RULE  10 /* A sanitizer exits with 1. */
+#define LEASE_S     600
+#define BACKOFF_S   900 /* the longest back-off after a refused login or a denied version */
+#define RENEW_TOKEN "auth/token/renew-self"
+
+enum mistake {
+        NO_MISTAKE,
+        EMPTY_PERMS, /* It closes one template. */
+        STRAY_USER,  /* Vault Agent ignores a top-level `user`, so it closes nothing. */
+        EMPTY_PROXY, /* It closes the open proxy. */
+        STRAY_ALLOW, /* An allow block of another secret makes the agent ignore use_auto_auth_token. */
+};
+
+enum failure_kind {
+        OUTAGE,
+        MINTS_FAIL,
+        RENEWALS_FAIL,
+        BAD_USERS,
+        LOGIN_REFUSED,
+        CACHE,
+        COMMAND_FAILS,
+        CONSUMER_REFUSED,
+        FAILURES
+};
+
+struct failure {
+        double end_s; /* 0: it is not in effect */
+        struct app *app;
+};
+
+static struct {
+        bool is_compat, has_open_proxy, has_other_role;
+        enum mistake mistake;
+        struct app *mistaken;
+        struct failure failure[FAILURES];
+        double login_backoff_s;   /* until when the agent may wait because of refused logins */
+        double renewal_refused_s; /* when Vault last refused a token's renewal, or was about to */
+        bool is_logging_in;
+} h;
+
+/* Returns a random application for which `fits` is true, or NULL. */
+static struct app *draw_app(bool (*fits)(const struct app *a))
+{
+        struct app *found[APPS];
+        unsigned len = 0;
+
+        app_foreach (a)
+                if (!fits || fits(a))
+                        found[len++] = a;
+        return len > 0 ? found[draw(len)] : NULL;
+}
+
+static bool is_template(const struct app *a)
+{
+        return app_has_file(a) && !a->is_in_block;
+}
+
+static bool is_consumer(const struct app *a)
+{
+        return a->kind == CONSUMER;
+}
+
+static bool is_proxy_client(const struct app *a)
+{
+        return a->kind == PROXY_CLIENT;
+}
+
+static bool has_block(unsigned role)
+{
+        app_foreach (a)
+                if (a->role == role && a->is_in_block)
+                        return true;
+        return false;
+}
+
+/* --- the configuration --- */
+
+static char config[8192];
+
+static void write_block(unsigned role)
+{
+        append(config, "secret \"%s\" {\n path = \"%s\"\n keep_limit = %d\n", block_names[role], role_paths[role],
+               KEEP_LIMIT_S);
+        app_foreach (a) {
+                if (a->role != role || !a->is_in_block)
+                        continue;
+                if (a->kind == CONSUMER)
+                        append(config, "allow { user = \"%d\" }\n", APP_UID);
+                else
+                        append(config, "file \"%s/%s\" { format = \"raw\"  field = \"username\" }\n", world.dir,
+                               a->name);
+                if (app_has_action(a))
+                        append(config, "on_change { exec = [\"%c\"] }\n", app_program(a));
+        }
+        append(config, "}\n");
+}
+
+static void write_template(const struct app *a)
+{
+        append(config, "template {\n destination = \"%s/%s\"\n perms = \"%s\"\n", world.dir, a->name,
+               a->is_closed ? "" : "0600");
+        append(config, "contents = \"{{ (secret `%s`).Data.username }}\"\n", role_paths[a->role]);
+        if (app_has_action(a))
+                append(config, "command = [\"%c\"]\n", app_program(a));
+        append(config, "}\n");
+}
+
+static void write_proxy(const struct app *a)
+{
+        if (h.has_open_proxy)
+                append(config, "cache {}\napi_proxy { use_auto_auth_token = true }\n");
+        else
+                append(config,
+                       "proxy \"p\" {\n allow { user = \"%d\" }\n path \"%s\" { capabilities = [\"read\"] }\n}\n",
+                       APP_UID, role_paths[a->role]);
+}
+
+/* Call this just before the agent reads the configuration. */
+static void write_config(void)
+{
+        *config = '\0';
+        append(config, "on_hup = \"reload\"\nlistener \"unix\" { address = \"%s/sock\" }\n", world.dir);
+        append(config, "%s",
+               h.mistake == STRAY_USER    ? "user = \"0\"\n"
+               : h.mistake == EMPTY_PROXY ? "proxy = \"\"\n"
+                                          : "");
+        /* A configuration without any output is refused. */
+        append(config, "secret \"kv\" {\n path = \"kv/a\"\n file \"%s/kv\" { }\n%s}\n", world.dir,
+               h.mistake == STRAY_ALLOW ? "allow { user = \"1002\" }\n" : "");
+        for (unsigned role = 0; role < ROLES; role++)
+                if (has_block(role))
+                        write_block(role);
+        app_foreach (a) {
+                a->repeats = 0;
+                a->is_closed = a == h.mistaken;
+                if (a->is_closed)
+                        checks_on_closed(a);
+                if (is_template(a))
+                        write_template(a);
+                if (is_proxy_client(a))
+                        write_proxy(a);
+        }
+        world_config(config);
+}
+
+static void add_app(enum app_kind kind, unsigned role, bool is_in_block)
+{
+        static const char *const kinds[] = {"reads its file once",
+                                            "polls its file",
+                                            "is restarted",
+                                            "is restarted, and its file is moved",
+                                            "is restarted and deletes its file",
+                                            "is restarted and edits its file",
+                                            "is a consumer",
+                                            "is a proxy client"};
+        static const double lags_s[] = {0, 0, 0, 10, 50};
+        struct app *a = app_add(kind, role);
+
+        if (!a)
+                return;
+        a->is_in_block = is_in_block;
+        a->lag_s = kind == CONSUMER ? lags_s[draw(array_len(lags_s))] : 0;
+        programs[(int)app_program(a)].takes_s = app_has_action(a) && draw(4) == 0 ? 20 : 0;
+        note("  %s %s: role %s%s, lag %.0f s, command takes %u s", a->name, kinds[kind], block_names[role],
+             is_in_block ? " in a block" : "", a->lag_s, programs[(int)app_program(a)].takes_s);
+}
+
+static void add_template(void)
+{
+        static const enum app_kind kinds[] = {READS_ONCE, READS_ONCE, POLLS,   RESTARTED,
+                                              RESTARTED,  MOVED,      DELETES, EDITS};
+        enum app_kind kind = kinds[draw(array_len(kinds))];
+
+        add_app(kind, draw(PROXY_ROLE), false);
+}
+
+static void remove_app(void)
+{
+        struct app *a = draw_app(NULL);
+
+        if (!a)
+                return;
+        note("  %s is removed", a->name);
+        a->exists = false;
+        if (a->is_in_block && !has_block(a->role))
+                checks_on_block_removed(a->role);
+}
+
+static void make_mistake(void)
+{
+        static const char *const texts[] = {"", "perms = \"\"", "a top-level user", "proxy = \"\"",
+                                            "an unrelated allow"};
+        struct app *client = h.has_open_proxy ? draw_app(is_proxy_client) : NULL, *template = draw_app(is_template);
+
+        if (client && draw(2)) {
+                h.mistake = draw(2) ? EMPTY_PROXY : STRAY_ALLOW;
+                h.mistaken = client;
+        } else if (draw(3) == 0) {
+                h.mistake = STRAY_USER;
+        } else if (template) {
+                h.mistake = EMPTY_PERMS;
+                h.mistaken = template;
+        }
+        if (h.mistake != NO_MISTAKE)
+                note("  the configuration has %s, which closes %s", texts[h.mistake],
+                     h.mistaken ? h.mistaken->name : "nothing");
+}
+
+static void edit_config(void)
+{
+        if (h.mistake != NO_MISTAKE) {
+                note("  the configuration is corrected");
+                h.mistake = NO_MISTAKE;
+                h.mistaken = NULL;
+        } else if (draw(3)) {
+                add_template();
+        } else {
+                remove_app();
+        }
+}
+
+/* --- failures --- */
+
+/* What each failure excuses, and for how long after its end. */
+static const struct {
+        const char *text;
+        unsigned excuses;
+        double recovery_s;
+} failure_types[FAILURES] = {
+        /* A renewal may be backing off for a tenth of the TTL. */
+        [OUTAGE] = {"an outage", MAY_EXPIRE | MAY_WAIT | MAY_DEGRADE, 70},
+        [RENEWALS_FAIL] = {"failing renewals", MAY_EXPIRE | MAY_WAIT | MAY_DEGRADE, 70},
+        [MINTS_FAIL] = {"failing mints", MAY_WAIT | MAY_DEGRADE, 20},
+        [BAD_USERS] = {"unusable users", MAY_WAIT, BACKOFF_S},
+        [LOGIN_REFUSED] = {"refused logins", 0, 0}, /* They matter only if a login is needed. */
+        [CACHE] = {"a cache in front of Vault", MAY_WAIT | MAY_DEGRADE, 300},
+        [COMMAND_FAILS] = {"a failing command", MAY_WAIT | MAY_DEGRADE, 90},
+        [CONSUMER_REFUSED] = {"a refused consumer", 0, 0},
+};
+
+static void set_failure(enum failure_kind kind, struct app *a, bool is_on)
+{
+        switch (kind) {
+        case OUTAGE:
+                world.sealed = is_on && draw(2);
+                world.away = is_on && !world.sealed;
+                break;
+        case MINTS_FAIL: world_at(role_paths[a->role])->status = is_on ? 500 : 0; break;
+        case RENEWALS_FAIL: world_at("sys/leases/renew")->status = is_on ? 500 : 0; break;
+        case BAD_USERS: world_at(role_paths[a->role])->issues_bad_users = is_on; break;
+        case LOGIN_REFUSED: world.secret_id = is_on ? "another" : "right"; break;
+        case CACHE: world_use_cache(is_on); break;
+        case COMMAND_FAILS: programs[(int)app_program(a)].exit_code = is_on; break;
+        default: a->is_refused = is_on; break;
+        }
+}
+
+static void begin_failure(enum failure_kind kind, struct app *a)
+{
+        static const double durations_s[] = {10, 40, 100, 700, 2000};
+        double duration_s = durations_s[draw(array_len(durations_s))];
+
+        if (!a || h.failure[kind].end_s > 0)
+                return;
+        h.failure[kind] = (struct failure){.end_s = world.now_s + duration_s, .app = a};
+        note("%s for %.0f s (%s)", failure_types[kind].text, duration_s, a->name);
+        set_failure(kind, a, true);
+}
+
+static void follow_failures(void)
+{
+        for (enum failure_kind kind = 0; kind < FAILURES; kind++) {
+                struct failure *failure = &h.failure[kind];
+
+                if (failure->end_s == 0)
+                        continue;
+                checks_excuse(failure_types[kind].excuses, failure_types[kind].recovery_s + TICK_S);
+                if (kind == LOGIN_REFUSED)
+                        h.login_backoff_s = world.now_s + BACKOFF_S;
+                if (world.now_s < failure->end_s)
+                        continue;
+                note("end of %s", failure_types[kind].text);
+                set_failure(kind, failure->app, false);
+                failure->end_s = 0;
+        }
+        if (world.now_s < h.login_backoff_s && checks_login_is_needed())
+                checks_excuse(MAY_WAIT | MAY_DEGRADE, 4 * TICK_S);
+        if (h.mistaken)
+                checks_excuse(MAY_DEGRADE, 2 * TICK_S);
+        if (h.renewal_refused_s == FOREVER_S && world_at(RENEW_TOKEN)->status == 0) {
+                note("Vault has refused that renewal");
+                h.renewal_refused_s = world.now_s;
+                checks_on_renewal_refused();
+                checks_excuse(MAY_EXPIRE, 70);
+                checks_excuse(MAY_WAIT | MAY_DEGRADE, 330); /* The agent retries within about 5 min (rule 6). */
+        }
+}
+
+static void pass(double seconds)
+{
+        const double end_s = world.now_s + seconds;
+
+        follow_failures();
+        while (world.now_s < end_s - 1e-6 && !has_fault()) {
+                world_run_for(end_s - world.now_s < TICK_S ? end_s - world.now_s : TICK_S);
+                follow_failures();
+                apps_tick();
+                checks_tick();
+        }
+}
+
+/* --- the steps of a history --- */
+
+static void start_agent(void)
+{
+        write_config();
+        app_foreach (a)
+                if (h.is_compat && is_template(a) && app_lacks_file(a) && !a->is_moved)
+                        checks_on_deleted_destination(a->role);
+        checks_on_start();
+        world_start();
+}
+
+static void restart(void (*meanwhile)(void))
+{
+        bool is_killed = draw(2);
+
+        note(is_killed ? "kill" : "stop");
+        if (is_killed)
+                world_kill();
+        else
+                world_signal(SIGTERM);
+        for (unsigned waited_s = 0; world.running && waited_s < 60; waited_s++)
+                world_run_for(1);
+        if (world.running) {
+                fault("the agent does not stop");
+                return;
+        }
+        apps_on_agent_exit();
+        h.is_logging_in = false;
+        pass(draw(20));
+        note("start");
+        if (meanwhile)
+                meanwhile();
+        start_agent();
+}
+
+static void step_restart(void)
+{
+        restart(draw(2) ? edit_config : NULL);
+}
+
+/* Outside compatibility mode, the agent does not start with these mistakes. */
+static void step_mistake(void)
+{
+        restart(h.is_compat && h.mistake == NO_MISTAKE ? make_mistake : edit_config);
+}
+
+static void delete_destination(void)
+{
+        struct app *a = draw_app(is_template);
+
+        if (!a)
+                return;
+        note("  the file of %s is deleted", a->name);
+        remove_file(a->name);
+}
+
+static void step_delete_and_restart(void)
+{
+        restart(delete_destination);
+}
+
+static void reload(void)
+{
+        write_config();
+        world_signal(SIGHUP);
+}
+
+static void step_reload(void)
+{
+        note("reload");
+        edit_config();
+        reload();
+}
+
+static void rotate(const struct app *a)
+{
+        bool is_all = !a || is_proxy_client(a);
+        const char *name = is_all ? NULL : has_block(a->role) ? block_names[a->role] : role_paths[a->role];
+
+        note("rotate %s", is_all ? "all" : name);
+        for (unsigned role = 0; role < ROLES; role++)
+                if (is_all || role == a->role)
+                        checks_on_rotate(role);
+        (void)world_rotate(name);
+}
+
+static void step_rotate(void)
+{
+        rotate(draw(4) ? draw_app(NULL) : NULL);
+}
+
+static void on_relogin(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec)
+{
+        (void)request;
+        (void)error;
+        (void)retry_after_usec;
+        note("relogin responds with %d", status);
+        h.is_logging_in = false;
+        checks_on_relogin(status == 200);
+}
+
+static void step_relogin(void)
+{
+        static struct store_relogin request;
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+
+        if (h.is_logging_in)
+                return;
+        h.is_logging_in = true;
+        request = (struct store_relogin){.done = on_relogin};
+        control->relogin(&request, arg);
+}
+
+static void step_identity(void)
+{
+        h.has_other_role = !h.has_other_role;
+        note("the role ID changes");
+        checks_on_new_identity();
+        world_file("role-id", h.has_other_role ? "other" : "role");
+        if (h.mistake == NO_MISTAKE)
+                reload();
+        else
+                restart(NULL);
+}
+
+/* The agent looks a lease up every third of its TTL. */
+static void step_revoke(void)
+{
+        const struct app *a = draw_app(NULL);
+
+        if (a && a->offered > 0 && draw(3)) {
+                note("an operator revokes u%u", a->offered);
+                world.lease[a->offered - 1].revoked_s = world.now_s;
+        } else if (world.tokens > 0 && world.token[world.tokens - 1].served_s < world.now_s - 1) {
+                /* A 403 for a token's very first lookup means to the agent that the policy forbids lookups (rule 7). */
+                note("an operator revokes all tokens");
+                world_revoke_tokens();
+        }
+        checks_excuse(MAY_WAIT | MAY_DEGRADE, LEASE_S / 3.0);
+}
+
+static void step_job(void)
+{
+        static const double durations_s[] = {100, 1000, 2000};
+        struct app *a = draw_app(is_consumer);
+
+        if (!a || a->job != 0 || !app_can_log_in(a, a->used))
+                return;
+        app_start_job(a, durations_s[draw(array_len(durations_s))]);
+        note("%s runs a job with u%u until %.0f", a->name, a->job, a->job_end_s);
+}
+
+/* An LDAP token's renewal gets this while the directory is down. Retries must be few, so such failures are kept apart. */
+static void step_token_renewal(void)
+{
+        if (world.now_s < h.renewal_refused_s + 2 * BACKOFF_S)
+                return;
+        note("Vault will refuse the next renewal of a token");
+        h.renewal_refused_s = FOREVER_S;
+        world_at(RENEW_TOKEN)->status = 400;
+        world_at(RENEW_TOKEN)->times = 1;
+        if (draw(2))
+                begin_failure(LOGIN_REFUSED, apps);
+}
+
+static void step_failure(void)
+{
+        enum failure_kind kind = draw(FAILURES);
+        struct app *a = draw_app(kind == COMMAND_FAILS      ? app_has_action
+                                 : kind == CONSUMER_REFUSED ? is_consumer
+                                                            : NULL);
+
+        begin_failure(kind, a);
+        if (kind == BAD_USERS && a && draw(2))
+                rotate(a);
+}
+
+/* A database in trouble refuses logins, and Vault cannot create users in it. */
+static void step_database(void)
+{
+        struct app *a = draw_app(is_consumer);
+
+        begin_failure(CONSUMER_REFUSED, a);
+        begin_failure(MINTS_FAIL, a);
+}
+
+static void step(void)
+{
+        static void (*const steps[])(void) = {step_restart,       step_restart, step_mistake, step_delete_and_restart,
+                                              step_reload,        step_rotate,  step_rotate,  step_relogin,
+                                              step_identity,      step_revoke,  step_job,     step_job,
+                                              step_token_renewal, step_failure, step_failure, step_failure,
+                                              step_failure,       step_failure, step_database};
+        static const double pauses_s[] = {0.007, 1, 10, 10, 40, 100, 400, 900};
+
+        steps[draw(array_len(steps))]();
+        pass(pauses_s[draw(array_len(pauses_s))]);
+}
+
+/* --- one history --- */
+
+static void add_first_apps(void)
+{
+        for (unsigned n = 1 + draw(2); n > 0; n--)
+                add_template();
+        if (draw(3) == 0) {
+                enum app_kind kind = draw(RESTARTED + 1);
+
+                add_app(kind, draw(PROXY_ROLE), true);
+        }
+        if (draw(2)) {
+                unsigned role = draw(PROXY_ROLE);
+
+                for (unsigned n = 1 + draw(2); n > 0; n--)
+                        add_app(CONSUMER, role, true);
+        }
+        if (draw(2))
+                add_app(PROXY_CLIENT, PROXY_ROLE, false);
+        h.has_open_proxy = h.is_compat && !draw_app(is_consumer);
+}
+
+static void begin(void)
+{
+        static const double token_ttls_s[] = {300, 900, 3600};
+        bool may_revoke = draw(3) > 0;
+
+        memset(&h, 0, sizeof(h));
+        h.is_compat = draw(2);
+        h.renewal_refused_s = -FOREVER_S;
+        config_flags_set(&(struct config_flags){.compat = h.is_compat,
+                                                .has_log_level = true,
+                                                .log_level = getenv("SIM_TRACE") ? LOG_LEVEL_DEBUG : LOG_LEVEL_ERROR});
+        world.lease_s = LEASE_S;
+        world.max_s = draw(2) ? FOREVER_S : 3 * LEASE_S;
+        world.token_s = token_ttls_s[draw(array_len(token_ttls_s))];
+        world.token_max_s = world.token_s < 3600 && draw(2) ? 2400 : FOREVER_S;
+        world.other_role_id = "other";
+        world_at("sys/leases/revoke")->denied_tokens = may_revoke ? 0 : array_len(world.token);
+        note("%s mode, %s sys/leases/revoke; leases: TTL %.0f s, at most %.0f s; tokens: TTL %.0f s, at most %.0f s",
+             h.is_compat ? "compatibility" : "native", may_revoke ? "with" : "without", world.lease_s, world.max_s,
+             world.token_s, world.token_max_s);
+        apps_reset();
+        checks_reset(h.is_compat, may_revoke);
+        add_first_apps();
+        start_agent();
+        pass(1);
+}
+
+/* The checks run all the time. The end gives every deadline the time to pass, and shows that a rotation still works. */
+static void end(void)
+{
+        note("all failures end");
+        for (enum failure_kind kind = 0; kind < FAILURES; kind++)
+                if (h.failure[kind].end_s > 0)
+                        h.failure[kind].end_s = world.now_s;
+        if (h.mistake != NO_MISTAKE)
+                step_reload();
+        pass(BACKOFF_S + LEASE_S);
+        rotate(NULL);
+        pass(LEASE_S);
+}
+
+/* Returns 0, or FIRST_RULE plus the rule that was violated. */
+static int play(void)
+{
+        begin();
+        for (unsigned i = 0; i <= STEPS && !has_fault(); i++) {
+                if (!world.running)
+                        fault("the agent exited with status %d", world.exit_code);
+                else if (i < STEPS)
+                        step();
+                else
+                        end();
+        }
+        return has_fault() ? FIRST_RULE + (int)checks_violated_rule() : 0;
+}
+
+/* Returns the number of histories that violate a rule or crash. They are played only once for all rules. */
+static unsigned violations_of(enum rule rule)
+{
+        static unsigned violations[RULES], crashes, first, last;
+
+        if (first > 0)
+                return violations[rule] + crashes;
+        history_seeds(SEEDS, &first, &last);
+        for (unsigned seed = first; seed <= last; seed++) {
+                int result = history_play(seed, play);
+
+                if (result >= FIRST_RULE && result < FIRST_RULE + RULES)
+                        violations[result - FIRST_RULE]++;
+                else
+                        crashes += result != 0;
+        }
+        return violations[rule] + crashes;
+}
+
+static void evidence_is_needed_to_revoke(void **state)
+{
+        assert_int_equal(violations_of(EVIDENCE), 0);
+        (void)state;
+}
+
+static void recovery_follows_every_failure(void **state)
+{
+        assert_int_equal(violations_of(RECOVERY), 0);
+        (void)state;
+}
+
+static void truth_is_reported(void **state)
+{
+        assert_int_equal(violations_of(TRUTH), 0);
+        (void)state;
+}
+
+static void cleanup_ends_every_unused_lease(void **state)
+{
+        assert_int_equal(violations_of(CLEANUP), 0);
+        (void)state;
+}
+
+int main(void)
+{
+        const struct CMUnitTest tests[] = {
+                cmocka_unit_test(evidence_is_needed_to_revoke),
+                cmocka_unit_test(recovery_follows_every_failure),
+                cmocka_unit_test(truth_is_reported),
+                cmocka_unit_test(cleanup_ends_every_unused_lease),
+        };
+
+        return cmocka_run_group_tests(tests, NULL, NULL);
+}
