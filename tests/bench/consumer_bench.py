@@ -8,7 +8,7 @@ from typing import Any
 
 import measure
 import report
-from agent_bench import Ground, Job, OursOnSocket, say
+from agent_bench import POLICY, Ground, Job, OursOnSocket, say
 from daemons import UnixConnection
 from servers import Failed, wait_until
 
@@ -58,6 +58,8 @@ class Bench:
         self.ground = Ground(0, 1)
         try:
             self.versions = self.ground.versions()
+            policy = POLICY + ' path "sys/leases/revoke*" { capabilities = ["update"] }'
+            self.ground.bao.vault().write("sys/policies/acl/bench", {"policy": policy})
             with contextlib.ExitStack() as stack:
                 crowds = {count: self.gather(count, stack) for count in (FEW, MANY)}
                 for count in list(crowds) * self.rounds:
