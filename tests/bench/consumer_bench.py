@@ -83,6 +83,7 @@ class Bench:
     def rotate(self, agent: Agent, consumers: Consumers) -> dict[str, float]:
         """A rotation lasts from the request until the old lease has been revoked and the agent is idle."""
         users, pids, buckets = self.database_users(), measure.family(agent.process.pid), agent.buckets()
+        consumers.control.close()  # The agent may have closed it while it was idle. The next request opens it again.
         cpu_s = measure.cpu_seconds(pids)
         consumers.post(f"rotate/{NAME}")
         consumers.take_next_version()
