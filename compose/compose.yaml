@@ -107,8 +107,8 @@ services:
       - credentials:/run/credentials:ro
       - vault-ca:/run/vault-ca:ro
     # No swap: what is in memory stays there.
-    mem_limit: 64m
-    memswap_limit: 64m
+    mem_limit: 128m
+    memswap_limit: 128m
     healthcheck: {test: [CMD, leasekeeper, health], interval: 5s, timeout: 5s, retries: 3, start_period: 60s}
     depends_on:
       provisioner: {condition: service_completed_successfully}

@@ -35,7 +35,7 @@ services:
     deploy:
       mode: global
       endpoint_mode: dnsrr
-      resources: {limits: {memory: 64M}}
+      resources: {limits: {memory: 128M}}
 
   app:
     <<: *hardened

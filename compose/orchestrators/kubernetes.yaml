@@ -126,7 +126,7 @@ spec:
             - {name: metrics, containerPort: 8201}
           resources:
             requests: {cpu: 10m, memory: 32Mi}
-            limits: {memory: 64Mi}
+            limits: {memory: 128Mi}
           volumeMounts:
             - {name: config, mountPath: /etc/leasekeeper, readOnly: true}
             - {name: memory, mountPath: /run/leasekeeper, subPath: run}

@@ -147,7 +147,7 @@ END
 
       resources {
         cpu    = 50
-        memory = 64
+        memory = 128
       }
     }
 
