@@ -37,7 +37,7 @@ def test_login_errors_are_classified():
 class Simulation:
     """A rotation on a simulated clock. Its database accepts the password `accepted`, and otherwise raises `error`."""
 
-    def __init__(self, monkeypatch, error=None, grace_ms=None, lockout_limit=0):
+    def __init__(self, monkeypatch, error=None, grace_ms=None, lockout_limit=0, is_postgresql=False):
         self.now, self.logins, self.threads = 0.0, [], []
         self.accepted, self.error, self.grace_ms = None, error or Exception(1045, ""), grace_ms
         monkeypatch.setattr(_rotation, "time", types.SimpleNamespace(monotonic=lambda: self.now, sleep=self.sleep))
@@ -45,6 +45,7 @@ class Simulation:
         client = Client("/nonexistent/agent.sock", lockout_limit=lockout_limit)
         self.stream = types.SimpleNamespace(stopped=False, client=client, name="db", connects=1, post=lambda *args, **fields: None)
         self.rotation = _rotation.Rotation("db", client)
+        self.rotation.is_postgresql = is_postgresql
         self.rotation.test, self.rotation.subscription.acknowledge = self.connect, lambda version: None
         self.publish(1)
 
@@ -128,7 +129,8 @@ def test_hung_test_is_repeated_after_its_timeout(monkeypatch):
     assert sim.logins == [30]
 
 
-@pytest.mark.parametrize(("options", "unproven", "proven"), [({}, 1, 0), ({"lockout_limit": 5}, 1, 1), ({"grace_ms": 30000}, 0, 0)])
+@pytest.mark.parametrize(("options", "unproven", "proven"), [
+    ({}, 1, 1), ({"is_postgresql": True}, 1, 0), ({"is_postgresql": True, "lockout_limit": 5}, 1, 1), ({"grace_ms": 30000}, 0, 0)])
 def test_hung_login_delays_only_unproven_passwords_and_only_for_a_second(monkeypatch, options, unproven, proven):
     sim = Simulation(monkeypatch, **options)
     assert sim.delay_behind_a_hung_login() == unproven
@@ -139,13 +141,12 @@ def test_hung_login_delays_only_unproven_passwords_and_only_for_a_second(monkeyp
     assert sim.delay_behind_a_hung_login() == unproven
 
 
-@pytest.mark.parametrize(("is_postgresql", "logins", "delay"), [(False, 3, 0), (False, 4, 1), (True, 20, 0)])
-def test_proven_logins_are_limited_only_where_accounts_lock(monkeypatch, is_postgresql, logins, delay):
+@pytest.mark.parametrize(("is_postgresql", "logins", "delay"), [(False, 1, 0), (False, 2, 1), (True, 20, 0)])
+def test_static_logins_run_in_parallel_only_on_postgresql(monkeypatch, is_postgresql, logins, delay):
     def overlap(count):
         return count and sim.attempt(lambda credentials: overlap(count - 1))
 
-    sim = Simulation(monkeypatch)
-    sim.rotation.is_postgresql = is_postgresql
+    sim = Simulation(monkeypatch, is_postgresql=is_postgresql)
     sim.attempt()
     assert round(overlap(logins), 1) == delay
 
@@ -155,7 +156,7 @@ def test_login_that_began_before_a_refusal_proves_nothing(monkeypatch):
         with pytest.raises(Exception, match="1045"):
             sim.attempt(sim.connect)
 
-    sim = Simulation(monkeypatch)
+    sim = Simulation(monkeypatch, is_postgresql=True)
     sim.attempt()
     sim.attempt(succeed_late)
     assert sim.delay_behind_a_hung_login() == 1

@@ -71,13 +71,15 @@ public final class RuleChecks {
         receive(1, "one");
         Version version = versions.current();
         expect(true, version.needsTurn(0));
-        versions.recordSuccess(version, 0, 0);
+        versions.recordSuccess(version, false, 0, 0);
+        expect(true, version.needsTurn(0));
+        versions.recordSuccess(version, true, 0, 0);
         expect(List.of(false, true), List.of(version.needsTurn(999), version.needsTurn(1000)));
         versions.recordFailure(version, Failure.WRONG_PASSWORD_MAY_LOCK, new SQLException("refused"), 20);
-        versions.recordSuccess(version, 10, 30);
+        versions.recordSuccess(version, true, 10, 30);
         expect(true, version.needsTurn(30));
         now = 50;
-        versions.recordSuccess(version, 40, now);
+        versions.recordSuccess(version, true, 40, now);
         expect(false, version.needsTurn(now));
         receive(2, "two");
         expect(true, version.needsTurn(now));
@@ -171,7 +173,7 @@ public final class RuleChecks {
     private void logIn(Version version, Failure failure, Predicate<String> accepts) {
         if (accepts.test(version.credentials().password())) {
             failuresInARow = 0;
-            versions.recordSuccess(version, now, now);
+            versions.recordSuccess(version, true, now, now);
         } else {
             failures.add(now / 1000);
             mostFailuresInARow = Math.max(mostFailuresInARow, ++failuresInARow);

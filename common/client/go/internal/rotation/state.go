@@ -15,8 +15,6 @@ const (
 	keepInterval  = 15 * time.Second
 	proofDuration = time.Second
 	turnDuration  = time.Second
-	// These logins all fail if the password has just changed, and accounts commonly lock at five failures.
-	provenTurns = 3
 )
 
 // retryDelays is the schedule for testing a version that has failed. The last delay repeats.
@@ -62,7 +60,7 @@ type request struct {
 type state struct {
 	log          *slog.Logger
 	lockoutLimit uint
-	isPostgreSQL bool // PostgreSQL does not lock accounts.
+	isPostgreSQL bool // PostgreSQL does not lock accounts, so only there can a password be proven.
 
 	current  *version // The last version that the agent sent.
 	working  *version // The newest version with which a login has succeeded.
@@ -166,17 +164,10 @@ func (s *state) failure() (isFinal bool, err error) {
 // blockedUntil returns the end of the turn that a login with v must wait for, or zero if the login may begin. Taking turns keeps
 // a burst of logins with an outdated password from locking the account.
 func (s *state) blockedUntil(now time.Time, v *version) time.Time {
-	if v == nil || v.leased {
+	if v == nil || v.leased || now.Before(v.provenUntil) {
 		return time.Time{}
 	}
-	allowed := 1
-	if now.Before(v.provenUntil) {
-		if s.isPostgreSQL {
-			return time.Time{}
-		}
-		allowed = provenTurns
-	}
-	if i := len(s.turns) - allowed; i >= 0 && now.Sub(s.turns[i].startedAt) < turnDuration {
+	if i := len(s.turns) - 1; i >= 0 && now.Sub(s.turns[i].startedAt) < turnDuration {
 		return s.turns[i].startedAt.Add(turnDuration)
 	}
 	return time.Time{}
@@ -206,7 +197,7 @@ func (s *state) finish(now time.Time, session *Session, err error) {
 	case err == nil:
 		s.succeed(v)
 		// A login that began before the last refusal may have been accepted just before the password changed.
-		if session.startedAt.After(v.refusedAt) && s.lockoutLimit == 0 {
+		if s.isPostgreSQL && session.startedAt.After(v.refusedAt) && s.lockoutLimit == 0 {
 			v.provenUntil = now.Add(proofDuration)
 		}
 	case isRefusal(err):

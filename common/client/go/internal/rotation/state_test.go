@@ -342,11 +342,11 @@ func TestOnlyUnprovenPasswordsLogInOneAtATime(t *testing.T) {
 		leased, waits bool
 		prepare       func(*simulation)
 	}{
-		"leased":    {leased: true, prepare: func(s *simulation) { s.runUntil(1) }},
+		"leased":    {leased: true, prepare: func(s *simulation) { s.runUntil(2) }},
 		"proven":    {prepare: func(*simulation) {}},
-		"old proof": {waits: true, prepare: func(s *simulation) { s.runUntil(1) }},
+		"old proof": {waits: true, prepare: func(s *simulation) { s.runUntil(2) }},
 		"replaced":  {waits: true, prepare: func(s *simulation) { s.publish(2, false) }},
-		"limit":     {waits: true, prepare: func(s *simulation) { s.lockoutLimit = 5; s.runUntil(1); s.connect() }},
+		"limit":     {waits: true, prepare: func(s *simulation) { s.lockoutLimit = 5; s.runUntil(2); s.connect() }},
 		"late success": {waits: true, prepare: func(s *simulation) {
 			late := s.begin(s.now, s.working)
 			s.finish(s.now, s.begin(s.now, s.working), &MySQLError{1045})
@@ -354,6 +354,9 @@ func TestOnlyUnprovenPasswordsLogInOneAtATime(t *testing.T) {
 		}},
 	} {
 		s, _ := connected(t, test.leased)
+		s.isPostgreSQL = true
+		s.runUntil(1)
+		s.connect()
 		test.prepare(s)
 		first := s.begin(s.now, s.working)
 		if s.blockedUntil(s.now, s.working).IsZero() == test.waits {
@@ -365,10 +368,12 @@ func TestOnlyUnprovenPasswordsLogInOneAtATime(t *testing.T) {
 	}
 }
 
-func TestProvenLoginsAreLimitedOnlyWhereAccountsLock(t *testing.T) {
-	for isPostgreSQL, want := range map[bool]int{false: 3, true: 20} {
+func TestStaticLoginsRunInParallelOnlyOnPostgreSQL(t *testing.T) {
+	for isPostgreSQL, want := range map[bool]int{false: 1, true: 20} {
 		s, _ := connected(t, false)
 		s.isPostgreSQL = isPostgreSQL
+		s.runUntil(1)
+		s.connect()
 		begun := 0
 		for ; begun < 20 && s.blockedUntil(s.now, s.working).IsZero(); begun++ {
 			s.begin(s.now, s.working)

@@ -167,7 +167,7 @@ final class Rotation {
         Credentials credentials = session.version.credentials();
         try {
             Connection connection = open(credentials);
-            recordSuccess(session, connection);
+            recordSuccess(session, connection, isPostgresql(connection));
             return connection;
         } catch (SQLException e) {
             SQLException error = SqlErrors.redact(e, credentials);
@@ -221,14 +221,23 @@ final class Rotation {
         }
     }
 
-    private synchronized void recordSuccess(Session session, Connection connection) {
+    /** A server that cannot be identified may lock accounts. */
+    private static boolean isPostgresql(Connection connection) {
+        try {
+            return "PostgreSQL".equals(connection.getMetaData().getDatabaseProductName());
+        } catch (SQLException | RuntimeException e) {
+            return false;
+        }
+    }
+
+    private synchronized void recordSuccess(Session session, Connection connection, boolean isPostgresql) {
         if (!sessions.contains(session)) {
             return; // The test has timed out, and its version may have been revoked since.
         }
         Version before = versions.working();
         session.connection = connection;
         session.openedAt = now();
-        versions.recordSuccess(session.version, session.startedAt, now());
+        versions.recordSuccess(session.version, isPostgresql, session.startedAt, now());
         if (versions.working() != before) {
             switchedAt = now();
             evictedAt = null;

@@ -49,8 +49,8 @@ final class Versions {
         }
 
         /**
-         * Unproven passwords log in one at a time, so that an outdated one costs its account only one failure. Proven ones need no
-         * limit here, because HikariCP opens one connection at a time and only a test runs beside it.
+         * Unproven passwords log in one at a time, so that an outdated one costs its account only one failure. A password can be
+         * proven only on PostgreSQL, which does not lock accounts.
          */
         boolean needsTurn(long now) {
             return !credentials.leased() && now >= provenUntil;
@@ -170,9 +170,9 @@ final class Versions {
         return result;
     }
 
-    void recordSuccess(Version version, long startedAt, long now) {
+    void recordSuccess(Version version, boolean isPostgresql, long startedAt, long now) {
         // A login that began before the last refusal may have been accepted just before the password changed.
-        if (startedAt > version.refusedAt && lockoutLimit == 0) {
+        if (isPostgresql && startedAt > version.refusedAt && lockoutLimit == 0) {
             version.provenUntil = now + PROOF_MS;
         }
         if (version.needsVerification) {
