@@ -1,6 +1,8 @@
 """The Django backends in management commands and Celery workers. tests/clients/pools covers requests."""
 
 import contextlib
+import os
+import signal
 import subprocess
 import textwrap
 
@@ -175,7 +177,19 @@ def test_connection_params_have_the_current_credentials(pool, setup, app):
         connection_created.connect(lambda **_: users.append(direct_user()), weak=False)
         [django_user(), *users]""") == [old] * 3
     new = start_rotation(pool)
-    assert app("direct_user()") == new
+    wait_until("the new user", lambda: app("direct_user()") == new)
+
+
+@pytest.mark.parametrize("setup", ["mysql"], indirect=True)
+def test_connection_params_do_not_wait_for_a_stalled_agent(pool, app):
+    (user,) = pool.start_agent().users()
+    assert app("django_user()") == user
+    os.kill(pool.agent.process.pid, signal.SIGSTOP)
+    try:
+        assert app("{connection.get_connection_params()['user'] for _ in range(100)}.pop()") == user
+        assert app("django_user()") == user
+    finally:
+        os.kill(pool.agent.process.pid, signal.SIGCONT)
 
 
 @pytest.mark.parametrize("setup", ["mysql"], indirect=True)

@@ -151,6 +151,45 @@ def test_static_logins_run_in_parallel_only_on_postgresql(monkeypatch, is_postgr
     assert round(overlap(logins), 1) == delay
 
 
+def lending_simulation(monkeypatch):
+    """Return a simulation in which version 1 works, with the times of its plain reads and its acknowledged versions."""
+    sim, reads, acknowledged = Simulation(monkeypatch, grace_ms=30000), [], []
+    sim.stream.client._read = lambda name: reads.append(sim.now) or sim.stream.current
+    sim.rotation.subscription.acknowledge, sim.accepted = acknowledged.append, "1"
+    assert sim.rotation.lend() is None
+    assert sim.run(1) == 1
+    return sim, reads, acknowledged
+
+
+def test_lent_version_is_read_once_in_the_background(monkeypatch):
+    sim, reads, acknowledged = lending_simulation(monkeypatch)
+    assert (sim.rotation.lend(), reads) == ({"user": "app", "password": "1"}, [])
+    for _ in range(3):
+        sim.run(1)
+        sim.rotation.lend()
+    assert len(reads) == 1
+    sim.publish(2)
+    sim.run(1)
+    assert sim.rotation.lend()["password"] == "1"  # The database refuses version 2.
+    sim.accepted = "2"
+    sim.run(2)
+    assert (sim.rotation.lend()["password"], acknowledged[-1]) == ("2", 2)
+
+
+def test_lent_version_that_is_replaced_before_the_read_keeps_its_grace_period(monkeypatch):
+    sim, _, acknowledged = lending_simulation(monkeypatch)
+    sim.rotation.lend()
+    read, sim.accepted = sim.threads.pop(), "2"
+    sim.publish(2)
+    assert sim.run(2) == 2
+    assert 2 not in acknowledged
+    start = sim.now
+    read()
+    assert sim.now - start == 30
+    sim.run(1)
+    assert acknowledged[-1] == 2
+
+
 def test_login_that_began_before_a_refusal_proves_nothing(monkeypatch):
     def succeed_late(credentials):
         with pytest.raises(Exception, match="1045"):

@@ -76,19 +76,22 @@ class Client:
         _check_name("secret name", name)
         if self._closed:
             raise Error("the client is closed")
-        target = f"secrets/{name}"  # With the consumer ID, a pool or watch of this client would acknowledge for the caller.
         deadline = time.monotonic() + self.timeout
         while True:
             try:
-                with request(_new_socket(REQUEST_TIMEOUT), self.socket, target) as response:
-                    secret = self._last[name] = parse_secret(json.load(response))
-                return secret
+                return self._read(name)
             except Error as error:
                 if last := self._fallback(name, error):
                     return last
                 if error.permanent or time.monotonic() >= deadline:
                     raise
             time.sleep(0.1)
+
+    def _read(self, name: str) -> Secret:
+        """Make one plain read. With the consumer ID, a pool or watch of this client would acknowledge for the caller."""
+        with request(_new_socket(REQUEST_TIMEOUT), self.socket, f"secrets/{name}") as response:
+            secret = self._last[name] = parse_secret(json.load(response))
+        return secret
 
     def watch(self, name: str) -> Generator[Secret, None, None]:
         """Yield the current version and then each new one, until the client is closed. Waits for an agent that is down.

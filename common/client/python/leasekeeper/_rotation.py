@@ -80,6 +80,7 @@ class Version:
         self.refusal: Exception | None = None  # While it is set, only tests log in with this version.
         self.untestable = False  # A test cannot log in, but the application may.
         self.suspect = False  # An error suggests that the version was revoked.
+        self.was_lent = False  # The application has received its credentials, to log in outside the pool.
         self.reject_reason: str | None = None  # Not yet sent to the agent.
         self.failed_tests, self.next_test = 0, 0.0
         self.test_deadline = 0.0  # When the running test is abandoned; 0 if there is none.
@@ -139,6 +140,7 @@ class Rotation:
         self.fallback: Version | None = None  # The working version that was refused last.
         self.test: Callable[[Credentials], None] | None = None  # None until the pool tries to log in.
         self.queue: dict[Session, float] = {}  # The login that has the turn, then those that wait, and when each loses its place.
+        self.unreported: set[Version] = set()  # The lent versions whose grace period the agent may still cut short.
         self.wrong_passwords: dict[str, int] = {}  # By user, since the last successful login.
         self.messages: collections.deque[tuple[int, str]] = collections.deque()  # They are not yet logged.
         self.keep_unsupported: int | None = None  # Stream.connects when the agent did not know the request.
@@ -236,6 +238,19 @@ class Rotation:
         if (current := self.current) and not current.suspect and lacks_privilege(error):
             current.suspect = True
             self.subscription.wake()
+
+    def lend(self) -> Credentials | None:
+        """Return credentials that last for the grace period, without waiting for the agent. Return None if no version works."""
+        with self.lock:
+            if not (working := self.working) or not (current := self.current):
+                return None
+            version = current if current.is_complete and not current.refusal else working
+            if version.secret.grace_ms and not version.was_lent:
+                with contextlib.suppress(RuntimeError):  # The process has too many threads; the next call tries again.
+                    start_thread(f"read-{version.secret.name}", functools.partial(self.secure_grace_period, version))
+                    version.was_lent = True
+                    self.unreported.add(version)
+            return version.credentials()
 
     # These methods run in any thread.
 
@@ -387,6 +402,7 @@ class Rotation:
                 if is_closed or (self.working and session.version and session.version.number < self.working.number):
                     session.retired = True
             versions = {session.version for session in sessions}
+            is_old_needed = bool((versions | self.unreported) - {current})
             passed = self.working is current or (current.is_complete and not self.test)
             # A login of the application that is under way tests the version by itself.
             if self.test and current.is_complete and (current.suspect or not (passed or current in versions and not current.refusal)):
@@ -405,10 +421,24 @@ class Rotation:
             stream.post("reject", version=current.secret.version, reason=reason)
         if retired := [session for session in sessions if session.retired]:
             self.retire(retired)
-        if not passed or versions - {current}:
+        if not passed or is_old_needed:
             return False
         self.subscription.acknowledge(current.secret.version)
         return not (current.suspect and self.test)
+
+    def secure_grace_period(self, version: Version) -> None:
+        """After a plain read, the agent never revokes a version early. If it is too late for that, delay the acknowledgement."""
+        secret = version.secret
+        while version is self.current and not self.subscription.client._closed:
+            with contextlib.suppress(Error):
+                if self.subscription.client._read(secret.name).version == secret.version:
+                    break
+            time.sleep(1)
+        else:
+            time.sleep((secret.grace_ms or 0) / 1000)
+        with self.lock:
+            self.unreported.discard(version)
+        self.subscription.wake()
 
     def needed_fallback(self) -> Version | None:
         """Return the refused version that worked last, if it must be retried because its replacement is unusable too."""

@@ -156,9 +156,9 @@ class ManagedWrapper(BaseDatabaseWrapper):  # type: ignore[misc]
         params: dict[str, Any] = super().get_connection_params()
         if omit:
             return params
-        rotation = _rotations.get(self.alias)
-        if rotation and rotation.current and rotation.current.refusal and (working := rotation.working):
-            return {**params, **working.credentials()}
+        # Tracing libraries such as Sentry's call this method for each query.
+        if (rotation := _rotations.get(self.alias)) and (credentials := rotation.lend()):
+            return {**params, **credentials}
         with as_operational_error():
             return {**params, **_read_credentials(self.settings_dict)}
 
