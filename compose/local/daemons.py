@@ -450,8 +450,8 @@ class App:
             words += ["--allowed-host", name]
         return words
 
-    def start(self, ready=True, words=(), env=None):
-        program = self.scratch.program(os.path.join(bin_dir(), "notesd"), self.uid)
+    def start(self, ready=True, words=(), env=None, program=None):
+        program = self.scratch.program(program or os.path.join(bin_dir(), "notesd"), self.uid)
         command = [*self.before, *self.ids.prefix(self.uid), program, *self.listen_words(), "--agent", self.agent.socket,
                    "--db-secret", "db", "--db-info-secret", "dbinfo", "--tls-secret", "tls",
                    "--log-level", self.log_level, *words]

@@ -73,7 +73,7 @@ class Bench:
 
     # --- the stand ---
 
-    def start(self):
+    def start_servers(self):
         say("building the tools ...")
         self.tools.build()
         self.scratch = Scratch("leasekeeper-bench")
@@ -82,9 +82,12 @@ class Bench:
         os.chmod(self.scratch._data, 0o711)  # noqa: SLF001
         self.logs = self.scratch.folder("logs", os.geteuid(), 0o700)
         self._ground()
-        self._peers()
         self.mariadb.sql("SET GLOBAL general_log = 0; SET GLOBAL innodb_buffer_pool_size = 268435456;"
                          "SET GLOBAL innodb_log_file_size = 268435456;")
+
+    def start(self):
+        self.start_servers()
+        self._peers()
         self.seed()
         self.app = App(self.scratch, self.agent, self.root_ca)
         self.app.log_level = "warn"
