@@ -486,9 +486,10 @@ static void work_goes_on_where_new_connections_hang(void **state)
 }
 
 /* Ends the pool's sessions, and leaves one login without a response: the test of a new version, or a worker's. */
-static void hang_one_login(struct desk *d, bool is_test, struct outcome *ret_write)
+static uint64_t hang_one_login(struct desk *d, bool is_test, struct outcome *ret_write)
 {
         char host[32];
+        uint64_t before_usec;
 
         mariadb_add_user(server, "u2", "q");
         relay = relay_new(mariadb_port(server));
@@ -498,6 +499,7 @@ static void hang_one_login(struct desk *d, bool is_test, struct outcome *ret_wri
         desk_login(d, 1, "app", "p", false);
         desk_until_version(d, 1, 1);
         assert_int_equal(desk_add(d, "before", NULL).outcome, NOTE_CREATED);
+        before_usec = clock_monotonic_usec();
         relay_pass(relay, 0);
         if (is_test) {
                 desk_login(d, 2, "u2", "q", false);
@@ -507,19 +509,21 @@ static void hang_one_login(struct desk *d, bool is_test, struct outcome *ret_wri
         notes_add(d->notes, "after", 5, NULL, on_outcome, ret_write);
         desk_until(d, hangs, relay);
         relay_pass(relay, UINT32_MAX);
+        return before_usec;
 }
 
 static void check_delay_of_a_hung_login(bool is_test)
 {
         struct desk d;
         struct outcome o = {0};
-        uint64_t begin_usec;
+        uint64_t before_usec, begin_usec;
 
-        hang_one_login(&d, is_test, &o);
+        before_usec = hang_one_login(&d, is_test, &o);
         begin_usec = clock_monotonic_usec();
         desk_until_done(&d, &o, 1);
         assert_int_equal(o.outcome, NOTE_CREATED);
         assert_in_range(o.done_usec - begin_usec, 0, USEC_PER_SEC);
+        assert_true(o.done_usec - before_usec >= USEC_PER_SEC); /* No login began during the hung one's turn. */
         desk_turn(&d, 5 * USEC_PER_SEC);
         assert_true(d.status.working); /* The late timeout does not count against the sessions that work. */
         assert_string_equal(d.error, "");
