@@ -1,6 +1,6 @@
 """make bench: notesd beside what others would write, and leasekeeperd beside the reference agent, on this machine, in one run.
 
-bench.py [app] [agent] [templates] [fetch] [delivery] [consumers] [proxy] [python] [java] [go] [image]     all if none is named
+bench.py [app] [agent] [templates] [fetch] [delivery] [consumers] [proxy] [python] [java] [go] [image] [baseline]   all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
 BENCH_ROUNDS=5 BENCH_SECONDS=3 BENCH_ONLY=go,axum    what they say
 VAULT=vault|PATH           runs Vault, with `vault agent` as the reference
@@ -27,6 +27,7 @@ from servers import TOP, Failed
 from programs import is_mysql, is_vault
 import agent_bench
 import app_bench
+import baseline_bench
 import consumer_bench
 import delivery_bench
 import fetch_bench
@@ -108,7 +109,7 @@ def measure_part(name, module, a_plan):
 
 MODULES = {"agent": agent_bench, "templates": template_bench, "fetch": fetch_bench, "delivery": delivery_bench,
            "consumers": consumer_bench, "proxy": proxy_bench, "python": python_bench, "java": java_bench, "go": go_bench,
-           "image": image_bench}
+           "image": image_bench, "baseline": baseline_bench}
 PARTS = {"app": app, **{name: functools.partial(measure_part, name, module) for name, module in MODULES.items()}}
 
 
