@@ -240,7 +240,7 @@ void restore_before_action(struct target *t, struct action *a)
 }
 
 /* Nothing is restored for a whole interval, so that the check sees what the program then did to the file. */
-static void after_action(struct target *t, bool is_its_edit)
+static void after_action(struct target *t, bool is_its_edit, bool pauses)
 {
         uint64_t now = clock_boottime_usec();
         struct stat st;
@@ -249,7 +249,7 @@ static void after_action(struct target *t, bool is_its_edit)
                 t->presence = FILE_CONSUMED;
         if (is_its_edit)
                 accept_file(t);
-        if (t->check_usec == 0)
+        if (t->check_usec == 0 || !pauses)
                 return;
         t->action_usec = now;
         t->restore_usec = usec_max(t->restore_usec, usec_add(now, t->check_usec));
@@ -262,14 +262,14 @@ void restore_after_action(struct target *t, const struct action *a, bool has_suc
         bool is_final = has_succeeded && !a->is_outdated;
         struct dependency *d;
 
-        after_action(t, is_final && a->found_file_intact);
+        after_action(t, is_final && a->found_file_intact, true);
         if (!t->group->kind->follows_files)
                 return;
         covered_foreach(d, t)
         {
                 bool is_its_edit = is_final && d->stamp_before_hook != 0;
 
-                after_action(d->target, is_its_edit);
+                after_action(d->target, is_its_edit, has_succeeded); /* A failing hook may need the file back. */
                 if (is_its_edit && d->target->group->kind->repeats_hooks && d->target->presence == FILE_WRITTEN &&
                     examine(d->target, PLACE_ALL).stamp != d->stamp_before_hook)
                         d->target->is_adjusted = true;

@@ -315,6 +315,16 @@ static void change_by_a_failing_hook_is_not_accepted(void **state)
         (void)state;
 }
 
+static void file_is_restored_while_a_hook_of_its_secret_keeps_failing(void **state)
+{
+        programs['a'].exit_code = 1;
+        configure(KV_SECRET(KV_FILE("") ON_CHANGE("a")));
+        delete_file("out");
+        world_run_for(REFRESH_S);
+        assert_file("out", "0");
+        (void)state;
+}
+
 static void file_that_a_hook_of_its_secret_consumes_stays_away(void **state)
 {
         programs['a'].on_begin = consume_file;
@@ -570,6 +580,7 @@ int main(void)
                 world_test(hook_runs_again_if_restoring_undoes_its_work),
                 world_test(restoring_does_not_repeat_a_hook_that_left_the_file_alone),
                 world_test(change_by_a_failing_hook_is_not_accepted),
+                world_test(file_is_restored_while_a_hook_of_its_secret_keeps_failing),
                 world_test(file_that_a_hook_of_its_secret_consumes_stays_away),
                 world_test(without_perms_only_the_bits_for_others_are_removed),
                 world_test(removing_perms_from_the_configuration_narrows_the_mode),
