@@ -41,6 +41,7 @@ struct proxy_queue {
         struct tallies users, engines, users_by_engine;
         struct loop_timer *timer;
         uint64_t outage_seen_usec; /* When the timer last found Vault unreachable. */
+        bool is_making_room;       /* A place that a request gives up goes only to one whose caller is still there. */
         bool is_closed;
 };
 
@@ -80,11 +81,14 @@ static void transmit(struct proxy_queue *q, struct proxy_message *m)
         m->sent(m->arg);
 }
 
-/* A user that has few requests to an engine is not held up by other users' requests to it. */
-static bool has_room(const struct proxy_message *m, size_t left_free)
+static bool user_has_room(const struct proxy_message *m, size_t left_free)
 {
-        if (m->of_user->used > 0 && m->of_user->used >= USER_RATIO * left_free)
-                return false;
+        return m->of_user->used == 0 || m->of_user->used < USER_RATIO * left_free;
+}
+
+/* A user that has few requests to an engine is not held up by other users' requests to it. */
+static bool engine_has_room(const struct proxy_message *m, size_t left_free)
+{
         return m->of_both->used <= left_free / ENGINE_RATIO ||
                (left_free > 1 && m->of_engine->used < ENGINE_RATIO * left_free);
 }
@@ -92,13 +96,15 @@ static bool has_room(const struct proxy_message *m, size_t left_free)
 /* Returns the oldest message that may be sent, of the user with the fewest in flight. */
 static struct proxy_message *pick(const struct proxy_queue *q)
 {
-        unsigned places = q->ctx->config->limits.requests;
+        unsigned places = q->ctx->config->limits.requests, left_free;
         struct proxy_message *m, *best = NULL;
 
         if (q->places_used >= places)
                 return NULL;
+        left_free = places - q->places_used - 1;
         TAILQ_FOREACH (m, &q->waiting, link)
-                if ((!best || m->of_user->used < best->of_user->used) && has_room(m, places - q->places_used - 1))
+                if ((!best || m->of_user->used < best->of_user->used) && user_has_room(m, left_free) &&
+                    engine_has_room(m, left_free) && (!q->is_making_room || m->is_wanted(m->arg)))
                         best = m;
         return best;
 }
@@ -213,12 +219,31 @@ static enum standing standing_of(const struct proxy_message *m, uint64_t now_use
         return m->request.once ? STRANDED_ONCE : STRANDED_REPEATABLE;
 }
 
+/* Does a request whose caller is still there wait because of a limit that m counts towards? */
+static bool blocks_a_caller(const struct proxy_message *m)
+{
+        const struct proxy_queue *q = m->queue;
+        unsigned places = q->ctx->config->limits.requests;
+        bool is_full = q->places_used >= places;
+        unsigned left_free = is_full ? 0 : places - q->places_used - 1;
+        const struct proxy_message *w;
+
+        TAILQ_FOREACH (w, &q->waiting, link) {
+                bool is_user_full = w->of_user == m->of_user && !user_has_room(w, left_free);
+                bool is_engine_full = w->of_engine == m->of_engine && !engine_has_room(w, left_free);
+
+                if ((is_full || is_user_full || is_engine_full) && w->is_wanted(w->arg))
+                        return true;
+        }
+        return false;
+}
+
 static bool takes_place_of_others(const struct proxy_message *m, enum standing standing)
 {
         const struct proxy_queue *q = m->queue;
 
         if (m->has_place)
-                return q->waiting_len > 0 && auth_token(q->ctx->auth);
+                return auth_token(q->ctx->auth) && blocks_a_caller(m);
         return standing == STRANDED_ONCE ? q->flying_len > 2 * q->ctx->config->limits.requests
                                          : q->places_used > 0 && is_crowded(q);
 }
@@ -261,8 +286,10 @@ static bool give_way(struct proxy_queue *q, bool (*is_in_the_way)(const struct p
 
 static void make_room(struct proxy_queue *q)
 {
+        q->is_making_room = true;
         while (may_send(q) && give_way(q, takes_place_of_others))
                 continue;
+        q->is_making_room = false;
         /* The budget hands out the memory from the loop, and only then is it known whether more is needed. */
         if (may_send(q) && budget_is_short(q->budget) && give_way(q, has_large_body))
                 loop_timer_in(q->timer, USEC_PER_MSEC);

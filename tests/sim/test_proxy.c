@@ -925,6 +925,21 @@ static void client_that_has_closed_gets_its_response_unless_its_place_is_needed(
         assert_int_equal(world_asked(OWN), 1 + array_len(closed));
 }
 
+static void request_gives_way_to_no_caller_that_has_closed(void **state)
+{
+        struct response gone[8], waiting;
+
+        (void)state;
+        start("");
+        get(ALICE, OWN);
+        world_at(OWN)->back_s = 20;
+        abandon_hung_requests(gone, array_len(gone));
+        begin_get(&waiting, ALICE, OWN);
+        waiting.has_closed = true;
+        assert_int_equal(await(&waiting).status, 200);
+        assert_int_equal(world_asked(REVOKE), array_len(gone));
+}
+
 static void abandoned_request_keeps_its_place_while_vault_is_prompt(void **state)
 {
         struct response gone[8];
@@ -1396,6 +1411,7 @@ int main(void)
                 T(abandoned_request_gives_way_only_to_one_that_needs_its_place),
                 T(client_that_has_closed_gets_its_response_unless_its_place_is_needed),
                 T(abandoned_request_keeps_its_place_while_vault_is_prompt),
+                T(request_gives_way_to_no_caller_that_has_closed),
                 T(abandoned_read_keeps_its_place_while_another_waits_for_its_lease),
                 T(abandoned_write_gives_up_its_memory_and_still_invalidates),
                 T(stranded_reads_give_way_and_are_repeated_but_writes_wait),
