@@ -384,7 +384,7 @@ static int check_selected_profile(const char *path, const char *profile, char **
 
         if (in_config < 0)
                 return in_config;
-        if (r > 0 || in_config > 0 || (strcmp(profile, "default") == 0 && !has_named_file))
+        if (r > 0 || (!has_named_file && (in_config > 0 || strcmp(profile, "default") == 0)))
                 return 0;
         if (cloud_variable("AWS_PROFILE")) {
                 before = *error;

@@ -316,6 +316,14 @@ def test_selected_profile_with_another_identity_never_becomes_the_node(agent, aw
 
 
 @pytest.mark.slow
+def test_named_file_that_is_still_empty_never_becomes_the_node(agent, aws):
+    select_profile(agent, "default", None, f"[default]\n{REGION}")
+    (agent.dir / "keys").write_text("")
+    agent.env["AWS_SHARED_CREDENTIALS_FILE"] = f"{agent.dir}/keys"
+    assert "/keys" in agent.failure() and aws.paths == []
+
+
+@pytest.mark.slow
 def test_config_file_is_found_by_its_variable(agent, aws):
     agent.env.update(AWS_PROFILE="default", AWS_CONFIG_FILE=f"{agent.dir}/elsewhere")
     assert "/elsewhere: No such file" in agent.failure() and aws.paths == []
