@@ -23,17 +23,22 @@ static bool is_mismatch(const struct keeper *leaf, const struct keeper *chain)
 }
 
 /* A consumer may withdraw its reject, so that does not count. */
+static bool is_firm(enum life_why wish)
+{
+        return wish != LIFE_WHY_NONE && wish != LIFE_WHY_REJECTED;
+}
+
 static bool is_being_replaced(const struct keeper *k)
 {
-        return (k->life.wish != LIFE_WHY_NONE && k->life.wish != LIFE_WHY_REJECTED) ||
-               (k->life.in_flight_wish != LIFE_WHY_NONE && k->life.in_flight_wish != LIFE_WHY_REJECTED);
+        return is_firm(k->life.wish) || is_firm(k->life.in_flight_wish);
 }
 
 /* Only a change of the chain asks for a certificate, so a role that pins another issuer causes no loop. */
 static void follow_chain(const struct keeper *chain)
 {
         for (struct keeper *k = chain->all->first; k; k = k->next) {
-                if (!k->in_template || !is_mismatch(k, chain) || is_being_replaced(k))
+                if (!k->in_template || !is_mismatch(k, chain) ||
+                    is_firm(k->life.wish)) /* One in flight may be too early. */
                         continue;
                 log_info("%s: replacing the certificate, because %s has changed and lacks its issuer", k->name,
                          chain->cfg->spec.path);

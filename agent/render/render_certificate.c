@@ -83,10 +83,14 @@ static bool is_chain(const struct store_secret *s)
         return strstr(store_config(s)->spec.path, STORE_CHAIN_PATH) != NULL;
 }
 
-static bool has_old_file(const struct render *r)
+/* A file that already has the current chain gains nothing by waiting, and its other secrets must stay up to date. */
+static bool has_old_file(const struct render *r, const struct store_secret *chain)
 {
         struct stat st;
 
+        for (const struct dependency *d = r->target.dependencies; d; d = d->next)
+                if (d->secret == chain && !d->is_stale)
+                        return false;
         return r->cfg->is_variable ? r->variable != NULL : fs_stat(r->cfg->destination, FS_FOLLOW, &st) == 0;
 }
 
@@ -100,7 +104,8 @@ static bool awaits_match(const struct render *r, struct store_secret *s)
                 return false;
         for (const struct dependency *d = r->target.dependencies; d; d = d->next)
                 if (d->secret && is_chain(d->secret) != is_chain(s) &&
-                    control->await_match(is_chain(s) ? d->secret : s, is_chain(s) ? s : d->secret, has_old_file(r)))
+                    control->await_match(is_chain(s) ? d->secret : s, is_chain(s) ? s : d->secret,
+                                         has_old_file(r, is_chain(s) ? s : d->secret)))
                         return true;
         return false;
 }

@@ -214,6 +214,23 @@ static void rule_12_pinned_role_gets_one_certificate_for_each_change_of_the_chai
         (void)state;
 }
 
+static void rule_12_failing_rotation_of_a_pinned_role_does_not_freeze_its_template(void **state)
+{
+        cleanup_free char *text = NULL;
+
+        pki.role_issuer = 1;
+        configure(TEMPLATE("out", SERIAL CHAIN "kv=" KV, ""));
+        replace_the_default_issuer();
+        world_run_for(REFRESH_S);
+        world_at(PKI_ISSUE)->status = 403;
+        assert_int_equal(world_rotate(NULL), 202);
+        world.content = 7;
+        world_run_for(REFRESH_S);
+        text = world_read("out");
+        assert_non_null(strstr(text, "kv=7"));
+        (void)state;
+}
+
 static void rule_12_certificate_of_a_new_issuer_waits_for_its_chain(void **state)
 {
         configure(FULL_FILE);
@@ -273,6 +290,7 @@ int main(void)
                 world_test(rule_12_changed_chain_is_written_together_with_a_new_certificate),
                 world_test(rule_12_old_file_stays_while_no_certificate_can_be_issued),
                 world_test(rule_12_pinned_role_gets_one_certificate_for_each_change_of_the_chain),
+                world_test(rule_12_failing_rotation_of_a_pinned_role_does_not_freeze_its_template),
                 world_test(rule_12_certificate_of_a_new_issuer_waits_for_its_chain),
                 world_test(rule_12_regular_replacement_reads_the_chain_at_once),
                 world_test(rule_12_restart_after_a_rotation_writes_no_mismatch),
