@@ -991,7 +991,7 @@ static char *warnings_of(const struct keeper *k, const struct vault_reply *reply
 static void begin_life(struct keeper *k, const struct source_content *c)
 {
         struct instant now = keeper_now();
-        const struct token *maker;
+        const struct token *token = auth_token(k->all->ctx.auth), *maker;
 
         if (c->kind == KIND_STATIC) {
                 life_on_read(&k->life, now, c->change_usec);
@@ -1000,8 +1000,11 @@ static void begin_life(struct keeper *k, const struct source_content *c)
         }
         life_on_content(&k->life, now, &c->grant);
         maker = k->life.current.claim.token;
-        if (maker && maker != auth_token(k->all->ctx.auth)) /* another came meanwhile, and did not see this lease */
-                life_wish(&k->life, LIFE_WHY_TOKEN, now.boot_usec);
+        if (!maker || maker == token)
+                return;
+        life_wish(&k->life, LIFE_WHY_TOKEN, now.boot_usec); /* Another token came during the request. */
+        if (token && token->is_requested)
+                life_on_request(&k->life, now);
 }
 
 static const char *fate_of_previous(const struct keeper *k)
@@ -1477,6 +1480,8 @@ void keeper_step(struct keeper *k)
         publish(k);
         follow_trust(k);
         life_match(&k->life, keeper_is_outdated(k));
+        if (keeper_is_outdated(k) && config_is_whole(k->all->config))
+                life_on_request(&k->life, keeper_now());
         for (unsigned i = 0; i < STEPS_MAX && has_more; i++) {
                 finish_if_done(k);
                 has_more = k->state != KEEPER_FINISHED && do_next(k);
@@ -1613,7 +1618,7 @@ static int load(struct keeper *k)
         if (saved.has_current)
                 load_current(k, &saved);
         else if (k->cfg) /* It was leaving, but is still wanted. */
-                life_withdraw_request(&k->life);
+                life_on_returned(&k->life);
         life_wish(&k->life, saved.wish, 0);
         k->saved_wish = life_open_wish(&k->life);
         save_rights(k, saved.rights);

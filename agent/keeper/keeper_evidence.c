@@ -33,16 +33,26 @@ bool keeper_take_unconfirmed(struct keeper *k)
         return true;
 }
 
-/* A closed template is never rendered, so it is unknown which secrets its file has. */
-bool keeper_note_closed_outputs(struct keeper *k)
+/* It is unknown which secrets a closed template's file has, or which clients a closed listener or rule has cut off. */
+static bool may_have_closed_reader(const struct keeper *k, const struct lease *lease)
 {
         const struct config *c = k->all->config;
+        cleanup_json json_t *clients = k->secret ? store_holders(k->secret, lease->number) : NULL;
+
+        if (json_array_size(clients) > 0)
+                return true;
+        return (c->has_closed_template || c->has_misspelt_block) &&
+               (!k->secret || store_read_by_output(k->secret, lease->number));
+}
+
+bool keeper_note_closed_outputs(struct keeper *k)
+{
         const struct lease *lease;
 
-        if (!(c->has_closed_template || c->has_misspelt_block) || !lease_at(k, 0) || k->origin == ORIGIN_PROXY)
+        if (config_is_whole(k->all->config) || !lease_at(k, 0) || k->origin == ORIGIN_PROXY)
                 return false;
         for (size_t i = 0; (lease = lease_at(k, i)); i++)
-                if (!k->secret || store_read_by_output(k->secret, lease->number))
+                if (may_have_closed_reader(k, lease))
                         life_on_closed(&k->life, lease->number);
         return true;
 }
@@ -55,7 +65,7 @@ void keeper_note_removal(struct keeper *k, struct instant now)
         if (k->origin == ORIGIN_PROXY)
                 return;
         if (config_is_whole(k->all->config))
-                life_on_request(&k->life, now);
+                life_on_removed(&k->life, now);
         for (size_t i = 0; !config_is_whole(k->all->config) && (lease = lease_at(k, i)); i++)
                 life_on_closed(&k->life, lease->number);
 }

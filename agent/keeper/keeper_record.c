@@ -44,6 +44,7 @@ static json_t *pack_lease(const struct lease *l)
         set_flag(j, "rejected", l->rejected);
         set_flag(j, "revoke_refused", l->revoke_refused);
         set_flag(j, "revocation_requested", l->evidence.is_requested);
+        set_flag(j, "removed", l->evidence.is_removed);
         set_flag(j, "unconfirmed_reader", l->evidence.has_unconfirmed_reader);
         set_flag(j, "closed_reader", l->evidence.has_closed_reader);
         set_time(j, "issued_wall_usec", l->issued_wall_usec);
@@ -82,6 +83,7 @@ static int read_lease(const json_t *j, const struct auth *auth, struct lease *re
         l.rejected = json_flag(j, "rejected");
         l.revoke_refused = json_flag(j, "revoke_refused");
         l.evidence = (struct lease_evidence){.is_requested = json_flag(j, "revocation_requested"),
+                                             .is_removed = json_flag(j, "removed"),
                                              .has_unconfirmed_reader = json_flag(j, "unconfirmed_reader"),
                                              .has_closed_reader = json_flag(j, "closed_reader")};
         l.backoff = (struct backoff){.base_usec = usec_min(10 * USEC_PER_SEC, l.first_usec / 50),

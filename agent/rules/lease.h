@@ -11,9 +11,10 @@
 #include "agent/vault/vault_api.h"
 #include "common/backoff.h"
 
-/* What revocation_decide() needs to know about a lease. Each fact stays true once it is set, and is saved. */
+/* What revocation_decide() needs to know about a lease. These facts are saved. */
 struct lease_evidence {
-        bool is_requested : 1;           /* An operator asked for its replacement or removal. */
+        bool is_requested : 1;           /* An operator asked for its replacement. */
+        bool is_removed : 1;             /* A valid configuration no longer names its secret. This is undone if the secret returns. */
         bool has_unconfirmed_reader : 1; /* It left a file, and no action told the file's reader. */
         bool has_closed_reader : 1;      /* The agent closed or ignored the part of the configuration that may have delivered it. */
 };

@@ -86,9 +86,19 @@ bool life_keeps(const struct life *l, const struct lease *lease)
         return false;
 }
 
+bool life_holds_replaced(const struct life *l)
+{
+        for (size_t i = 0; i < l->replaced_len; i++)
+                if (l->replaced[i].held)
+                        return true;
+        return false;
+}
+
 enum revocation_verdict life_revocation(const struct life *l, const struct lease *lease)
 {
-        return revocation_decide(lease, !l->config.keeps_overlap);
+        return revocation_decide(lease, (struct revocation_context){.has_grace_limit = !l->config.keeps_overlap,
+                                                                    .is_secret_held = lease->evidence.is_removed &&
+                                                                                      life_holds_replaced(l)});
 }
 
 bool life_lets_expire(const struct life *l, const struct lease *lease)

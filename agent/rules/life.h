@@ -120,6 +120,7 @@ uint64_t life_wish_wait_usec(const struct life *l, struct instant now);   /* how
 uint64_t life_urgent_usec(const struct life *l, struct instant now);      /* From when it needs Vault urgently (outage.h). */
 const struct lease *life_find(const struct life *l, uint64_t number);     /* borrowed; NULL */
 
+bool life_holds_replaced(const struct life *l);
 enum revocation_verdict life_revocation(const struct life *l, const struct lease *lease);
 bool life_keeps(const struct life *l, const struct lease *lease);       /* A replaced lease is in use, so it is renewed. */
 bool life_lets_expire(const struct life *l, const struct lease *lease); /* A replaced lease is neither renewed nor revoked. */
@@ -182,7 +183,8 @@ void life_on_abandoned(struct life *l);                   /* Its lease is left t
 void life_on_broken(struct life *l); /* The current version has lost its user or issuer. It is stale until it is replaced. */
 /* An operator asks for the present leases to go. That applies to the older ones, too, once the current one is replaced. */
 void life_on_request(struct life *l, struct instant now);
-void life_withdraw_request(struct life *l); /* The secret was not removed after all. */
+void life_on_removed(struct life *l, struct instant now); /* See struct lease_evidence. */
+void life_on_returned(struct life *l);                    /* The secret was not removed after all. */
 void life_on_unconfirmed(struct life *l, uint64_t number); /* See struct lease_evidence. */
 void life_on_closed(struct life *l, uint64_t number);      /* Likewise. */
 void life_on_acked(struct life *l, uint64_t number);

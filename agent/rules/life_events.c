@@ -118,25 +118,19 @@ static void release_kept(struct life *l, struct instant now)
                         lease_replaced(&l->replaced[i], now, l->config.grace_usec);
 }
 
-/* A consumer that keeps an older version cannot acknowledge the current one, even if it uses that too. */
-static bool holds_replaced(const struct life *l)
+/* A lease that was being left to expire gets a grace period before new evidence revokes it. */
+static void restart_grace(struct life *l, struct instant now)
 {
         for (size_t i = 0; i < l->replaced_len; i++)
-                if (l->replaced[i].held)
-                        return true;
-        return false;
+                if (life_revocation(l, &l->replaced[i]) != REVOCATION_JUSTIFIED && !l->replaced[i].revoke_refused)
+                        lease_replaced(&l->replaced[i], now, l->config.grace_usec);
 }
 
-/* A lease that was being left to expire gets a grace period first. */
 static void request_replaced(struct life *l, struct instant now)
 {
-        for (size_t i = 0; i < l->replaced_len; i++) {
-                struct lease *r = &l->replaced[i];
-
-                if (life_revocation(l, r) != REVOCATION_JUSTIFIED && !r->revoke_refused)
-                        lease_replaced(r, now, l->config.grace_usec);
-                r->evidence.is_requested = true;
-        }
+        restart_grace(l, now);
+        for (size_t i = 0; i < l->replaced_len; i++)
+                l->replaced[i].evidence.is_requested = true;
 }
 
 /* The current version becomes a replaced one. */
@@ -155,9 +149,10 @@ static void retire_current(struct life *l, struct instant now)
                 return;
         }
         lease_replaced(&old, now, l->config.grace_usec);
+        /* A consumer that keeps an older version cannot acknowledge the current one, even if it uses that too. */
         if (unwanted && !old.unnamed)
-                old.revoke_usec =
-                        usec_min(old.revoke_usec, usec_add(now.boot_usec, holds_replaced(l) ? KEEP_CHANCE_USEC : 0));
+                old.revoke_usec = usec_min(old.revoke_usec,
+                                           usec_add(now.boot_usec, life_holds_replaced(l) ? KEEP_CHANCE_USEC : 0));
         add_replaced(l, &old, now.boot_usec >= l->holds_known_usec);
 }
 
@@ -528,12 +523,18 @@ void life_on_request(struct life *l, struct instant now)
                 request_replaced(l, now);
 }
 
-/* Closing an output requests nothing, so the request for such a lease was an operator's own, and stays. */
-void life_withdraw_request(struct life *l)
+void life_on_removed(struct life *l, struct instant now)
+{
+        restart_grace(l, now);
+        l->current.evidence.is_removed = l->has_current;
+        for (size_t i = 0; i < l->replaced_len; i++)
+                l->replaced[i].evidence.is_removed = true;
+}
+
+void life_on_returned(struct life *l)
 {
         for (size_t i = 0; i < l->replaced_len; i++)
-                if (!l->replaced[i].evidence.has_closed_reader)
-                        l->replaced[i].evidence.is_requested = false;
+                l->replaced[i].evidence.is_removed = false;
 }
 
 void life_on_unconfirmed(struct life *l, uint64_t number)

@@ -9,13 +9,15 @@ static bool is_library_account(const struct lease *lease)
         return strstr(lease->id, "/library/") && strstr(lease->id, "/check-out/");
 }
 
-enum revocation_verdict revocation_decide(const struct lease *lease, bool has_grace_limit)
+enum revocation_verdict revocation_decide(const struct lease *lease, struct revocation_context context)
 {
         if (lease->evidence.is_requested || (lease->rejected && !lease->acked))
                 return REVOCATION_JUSTIFIED;
+        if (lease->evidence.is_removed && !context.is_secret_held)
+                return REVOCATION_JUSTIFIED;
         if (lease->evidence.has_closed_reader)
                 return REVOCATION_CLOSED;
-        if (!lease->evidence.has_unconfirmed_reader || has_grace_limit || is_library_account(lease))
+        if (!lease->evidence.has_unconfirmed_reader || context.has_grace_limit || is_library_account(lease))
                 return REVOCATION_JUSTIFIED;
         return REVOCATION_UNCONFIRMED;
 }

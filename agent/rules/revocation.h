@@ -14,7 +14,11 @@ enum revocation_verdict {
         REVOCATION_CLOSED,      /* It expires, because the agent itself has cut off a program that may use it. */
 };
 
-/* has_grace_limit: the user has chosen the grace period as the time within which every reader must switch. */
-enum revocation_verdict revocation_decide(const struct lease *lease, bool has_grace_limit);
+struct revocation_context {
+        bool has_grace_limit; /* The user has chosen the grace period as the time within which every reader must switch. */
+        bool is_secret_held;  /* An output still holds one of the secret's replaced leases, so it may not have been removed. */
+};
+
+enum revocation_verdict revocation_decide(const struct lease *lease, struct revocation_context context);
 
 #endif

@@ -181,6 +181,23 @@ static void relogin_revokes_the_leases_and_their_token(void **state)
         (void)state;
 }
 
+static void relogin_revokes_a_lease_that_was_being_issued(void **state)
+{
+        struct store_relogin request = {on_relogin};
+        const struct store_control *control;
+        void *arg;
+
+        configure(POLLED);
+        world_at(DB)->back_s = 3;
+        assert_int_equal(world_rotate(DB), 202);
+        world_run_for(1);
+        control = world_control(&arg);
+        control->relogin(&request, arg);
+        assert_only_the_last_lease_remains();
+        assert_true(world.token[0].revoked);
+        (void)state;
+}
+
 static void token_at_its_maximum_ttl_is_not_revoked_under_a_lease(void **state)
 {
         world.token_s = world.token_max_s = 1000;
@@ -231,12 +248,28 @@ static void path_that_follows_another_secret_is_no_request_of_an_operator(void *
         (void)state;
 }
 
+static void template_that_fails_at_a_restart_was_not_removed(void **state)
+{
+        world_file("part", "x");
+        configure(HALF_TTL TEMPLATE(
+                "out", "{{ with file `@/part` }}{{ (secret (print `" DB "` .)).Data.username }}{{ end }}", ""));
+        run_past_lease(2);
+        delete_file("part");
+        restart();
+        world_run_for(100);
+        world_file("part", "x");
+        world_run_for(100);
+        assert_file("out", "u3");
+        assert_int_equal(world_live(), 3);
+        (void)state;
+}
+
 static void library_account_is_checked_in(void **state)
 {
         struct lease lease = {.id = lease_id_new("ldap/library/team/check-out/1"),
                               .evidence.has_unconfirmed_reader = true};
 
-        assert_int_equal(revocation_decide(&lease, false), REVOCATION_JUSTIFIED);
+        assert_int_equal(revocation_decide(&lease, (struct revocation_context){0}), REVOCATION_JUSTIFIED);
         lease_end(&lease);
         (void)state;
 }
@@ -275,6 +308,25 @@ static void closed_template_keeps_a_lease_that_it_shares(void **state)
         run_past_lease(2);
         assert_file("out", "u1");
         assert_true(first_lease_lives());
+        (void)state;
+}
+
+static void closed_rule_keeps_the_lease_of_its_consumer(void **state)
+{
+        configure(IDLE SECRET("allow { user = \"1\" }\n"));
+        world_acknowledge("db");
+        restart_with(IDLE SECRET("allow { user = \"1\"  unit = \"\" }\n"));
+        run_past_lease(2);
+        assert_true(first_lease_lives());
+        (void)state;
+}
+
+static void changed_path_revokes_a_lease_that_a_closed_template_had(void **state)
+{
+        configure(SECRET("") POLLED);
+        restart_with(IDLE SECRET("") CLOSED);
+        configure(IDLE "secret \"db\" { path = \"" DB "2\" }\n");
+        assert_only_the_last_lease_remains();
         (void)state;
 }
 
@@ -361,6 +413,10 @@ int main(void)
                 world_test(removed_template_has_its_leases_revoked),
                 world_test(path_that_follows_another_secret_is_no_request_of_an_operator),
                 world_test(library_account_is_checked_in),
+                world_test(template_that_fails_at_a_restart_was_not_removed),
+                world_test(closed_rule_keeps_the_lease_of_its_consumer),
+                world_test(changed_path_revokes_a_lease_that_a_closed_template_had),
+                world_test(relogin_revokes_a_lease_that_was_being_issued),
                 world_test(closed_template_keeps_its_lease),
                 world_test(misspelt_template_keeps_its_lease),
                 world_test(closed_template_keeps_a_lease_that_it_shares),

@@ -411,7 +411,7 @@ static struct lease any_lease(struct token *t)
                 .held = any_flag(),
                 .unnamed = any_flag(),
                 .revoke_refused = any_flag(),
-                .evidence = {any_flag(), any_flag(), any_flag()},
+                .evidence = {any_flag(), any_flag(), any_flag(), any_flag()},
                 .revoke_usec = any_usec(),
                 .revoke_backoff = any_backoff(),
                 .replaced_usec = any_usec(),
@@ -447,6 +447,7 @@ static void any_life(struct life *l, struct bucket *b, struct token *t, bool has
                 .ttl_usec = any(0, ANSWER_MAX),
                 .in_flight_number = any(0, VERSIONS_MAX),
                 .denied_usec = any_usec(),
+                .holds_known_usec = any_usec(),
                 .last_denied_usec = any_usec(),
                 .denial_retry_usec = any_usec(),
                 .reject_look_up_usec = any_usec(),
@@ -508,7 +509,7 @@ static void disturb(struct life *l, struct token *t, struct instant now)
         uint64_t number = any_usec(), usec = any_usec();
         enum life_why why = any_int(LIFE_WHY_NONE, LIFE_WHY_CHANGED);
 
-        switch (any_int(0, 28)) {
+        switch (any_int(0, 29)) {
         case 0: life_lost(l, why); break;
         case 1: life_dropped(l, number); break;
         case 2: life_stale(l); break;
@@ -539,7 +540,8 @@ static void disturb(struct life *l, struct token *t, struct instant now)
         case 22: life_on_abandoned(l); break;
         case 23: life_on_broken(l); break;
         case 24: life_on_request(l, now); break;
-        case 25: life_withdraw_request(l); break;
+        case 25: life_on_returned(l); break;
+        case 28: life_on_removed(l, now); break;
         case 26: life_on_unconfirmed(l, number); break;
         case 27: life_on_closed(l, number); break;
         default: life_adopt_current(l, now, &saved); break;
@@ -564,7 +566,7 @@ static void ask(struct life *l, struct instant now)
                 life_revocation(l, &l->replaced[0]);
                 life_keeps(l, &l->replaced[0]);
                 life_lets_expire(l, &l->replaced[0]);
-                revocation_decide(&l->replaced[0], any_flag());
+                revocation_decide(&l->replaced[0], (struct revocation_context){any_flag(), life_holds_replaced(l)});
         }
         l->config.lease_threshold = 0;
         life_next(l, now);
