@@ -2,7 +2,8 @@
 CC      ?= cc
 PREFIX  ?= /usr/local
 SAN     ?=
-WERROR  ?= -Werror
+# CI sets -Werror. Elsewhere, a warning from a newer compiler or library must not stop the build.
+WERROR  ?=
 PYTHON  ?= /usr/bin/python3
 VERSION := 0.6.0
 MAKEFLAGS += --no-builtin-rules
@@ -188,6 +189,7 @@ Tests that .ci/nightly runs
   test-nomad        run the Nomad job on a real Nomad client (needs root and micromamba)
   test-debian13     run the lint and the unit and integration tests on Debian 13, in a container
   test-oldest       build and test with the oldest supported compiler and libraries (needs micromamba)
+  test-newest       build and test with conda-forge's newest libraries (needs micromamba)
   static-quick      run the integration tests of make test on the static build
   test-vm           test the package in a virtual machine
   compat            compare templates and configurations with bao agent, or with vault agent (VAULT=vault)

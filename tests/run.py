@@ -115,6 +115,7 @@ SANITIZED = ('BIN_DIR="$PWD/build/san" UBSAN_OPTIONS=print_stacktrace=1 '
 # The thread sanitizer of gcc 12 does not know pthread_clockjoin_np(), and would report the joined threads as leaked.
 THREAD_SANITIZED = ('BIN_DIR="$PWD/build/thread" '
                     'TSAN_OPTIONS="halt_on_error=1 exitcode=66 second_deadlock_stack=1 report_thread_leaks=0"')
+NEWEST = 'BIN_DIR="$PWD/build/newest/out" LIBCURL_BUNDLE="$PWD/build/newest/deps/ssl/cacert.pem"'
 LINT_FLAGS = "$(make --no-print-directory lint-flags)"
 SLOW = "--timeout=900"
 
@@ -185,6 +186,8 @@ NIGHTLY = [
     alone("test-cluster", 30, "build deps", cluster("", "")),
     alone("test-cluster-real", 30, "build deps deps-vault deps-mysql", cluster(f"{VAULT} {MYSQL}", "vault or mysql")),
     alone("test-oldest", 30, "build deps", "tests/deploy/oldest/run.sh", f"BIN_DIR=\"$PWD/build/oldest/out\" {integration('smoke')}"),
+    alone("test-newest", 30, "build deps", "tests/deploy/newest/run.sh", f"{NEWEST} {integration('smoke')}",
+          f"{NEWEST} {pytest('tests/integration/compat/test_server_certificates.py', '--ours')}"),
     alone("test-deploy-more", 60, "build deps deps-vault", deploy("nightly and not sid")),
     alone("test-deploy-sid", 60, "build deps", deploy("sid")),
     alone("static-quick", 30, "build static-build deps",
@@ -237,6 +240,8 @@ def main(arguments: list[str]) -> int:
     if not is_tier:
         # Somebody is watching, and a setting such as FUZZ_SECONDS may ask for a long run.
         suites[-1] = dataclasses.replace(suites[-1], minutes=math.inf)
+    if arguments[0] in ("ci", "nightly"):
+        os.environ.setdefault("WERROR", "-Werror")
     os.chdir(TOP)
     runner = Runner(Path("build/test-logs", arguments[0] if is_tier else "single"), SLOTS, allowed_skips())
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
