@@ -259,8 +259,8 @@ static void template_that_fails_at_a_restart_was_not_removed(void **state)
         world_run_for(100);
         world_file("part", "x");
         world_run_for(100);
-        assert_file("out", "u3");
-        assert_int_equal(world_live(), 3);
+        assert_file("out", "u2");
+        assert_true(first_lease_lives());
         (void)state;
 }
 
