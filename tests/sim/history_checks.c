@@ -473,10 +473,12 @@ static bool may_be_needed_by(const struct app *a, unsigned lease)
         const struct lease_facts *l = &f.lease[lease];
         struct census current = census_of(l->role, f.role[l->role].current);
 
-        if (a->kind != CONSUMER)
-                return a->receipt[lease].is_in_doubt;
         if (a->receipt[lease].was_acknowledged && current.ever_denied > 0 && current.acknowledging == 0)
                 return true;
+        if (!a->exists)
+                return false;
+        if (a->kind != CONSUMER)
+                return a->receipt[lease].is_in_doubt;
         /* A consumer's holds are not saved, so keep_limit begins again at a restart. */
         return (a->used == lease || a->job == lease) && world.now_s < later(l->replaced_s, f.started_s) + KEEP_LIMIT_S;
 }
@@ -506,9 +508,11 @@ static void check_token_cleanup(unsigned token)
 {
         struct token_facts *t = &f.token[token];
 
-        /* During a failure, a lease that has expired meanwhile may still be the current one. */
-        if (token == f.current_token || t->end_s == 0 || world.now_s < f.may_expire_s)
+        if (token == f.current_token || t->end_s == 0)
                 t->needed_s = world.now_s;
+        app_foreach (a) /* The agent may not know yet that this lease has ended. */
+                if (a->offered > 0 && !a->is_closed && at_vault(a->offered)->token == token)
+                        t->needed_s = world.now_s;
         if (world.token[token - 1].end_s > t->end_s && world.now_s > t->needed_s + RELEASE_S + TICK_S)
                 violate(CLEANUP, "token %u is renewed %.0f s after it was last needed", token,
                         world.now_s - t->needed_s);
@@ -526,7 +530,7 @@ static void check_lease(unsigned lease)
                 l->needed_s = later(l->needed_s, last_held_s(lease));
                 app_foreach (a) /* The agent cannot know which secrets the file of a closed template has. */
                         l->was_near_closed |= a->is_closed;
-                app_foreach (a)
+                for (const struct app *a = apps; a < apps + APPS; a++)
                         if (a->receipt[lease].is_received && !is_current(lease) && may_be_needed_by(a, lease))
                                 l->needed_s = l->revocable_s = world.now_s;
                 t->needed_s = later(t->needed_s, l->needed_s);
