@@ -599,7 +599,7 @@ void checks_on_rotate(unsigned role)
 {
         checks_follow_vault();
         f.role[role].asked_s = world.now_s;
-        f.lease[f.role[role].current].must_go = true;
+        f.lease[f.role[role].current].must_go |= census_of(role, 0).open > 0; /* Otherwise the secret is unknown. */
         lease_foreach (l, role)
                 l->is_asked_for = l->is_rotated = true;
 }
