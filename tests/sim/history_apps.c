@@ -102,7 +102,11 @@ bool app_lacks_file(const struct app *a)
 
 static void on_written(struct app *a)
 {
+        bool was_closed = a->receipt[a->offered].was_closed;
+
         receive(a, read_file(a));
+        a->receipt[a->offered].is_in_doubt |=
+                was_closed && app_has_action(a); /* To the agent, this is the first file. */
         a->is_moved = a->will_touch_file = false;
         if (a->used == 0)
                 a->used = a->offered;

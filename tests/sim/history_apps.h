@@ -36,7 +36,7 @@ struct receipt {
         bool was_denied, was_acknowledged;
         bool is_acknowledged; /* and has not been denied since */
         bool has_moved_on;    /* The consumer acknowledged a later version. */
-        bool is_in_doubt;     /* A run of the command with it was interrupted, and none has succeeded since. */
+        bool is_in_doubt;     /* The agent must assume that it is in use until the command succeeds, as after an interrupted run. */
         bool was_closed;      /* The agent has closed the output since, and so forgotten what it holds. */
         double held_s;        /* when the application last held the lease */
 };

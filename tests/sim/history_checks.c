@@ -47,8 +47,6 @@ struct token_facts {
 
 struct role_facts {
         unsigned current;
-        unsigned
-                replaced_for_other; /* Consecutive replacements of versions that one consumer denied and another used. */
         double asked_s, denied_s;
         double replacing_s; /* when a replaced lease was last held, or may have been in its grace period */
         double refused_s;   /* since when every user of the current version denies it; 0: they do not */
@@ -64,6 +62,8 @@ static struct {
         double started_s;
         double ok_s;           /* when health was last ok, or had an excuse */
         double broken_s[APPS]; /* since when the application has lacked a working user without an excuse */
+        unsigned replaced_for
+                [APPS]; /* Consecutive replacements of versions that this consumer denied and another used. */
         enum rule violated;
 } f;
 
@@ -196,17 +196,24 @@ bool checks_login_is_needed(void)
 static void check_replacement(unsigned old, unsigned new)
 {
         const struct lease_facts *l = &f.lease[old];
-        struct role_facts *role = &f.role[l->role];
         struct census c = census_of(l->role, old);
+        bool has_other_reason = !lives(old) || is_asked_for(old) || l->is_removed || l->is_abandoned ||
+                                c.receivers == 0 || is_at_max_ttl(old) || token_is_at_max_ttl(token_of(old)) ||
+                                token_of(old) != token_of(new) || world.now_s < f.may_expire_s;
 
-        if (!lives(old) || is_asked_for(old) || l->is_removed || l->is_abandoned || c.receivers == 0 ||
-            is_at_max_ttl(old) || token_is_at_max_ttl(token_of(old)) || token_of(old) != token_of(new) ||
-            world.now_s < f.may_expire_s)
-                role->replaced_for_other = 0;
-        else if (c.ever_denied == 0)
+        if (!has_other_reason && c.ever_denied == 0)
                 violate(EVIDENCE, "u%u is replaced by u%u without a reason", old, new);
-        else if (c.acknowledging > 0 && ++role->replaced_for_other > FOR_OTHER_MAX)
-                violate(RECOVERY, "one consumer keeps rotating what another uses, now u%u", old);
+        app_foreach (a) {
+                unsigned *replacements = &f.replaced_for[a - apps];
+
+                if (a->role != l->role)
+                        continue;
+                if (has_other_reason || a->receipt[old].was_acknowledged)
+                        *replacements = 0;
+                if (!has_other_reason && a->receipt[old].was_denied && !a->receipt[old].is_acknowledged &&
+                    c.acknowledging > 0 && ++*replacements > FOR_OTHER_MAX)
+                        violate(RECOVERY, "%s keeps rotating what another consumer uses, now u%u", a->name, old);
+        }
 }
 
 static void on_served(unsigned lease)
@@ -389,8 +396,6 @@ static void check_health_of_role(unsigned r, bool is_ok)
                 role->denied_s = world.now_s;
         if (c.acknowledging == 0 && world.now_s < role->denied_s + DENIAL_S)
                 checks_excuse(MAY_DEGRADE, NOTICE_S);
-        if (c.acknowledging == c.consumers)
-                role->replaced_for_other = 0;
         if (c.denying == 0 || c.denying < c.apps || c.absent_acknowledging > 0 || !is_ok)
                 role->refused_s = 0;
         else if (role->refused_s == 0)
