@@ -1,6 +1,7 @@
 """make bench: notesd beside what others would write, and leasekeeperd beside the reference agent, on this machine, in one run.
 
-bench.py [app] [agent] [templates] [fetch] [delivery] [consumers] [proxy] [python] [java] [go] [image] [baseline]   all if none is named
+bench.py [app] [agent] [templates] [fetch] [delivery] [consumers] [proxy] [python] [java] [go] [image] [baseline]
+                           runs these parts, or all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
 BENCH_ROUNDS=5 BENCH_SECONDS=3 BENCH_ONLY=go,axum    what they say
 VAULT=vault|PATH           runs Vault, with `vault agent` as the reference
