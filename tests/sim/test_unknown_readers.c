@@ -50,6 +50,19 @@ static void rotated_lease_is_revoked_although_its_template_was_closed_meanwhile(
         (void)state;
 }
 
+/* The replacement waits for the grace period of the lease before, so nothing else saves the secret. */
+static void new_identity_still_revokes_after_a_restart(void **state)
+{
+        world.other_role_id = "other";
+        configure(TEMPLATE("out", USER, ""));
+        rotate(DB);
+        world_file("role-id", "other");
+        configure(TEMPLATE("out", USER, ""));
+        restart();
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
 static void keep_for_a_minute(uint64_t version)
 {
         const struct peer peer = {.uid = 1, .pidfd = -1};
@@ -102,6 +115,7 @@ int main(void)
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(rotated_lease_is_revoked_although_its_template_was_closed_meanwhile,
                                                 setup, world_teardown),
+                cmocka_unit_test_setup_teardown(new_identity_still_revokes_after_a_restart, setup, world_teardown),
                 cmocka_unit_test_setup_teardown(rule_3_kept_lease_is_not_evicted_just_after_a_restart, setup,
                                                 world_teardown),
         };
