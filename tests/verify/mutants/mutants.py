@@ -1,6 +1,7 @@
 """Shows that the tests can fail, by applying one small patch at a time to a copy of the sources in build/mutants.
 
 RULE-NAME.patch breaks a rule of docs/LEASES.md, and a simulation test named rule_RULE_... must fail.
+histories/RULE.NAME.patch breaks one of its three principles, and the test RULE_... of sim/test_three_rules must fail.
 promises/PROGRAM.NAME.patch breaks a promise of docs/SECURITY.md, and a test of that unit test program must fail.
 integration/NAME.patch begins with "Test:" lines, and each of those integration tests must fail with the text of its "Message:" line.
 The arguments select patches; the default is all of them. Ends in "N passed, N failed".
@@ -50,6 +51,8 @@ def catchers(patch: Path) -> tuple[list[str], str]:
     """Return the test programs that may catch a patch, and the prefix that the failing test's name must have."""
     if patch.parent.name == "integration":
         return integration_tests(patch), ""
+    if patch.parent.name == "histories":
+        return ["sim/test_three_rules"], patch.name.split(".")[0] + "_"
     if patch.parent.name == "promises":
         program = "unit/" + patch.name.split(".")[0]
         return [program] if Path(f"tests/{program}.c").exists() else [], ""
