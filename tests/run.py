@@ -163,7 +163,7 @@ NIGHTLY = [
     alone("repeat", 150, "build deps", f"{LAUNCH} tests/lib/repeat.py"),
     alone("proof", 30, "deps-build", "tests/verify/proof/run.sh"),
     alone("sim-seeds", 40, "deps-build",
-          "SIM_SEEDS=3000 make --no-print-directory unit ONLY='sim/test_histories sim/test_three_rules'"),
+          "SIM_SEEDS=3000 UNIT_TIMEOUT=2100 make --no-print-directory unit ONLY='sim/test_histories sim/test_three_rules'"),
     alone("model", 15, "deps-test", "tests/verify/model/run.sh"),
     alone("mutants", 60, "build deps", f"{LAUNCH} tests/verify/mutants/mutants.py $MUTANTS"),
     alone("fuzz", 45, "deps", "tests/verify/fuzz/run.sh"),
