@@ -138,6 +138,8 @@ static void retire_current(struct life *l, struct instant now)
 {
         struct lease old = l->current;
         bool unwanted = old.rejected && !old.acked;
+        /* A consumer stops denying a version that works, even if it cannot acknowledge it. */
+        bool may_work = l->last_denied_usec > 0 && !life_is_denied(l, now);
 
         if (unwanted)
                 release_kept(l, now);
@@ -150,7 +152,7 @@ static void retire_current(struct life *l, struct instant now)
         }
         lease_replaced(&old, now, l->config.grace_usec);
         /* A consumer that keeps an older version cannot acknowledge the current one, even if it uses that too. */
-        if (unwanted && !old.unnamed)
+        if (unwanted && !may_work && !old.unnamed)
                 old.revoke_usec = usec_min(old.revoke_usec,
                                            usec_add(now.boot_usec, life_holds_replaced(l) ? KEEP_CHANCE_USEC : 0));
         add_replaced(l, &old, now.boot_usec >= l->holds_known_usec);

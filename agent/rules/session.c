@@ -154,6 +154,8 @@ bool session_is_stranded(const struct session *s, struct instant now)
                 return now.boot_usec >= token_last_tenth_usec(t);
         if (s->failure == FAILURE_REQUIRED && s->failure_usec >= t->last_start_usec)
                 return true;
+        if (s->failure == FAILURE_NONE && s->refusals > 0) /* The refusal preceded a restart. */
+                return must_wait;
         return must_wait && now.boot_usec >= token_login_usec(t);
 }
 

@@ -235,11 +235,28 @@ static void rule_3_last_acknowledged_is_kept_while_the_new_one_is_rejected(void 
         (void)state;
 }
 
+static void rule_3_version_that_is_no_longer_denied_has_its_grace_period(void **state)
+{
+        struct sim *s = with_rejected_version();
+
+        sim_run_for(s, 300);
+        sim_wish(s, LIFE_WHY_ROTATE);
+        sim_run_for(s, 29);
+        assert_int_equal(s->life.current.number, 102);
+        assert_non_null(life_find(&s->life, 101));
+        sim_run_for(s, 2);
+        assert_null(life_find(&s->life, 101));
+        sim_free(s);
+        (void)state;
+}
+
 static void rule_3_kept_version_does_not_hold_a_rotation_back(void **state)
 {
         struct sim *s = with_rejected_version();
 
         sim_run_for(s, 300);
+        life_on_reject(&s->life, sim_instant(s), true);
+        sim_run_for(s, 1);
         sim_wish(s, LIFE_WHY_ROTATE);
         assert_int_equal(life_wish_wait_usec(&s->life, sim_instant(s)), 0);
         sim_run_for(s, 1);
@@ -856,6 +873,7 @@ int main(void)
                 cmocka_unit_test(rule_3_without_acknowledgement_g_runs_in_full),
                 cmocka_unit_test(rule_3_one_replacement_at_a_time),
                 cmocka_unit_test(rule_3_last_acknowledged_is_kept_while_the_new_one_is_rejected),
+                cmocka_unit_test(rule_3_version_that_is_no_longer_denied_has_its_grace_period),
                 cmocka_unit_test(rule_3_kept_version_does_not_hold_a_rotation_back),
                 cmocka_unit_test(rule_3_rejected_version_with_unnamed_readers_has_its_g),
                 cmocka_unit_test(rule_3_kept_version_outlives_the_rejected_one),
