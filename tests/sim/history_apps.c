@@ -113,12 +113,12 @@ static void on_written(struct app *a)
 }
 
 /* The agent replaces a file by renaming. Intercepting that call shows every write. */
-int renameat(int old_fd, const char *old_name, int new_fd, const char *new_name)
+int renameat(int oldfd, const char *old, int newfd, const char *new)
 {
-        int r = (int)syscall(SYS_renameat2, old_fd, old_name, new_fd, new_name, 0);
+        int r = (int)syscall(SYS_renameat2, oldfd, old, newfd, new, 0);
 
         app_foreach (a)
-                if (r == 0 && strcmp(new_name, a->name) == 0)
+                if (r == 0 && strcmp(new, a->name) == 0)
                         on_written(a);
         return r;
 }

@@ -7,7 +7,8 @@
 #include "tests/sim/world_outputs.h"
 #include "tests/sim/world_runner.h"
 
-#define RESTARTED(keys) TEMPLATE("idle", KV, "") TEMPLATE("out", USER, COMMAND("a") keys)
+#define RESTARTED TEMPLATE("idle", KV, "") TEMPLATE("out", USER, COMMAND("a"))
+#define CLOSED    TEMPLATE("idle", KV, "") TEMPLATE("out", USER, COMMAND("a") "perm = \"0600\"\n")
 
 static int setup(void **state)
 {
@@ -19,15 +20,15 @@ static int setup(void **state)
 /* Another template keeps the secret's version, so that only the pending run can be the reason for the command. */
 static void pending_command_of_a_closed_template_runs_after_the_correction(void **state)
 {
-        configure(RESTARTED("") TEMPLATE("other", USER, ""));
+        configure(RESTARTED TEMPLATE("other", USER, ""));
         programs['a'].exit_code = 1;
         rotate(DB);
         world_kill();
         programs['a'] = (struct program){0};
-        configure(RESTARTED("perm = \"0600\"\n") TEMPLATE("other", USER, ""));
+        configure(CLOSED TEMPLATE("other", USER, ""));
         restart();
         assert_int_equal(programs['a'].runs, 0);
-        configure(RESTARTED("") TEMPLATE("other", USER, ""));
+        configure(RESTARTED TEMPLATE("other", USER, ""));
         world_run_for(100);
         assert_file("out", "u2");
         assert_int_equal(programs['a'].runs, 1);
@@ -38,12 +39,12 @@ static void pending_command_of_a_closed_template_runs_after_the_correction(void 
 
 static void rotated_lease_is_revoked_although_its_template_was_closed_meanwhile(void **state)
 {
-        configure(RESTARTED(""));
+        configure(RESTARTED);
         rotate(DB);
         world_kill();
-        configure(RESTARTED("perm = \"0600\"\n"));
+        configure(CLOSED);
         world_kill();
-        configure(RESTARTED(""));
+        configure(RESTARTED);
         world_run_for(100);
         assert_false(first_lease_lives());
         assert_true(world_lease_lives(&world.lease[1]));
