@@ -39,10 +39,10 @@ struct lease_facts {
 struct token_facts {
         double end_s;
         double needed_s;    /* when it was last the current token, or had a lease that was held */
+        double stranded_s;  /* when a login was first refused although it cannot be extended; 0: never */
         bool is_asked_for;  /* An operator asked for its replacement. */
         bool is_superseded; /* The identity has changed. */
         bool is_refused;    /* Vault refused one of its renewals. */
-        bool is_last;       /* It cannot be extended, and the login to replace it was refused. */
 };
 
 struct role_facts {
@@ -412,10 +412,12 @@ static void check_health_of_login(bool is_ok)
         struct token_facts *t = &f.token[f.current_token];
         bool is_refused = strcmp(world.secret_id, "right") != 0;
 
-        if (world.refused_logins > f.refused_logins && f.current_token > 0)
-                t->is_last |= token_is_at_max_ttl(&world.token[f.current_token - 1]);
+        if (world.refused_logins > f.refused_logins && f.current_token > 0 && t->stranded_s == 0 &&
+            token_is_at_max_ttl(&world.token[f.current_token - 1]))
+                t->stranded_s = world.now_s;
         f.refused_logins = world.refused_logins;
-        if (is_ok && is_refused && t->is_last)
+        if (is_ok && is_refused && t->stranded_s > 0 &&
+            world.now_s > t->stranded_s + 1) /* The response is on its way until then. */
                 violate(TRUTH, "health is ok, but the login was refused and token %u ends", f.current_token);
 }
 
