@@ -227,6 +227,9 @@ void token_vault_back(struct token *t, struct instant now, uint64_t outage_usec)
                 t->replace_usec = outage_resume_usec(now, token_last_tenth_usec(t), outage_usec);
         if (t->end_usec == USEC_NEVER || ((!t->failing || t->refusals > 0) && t->renew_usec > now.boot_usec))
                 return;
+        if (t->failing &&
+            t->refusals == 0) /* Health reports the failure until this renewal, so it is not spread as far. */
+                outage_usec = usec_min(outage_usec, OUTAGE_PROBE_SLOW_USEC / 2);
         t->renew_usec = outage_resume_usec(now, token_last_tenth_usec(t), outage_usec);
         backoff_reset(&t->backoff);
 }
