@@ -358,7 +358,7 @@ static void a_restarted_server_is_found_again(void **state)
         desk_end(&d);
 }
 
-/* No privilege is no denial either: another login would not have it. The old pair stays. */
+/* A missing privilege counts as a denial, because the next user of a repaired role would have it. The old pair stays. */
 static void a_login_that_cannot_do_the_work_is_not_used(void **state)
 {
         struct desk d;
@@ -370,7 +370,7 @@ static void a_login_that_cannot_do_the_work_is_not_used(void **state)
         desk_login(&d, 2, "u3", "q", false);
         desk_until(&d, has_error, &d);
         assert_int_equal(d.status.login_version, 1);
-        assert_false(d.status.login_denied);
+        assert_true(d.status.login_denied);
         assert_int_equal(desk_add(&d, "old one works", NULL).outcome, NOTE_CREATED);
         mariadb_sql(server, "GRANT INSERT ON notes TO u3");
         desk_until_version(&d, 2, 1);
