@@ -103,5 +103,7 @@ void proxy_callers_load(struct proxy_callers *all, const struct config *c, const
         if (all->len > 0)
                 return;
         infer(all, c, holder);
-        all->are_inferred = true;
+        all->are_unknown = all->len == 0;
+        for (size_t i = 0; i < c->proxies_len; i++)
+                all->are_unknown = all->are_unknown && strcmp(c->proxies[i].name, holder->block) != 0;
 }

@@ -9,7 +9,7 @@ struct proxy_holder;
 struct proxy_callers { /* all zero: none */
         struct identity **items;
         size_t len;
-        bool are_inferred; /* The saved record did not name them. */
+        bool are_unknown; /* The saved record did not name them, and its block is gone, so they cannot be inferred. */
 };
 
 void proxy_callers_done(struct proxy_callers *all);

@@ -368,7 +368,7 @@ static bool is_withdrawn(const struct proxy_lease *l)
 {
         const struct config *c = l->all->ctx->config;
 
-        return config_is_whole(c) && !c->ignores_open_proxy && !(l->callers.are_inferred && c->proxies_len > 0);
+        return config_is_whole(c) && !c->ignores_open_proxy && !(l->callers.are_unknown && c->proxies_len > 0);
 }
 
 static void sweep(void *arg)

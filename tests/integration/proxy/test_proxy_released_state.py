@@ -54,3 +54,12 @@ def test_saved_lease_ends_with_its_rule_although_another_block_grants_the_path(a
     agent.config_file.write_text(agent.config_file.read_text().replace('group = "0"', 'group = "4242"'))
     assert agent.ask("POST", "reload").status == 200
     wait_until("the group's lease to be revoked", lambda: leases["group"] not in vault.model.leases)
+
+
+def test_saved_lease_of_a_renamed_block_is_left_to_expire(agent, vault, leases):
+    """The sample does not say which group admitted its caller, so the agent cannot tell whether the caller still has access."""
+    agent.config_file.write_text(agent.config_file.read_text().replace('proxy "', 'proxy "renamed-'))
+    agent.start()
+    wait_until("the lease to leave the proxy", lambda: agent.ask("GET", "status").json()["leaving"] == 1)
+    assert agent.stop() == 0
+    assert leases["group"] in vault.model.leases
