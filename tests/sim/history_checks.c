@@ -635,8 +635,10 @@ void checks_on_new_identity(void)
 {
         checks_follow_vault();
         ask_for_tokens(0);
-        for (unsigned token = 1; token <= world.tokens; token++)
+        for (unsigned token = 1; token <= world.tokens; token++) {
                 f.token[token].is_superseded = true;
+                f.token[token].stranded_s = 0; /* The refusal of other credentials says nothing about these. */
+        }
 }
 
 void checks_on_block_removed(unsigned role)
