@@ -176,10 +176,11 @@ static bool has_to_queue(const struct sim *s, const struct sim_lease *l)
         return false;
 }
 
-/* What its own token ends within g need not be waited for. */
+/* A lease whose token expires within the grace period need not be waited for. After a lost renewal, the agent must assume that. */
 static bool counts_as_live(const struct sim *s, const struct sim_lease *l)
 {
-        bool ends_with_token = s->token[l->token].end_s < s->now_s + s->o.grace_s;
+        const struct sim_token *t = &s->token[l->token];
+        bool ends_with_token = (t->late ? (double)t->token->end_usec / 1e6 : t->end_s) < s->now_s + s->o.grace_s;
 
         return sim_lease_is_alive(s, l) && !l->unknown && !l->excused && !ends_with_token && !has_to_queue(s, l);
 }
