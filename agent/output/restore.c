@@ -224,7 +224,12 @@ bool restore_before_retry(struct target *t)
                 TAILQ_FOREACH (d, &store_dependents((hooks)->dependencies->secret)->list, of_secret)                   \
                         if ((d)->target && (d)->target->has_file && (d)->is_in_file)
 
-/* A failed run may have begun the edit that its retry completes. */
+/* A failed run may have begun the edit that its retry completes. That excludes a deletion, and any change between the runs. */
+static bool continues_edit(const struct dependency *d, const struct action *a, const struct sight *s)
+{
+        return a->error && d->stamp_before_hook != 0 && !s->is_missing && s->stamp == d->stamp_after_hook;
+}
+
 void restore_before_action(struct target *t, struct action *a)
 {
         struct dependency *d;
@@ -234,12 +239,17 @@ void restore_before_action(struct target *t, struct action *a)
                 return;
         covered_foreach(d, t)
         {
-                if (!a->error || d->stamp_before_hook == 0)
-                        d->stamp_before_hook = restore_is_intact(d->target) ? examine(d->target, PLACE_ALL).stamp : 0;
+                struct sight s = examine(d->target, PLACE_ALL);
+
+                if (!continues_edit(d, a, &s))
+                        d->stamp_before_hook = restore_is_intact(d->target) ? s.stamp : 0;
         }
 }
 
-/* Nothing is restored for a whole interval, so that the check sees what the program then did to the file. */
+/*
+ * With `pauses`, nothing is restored for a whole interval, so that the check sees what the program then did to the file. A file
+ * that was already damaged when the action started can show nothing about that.
+ */
 static void after_action(struct target *t, bool is_its_edit, bool pauses)
 {
         uint64_t now = clock_boottime_usec();
@@ -262,16 +272,18 @@ void restore_after_action(struct target *t, const struct action *a, bool has_suc
         bool is_final = has_succeeded && !a->is_outdated;
         struct dependency *d;
 
-        after_action(t, is_final && a->found_file_intact, true);
+        after_action(t, is_final && a->found_file_intact, a->found_file_intact);
         if (!t->group->kind->follows_files)
                 return;
         covered_foreach(d, t)
         {
-                bool is_its_edit = is_final && d->stamp_before_hook != 0;
+                bool was_intact = d->stamp_before_hook != 0, is_its_edit = is_final && was_intact;
 
-                after_action(d->target, is_its_edit, has_succeeded); /* A failing hook may need the file back. */
+                d->stamp_after_hook = examine(d->target, PLACE_ALL).stamp;
+                after_action(d->target, is_its_edit,
+                             has_succeeded && was_intact); /* A failing hook may need the file back. */
                 if (is_its_edit && d->target->group->kind->repeats_hooks && d->target->presence == FILE_WRITTEN &&
-                    examine(d->target, PLACE_ALL).stamp != d->stamp_before_hook)
+                    d->stamp_after_hook != d->stamp_before_hook)
                         d->target->is_adjusted = true;
                 target_save(d->target);
         }

@@ -27,6 +27,7 @@ struct dependency { /* A target uses a secret. */
         TAILQ_ENTRY(dependency) of_secret;
         struct dependency *next;
         uint64_t stamp_before_hook; /* of the target's files when a hook of the secret started; 0: they were not intact */
+        uint64_t stamp_after_hook;  /* The same when that hook ended. */
         bool is_asked;    /* by the last attempt to write */
         bool is_missing;  /* that attempt found no usable version, and none has arrived since */
         bool is_in_file;  /* the last successful attempt used the secret */

@@ -325,6 +325,61 @@ static void file_is_restored_while_a_hook_of_its_secret_keeps_failing(void **sta
         (void)state;
 }
 
+static void overwrite_between_two_runs_is_not_the_hooks_edit(void **state)
+{
+        programs['a'].exit_code = 1;
+        configure(KV_SECRET(KV_FILE("") ON_CHANGE("a")));
+        world_file("out", "placeholder");
+        programs['a'].exit_code = 0;
+        world_run_for(3 * REFRESH_S);
+        assert_file("out", "0");
+        (void)state;
+}
+
+static void *consume_file_and_fail_once(const struct program *p)
+{
+        programs['a'].exit_code = p->runs == 1;
+        return p->runs == 1 ? consume_file(p) : NULL;
+}
+
+static void file_that_went_missing_during_a_failed_run_is_restored(void **state)
+{
+        programs['a'].on_begin = consume_file_and_fail_once;
+        configure(KV_SECRET(KV_FILE("") ON_CHANGE("a")));
+        world_run_for(3 * REFRESH_S);
+        assert_int_equal(programs['a'].runs, 2);
+        assert_file("out", "0");
+        (void)state;
+}
+
+static void *open_to_group_and_fail_once(const struct program *p)
+{
+        programs['a'].exit_code = p->runs == 1;
+        return open_to_group(p);
+}
+
+static void edit_of_a_failed_run_is_accepted_once_its_retry_succeeds(void **state)
+{
+        programs['a'].on_begin = open_to_group_and_fail_once;
+        configure(KV_SECRET(KV_FILE("perms = \"0400\"") ON_CHANGE("a")));
+        world_run_for(3 * REFRESH_S);
+        assert_int_equal(programs['a'].runs, 2);
+        assert_int_equal(mode_of("out"), 0440);
+        (void)state;
+}
+
+static void one_overwrite_does_not_count_for_each_later_run(void **state)
+{
+        programs['a'].exit_code = 1;
+        configure(KV_SECRET(ON_CHANGE("a")) TEMPLATE("out", KV, COMMAND("b")));
+        world_file("out", "placeholder");
+        world_run_for(40);
+        programs['a'].exit_code = 0;
+        world_run_for(3 * REFRESH_S);
+        assert_file("out", "0");
+        (void)state;
+}
+
 static void file_that_a_hook_of_its_secret_consumes_stays_away(void **state)
 {
         programs['a'].on_begin = consume_file;
@@ -581,6 +636,10 @@ int main(void)
                 world_test(restoring_does_not_repeat_a_hook_that_left_the_file_alone),
                 world_test(change_by_a_failing_hook_is_not_accepted),
                 world_test(file_is_restored_while_a_hook_of_its_secret_keeps_failing),
+                world_test(overwrite_between_two_runs_is_not_the_hooks_edit),
+                world_test(file_that_went_missing_during_a_failed_run_is_restored),
+                world_test(edit_of_a_failed_run_is_accepted_once_its_retry_succeeds),
+                world_test(one_overwrite_does_not_count_for_each_later_run),
                 world_test(file_that_a_hook_of_its_secret_consumes_stays_away),
                 world_test(without_perms_only_the_bits_for_others_are_removed),
                 world_test(removing_perms_from_the_configuration_narrows_the_mode),
