@@ -105,6 +105,7 @@ static struct {
         unsigned writes;
         const void *child_run;
         char child_env[TEMPLATES][TEXT_MAX];
+        bool is_compat;
         bool has_other_role;
         double outage_end_s;
         struct {
@@ -670,7 +671,7 @@ static void step_damage(void)
 
         if (!has_file(&h.loaded, o) || h.output[o].serial == 0)
                 return;
-        for (unsigned a = 0; a < ACTIONS && !is_block(o); a++)
+        for (unsigned a = 0; a < ACTIONS; a++)
                 if (h.output[o].action[a].run) /* The change would count as the program's own. */
                         return;
         note("%s is %s", file_names[o], overwrites ? "overwritten" : "deleted");
@@ -782,7 +783,8 @@ static void check_output(unsigned o)
                               a->applied.text);
 }
 
-static void check_settled(void)
+/* Checks the outputs, and the leases of the first paths_len paths. */
+static void check_paths(unsigned paths_len)
 {
         unsigned names = 0, nested = 0, blocks[array_len(paths)] = {0};
 
@@ -797,7 +799,7 @@ static void check_settled(void)
                 nested |= nested_of(c);
                 blocks[c->path] += c->exists && is_block(o);
         }
-        for (unsigned p = 0; p < array_len(paths); p++) {
+        for (unsigned p = 0; p < paths_len; p++) {
                 unsigned needed = p == PLAIN ? (unsigned)__builtin_popcount(nested) : blocks[p];
 
                 if (needed == 0 && names & 1U << p)
@@ -805,6 +807,11 @@ static void check_settled(void)
                 if (live_at(p) != needed)
                         fault("%u leases of %s are alive, but %u are needed", live_at(p), paths[p], needed);
         }
+}
+
+static void check_settled(void)
+{
+        check_paths(array_len(paths));
 }
 
 static unsigned count_runs(void)
@@ -828,12 +835,27 @@ static void check_idle(void)
         check_settled();
 }
 
-/* The wait is too short for any lease to expire, so the replaced ones must have been revoked. */
+static bool has_nested_secret_with_unknown_reader(void)
+{
+        for (const struct output_config *c = h.loaded.output; c < h.loaded.output + TEMPLATES; c++)
+                if (h.is_compat && nested_of(c) && c->action[0].kind == NO_ACTION && c->action[1].kind == NO_ACTION)
+                        return true;
+        return false;
+}
+
+/*
+ * The wait is too short for any lease to expire, so the replaced ones must have been revoked. But a nested secret's new lease may
+ * reach a file before its parameter rotates too. Nobody asked to revoke that lease, so without an action it is left to expire.
+ */
 static void check_rotation(void)
 {
         note("rotate all");
         world_signal(SIGUSR1);
         pass(LEASE_S / 2.0);
+        if (has_nested_secret_with_unknown_reader()) {
+                check_paths(PLAIN);
+                pass(LEASE_S);
+        }
         check_settled();
 }
 
@@ -855,10 +877,9 @@ static void check_restart(void)
 
 static void begin(void)
 {
-        bool is_compat = draw(2);
-
-        config_flags_set(&(struct config_flags){.compat = is_compat});
-        note("%s mode", is_compat ? "compatibility" : "native");
+        h.is_compat = draw(2);
+        config_flags_set(&(struct config_flags){.compat = h.is_compat});
+        note("%s mode", h.is_compat ? "compatibility" : "native");
         world.lease_s = LEASE_S;
         world.max_s = draw(3) ? FOREVER_S : 2 * LEASE_S;
         world.token_s = draw(2) ? 3600 : 900;
