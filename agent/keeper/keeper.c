@@ -671,12 +671,15 @@ static void send_request(struct keeper *k, enum link_class class, struct vault_r
 
 /*
  * The agent cannot read a role, so its requests suit every role: issue/ gets a key type, and sign/ gets the names in both the
- * CSR and the body. Vault warns about the part that the role does not use.
+ * CSR and the body. Vault warns about the part that the role does not use. It also warns about each lease whose renewal reaches
+ * the maximum TTL, which is the normal reason for a replacement.
  */
 static bool is_about_our_request(const struct keeper *k, const char *warning)
 {
         const struct source *source = k->cfg ? source_of(&k->cfg->spec) : NULL;
 
+        if (strstr(warning, "exceeded the effective max_ttl") && k->request.kind == REQUEST_RENEW)
+                return true;
         if (source == &source_sign)
                 return strstr(warning, "field was provided but the role is set with \"use_csr_");
         return source == &source_issue && strstr(warning, "key_type") && strstr(warning, "ignored");

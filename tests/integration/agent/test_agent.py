@@ -90,6 +90,17 @@ def test_the_token_is_renewed(stand):
     assert stand.agent.health() == 200
 
 
+def test_a_lease_that_reaches_its_maximum_ttl_causes_no_warning(stand):
+    stand.provision(default_ttl="10s", max_ttl="12s", quota=False).start_agent()
+    made = Made(stand)
+    wait_until("Vault's warning about a capped renewal", lambda: any(
+        e["type"] == "response" and e["request"]["path"].startswith("sys/leases/renew") and e["response"].get("warnings")
+        for e in made.entries()), 60)
+    version = stand.secret("db")["version"]
+    wait_until("a replacement", lambda: stand.secret("db")["version"] != version)
+    assert "max_ttl" not in stand.agent.process.log_text()
+
+
 def test_a_login_that_vault_refuses_is_told_and_does_not_hammer(stand):
     stand.provision(**CALM)
     agent = stand.make_agent(wrapped=False)
