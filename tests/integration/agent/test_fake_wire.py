@@ -225,8 +225,10 @@ def test_a_vault_that_accepts_and_says_nothing(scene):
     wait_until("the agent to notice", lambda: not scene.agent.status()["vault"]["reachable"], step=0.1)
     with scene.calm():
         time.sleep(2)
-    assert scene.vault.connects - connects <= 1 + (time.monotonic() - began) / 2  # one after the other, 2 s or more each
-    assert scene.vault.connections() <= 2 and scene.read("db").status == 200
+    # After a timeout, a second probe runs beside the first (LEASES.md, rule 4). Each connection lasts 2 s.
+    assert scene.vault.connects - connects <= 2 * (1 + (time.monotonic() - began) / 2)
+    wait_until("the server to see that the earlier connections are closed", lambda: scene.vault.connections() <= 2)
+    assert scene.read("db").status == 200
     scene.vault.on_connect = None
     scene.vault.drop_connections()
     scene.wait_good()
