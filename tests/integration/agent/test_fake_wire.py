@@ -272,6 +272,10 @@ def test_a_thousand_leases_are_revoked_at_once(scene):
     assert most <= most_connections(scene.agent), f"{most} connections"
     assert scene.count() - seen <= 400 + 200 * (time.monotonic() - began + 1)
     assert scene.model.counts["mint"] == 2 * len(names) and scene.count("auth/approle/login") == 1
+    # Each late request adds a connection to the pool, which keeps it while it is idle. The final count of descriptors looks for
+    # leaks, so Vault closes its side first.
+    scene.vault.down()
+    scene.vault.up()
 
 
 def test_two_hundred_leases_under_a_small_rate_limit(scene):
