@@ -46,7 +46,10 @@ class Attack:
         name, kind = f"{name}-{scheme}", name
         self.csv = os.path.join(folder, name + ".csv")
         port = app.tls_port if scheme == "https" else app.port
-        words = ["slowhttptest", *SLOW[kind], "-c", "250", "-r", "75", "-l", str(PATIENCE), "-g",
+        # A handshake can cost notesd and the tool 25 ms of CPU together. At the plain rate, they would need several cores, and the
+        # honest client would wait behind handshakes instead of stuck connections.
+        rate = "15" if scheme == "https" else "75"
+        words = ["slowhttptest", *SLOW[kind], "-c", "250", "-r", rate, "-l", str(PATIENCE), "-g",
                  "-o", os.path.join(folder, name), "-u", f"{scheme}://127.0.0.1:{port}/api/v1/notes"]
         # The kernel shares the CPU by sessions: in ours, all attackers and all of pytest would have one share together.
         self._tool = subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, cwd=folder,
