@@ -39,7 +39,7 @@ install-agent: $(BUILD)/leasekeeperd $(BUILD)/leasekeeper
 	install -D -m 0755 $(BUILD)/leasekeeperd $(DESTDIR)$(PREFIX)/sbin/leasekeeperd
 	install -D -m 0755 $(BUILD)/leasekeeper $(DESTDIR)$(PREFIX)/bin/leasekeeper
 	install -D -m 0644 -t $(DESTDIR)$(DOC_DIR)/examples $(DOC_EXAMPLES)
-	install -m 0644 -t $(DESTDIR)$(DOC_DIR) $(wildcard docs/*.svg docs/*.png)
+	install -m 0644 -t $(DESTDIR)$(DOC_DIR) $(wildcard docs/*.svg docs/*.png) agent/template/UNICODE-NOTICE.txt
 	for p in $(DOC_PAGES); do to=$(DESTDIR)$(DOC_DIR)/$${p##*/}; \
 	        sed -E '$(DOC_LINKS); $(DOC_PATHS)' $$p >$$to && chmod 0644 $$to || exit 1; done
 	$(call install_units,$(AGENT_UNITS))

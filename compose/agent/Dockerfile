@@ -31,12 +31,12 @@ RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq 
     install -d -m 0775 -o 100 -g 64013 /home/vault /vault /vault/config /vault/file /vault/logs && \
     ln -s /usr/sbin/leasekeeperd /usr/bin/vault && ln -s /usr/sbin/leasekeeperd /usr/bin/bao
 ARG VERSION=dev
-COPY compose/sbom.sh LICENSE /usr/share/doc/leasekeeper/
+COPY compose/sbom.sh LICENSE agent/template/UNICODE-NOTICE.txt /usr/share/doc/leasekeeper/
 COPY compose/agent/docker-entrypoint.sh /usr/local/bin/
 # pkill is a link to pgrep.
 COPY compose/agent/pgrep.sh /usr/bin/pgrep
-RUN chmod 0755 /usr/local/bin/docker-entrypoint.sh /usr/bin/pgrep && cd /usr/share/doc/leasekeeper && chmod 0644 LICENSE && \
-    ./sbom.sh leasekeeper-agent ${VERSION} leasekeeper=${VERSION}@Apache-2.0 >sbom.spdx.json && rm sbom.sh
+RUN chmod 0755 /usr/local/bin/docker-entrypoint.sh /usr/bin/pgrep && cd /usr/share/doc/leasekeeper && \
+    chmod 0644 LICENSE UNICODE-NOTICE.txt && ./sbom.sh leasekeeper-agent ${VERSION} leasekeeper=${VERSION}@Apache-2.0 >sbom.spdx.json && rm sbom.sh
 COPY --from=build /out/leasekeeperd /out/su-exec /usr/sbin/
 COPY --from=build /out/leasekeeper /usr/bin/
 USER 64013:64013

@@ -51,6 +51,7 @@ cat >>"$list" <<END
 /usr/local/bin/docker-entrypoint.sh
 /usr/share/common-licenses
 /usr/share/doc/leasekeeper/LICENSE
+/usr/share/doc/leasekeeper/UNICODE-NOTICE.txt
 /usr/share/zoneinfo
 /var/run
 /vault

@@ -7,7 +7,7 @@ Name: leasekeeper-agent
 Version: %{leasekeeper_version}
 Release: 1
 Summary: Agent that keeps short-lived credentials from Vault for other programs
-License: Apache-2.0 AND LGPL-2.1-or-later AND BSD-3-Clause AND MIT AND curl
+License: Apache-2.0 AND LGPL-2.1-or-later AND BSD-3-Clause AND MIT AND curl AND Unicode-DFS-2016
 AutoReqProv: no
 Requires(post): /usr/bin/systemd-sysusers
 

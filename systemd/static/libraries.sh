@@ -4,6 +4,7 @@
 #
 #   DIR/root      headers and static libraries, for the compiler's --sysroot
 #   DIR/licenses  the copyright file of each linked library
+#   DIR/sources   the source packages of the libraries that are under the LGPL
 #   DIR/versions  one line per linked library: Debian's source package and its version. It is written last.
 set -eu
 arch=$1 triplet=$2 cc=$4
@@ -75,6 +76,9 @@ END
                 echo "$name $(dpkg-parsechangelog -l "$name/debian/changelog" -S Version)" >>versions
                 install -D -m 0644 "$name/debian/copyright" "$top/licenses/$name"
         done
+        # Debian's archive drops a superseded version, so the sources are fetched together with the binaries.
+        $apt source --download-only "$(sed -n 's/^glibc /glibc=/p' versions)"
+        install -D -m 0644 -t "$top/sources" glibc_* systemd_*
         for pair in glibc:libc6 openssl:libssl3 libevent:libevent-core-2.1-7 jansson:libjansson4 libcap2:libcap2; do
                 install -m 0644 "$root/usr/share/doc/${pair#*:}/copyright" "$top/licenses/${pair%:*}"
         done

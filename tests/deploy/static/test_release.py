@@ -49,7 +49,7 @@ def test_arm64_build_works_under_qemu(root, server):
     assert root.at("/out1").read_text() == root.at("/out2").read_text()
 
 
-def test_release_has_every_file_with_its_checksum():
+def test_release_has_every_file_with_its_checksum(tmp_path):
     output(run(TOP / "systemd/apt-install.sh", "debhelper", "dpkg-dev", "lintian", seconds=HOUR))
     output(run(TOP / ".ci/release", f"v{VERSION}", seconds=HOUR))
     files = TOP / "build/publish/files"
@@ -58,6 +58,14 @@ def test_release_has_every_file_with_its_checksum():
     assert checked > {tarball("amd64").name, tarball("arm64").name, f"leasekeeper-agent_{VERSION}_amd64.deb"}
     for cpu in ("x86_64", "aarch64"):
         assert output(run("rpm", "-qp", "--qf", "%{ARCH}", files / f"leasekeeper-agent-{VERSION}-1.{cpu}.rpm")) == cpu
+    assert "Unicode, Inc." in (files / "UNICODE-NOTICE.txt").read_text()
+
+    output(run("tar", "-xf", files / f"leasekeeper-{VERSION}-lgpl-sources.tar", "-C", tmp_path, "--strip-components=1"))
+    versions = "".join((BUILD / "libraries" / arch / "versions").read_text() for arch in ("amd64", "arm64"))
+    linked = {line.replace(" ", "_") for line in versions.splitlines() if line.startswith(("glibc ", "systemd "))}
+    assert len(linked) >= 2 and {path.stem for path in tmp_path.glob("*.dsc")} == linked
+    for package in linked:  # Unpacking verifies the checksums of the package's files.
+        output(run("env", "-C", tmp_path, "dpkg-source", "--skip-patches", "-x", f"{package}.dsc", package, seconds=HOUR))
 
 
 def test_deps_build_installs_enough_to_build_and_install(root):

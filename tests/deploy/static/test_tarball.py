@@ -142,6 +142,7 @@ def test_every_linked_library_has_its_licence_and_version(unpacked):
         for cited in re.findall(r"/usr/share/common-licenses/([\w.-]*\w)", (licenses / name).read_text()):
             assert (licenses / cited).is_file()
     assert "GNU LESSER GENERAL PUBLIC LICENSE" in (licenses / "LGPL-2.1").read_text()
+    assert "Unicode, Inc." in (licenses.parent / "UNICODE-NOTICE.txt").read_text()
     assert (licenses / "LICENSE").read_text() == (TOP / "LICENSE").read_text()
 
 
