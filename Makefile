@@ -182,26 +182,31 @@ Tests that .ci/run runs (PYTEST_ARGS='-k NAME' selects tests in any pytest suite
   test-static       test the static build and its tarball in bare roots (needs root; CI: PYTEST_ARGS="-m 'not nightly'")
 
 Tests that .ci/nightly runs
-  repeat            repeat make test, idle and beside busy loops, and name each test that failed (REPEAT_ROUNDS)
-  sanitize-all      run all unit and integration tests under ASan and UBSan
-  test-cluster      test failover on three-node clusters
-  test-kubernetes   run kubernetes.yaml and injector pods on a real kubelet (needs root and micromamba)
-  test-nomad        run the Nomad job on a real Nomad client (needs root and micromamba)
-  test-debian13     run the lint and the unit and integration tests on Debian 13, in a container
-  test-oldest       build and test with the oldest supported compiler and libraries (needs micromamba)
-  test-newest       build and test with conda-forge's newest libraries (needs micromamba)
-  static-quick      run the integration tests of make test on the static build
-  test-vm           test the package in a virtual machine
+  proof             prove the lease and delivery rules free of undefined behaviour with Frama-C
+  fuzz              fuzz every parser (FUZZ_SECONDS, FUZZ_TARGETS)
   compat            compare templates and configurations with bao agent, or with vault agent (VAULT=vault)
   faults            inject each numbered fault (FAULTS=17,18 selects some)
-  history           check the clients' history for linearizability while faults are injected
-  soak              simulate a day of leases in ten minutes and look for leaks
-  fuzz              fuzz every parser (FUZZ_SECONDS, FUZZ_TARGETS)
+  sanitize-all      run all unit and integration tests under ASan and UBSan, on HashiCorp Vault
   sanitize-threads  run the daemons under ThreadSanitizer
+  history           check the clients' history for linearizability while faults are injected
+  static-quick      run the integration tests of make test on the static build
+
+Tests before a release (.ci/nightly release)
   mutants           check that the tests notice deliberately broken rules
+  analyze           run the static analyzers
+  soak              simulate a day of leases in ten minutes and look for leaks
+  test-cluster      test failover on three-node clusters
+  test-oldest       build and test with the oldest supported compiler and libraries (needs micromamba)
+  test-newest       build and test with conda-forge's newest libraries (needs micromamba)
+  test-debian13     run the lint and the unit and integration tests on Debian 13, in a container
+  test-vm           test the package in a virtual machine
+  test-kubernetes   run kubernetes.yaml and injector pods on a real kubelet (needs root and micromamba)
+  test-nomad        run the Nomad job on a real Nomad client (needs root and micromamba)
+
+Tests on demand
+  repeat            repeat make test, idle and beside busy loops, and name each test that failed (REPEAT_ROUNDS)
   model             check the rotation protocol with Spin
-  proof             prove the lease and delivery rules free of undefined behaviour with Frama-C
-  analyze           run the static analyzers and valgrind
+  valgrind          run the unit tests under valgrind
   coverage          measure line and branch coverage
 
 Development

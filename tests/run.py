@@ -3,7 +3,8 @@
 
     run.py test                 make test
     run.py ci                   .ci/run
-    run.py nightly [SUITE...]   .ci/nightly
+    run.py nightly [SUITE...]   .ci/nightly; the names may also be those of the release and on-demand suites
+    run.py nightly release      .ci/nightly release
     run.py SUITE                one suite, with its output
     run.py --list TIER          the names of a tier's suites, as a JSON array
 """
@@ -160,46 +161,52 @@ CI = [
 ]
 
 NIGHTLY = [
-    alone("repeat", 150, "build deps", f"{LAUNCH} tests/lib/repeat.py"),
     alone("proof", 30, "deps-build", "tests/verify/proof/run.sh"),
     alone("sim-seeds", 40, "deps-build",
           "SIM_SEEDS=3000 UNIT_TIMEOUT=2100 make --no-print-directory unit ONLY='sim/test_histories sim/test_three_rules'"),
-    alone("model", 15, "deps-test", "tests/verify/model/run.sh"),
-    alone("mutants", 60, "build deps", f"{LAUNCH} tests/verify/mutants/mutants.py $MUTANTS"),
     alone("fuzz", 45, "deps", "tests/verify/fuzz/run.sh"),
-    alone("analyze", 90, "deps", "tests/verify/analyze/run.sh"),
     alone("compat", 15, "build deps", compat(setting("COMPAT_ARGS"))),
-    alone("compat-vault", 15, "build deps deps-vault", f"{VAULT} {compat(setting('COMPAT_ARGS'))}"),
     alone("faults", 60, "build deps", integration("", f"{SLOW} --faults='{setting('FAULTS', 'all')}'")),
     alone("slow", 15, "build deps", f"(command -v go || {INSTALL} golang-go) && {integration('slow and not fault', SLOW)}"),
-    alone("vault-all", 30, "build deps deps-vault", f"{VAULT} {integration('not vault and not slow')}"),
     alone("pools-all", 60, "build deps-test", pools("--time-limits")),
     alone("pools-mysql", 45, "build deps-vault deps-mysql", f"{VAULT} {MYSQL} {pools('--time-limits --server=mysql')}"),
     alone("java-slow", 15, "build deps-test", java("slow")),
     alone("terraform", 15, "build deps-vault", f"{VAULT} {pytest('tests/clients/terraform')}"),
-    alone("sanitize-all", 60, "sanitize-build deps", f"UNIT_FULL=1 {SANITIZE} unit", f"{SANITIZED} {integration('not slow')}",
-          f"{SANITIZED} {compat('')}"),
+    # The first two tiers run mostly on OpenBao, so this suite is also the one that runs every test on HashiCorp Vault.
+    alone("sanitize-all", 60, "sanitize-build deps deps-vault", f"UNIT_FULL=1 {SANITIZE} unit",
+          f"{VAULT} {SANITIZED} {integration('not slow')}", f"{VAULT} {SANITIZED} {compat('')}"),
     alone("sanitize-threads", 20, "threads-build deps",
           THREAD_SANITIZED + " " + integration("", f'{SLOW} -k "${{THREAD_TESTS:-under_load or test_database}}"', CORES + 1)),
-    alone("coverage", 45, "build deps", f"tests/verify/coverage/run.sh {integration('not slow')}"),
     alone("history", 15, "build deps-test", history("history.py")),
+    alone("test-cluster-real", 30, "build deps deps-vault deps-mysql", cluster(f"{VAULT} {MYSQL}", "vault or mysql")),
+    alone("test-deploy-more", 60, "build deps deps-vault", deploy("nightly and not sid")),
+    alone("static-quick", 30, "build static-build deps",
+          f"{MAKE} static-bin && BIN_DIR=\"$PWD/build/static/bin\" {integration('quick or real_time')}"),
+]
+
+RELEASE = [
+    alone("mutants", 60, "build deps", f"{LAUNCH} tests/verify/mutants/mutants.py $MUTANTS"),
+    alone("analyze", 90, "deps", "tests/verify/analyze/run.sh"),
     # With a number of requests or rotations, it runs without faults.
     alone("soak", 30, "build deps-test", history("soak.py" if setting("SOAK_REQUESTS") or setting("SOAK_ROTATIONS") else "day.py")),
     alone("test-cluster", 30, "build deps", cluster("", "")),
-    alone("test-cluster-real", 30, "build deps deps-vault deps-mysql", cluster(f"{VAULT} {MYSQL}", "vault or mysql")),
     alone("test-oldest", 30, "build deps", "tests/deploy/oldest/run.sh", f"BIN_DIR=\"$PWD/build/oldest/out\" {integration('smoke')}"),
     alone("test-newest", 30, "build deps", "tests/deploy/newest/run.sh", f"{NEWEST} {integration('smoke')}",
           f"{NEWEST} {pytest('tests/integration/compat/test_server_certificates.py', '--ours')}"),
-    alone("test-deploy-more", 60, "build deps deps-vault", deploy("nightly and not sid")),
-    alone("test-deploy-sid", 60, "build deps", deploy("sid")),
-    alone("static-quick", 30, "build static-build deps",
-          f"{MAKE} static-bin && BIN_DIR=\"$PWD/build/static/bin\" {integration('quick or real_time')}"),
     alone("test-static-more", 60, "static-build deps", static("nightly")),
     alone("test-debian13", 100, "deps", "tests/deploy/with-engine.sh " + pytest("tests/deploy/debian13", "--timeout=5700")),
     alone("test-vm", 45, "build deps", f"{AS_ROOT} && {INSTALL} debootstrap debhelper dpkg-dev lintian qemu-system-x86 e2fsprogs && "
           + pytest("tests/deploy/vm", "--timeout=2400")),
     alone("test-kubernetes", 45, "build deps-test", orchestrator("kubernetes")),
     alone("test-nomad", 30, "build deps-test", orchestrator("nomad")),
+]
+
+ON_DEMAND = [
+    alone("repeat", 150, "build deps", f"{LAUNCH} tests/lib/repeat.py"),
+    alone("model", 15, "deps-test", "tests/verify/model/run.sh"),
+    alone("valgrind", 90, "deps", "ANALYZE=valgrind tests/verify/analyze/run.sh"),
+    alone("coverage", 45, "build deps", f"tests/verify/coverage/run.sh {integration('not slow')}"),
+    alone("test-deploy-sid", 60, "build deps", deploy("sid")),
     suite("bench", 60, "build deps", f"{INSTALL} wrk linux-perf && {LAUNCH} tests/bench/bench.py {setting('BENCH_ARGS')}",
           uses=ALONE, has_no_count=True),
 ]
@@ -212,17 +219,19 @@ WHOLE = [
     suite("test-static", 60, "static-build deps", static("")),
 ]
 
-TIERS = {"test": TEST, "ci": CI, "nightly": NIGHTLY}
-SUITES = {each.name: each for each in STEPS + TEST + CI + NIGHTLY + WHOLE}
+TIERS = {"test": TEST, "ci": CI, "nightly": NIGHTLY, "release": RELEASE}
+SUITES = {each.name: each for each in STEPS + TEST + CI + NIGHTLY + RELEASE + ON_DEMAND + WHOLE}
 
 
 def names_of(arguments: list[str]) -> list[str]:
     match arguments:
+        case [tier] | ["nightly", "release" as tier] if tier in TIERS:
+            return [each.name for each in TIERS[tier]]
         case [tier, *names] if tier in TIERS:
-            known = [each.name for each in TIERS[tier]]
+            known = [each.name for each in (NIGHTLY + RELEASE + ON_DEMAND if tier == "nightly" else TIERS[tier])]
             if unknown := [name for name in names if name not in known]:
                 raise SystemExit(f"{tier}: there is no suite {unknown[0]}; choose from: {' '.join(known)}")
-            return names or known
+            return names
         case [name] if name in SUITES:
             return [name]
     raise SystemExit(f"{__doc__}\nThe suites are: {' '.join(SUITES)}")
@@ -242,7 +251,7 @@ def main(arguments: list[str]) -> int:
     if not is_tier:
         # Somebody is watching, and a setting such as FUZZ_SECONDS may ask for a long run.
         suites[-1] = dataclasses.replace(suites[-1], minutes=math.inf)
-    if arguments[0] in ("ci", "nightly"):
+    if arguments[0] in ("ci", "nightly", "release"):
         os.environ.setdefault("WERROR", "-Werror")
     os.chdir(TOP)
     runner = Runner(Path("build/test-logs", arguments[0] if is_tier else "single"), SLOTS, allowed_skips())

@@ -1,5 +1,5 @@
-# .ci/run tests each push and each pull request. The suites of .ci/nightly run every night, on request, and for a tag v*, each in a job
-# of its own. A push to main that passes becomes images. A tag that passes both becomes images and a release.
+# .ci/run tests each push and each pull request. The nightly suites run every night, each in a job of its own. A tag v*, or a
+# request, runs all of these and the release suites. A push to main that passes becomes images, and a tag also becomes a release.
 #
 # The demo's MySQL images come from Debian sid, which can break on any day. A release waits neither for them nor for their tests.
 #
@@ -27,7 +27,7 @@ jobs:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with: {persist-credentials: false}
       - id: list
-        run: python3 tests/run.py --list nightly | python3 .github/plan.py >>"$GITHUB_OUTPUT"
+        run: python3 .github/plan.py "$(python3 tests/run.py --list nightly)" "$(python3 tests/run.py --list release)" >>"$GITHUB_OUTPUT"
 
   test:
     name: ${{ matrix.command }}
@@ -50,6 +50,7 @@ jobs:
       - run: |
           curl -fsSL -o /usr/local/bin/micromamba \
             https://github.com/mamba-org/micromamba-releases/releases/download/2.0.5-0/micromamba-linux-64
+          echo "cdf5a2e18d213617b6c5c32d8763b4e8fc05f8173b4f4017997683cb984357eb  /usr/local/bin/micromamba" | sha256sum -c
           chmod 0755 /usr/local/bin/micromamba
       - run: git config --system --add safe.directory "$PWD" && .ci/${{ matrix.command }}
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 
 import pytest
 
@@ -17,9 +18,9 @@ def planned(tmp_path, event, ref_type):
     return json.loads((tmp_path / "output").read_text().removeprefix("commands="))
 
 
-def nightly():
+def jobs_of(tier):
     """The runner has no Python packages, which -S imitates."""
-    return [f"nightly {name}" for name in json.loads(run("python3", "-BS", f"{TOP}/tests/run.py", "--list", "nightly"))]
+    return [f"nightly {name}" for name in json.loads(run("python3", "-BS", f"{TOP}/tests/run.py", "--list", tier))]
 
 
 def with_prerequisites(job):
@@ -32,13 +33,22 @@ def test_a_change_runs_no_nightly_suite(tmp_path, event):
     assert planned(tmp_path, event, "branch") == ["run"]
 
 
-@pytest.mark.parametrize(("event", "others"), [("schedule", []), ("workflow_dispatch", ["run"])])
-def test_each_nightly_suite_is_a_job(tmp_path, event, others):
-    assert planned(tmp_path, event, "branch") == others + nightly()
+def test_each_nightly_suite_is_a_job(tmp_path):
+    assert planned(tmp_path, "schedule", "branch") == jobs_of("nightly")
 
 
-def test_a_tag_runs_every_suite_except_the_one_on_sid(tmp_path):
-    assert {"run", *nightly()} - set(planned(tmp_path, "push", "tag")) == {"nightly test-deploy-sid"}
+@pytest.mark.parametrize(("event", "ref_type"), [("push", "tag"), ("workflow_dispatch", "branch")])
+def test_a_tag_or_a_request_also_runs_the_release_suites(tmp_path, event, ref_type):
+    commands = planned(tmp_path, event, ref_type)
+    assert commands == ["run", *jobs_of("nightly"), *jobs_of("release")]
+    assert "nightly test-kubernetes" in commands and "nightly test-deploy-sid" not in commands
+
+
+def test_everything_that_is_downloaded_is_pinned():
+    steps = [step for job in JOBS.values() for step in job["steps"]]
+    assert [step["uses"] for step in steps if "uses" in step and not re.search(r"@[0-9a-f]{40}$", step["uses"])] == []
+    downloads = [step["run"] for step in steps if "://" in step.get("run", "")]
+    assert downloads and all(re.search(r'-o (\S+) .*"[0-9a-f]{64}  \1" \| sha256sum -c\n', script, re.S) for script in downloads)
 
 
 def test_a_release_does_not_wait_for_images_from_sid():

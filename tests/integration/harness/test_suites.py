@@ -87,6 +87,13 @@ def test_unknown_nightly_suite_is_refused_with_the_choices():
         run.names_of(["nightly", "model", "prof"])
 
 
+def test_nightly_script_also_runs_the_suites_of_later_tiers_by_name():
+    nightly, release = run.names_of(["nightly"]), run.names_of(["nightly", "release"])
+    assert "faults" in nightly and "mutants" in release and not set(nightly) & set(release)
+    assert "valgrind" not in nightly + release
+    assert run.names_of(["nightly", "mutants", "valgrind"]) == ["mutants", "valgrind"]
+
+
 def test_failed_prerequisite_stops_only_the_suites_that_need_it(tmp_path, capfd):
     suites = {suite.name: suite for suite in [
         Suite("good", f"echo 5 passed, 0 failed >{tmp_path}/made", 1, has_no_count=True), Suite("bad", "echo the cause; false", 1),

@@ -1,6 +1,6 @@
 #!/bin/sh
-# make analyze: what gcc's analyzer, clang-tidy and cppcheck find in the sources, and memcheck in the unit tests. known.txt names what is no
-# fault, and why. ANALYZE="tidy cppcheck": these alone. Ends in "N passed, N failed".
+# make analyze: runs gcc's analyzer, clang-tidy and cppcheck on the sources. known.txt lists the false positives, each with a reason.
+# ANALYZE="tidy cppcheck" selects tools, and ANALYZE=valgrind runs the unit tests under memcheck. Ends in "N passed, N failed".
 set -eu
 cd "$(dirname "$0")/../../.."
 
@@ -55,7 +55,7 @@ run_valgrind() {
 
 systemd/apt-install.sh gcc clang-tidy cppcheck valgrind
 set --
-for tool in ${ANALYZE:-gcc tidy cppcheck valgrind}; do
+for tool in ${ANALYZE:-gcc tidy cppcheck}; do
         began=$(date +%s)
         "run_$tool" >"$out/$tool.log" 2>&1 || echo "$out/$tool.log:1: error: the run itself failed" >>"$out/$tool.log"
         echo "  $tool took $(($(date +%s) - began)) s"
