@@ -1,8 +1,8 @@
-# The whole chain in containers: make up, or docker compose -f compose/compose.yaml up. Works with Compose 1.29 and 2.
+# The example stack, for Compose 1.29 and 2. Start it with make up, or with docker compose -f compose/compose.yaml up.
 #
-# Who reaches whom: agent -> vault (network vault); app -> db (data); vault -> db (admin); prometheus -> vault, agent, app.
-# The app has no network in common with Vault, and the token never leaves the agent. All networks but front are closed to
-# the world outside.
+# The agent reaches Vault on the network "vault". The app reaches the database on "data", and Vault reaches it on "admin".
+# Prometheus scrapes Vault, the agent and the app. The app shares no network with Vault, and the token never leaves the agent.
+# Only the network "front" is connected to the outside.
 
 x-hardened: &hardened
   restart: unless-stopped
@@ -45,7 +45,7 @@ services:
     memswap_limit: 512m
     healthcheck: {test: [CMD, answers], interval: 5s, timeout: 5s, retries: 5, start_period: 60s}
 
-  # MariaDB; with DB=mysql MySQL 8.4 or later, and the app with Oracle's client library.
+  # The database is MariaDB. DB=mysql selects MySQL 8.4 or later, and builds the app with Oracle's client library.
   db:
     <<: [*db-socket, *hardened]
     image: ${LEASEKEEPER_IMAGES}/${DB:-mariadb}:${LEASEKEEPER_TAG}
@@ -69,7 +69,7 @@ services:
       retries: 5
       start_period: 120s
 
-  # Ends when all is set up, and keeps what only an operator may use.
+  # Sets up Vault and the database, and exits. Its volume "operator" keeps the token that make vault-revoke uses.
   provisioner:
     <<: [*db-socket, *hardened]
     restart: "no"
@@ -97,7 +97,7 @@ services:
       context: ..
       dockerfile: compose/agent/Dockerfile
       args: {VERSION: "${LEASEKEEPER_TAG}", BASE_IMAGE: "${BASE_IMAGE:-debian:bookworm-slim}"}
-    # The app's group is one of the agent's: it hands the socket to it.
+    # The agent joins the app's group, so that it can give the socket to that group.
     user: "64013:64013"
     group_add: ["64014"]
     networks: [vault]
@@ -106,7 +106,7 @@ services:
       - run:/run/leasekeeper
       - credentials:/run/credentials:ro
       - vault-ca:/run/vault-ca:ro
-    # No swap: what is in memory stays there.
+    # Equal limits disable swap, which keeps secrets off the disk.
     mem_limit: 128m
     memswap_limit: 128m
     healthcheck: {test: [CMD, leasekeeper, health], interval: 5s, timeout: 5s, retries: 3, start_period: 60s}
@@ -137,7 +137,8 @@ services:
       agent: {condition: service_healthy}
       db: {condition: service_healthy}
 
-  # docker compose --profile exec up: a program that takes its login from the environment, started anew with each new one.
+  # A program that takes its database user from the environment, and is restarted at each rotation.
+  # Start it with docker compose --profile exec up.
   exec:
     <<: [*agent-socket, *hardened]
     profiles: [exec]
@@ -172,7 +173,7 @@ services:
     depends_on:
       vault: {condition: service_healthy}
 
-  # docker compose --profile dashboards up; any image of Grafana 9 or later.
+  # Start it with docker compose --profile dashboards up. GRAFANA_IMAGE may name any image of Grafana 9 or later.
   grafana:
     <<: *hardened
     profiles: [dashboards]
@@ -208,7 +209,8 @@ volumes:
     driver_opts: {type: tmpfs, device: tmpfs, o: "size=1m,mode=0755,uid=64012,gid=64012,nosuid,nodev,noexec"}
   operator:
   credentials:
-  # Socket and state. Gone when neither agent nor app runs. make up adds noswap if the engine can mount it (Linux 6.4, not rootless).
+  # The agent's socket and state, which are lost when neither the agent nor the app is running.
+  # make up adds noswap if the engine can mount it (Linux 6.4, not rootless).
   run:
     driver_opts: {type: tmpfs, device: tmpfs, o: "size=8m,mode=0710,uid=64013,gid=64014,nosuid,nodev,noexec${TMPFS_MORE:-}"}
   prometheus-data:

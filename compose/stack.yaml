@@ -1,13 +1,14 @@
-# The agent on each node of a Docker Swarm, and the app beside it on as many as are wanted:
+# Runs the agent on every node of a Docker Swarm, and the app on NOTES_REPLICAS of those nodes:
 #
 #   docker secret create notes-role-id role-id && docker secret create notes-secret-id secret-id
 #   docker config create notes-vault-ca vault-ca.pem
 #   LEASEKEEPER_IMAGES=registry.example/leasekeeper docker stack deploy --with-registry-auth -c compose/stack.yaml notes
 #
-# Vault and the database are not part of it. Containers of theirs join the networks as `vault` and `db`; where they are elsewhere,
-# take `internal` away and set the address in compose/agent/agent.hcl. Swarm knows no security_opt: set "no-new-privileges": true in
-# the nodes' daemon.json. There are no health checks, because Swarm replaces an unhealthy container, and a restart cannot fix an
-# outage of Vault or the database.
+# This stack includes neither Vault nor the database. If they run in containers, attach them to the networks `vault` and `data`,
+# under the names `vault` and `db`. Otherwise remove `internal` from those networks, and set the address in compose/agent/agent.hcl.
+#
+# Swarm does not support security_opt, so set "no-new-privileges": true in each node's daemon.json. There are no health checks,
+# because Swarm replaces an unhealthy container, and a restart cannot fix an outage of Vault or the database.
 version: "3.8"
 
 x-hardened: &hardened
@@ -22,7 +23,7 @@ services:
   agent:
     <<: *hardened
     image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/agent:${LEASEKEEPER_TAG:-0.6.0}
-    # Swarm adds no groups: the app's, to which the agent hands the socket, is its own here.
+    # The agent must be in the app's group to give it the socket. Swarm has no group_add, so that is the agent's primary group.
     user: "64013:64014"
     networks: [vault]
     volumes: ["run:/run/leasekeeper"]
@@ -45,7 +46,7 @@ services:
     # Set NOTES_ALLOWED_HOSTS to the names that clients use, separated by spaces, to stop DNS rebinding. If empty, any name is served.
     environment: {NOTESD_ALLOWED_HOST: "${NOTES_ALLOWED_HOSTS:-}"}
     networks: [data, front]
-    # Each node's own port, for the load balancer in front: so the app sees its clients' addresses.
+    # The ports bypass Swarm's routing mesh, so that the app sees its clients' addresses. Point your load balancer at the nodes.
     ports:
       - {target: 5000, published: "${NOTES_PORT:-5000}", mode: host}
       - {target: 5443, published: "${NOTES_TLS_PORT:-5443}", mode: host}
@@ -61,7 +62,7 @@ networks:
   data: {driver: overlay, attachable: true, internal: true}
   front: {driver: overlay}
 
-# Memory of each node, which agent and app there share. Where the nodes' kernels are 6.4 or newer, add noswap.
+# The agent and the app on each node share this tmpfs. Add noswap to its options if all nodes have Linux 6.4 or later.
 volumes:
   run:
     driver_opts: {type: tmpfs, device: tmpfs, o: "size=8m,mode=0710,uid=64013,gid=64014,nosuid,nodev,noexec"}

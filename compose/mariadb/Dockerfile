@@ -8,7 +8,7 @@ LABEL org.opencontainers.image.title="leasekeeper-mariadb" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.licenses="GPL-2.0-only" \
       org.leasekeeper.sbom="/usr/share/doc/leasekeeper/sbom.spdx.json"
-# Users before the server's package: in the stack their numbers count. By that of the provisioner MariaDB knows it.
+# Create the users before the package does, because the stack relies on their IDs. MariaDB authenticates the provisioner by its ID.
 RUN groupadd -g 64012 mysql && useradd -u 64012 -g 64012 -d / -s /usr/sbin/nologin mysql && \
     groupadd -g 64016 provisioner && useradd -u 64016 -g 64016 -d / -s /usr/sbin/nologin provisioner && \
     apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \

@@ -1,4 +1,4 @@
-# Oracle's MySQL 8.4 or later, which Debian has in sid alone. Build context: the top of the tree.
+# Oracle's MySQL 8.4 or later, which Debian has only in sid. Build context: the top of the tree.
 ARG SID_IMAGE=debian:sid-slim
 
 FROM ${SID_IMAGE}
@@ -8,7 +8,7 @@ LABEL org.opencontainers.image.title="leasekeeper-mysql" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.licenses="GPL-2.0-only" \
       org.leasekeeper.sbom="/usr/share/doc/leasekeeper/sbom.spdx.json"
-# Users before the server's package: in the stack their numbers count. By that of the provisioner MySQL knows it.
+# Create the users before the package does, because the stack relies on their IDs. MySQL authenticates the provisioner by its ID.
 RUN groupadd -g 64012 mysql && useradd -u 64012 -g 64012 -d / -s /usr/sbin/nologin mysql && \
     groupadd -g 64016 provisioner && useradd -u 64016 -g 64016 -d / -s /usr/sbin/nologin provisioner && \
     printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d && chmod 0755 /usr/sbin/policy-rc.d && \

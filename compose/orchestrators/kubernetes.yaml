@@ -1,10 +1,11 @@
-# The notes service on Kubernetes 1.29 or later, the agent as a native sidecar in each pod:
+# The notes service on Kubernetes 1.29 or later, with the agent as a native sidecar in each pod:
 #
 #   kubectl apply -f kubernetes.yaml
 #
 # First set the images' registry, Vault's address and CA (ConfigMap notes-agent), the host names that clients use
-# (NOTESD_ALLOWED_HOST), and where Vault and the database are (NetworkPolicy). Vault needs its kubernetes auth method, what
-# compose/vault/provision.py sets up, the certificate's name, and a role for the service account:
+# (NOTESD_ALLOWED_HOST), and the namespaces of Vault and the database (NetworkPolicy). Set up Vault with
+# compose/vault/provision.py and enable its kubernetes auth method. Then allow the certificate's name, and create a role
+# for the service account:
 #
 #   vault patch pki_int/roles/notes allowed_domains=notes.notes.svc
 #   vault write auth/kubernetes/role/notes bound_service_account_names=notes bound_service_account_namespaces=notes \
@@ -108,7 +109,7 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: memory, mountPath: /volume}
-        # A sidecar: it starts before the app, which waits for its startup probe, and ends after it.
+        # The app starts once this sidecar's startup probe has passed, and is stopped before the sidecar.
         - name: agent
           image: localhost/leasekeeper/agent:0.6.0
           restartPolicy: Always
@@ -156,7 +157,7 @@ spec:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 5
             timeoutSeconds: 5
-          # Alive is not ready: a restart would not bring the database back.
+          # This probe does not use /readyz, because a restart cannot fix an outage of the database.
           livenessProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 10
@@ -191,7 +192,7 @@ spec:
     - {name: http, port: 80, targetPort: http}
     - {name: https, port: 443, targetPort: https}
 ---
-# A pod has one network, so that what the agent may reach the app may reach too. It has no token there.
+# A pod's containers share one network, so the app can reach Vault too, but it has no token.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: notes, namespace: notes}

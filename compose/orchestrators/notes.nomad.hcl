@@ -1,9 +1,9 @@
-# The notes service on Nomad 1.7 or later with its Docker driver, the agent as a sidecar in each allocation:
+# The notes service on Nomad 1.7 or later with its Docker driver, and with the agent as a sidecar in each allocation:
 #
 #   nomad var put nomad/jobs/notes vault_ca=@vault-ca.pem && nomad job run notes.nomad.hcl
 #
-# First set the images' registry, Vault's address, and the host names that clients use (NOTESD_ALLOWED_HOST). Vault needs what
-# compose/vault/provision.py sets up, the certificate's name, and a role for this task in this Nomad namespace:
+# First set the images' registry, Vault's address, and the host names that clients use (NOTESD_ALLOWED_HOST). Set up Vault with
+# compose/vault/provision.py. Then allow the certificate's name, and create a role for this task in this Nomad namespace:
 #
 #   vault patch pki_int/roles/notes allowed_domains=notes.service.consul
 #   vault auth enable -path=jwt-nomad jwt
@@ -39,7 +39,7 @@ job "notes" {
       }
     }
 
-    # It runs before the app and as long as the app does.
+    # The agent starts before the app, and runs for as long as the app does.
     task "agent" {
       driver = "docker"
       user   = "64013:64013"
@@ -61,7 +61,7 @@ job "notes" {
         LEASEKEEPER_SOCKET = "/alloc/leasekeeper/agent.sock"
       }
 
-      # A file in this task's own directory: the app has no way to log in to Vault.
+      # Nomad writes the identity to this task's own directory, so the app cannot use it to log in to Vault.
       identity {
         name = "vault"
         aud  = ["vault"]

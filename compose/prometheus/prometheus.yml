@@ -1,4 +1,4 @@
-# What Prometheus of the stack asks, and how often. After a change:
+# The configuration of the stack's Prometheus. To reload it:
 # docker compose -f compose/compose.yaml kill -s HUP prometheus
 global:
   scrape_interval: 5s

@@ -1,4 +1,4 @@
-# What sets Vault and the database up, once, and revokes on demand. Build context: the top of the tree.
+# The provisioner, which sets up Vault and the database once, and revokes leases on demand. Build context: the top of the tree.
 ARG BASE_IMAGE=debian:bookworm-slim
 
 # The steps up to libcommon.a are identical in the agent's, the app's and the provisioner's Dockerfile, so Docker runs them once.
@@ -25,7 +25,7 @@ LABEL org.opencontainers.image.title="leasekeeper-provisioner" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.leasekeeper.sbom="/usr/share/doc/leasekeeper/sbom.spdx.json"
-# /run/credentials: what is written there belongs to the agent's group.
+# /run/credentials has the setgid bit, so the files in it belong to the agent's group.
 RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
         python3-minimal libpython3-stdlib mariadb-client-core >/dev/null && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/log/apt /var/log/dpkg.log && \

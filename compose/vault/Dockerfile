@@ -6,7 +6,7 @@ ARG OPENBAO_IMAGE=wheel
 FROM ${BASE_IMAGE} AS wheel
 RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
         ca-certificates python3-pip >/dev/null
-# Where a proxy speaks TLS with an authority of its own, `make images` brings that authority along, for this stage alone.
+# If a proxy intercepts TLS with its own CA, `make images` supplies that CA. Only this stage trusts it.
 COPY compose/vault/ca /usr/local/share/ca-certificates/
 RUN update-ca-certificates >/dev/null 2>&1
 COPY tests/requirements.txt /

@@ -1,4 +1,4 @@
-# OpenBao as a container of the stack: TLS, raft on one node, unsealed by a key file, audited to the container's log.
+# The stack's OpenBao. It uses TLS and raft storage on one node, unseals itself with a key file, and audits to the container's log.
 api_addr     = "https://vault:8200"
 cluster_addr = "https://127.0.0.1:8201"
 
@@ -7,7 +7,7 @@ storage "raft" {
   node_id = "one"
 }
 
-# The key is made at the first start, in a volume of its own: who has the data alone has nothing.
+# The key is generated at the first start. It has a volume of its own, so a copy of the data volume cannot be decrypted by itself.
 seal "static" {
   current_key_id = "1"
   current_key    = "file:///var/lib/openbao-seal/key"
@@ -23,7 +23,7 @@ listener "tcp" {
   }
 }
 
-# For Prometheus: the metrics alone, which name mounts and policies but hold no secret.
+# This listener serves only the metrics, for Prometheus. They name mounts and policies, but contain no secret.
 listener "tcp" {
   address         = "0.0.0.0:8210"
   cluster_address = "127.0.0.1:8211"

@@ -1,7 +1,7 @@
 # The runbook of each alert names the page that says what it means and what to do.
 #
-# To Prometheus a counter that begins above 0 has not risen. What a process has counted that is younger than the span counts as
-# risen in it; and of counters that do not begin at 0, what was not there a span ago.
+# increase() misses whatever a counter has counted before its first scrape. Alerts on counters therefore have a second condition:
+# the counter is above 0, and either its process started or its series appeared within the alert's time range.
 groups:
   - name: leasekeeper
     rules:
@@ -11,7 +11,7 @@ groups:
         annotations:
           summary: "{{ $labels.secret }}: renewals are failing and less than a third of the TTL remains"
           runbook: docs/MONITORING.md#leasenotrenewed
-      # Nothing is planned later than at a tenth of the life (leases) or about a third (certificates).
+      # The agent replaces a lease before the last tenth of its TTL, and a certificate when about a third of its lifetime remains.
       - alert: SecretAboutToEnd
         expr: leasekeeper:secret_remaining:ratio < 0.1
         for: 5s
@@ -19,7 +19,7 @@ groups:
         annotations:
           summary: "{{ $labels.secret }}: about to expire and not yet replaced"
           runbook: docs/MONITORING.md#secretabouttoend
-      # A certificate is asked for anew at two thirds of its life, give or take 5 %.
+      # By default, a certificate is replaced after two thirds of its lifetime, plus or minus 5 %.
       - alert: CertificateNotRenewed
         expr: leasekeeper:secret_remaining:ratio{kind="certificate"} < 0.28
         for: 1m
@@ -27,7 +27,7 @@ groups:
         annotations:
           summary: "{{ $labels.secret }}: the certificate is overdue for replacement; less than 28 % of its lifetime remains"
           runbook: docs/MONITORING.md#certificatenotrenewed
-      # Certificates that live for less than three hours need a smaller number.
+      # Certificates that live for less than three hours need a lower threshold.
       - alert: ServedCertificateAboutToEnd
         expr: notesd_tls_certificate_expiry_timestamp_seconds - time() < 3600
         for: 1m
@@ -104,7 +104,7 @@ groups:
           summary: "{{ $labels.instance }}: Vault is not responding"
           runbook: docs/MONITORING.md#vaultdown
       - alert: VaultSealed
-        # What was counted before Vault knew its cluster's name stays at 0 for an hour: the best one tells.
+        # The series from before Vault knew its cluster's name stays at 0 for an hour, so take the maximum.
         expr: max by (instance) (vault_core_unsealed) == 0
         for: 15s
         labels: {severity: critical}

@@ -1,10 +1,10 @@
-# What alerts and dashboard ask for again and again.
+# Recording rules for the alerts and the dashboard.
 groups:
   - name: leasekeeper-recording
     rules:
       - record: leasekeeper:secret_remaining:seconds
         expr: leasekeeper_secret_expiry_timestamp_seconds - time()
-      # Of the life that the agent tells, by which its own rules go; with the kind of the secret.
+      # The remaining fraction of the TTL that the agent reports, labelled with the secret's kind.
       - record: leasekeeper:secret_remaining:ratio
         expr: >
           leasekeeper:secret_remaining:seconds
@@ -14,7 +14,7 @@ groups:
     rules:
       - record: notesd:http_requests:rate5m
         expr: sum by (instance, route, code) (rate(notesd_http_requests_total[5m]))
-      # What people and programs ask; who watches the service does not count.
+      # Health checks and scrapes do not count towards the error ratio or the latency.
       - record: notesd:http_errors:ratio5m
         expr: >
           sum by (instance) (rate(notesd_http_requests_total{route!~"/healthz|/readyz|/metrics", code=~"5.."}[5m]))
