@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes the database's certificate at the first start, with an authority of its own, in /var/lib/db/tls; shows the authority
-# beside the socket.
+# At the first start, creates a CA and the database's certificate in /var/lib/db/tls. At every start, copies the CA's
+# certificate to the directory of the socket.
 set -eu
 umask 077
 
@@ -15,7 +15,7 @@ if [ ! -s $tls/server.pem ]; then
         openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 3650 -CA ca.pem -CAkey ca.key -subj /CN=db \
                 -keyout server.key -out server.pem -addext subjectAltName=DNS:db,DNS:localhost \
                 -addext basicConstraints=critical,CA:FALSE -addext extendedKeyUsage=serverAuth 2>/dev/null
-        # One certificate, signed once: nobody needs the authority's key again.
+        # The CA signs only this certificate, so its key is no longer needed.
         rm ca.key
         cd /
         mv $tls.new $tls

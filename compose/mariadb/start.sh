@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes data and certificate at the first start, then becomes MariaDB. Nobody has a password but whom Vault makes: the
-# administrators come by the socket, and the kernel says who they are.
+# At the first start, creates the data directory and the certificate. Then executes MariaDB.
+# Administrators have no password: they connect to the UNIX socket, where the kernel identifies them.
 set -eu
 umask 077
 
@@ -11,7 +11,7 @@ if [ ! -d /var/lib/db/data ]; then
                 --skip-test-db --skip-name-resolve >/dev/null
         mv /var/lib/db/data.new /var/lib/db/data
 fi
-# Carried out before it listens, at each start: what was changed by hand is put right.
+# The server runs these statements at every start, before it accepts connections, so manual changes to these accounts are undone.
 cat >/tmp/init.sql <<'END'
 DELETE FROM mysql.global_priv WHERE User = '' OR (User = 'root' AND Host <> 'localhost');
 CREATE OR REPLACE USER root@localhost IDENTIFIED VIA unix_socket;

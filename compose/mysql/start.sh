@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes data and certificate at the first start, then becomes MySQL. Nobody has a password but whom Vault makes: the
-# administrators come by the socket, and the kernel says who they are.
+# At the first start, creates the data directory and the certificate. Then executes MySQL.
+# Administrators have no password: they connect to the UNIX socket, where the kernel identifies them.
 set -eu
 umask 077
 
@@ -10,7 +10,7 @@ if [ ! -d /var/lib/db/data ]; then
         mysqld --no-defaults --initialize-insecure --datadir=/var/lib/db/data.new
         mv /var/lib/db/data.new /var/lib/db/data
 fi
-# Carried out before it listens, at each start: what was changed by hand is put right.
+# The server runs these statements at every start, before it accepts connections, so manual changes to these accounts are undone.
 cat >/tmp/init.sql <<'END'
 CREATE USER IF NOT EXISTS root@localhost IDENTIFIED WITH auth_socket;
 ALTER USER root@localhost IDENTIFIED WITH auth_socket;

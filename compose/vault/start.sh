@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes, at the first start, the seal's key and a certificate with an authority of its own; then becomes OpenBao.
+# At the first start, creates the seal's key, a CA and the server's certificate. Then executes OpenBao.
 set -eu
 umask 077
 
@@ -22,7 +22,7 @@ if [ ! -s $tls/server.pem ]; then
         openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 3650 -CA ca.pem -CAkey ca.key -subj /CN=vault \
                 -keyout server.key -out server.pem -addext subjectAltName=DNS:vault,DNS:localhost,IP:127.0.0.1 \
                 -addext basicConstraints=critical,CA:FALSE -addext extendedKeyUsage=serverAuth 2>/dev/null
-        # One certificate, signed once: nobody needs the authority's key again.
+        # The CA signs only this certificate, so its key is no longer needed.
         rm ca.key
         cd /
         mv $tls.new $tls
