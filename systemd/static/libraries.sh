@@ -4,7 +4,7 @@
 #
 #   DIR/root      headers and static libraries, for the compiler's --sysroot
 #   DIR/licenses  the copyright file of each linked library
-#   DIR/sources   the source packages of the libraries that are under the LGPL
+#   DIR/apt       apt.conf and the package lists, with which .ci/release fetches the sources of the same versions
 #   DIR/versions  one line per linked library: Debian's source package and its version. It is written last.
 set -eu
 arch=$1 triplet=$2 cc=$4
@@ -28,23 +28,23 @@ arm64) FLAGS="$FLAGS -mbranch-protection=standard" ;;
 esac
 
 fetch() {
-        mkdir -p apt/lists/partial apt/archives/partial
+        mkdir -p "$top/apt/lists/partial" "$top/apt/archives/partial"
         # shellcheck disable=SC2016  # apt's own variables
         apt-get indextargets --no-release-info --format '$(REPO_URI) $(RELEASE) $(COMPONENT)' |
                 grep -E ' bookworm(-updates|-security)? main$' | sort -u | while read -r source; do
                 for type in deb deb-src; do
                         echo "$type [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $source"
                 done
-        done >apt/sources.list
-        if [ ! -s apt/sources.list ]; then
+        done >"$top/apt/sources.list"
+        if [ ! -s "$top/apt/sources.list" ]; then
                 echo "apt has no source for Debian 12 (bookworm); run make static on Debian 12, or in a container of it"
                 return 1
         fi
-        cat >apt/apt.conf <<END
-Dir::State::lists "$work/apt/lists";
+        cat >"$top/apt/apt.conf" <<END
+Dir::State::lists "$top/apt/lists";
 Dir::State::status "/dev/null";
-Dir::Cache "$work/apt";
-Dir::Etc::sourcelist "$work/apt/sources.list";
+Dir::Cache "$top/apt";
+Dir::Etc::sourcelist "$top/apt/sources.list";
 Dir::Etc::sourceparts "/dev/null";
 APT::Architecture "$arch";
 APT::Architectures "$arch";
@@ -55,7 +55,7 @@ Acquire::Retries "3";
 #clear APT::Update::Post-Invoke-Success;
 END
         # Unlike APT_CONFIG, -c is read after the host's settings, and so overrides them.
-        apt="apt-get -q -c $work/apt/apt.conf"
+        apt="apt-get -q -c $top/apt/apt.conf"
         $apt update --error-on=any
         # shellcheck disable=SC2086  # lists of words
         $apt download $LINKED $SUPPORT
@@ -76,9 +76,6 @@ END
                 echo "$name $(dpkg-parsechangelog -l "$name/debian/changelog" -S Version)" >>versions
                 install -D -m 0644 "$name/debian/copyright" "$top/licenses/$name"
         done
-        # Debian's archive drops a superseded version, so the sources are fetched together with the binaries.
-        $apt source --download-only "$(sed -n 's/^glibc /glibc=/p' versions)"
-        install -D -m 0644 -t "$top/sources" glibc_* systemd_*
         for pair in glibc:libc6 openssl:libssl3 libevent:libevent-core-2.1-7 jansson:libjansson4 libcap2:libcap2; do
                 install -m 0644 "$root/usr/share/doc/${pair#*:}/copyright" "$top/licenses/${pair%:*}"
         done
