@@ -2,7 +2,6 @@
 #include "agent/check/check_session.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <string.h>
 
 #include "agent/check/check_report.h"
@@ -14,7 +13,7 @@
 #include "agent/rules/token.h"
 #include "agent/state/state.h"
 #include "common/clock.h"
-#include "common/loop/loop_signal.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"
 #include "common/secret.h"
@@ -22,21 +21,18 @@
 #define WAIT_USEC (15 * USEC_PER_SEC)
 #define TIMED_OUT "there was no response within 15s"
 
-static const int stop_signals[] = {SIGINT, SIGTERM, SIGHUP};
-
 struct check_session {
         const struct config *config;
         struct check_row *row;
         struct loop *loop;
         struct loop_timer *deadline;
-        struct loop_signal *signals[array_len(stop_signals)];
         struct metrics *metrics;
         struct state *state; /* It has no directory, so nothing is saved. */
         struct vault_link *link;
         struct auth *auth;
         struct config_auth token_file;
         struct token *token; /* Borrowed from auth. */
-        bool owns_token;
+        bool has_namespace;  /* What mount_path has before auth/ is known to be the token's namespace. */
         bool is_awake;
         const char *error;
         link_fn fn;
@@ -56,15 +52,6 @@ static void on_deadline(void *arg)
         loop_stop(((struct check_session *)arg)->loop);
 }
 
-/* The request in flight is still awaited, because it may be a login whose token must be revoked. */
-static void on_signal(void *arg)
-{
-        struct check_session *s = arg;
-
-        s->error = "the check was interrupted";
-        check_note(s->row, CHECK_FAILS, "%s", s->error);
-}
-
 /* Returns false if the deadline passed before wake() was called. */
 static bool await(struct check_session *s)
 {
@@ -78,7 +65,7 @@ static bool await(struct check_session *s)
 static bool changes_nothing(const struct vault_request *request, const struct mount *mount)
 {
         if (strcmp(request->method, "GET") != 0)
-                return request->is_about_token && strstr(request->path, "/" CHECK_CAPABILITIES);
+                return false;
         return request->op == VAULT_MOUNT || request->op == VAULT_TOKEN_LOOKUP || (mount && mount->kv_version > 0);
 }
 
@@ -134,7 +121,7 @@ int check_session_capabilities(struct check_session *s, const struct secret *bod
 
         vault_request_write(&request, path, body);
         request.is_about_token = true;
-        return check_session_send(s, &request, NULL, fn, arg);
+        return send_if_harmless(s, &request, s->has_namespace, fn, arg);
 }
 
 static void use_method(struct check_session *s, const struct config_auth *config)
@@ -147,7 +134,6 @@ static void use_method(struct check_session *s, const struct config_auth *config
 static void log_in(struct check_session *s, const struct config_auth *config)
 {
         use_method(s, config);
-        s->owns_token = auth_method_of(config)->login != NULL;
         auth_try_login(s->auth);
         if (!await(s))
                 check_note(s->row, CHECK_FAILS, TIMED_OUT);
@@ -239,9 +225,36 @@ static void get_token(struct check_session *s, const char *identity, const char 
                            "not tried, because %s can be unwrapped only once; use -check-token-file", wrapped_file);
         } else if (!is_missing) {
                 log_in(s, config);
-                check_note(s->row, CHECK_OK, "%s%s", method->config.name,
-                           spends_secret_id ? ", with one use of the secret ID" : "");
+                check_note(s->row, CHECK_OK, "%s%s%s", method->config.name,
+                           spends_secret_id ? ", with one use of the secret ID" : "",
+                           method->login ? "; the check's token expires by itself" : "");
         }
+}
+
+static void on_token_namespace(const struct vault_reply *reply, void *arg)
+{
+        struct check_session *s = arg;
+        cleanup_free char *expected = config_login_namespace(s->config);
+        const char *actual = reply->outcome == VAULT_OK ? json_str(reply->data, "namespace_path") : NULL;
+
+        s->has_namespace = actual && strcmp(actual, expected) == 0;
+}
+
+/*
+ * With the mount_path "kv/auth/approle", the request for capabilities would write the secret kv/sys/capabilities-self. A login at
+ * that path proves that "kv/" is a namespace. A token from a file proves nothing, so Vault is asked where the token belongs.
+ */
+static void confirm_namespace(struct check_session *s, bool is_from_login)
+{
+        cleanup_free char *top = config_mount_namespace(s->config);
+        struct vault_request request;
+
+        s->has_namespace = !*top || (is_from_login && !strstr(s->config->auth.mount_path, ".."));
+        if (s->has_namespace)
+                return;
+        vault_request_read(&request, "auth/token/lookup-self"); /* The reply to VAULT_TOKEN_LOOKUP omits the data. */
+        request.is_about_token = true;
+        (void)send_if_harmless(s, &request, true, on_token_namespace, s);
 }
 
 struct check_session *check_session_open(const struct config *config, const char *token_file, struct check_row *row)
@@ -251,8 +264,6 @@ struct check_session *check_session_open(const struct config *config, const char
 
         *s = (struct check_session){.config = config, .row = row, .loop = loop_new(), .metrics = metrics_new()};
         s->deadline = loop_timer_new(s->loop, on_deadline, s);
-        for (size_t i = 0; i < array_len(stop_signals); i++)
-                s->signals[i] = loop_signal_new(s->loop, stop_signals[i], on_signal, s);
         (void)state_open(NULL, identity, &s->state);
         s->link = vault_link_new(s->loop, &config->vault, s->metrics, &error);
         use_method(s, &config->auth);
@@ -262,33 +273,20 @@ struct check_session *check_session_open(const struct config *config, const char
                 check_note(row, CHECK_FAILS, "%s", error);
         if (!s->token)
                 s->error = "there is no token";
+        else
+                confirm_namespace(s, !token_file && auth_method_of(&config->auth)->login);
         return s;
 }
 
-static void revoke_token(struct check_session *s)
-{
-        bool is_batch = s->token && s->token->is_batch;
-
-        auth_revoke_all(s->auth);
-        if (auth_is_busy(s->auth))
-                (void)await(s);
-        if (is_batch || auth_unrevoked(s->auth) > 0)
-                check_note(s->row, s->row->verdict, "the check's token could not be revoked, and is left to expire");
-        else
-                check_note(s->row, CHECK_OK, "the check's token was revoked");
-}
-
+/* The token is not revoked: behind a proxy that caches logins or forces its own token, that would revoke a running agent's. */
 void check_session_close(struct check_session *s)
 {
-        if (s->owns_token)
-                revoke_token(s);
+        check_note(s->row, s->row->verdict, "Vault's address is %s", s->config->vault.address);
         auth_free(s->auth);
         config_auth_done(&s->token_file);
         vault_link_free(s->link);
         state_free(s->state);
         metrics_free(s->metrics);
-        for (size_t i = 0; i < array_len(stop_signals); i++)
-                loop_signal_free(s->signals[i]);
         loop_timer_free(s->deadline);
         loop_free(s->loop);
         mem_free(s);

@@ -11,7 +11,7 @@ struct check_row;
 struct check_session;
 struct mount;
 
-/* Returns a new session even if the login fails. The login and the revocation are reported in row. All arguments are borrowed. */
+/* Returns a new session even if the login fails. The login is reported in row. All arguments are borrowed. */
 struct check_session *check_session_open(const struct config *config, const char *token_file, struct check_row *row);
 void check_session_close(struct check_session *s);
 const struct auth *check_session_auth(const struct check_session *s);
@@ -24,7 +24,7 @@ const char *check_session_error(const struct check_session *s); /* Why no more r
 int check_session_send(struct check_session *s, struct vault_request *request, const struct mount *mount, link_fn fn, void *arg);
 /* The same for a request of a trust bundle's scan, which only lists and reads issuers. */
 int check_session_scan(struct check_session *s, struct vault_request *request, link_fn fn, void *arg);
-/* Sends body to CHECK_CAPABILITIES in the login's namespace, and returns as check_session_send() does. */
+/* Sends body to CHECK_CAPABILITIES in the login's namespace. Returns as check_session_send(); -EPERM if mount_path may be wrong. */
 int check_session_capabilities(struct check_session *s, const struct secret *body, link_fn fn, void *arg);
 
 #endif

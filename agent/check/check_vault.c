@@ -62,12 +62,16 @@ static struct permission permission_for(struct check_vault *v, const char *path)
         cleanup_json json_t *object = json_pack("{s:[s]}", "paths", from_login);
         cleanup_secret struct secret *body = secret_new(BODY_MAX);
         struct permission p = {0};
+        int r;
 
         if (!from_login)
                 return (struct permission){.unknown = "the path is outside the login's namespace"};
         if (!object || json_write_secret(object, body) < 0)
                 return (struct permission){.unknown = "the path is too long or is not UTF-8"};
-        if (check_session_capabilities(v->session, body, on_capabilities, &p) < 0)
+        r = check_session_capabilities(v->session, body, on_capabilities, &p);
+        if (r == -EPERM)
+                p.unknown = "Vault does not confirm that the token belongs to the namespace in mount_path";
+        else if (r < 0)
                 p.unknown = check_session_error(v->session);
         return p;
 }

@@ -26,17 +26,25 @@ char *config_mount_namespace(const struct config *c)
         return mem_strndup(mount, auth ? (size_t)(auth - mount) + 1 : 0);
 }
 
-char *config_path_from_login(const struct config *c, const char *path)
+char *config_login_namespace(const struct config *c)
 {
         cleanup_free char *in_mount = config_mount_namespace(c);
-        cleanup_buf struct buf login = BUF_INIT, whole = BUF_INIT;
+        cleanup_buf struct buf login = BUF_INIT;
 
         add_namespace(&login, c->vault.login_namespace ? c->vault.login_namespace : c->vault.namespace_);
         add_namespace(&login, in_mount);
+        return mem_strdup(buf_text(&login));
+}
+
+char *config_path_from_login(const struct config *c, const char *path)
+{
+        cleanup_free char *login = config_login_namespace(c);
+        cleanup_buf struct buf whole = BUF_INIT;
+        size_t len = strlen(login);
+
         add_namespace(&whole, c->vault.namespace_);
         buf_str(&whole, path);
-        return strncmp(buf_text(&whole), buf_text(&login), login.len) == 0 ? mem_strdup(buf_text(&whole) + login.len)
-                                                                           : NULL;
+        return strncmp(buf_text(&whole), login, len) == 0 ? mem_strdup(buf_text(&whole) + len) : NULL;
 }
 
 char *config_policy_path(const struct config *c, const char *path)

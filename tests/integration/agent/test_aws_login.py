@@ -484,4 +484,4 @@ def test_live_check_predicts_the_login(agent, vault, source):
     assert run_check(agent, 3)["login"].startswith("ok")
     assert agent.logs_in_as() == source
     assert run_check(agent, 0)["out"] == "identical"
-    assert count_revocations(vault.server) == revocations + 2
+    assert count_revocations(vault.server) == revocations

@@ -2,14 +2,13 @@
 
 import json
 import os
-import signal
 import uuid
 
 import cases
 import pytest
 from daemons import Agent, approle
 from live_check import files_of, parse_rows
-from servers import wait_until
+from servers import free_port
 from vault import FakeVault
 
 pytestmark = pytest.mark.vault
@@ -118,7 +117,7 @@ def test_nothing_changes_in_vault_or_in_the_file_system(site, mode):
     assert rows["other"] == "differs: line 3; the mode would change from 0640 to 0644"
     assert rows["db"] == f"not rendered: it would issue credentials at {site.tag}/db/creds/app (permitted)"
     assert [request for request in site.requests() if request != "update sys/capabilities-self"] == [
-        "update auth/TAG/login", "read auth/token/lookup-self", "read TAG/kv/data/app", "update auth/token/revoke-self"]
+        "update auth/TAG/login", "read auth/token/lookup-self", "read TAG/kv/data/app"]
 
 
 def test_directory_of_a_secret_is_compared_field_by_field(site):
@@ -154,11 +153,10 @@ def test_role_with_the_printed_policy_is_told_what_the_check_needs(site):
     policy = agent.command("policy", f"-config={agent.config_file}").stdout
     rule = 'path "sys/capabilities-self" { capabilities = ["update"] }'
     site.root.write(site.role, {"token_no_default_policy": True})
-    assert "left to expire" in check(agent, 3)["login"]
     site.root.write(f"sys/policies/acl/{site.tag}", {"policy": policy})
     rows = check(agent, 3)
     assert rule in rows["db"] and rule in rows["leases"] and rows["leases"].startswith("not checked")
-    assert rows["kv"].startswith("differs") and rows["login"].endswith("was revoked")
+    assert rows["kv"].startswith("differs")
     site.root.write(f"sys/policies/acl/{site.tag}", {"policy": policy + rule})
     rows = check(agent, 3)
     assert rows["db"].endswith("(permitted)") and rows["leases"].startswith("ok")
@@ -183,12 +181,11 @@ def test_role_that_may_not_revoke_passes_without_leases(site):
     assert check(proxy.edit("kv1/creds", "db/creds"), 1)["leases"].startswith("fails")
 
 
-def test_batch_token_works_and_is_left_to_expire(site):
+def test_batch_token_works(site):
     site.root.write(site.role, {"token_type": "batch"})
     assert check(site.agent(template("db", DATABASE)), 0)["db"].endswith("(permitted)")
     agent = site.agent(template("out", KV))
-    login = check(agent, 3)["login"]
-    assert login.startswith("ok") and login.endswith("left to expire")
+    assert check(agent, 3)["login"].startswith("ok")
     assert agent.run("-exit-after-auth") == 0
     assert check(agent, 0)["out"] == "identical"
 
@@ -198,7 +195,7 @@ def test_token_with_limited_uses_is_refused_as_by_the_agent(site, uses):
     site.root.write(site.role, {"token_num_uses": uses})
     agent = site.agent(template("out", KV))
     assert "set token_num_uses = 0" in check(agent, 1)["login"]
-    assert site.requests() == ["update auth/TAG/login", "update auth/token/revoke-self"]
+    assert site.requests() == ["update auth/TAG/login"]
     assert agent.run("-exit-after-auth") == 1 and "set token_num_uses = 0" in agent.log()
 
 
@@ -283,25 +280,36 @@ def test_beside_the_reference_agent_which_has_deleted_the_secret_id(site):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("path", "revocations"), [("*", 0), ("kv/*", 1)])
-def test_it_ends_if_vault_hangs(scratch, path, revocations):
+@pytest.mark.parametrize("path", ["*", "kv/*"])
+def test_it_ends_if_vault_hangs(scratch, path):
     """A wait for each of the ten secrets would outlast the time limit of Agent.check()."""
     with FakeVault(tls=False) as vault:
         vault.script(path, [{"half_open": True, "forever": True}])
         agent = Agent(scratch, vault.address).configure("".join(template(i, f'{{{{ secret "kv/{i}" }}}}') for i in range(10)))
         assert "no response within 15s" in check(agent, 1)["login"]
-        assert len(vault.requests("auth/token/revoke-self")) == revocations
 
 
-def test_interrupted_check_revokes_its_token(scratch):
-    with FakeVault(tls=False) as vault:
-        agent = Agent(scratch, vault.address).configure(template("out", '{{ secret "kv/notes/dbinfo" }}'))
+def test_token_of_a_running_agent_survives_a_check_through_its_proxy(site):
+    address = f"127.0.0.1:{free_port()}"
+    reference = site.agent(f'api_proxy {{ use_auto_auth_token = "force" }}\nlistener "tcp" {{ address = "{address}" tls_disable = true }}',
+                           program=site.server.program, mode="agent")
+    reference.edit("auto_auth {", 'auto_auth {\n sink "file" { config = { path = "@/sink" } }').start()
+    token = reference.wait_file("sink")[0]
+    agent = site.agent(template("out", KV), mode="agent")
+    agent.env["VAULT_ADDR"] = f"http://{address}"
+    login = check(agent, 3)["login"]
+    assert site.root.with_token(token).raw("GET", "auth/token/lookup-self")[0] == 200
+    assert login.endswith(f"the check's token expires by itself; Vault's address is http://{address}")
 
-        def interrupt(response):
-            wait_until("the process to be known", lambda: agent.process)
-            agent.process.popen.send_signal(signal.SIGINT)
-            return response
 
-        vault.script("auth/approle/login", [{"usual": True, "edit": interrupt}])
-        assert agent.run("-check=live") == 1 and "interrupted" in agent.log()
-        assert len(vault.requests("auth/token/revoke-self")) == 1
+def test_wrong_mount_path_does_not_make_the_request_for_capabilities_a_write(site):
+    site.root.write(f"sys/mounts/{site.tag}/kv1", {"type": "kv"})
+    token = site.root.write("auth/token/create", {"policies": [site.tag]})["auth"]["client_token"]
+    agent = site.agent(template("put", '{{ secret "TAG/kv1/app" "p=new" }}'))
+    agent.edit(f'"auth/{site.tag}"', f'"{site.tag}/kv1/auth/approle"')
+    cases.write(agent.dir / "sink", token)
+    row = check(agent, 0, "-check-token-file=sink")["put"]
+    assert site.root.raw("GET", f"{site.tag}/kv1/sys/capabilities-self")[0] == 404
+    assert "the namespace in mount_path" in row
+    agent.write_config()
+    assert "(permitted)" in check(agent, 0, "-check-token-file=sink")["put"]

@@ -21,9 +21,9 @@ def test_check_predicts_the_login_and_leaves_the_credential(stand, kind, mode):
 
     credential, revocations = method.good(), count_revocations(stand.bao)
     method.put(agent, credential)
-    assert run_check(agent, 0)["login"] == f"ok: {kind.kind}; the check's token was revoked"
+    assert run_check(agent, 0)["login"].startswith(f"ok: {kind.kind}; the check's token expires by itself")
     assert method.needle(credential) not in agent.log()
-    assert (logins(made, method), count_revocations(stand.bao), list(stand.users())) == (1, revocations + 1, [])
+    assert (logins(made, method), count_revocations(stand.bao), list(stand.users())) == (1, revocations, [])
     agent.launch().wait_ready()
 
     # The agent may have removed the file by now. Its own token must survive the check in either case.

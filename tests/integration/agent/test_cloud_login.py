@@ -335,4 +335,4 @@ def test_live_check_predicts_the_login(agent, vault, set_up):
     agent.assert_nothing_leaked()
     assert agent.logs_in_as()
     assert run_check(agent, 0)["out"] == "identical"
-    assert count_revocations(vault.server) == revocations + 2
+    assert count_revocations(vault.server) == revocations

@@ -73,7 +73,7 @@ def test_check_passes_with_the_rules_that_it_printed(stand, layout):
     team = Team(stand, layout)
     agent, revocations = follow_the_check(team), count_revocations(stand.bao)
     assert run_check(agent, 0)["out"].endswith("(permitted)")
-    assert count_revocations(stand.bao) == revocations + 1
+    assert count_revocations(stand.bao) == revocations
     below_login = f"{team.top}/team/".removeprefix(team.login)
     assert f'path "{below_login}sys/leases/revoke" {{ capabilities = ["update"] }}' in team.rules
     assert agent.run("-exit-after-auth") == 0
@@ -85,6 +85,14 @@ def test_check_passes_with_the_rules_that_it_printed(stand, layout):
     team.paste(run_check(agent, 0)["out"])
     agent.run("-check=live")
     assert "(permitted)" in agent.log()
+
+
+def test_token_file_confirms_the_namespace_in_mount_path(stand):
+    team = Team(stand, "in-mount-path")
+    agent = follow_the_check(team)
+    token = team.root.write(f"{team.login}auth/token/create", {"policies": [team.top]})["auth"]["client_token"]
+    cases.write(agent.dir / "sink", token)
+    assert "(permitted)" in run_check(agent, 0, f"-check-token-file={agent.dir}/sink")["out"]
 
 
 @pytest.mark.parametrize("layout", ["login-in-parent", "in-secret-path"])
