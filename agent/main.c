@@ -60,7 +60,7 @@ static int check(const struct command_line *cl)
         print_findings(&findings);
         summary = config_findings_summary(&findings);
         if (code == 0 && cl->command == COMMAND_CHECK_LIVE)
-                code = check_live(config, cl->check_token_file);
+                code = check_live(config, &findings, cl->check_token_file);
         else
                 puts(summary);
         config_findings_done(&findings);

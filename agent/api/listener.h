@@ -12,6 +12,8 @@ struct listener {
         char *address;
         bool metrics_only;  /* it serves no secrets */
         mode_t socket_mode; /* unix; default 0660 */
+        /* socket_mode is not configured. */
+        bool has_default_mode;
         char *socket_user, *socket_group;
         uid_t socket_uid; /* (uid_t)-1: leave */
         gid_t socket_gid; /* (gid_t)-1: leave */
@@ -65,6 +67,7 @@ int listener_open_path(const struct listener *l, int *ret_fd, char **ret_path);
 extern const struct config_schema listener_keys; /* those of Vault Agent's listeners */
 /* Closes the listener if it has a restriction that it cannot enforce. */
 void listener_check_restrictions(struct config_reader *r, const struct hcl_node *body, const struct listener_block *block);
+void listener_note_change(struct config_reader *r, const struct listener *l, const char *effect); /* See config_note_change(). */
 /* Warnings, for a kind that makes no use of them. */
 void listener_ignore_tls_files(struct config_reader *r, const struct listener_block *block);
 void listener_ignore_header(struct config_reader *r, const struct listener_block *block);

@@ -177,10 +177,20 @@ static const struct config_key keys[] = {
 };
 const struct config_schema listener_keys = {keys, array_len(keys)};
 
+void listener_note_change(struct config_reader *r, const struct listener *l, const char *effect)
+{
+        cleanup_free char *subject = mem_printf("listener %s", l->address);
+
+        config_note_change(r, subject, effect);
+}
+
 void listener_ignore_tls_files(struct config_reader *r, const struct listener_block *block)
 {
         for (size_t i = 0; i < LISTENER_TLS_FILES; i++)
                 say_ignored(r, block, block->tls_files[i], NO_TLS_WHY);
+        if (block->tls_files[0] && !block->has_tls_disabled)
+                listener_note_change(r, &block->l,
+                                     "it would use plain HTTP, so a program that connects with TLS would fail");
 }
 
 void listener_ignore_header(struct config_reader *r, const struct listener_block *block)

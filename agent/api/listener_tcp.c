@@ -113,6 +113,10 @@ static void check(struct config_reader *r, const struct hcl_node *node, struct l
                 number_wildcard(l);
         reason = r->compat ? reason_to_stay_closed(block) : NULL;
         if (reason) {
+                cleanup_free char *effect =
+                        mem_printf("it would stay closed, so a program that uses it would fail: %s", reason);
+
+                listener_note_change(r, l, effect);
                 config_warn(r, node,
                             "listener \"tcp\" on %.100s stays closed, so a program that relies on it will fail: %s",
                             l->address, reason);

@@ -24,7 +24,8 @@ void listener_check_path(struct config_reader *r, const struct hcl_node *node, s
 
         listener_ignore_tls_files(r, block);
         listener_ignore_header(r, block);
-        if (l->socket_mode == MODE_UNSET)
+        l->has_default_mode = l->socket_mode == MODE_UNSET;
+        if (l->has_default_mode)
                 l->socket_mode = 0660;
         if (r->compat)
                 config_make_absolute(&l->address);

@@ -77,6 +77,8 @@ static void check_file(struct check *c, const struct config_secret *cfg, const s
                 compare(row, o->path, &owner, secret_bytes(text.files[0].text), secret_len(text.files[0].text));
                 formatted_done(&text);
         }
+        check_note_reader(row, check_vault_secret(c->vault, cfg, false)->issues,
+                          check_has_change_hook(&cfg->hooks) ? "hook" : NULL);
         check_writable(row, o->path, &owner, CHECK_CREATES_PARENTS | (o->is_directory ? CHECK_IS_DIRECTORY : 0));
 }
 
@@ -120,13 +122,48 @@ static void check_sink(struct check *c, const struct config_sink *sink)
         const struct fs_owner owner = {sink->uid, sink->gid, sink->mode};
         struct check_row *row;
 
-        if (fs_is_device(sink->path) || config_auth_uses_file(&c->config->auth, sink->path))
+        if (!config_sink_may_have_reader(c->config, sink))
                 return;
         row = check_row_new(&c->report, "%s", sink->path);
         compare(row, sink->path, &owner, CONFIG_PLACEHOLDER, strlen(CONFIG_PLACEHOLDER));
         if (row->verdict == CHECK_DIFFERS)
-                check_note(row, CHECK_DIFFERS, "the sink would hold a placeholder instead of a token");
+                check_note(row, CHECK_DIFFERS,
+                           "the sink would hold a placeholder instead of a token, which works only at the agent's "
+                           "listener");
         check_writable(row, sink->path, &owner, 0);
+}
+
+/* Vault Agent leaves the mode of its socket to the umask. Connecting needs only write permission. */
+static void check_socket(struct check *c, const struct listener *l)
+{
+        cleanup_buf struct buf effect = BUF_INIT;
+        struct stat st, directory;
+        bool exists = fs_stat_with_directory(l->address, 0, &st, &directory) == 0;
+
+        if (!exists && l->has_default_mode)
+                buf_printf(&effect, "it would have mode %04o regardless of the umask; set socket_mode", l->socket_mode);
+        else if (exists && (st.st_mode ^ l->socket_mode) & 0222)
+                buf_printf(&effect, "the mode would change from %04o to %04o, which changes who can connect",
+                           st.st_mode & 0777, l->socket_mode);
+        else if (exists && l->socket_gid != (gid_t)-1 && l->socket_gid != st.st_gid)
+                buf_printf(&effect, "the group would change from %u to %u", st.st_gid, l->socket_gid);
+        else if (exists && l->socket_uid != (uid_t)-1 && l->socket_uid != st.st_uid)
+                buf_printf(&effect, "the owner would change from %u to %u", st.st_uid, l->socket_uid);
+        if (effect.len > 0)
+                check_note(check_row_new(&c->report, "listener %s", l->address), CHECK_DIFFERS, "%s",
+                           buf_text(&effect));
+}
+
+static void check_changes(struct check *c, const struct config_findings *findings)
+{
+        const struct listeners *listeners = config_part(c->config, &listener_part);
+
+        for (size_t i = 0; i < findings->changes_len; i++)
+                check_note(check_row_new(&c->report, "%s", findings->changes[i].subject), CHECK_DIFFERS, "%s",
+                           findings->changes[i].effect);
+        for (size_t i = 0; c->config->compat && i < listeners->len; i++)
+                if (listeners->items[i].kind == &listener_unix)
+                        check_socket(c, &listeners->items[i]);
 }
 
 static bool refuses(const void *bytes, size_t len, void *arg)
@@ -136,7 +173,7 @@ static bool refuses(const void *bytes, size_t len, void *arg)
         return entrance_refuses(check_session_auth(c->session), &c->config->auth, bytes, len);
 }
 
-int check_live(const struct config *config, const char *token_file)
+int check_live(const struct config *config, const struct config_findings *findings, const char *token_file)
 {
         static const struct store_control control = {.refuses = refuses};
         const char *pid_file = config->process.pid_file;
@@ -152,6 +189,7 @@ int check_live(const struct config *config, const char *token_file)
         check_templates(config, c.vault, store, &c.report);
         for (size_t i = 0; i < config->sinks_len; i++)
                 check_sink(&c, &config->sinks[i]);
+        check_changes(&c, findings);
         if (pid_file)
                 check_writable(check_row_new(&c.report, "%s", pid_file), pid_file,
                                &(struct fs_owner){(uid_t)-1, (gid_t)-1, 0}, 0);

@@ -163,6 +163,14 @@ void check_command(struct check_row *row, char *const *command, const char *dest
                 check_program(row, program, getenv("PATH"));
 }
 
+bool check_has_change_hook(const struct config_hooks *hooks)
+{
+        for (size_t i = 0; i < hooks->len; i++)
+                if (!hooks->items[i].on_failure)
+                        return true;
+        return false;
+}
+
 void check_hooks(struct check_row *row, const struct config_hooks *hooks)
 {
         for (size_t i = 0; i < hooks->len; i++)

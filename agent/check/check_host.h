@@ -14,6 +14,7 @@ void check_writable(struct check_row *row, const char *path, const struct fs_own
 void check_difference(struct check_row *row, const char *path, const struct fs_owner *owner, const char *bytes, size_t len);
 /* The command of a template or of exec, which may be NULL. It may be the template's own destination, which need not exist yet. */
 void check_command(struct check_row *row, char *const *command, const char *destination);
+bool check_has_change_hook(const struct config_hooks *hooks);
 void check_hooks(struct check_row *row, const struct config_hooks *hooks);
 
 #endif

@@ -19,6 +19,7 @@
 #include "common/secret.h"
 
 #define WAIT_USEC (15 * USEC_PER_SEC)
+#define NODE_USEC (5 * USEC_PER_SEC) /* A node that hangs must leave time for the next one. */
 #define TIMED_OUT "there was no response within 15s"
 
 struct check_session {
@@ -29,6 +30,7 @@ struct check_session {
         struct metrics *metrics;
         struct state *state; /* It has no directory, so nothing is saved. */
         struct vault_link *link;
+        struct link_call *probe; /* The request of find_node(), until its response. */
         struct auth *auth;
         struct config_auth token_file;
         struct token *token; /* Borrowed from auth. */
@@ -124,6 +126,40 @@ int check_session_capabilities(struct check_session *s, const struct secret *bod
         return send_if_harmless(s, &request, s->has_namespace, fn, arg);
 }
 
+static void on_gate(bool is_open, void *arg)
+{
+        if (is_open)
+                wake(arg);
+}
+
+static void on_node(const struct vault_reply *reply, void *arg)
+{
+        struct check_session *s = arg;
+
+        s->probe = NULL;
+        if (reply->outcome != VAULT_UNREACHABLE && reply->outcome != VAULT_SEALED)
+                wake(s);
+}
+
+/*
+ * The link moves on to the next address after a failed request. That request must not be the login, which is sent only once.
+ * Returns false if no address responds.
+ */
+static bool find_node(struct check_session *s)
+{
+        struct vault_request request;
+
+        if (!strchr(s->config->vault.address, ','))
+                return true;
+        vault_request_simple(&request, VAULT_HEALTH);
+        vault_link_on_gate(s->link, on_gate, s);
+        s->probe = vault_link_send(s->link, LINK_TOKEN, &request, NULL, NODE_USEC, on_node, s);
+        (void)await(s);
+        vault_link_cancel(s->probe);
+        vault_link_on_gate(s->link, NULL, NULL);
+        return vault_link_is_open(s->link);
+}
+
 static void use_method(struct check_session *s, const struct config_auth *config)
 {
         auth_free(s->auth);
@@ -141,6 +177,8 @@ static void log_in(struct check_session *s, const struct config_auth *config)
                 check_note(s->row, CHECK_FAILS, "%s", auth_error(s->auth));
         else
                 s->token = auth_tried_token(s->auth);
+        if (!s->token && auth_method_of(config)->has_lockout && strstr(auth_error(s->auth), "(403)"))
+                check_note(s->row, CHECK_FAILS, "Vault also responds with 403 during a lockout after failed logins");
 }
 
 static void use_token_file(struct check_session *s, const char *path)
@@ -267,10 +305,12 @@ struct check_session *check_session_open(const struct config *config, const char
         (void)state_open(NULL, identity, &s->state);
         s->link = vault_link_new(s->loop, &config->vault, s->metrics, &error);
         use_method(s, &config->auth);
-        if (s->link)
-                get_token(s, identity, token_file);
-        else
+        if (!s->link)
                 check_note(row, CHECK_FAILS, "%s", error);
+        else if (!find_node(s))
+                check_note(row, CHECK_FAILS, "no address is available: %s", vault_link_error(s->link));
+        else
+                get_token(s, identity, token_file);
         if (!s->token)
                 s->error = "there is no token";
         else

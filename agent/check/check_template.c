@@ -5,6 +5,7 @@
 
 #include "agent/check/check_host.h"
 #include "agent/check/check_vault.h"
+#include "agent/config/config_read.h"
 #include "agent/render/child.h"
 #include "agent/render/render.h"
 #include "agent/render/render_file.h"
@@ -23,6 +24,7 @@ struct trial {
         struct check_row *row;
         json_t *computed; /* The path segments that may be secret values. */
         bool has_values;
+        enum check_issues issues;
 };
 
 /* Returns whether any segment of the path may come from a secret or a file. */
@@ -88,6 +90,8 @@ static const struct store_version *on_secret(struct render_pass *p, const struct
                 t->has_values = t->has_values || !spec->list;
                 return &s->version;
         }
+        if (s->issues > t->issues)
+                t->issues = s->issues;
         note_masked(t, s->verdict, s->reason);
         if (s->detail && !is_computed)
                 note_masked(t, s->verdict, s->detail);
@@ -137,16 +141,20 @@ static void list_unwritten(struct trial *t)
         const struct template_call *calls = template_calls(parsed, &len);
 
         for (size_t i = 0; i < len; i++) {
-                const struct render_file f = {.path = calls[i].literals[0],
-                                              .owner = {(uid_t)-1, (gid_t)-1, 0},
-                                              .create_folders = true,
-                                              .is_write_to_file = true};
+                const char *const *args = calls[i].literals;
+                struct render_file f = {.path = args[0],
+                                        .owner = {(uid_t)-1, (gid_t)-1, 0},
+                                        .create_folders = true,
+                                        .is_write_to_file = true};
                 struct check_row *row;
 
                 if (strcmp(calls[i].function, "writeToFile") != 0 || !f.path)
                         continue;
                 row = check_row_new(t->report, "%s", f.path);
                 check_note(row, CHECK_NOT_RENDERED, "the template of %s writes it", t->pass.cfg->destination);
+                if (args[1] && args[2] &&
+                    (!config_find_user(args[1], &f.owner.uid) || !config_find_group(args[2], &f.owner.gid)))
+                        check_note(row, CHECK_FAILS, "unknown user \"%s\" or group \"%s\"", args[1], args[2]);
                 compare(row, &f, NULL, 0);
         }
         template_findings_done(&findings);
@@ -161,6 +169,18 @@ static void check_variable(struct trial *t, const struct secret *output)
         if (child_set_variable(&render, output, &error) < 0)
                 check_note(t->row, CHECK_FAILS, "%s", error);
         secret_free(render.variable);
+}
+
+static void note_action(struct trial *t)
+{
+        const struct render_config *c = t->pass.cfg;
+        const char *hook = check_has_change_hook(&c->hooks) ? "hook" : NULL, *action = c->command ? "command" : hook;
+
+        if (c->is_variable) /* The agent starts the exec program itself. */
+                return;
+        check_note_reader(t->row, t->issues, action);
+        if (action && t->row->verdict == CHECK_DIFFERS)
+                check_note(t->row, CHECK_DIFFERS, "its %s would run", action);
 }
 
 static void check_one(struct trial *t)
@@ -185,6 +205,7 @@ static void check_one(struct trial *t)
                 check_note(t->row, CHECK_OK, "rendered");
         else
                 compare(t->row, &f, r == 0 ? secret_bytes(output) : NULL, secret_len(output));
+        note_action(t);
         check_command(t->row, c->command, c->destination);
         check_hooks(t->row, &c->hooks);
         if (r == 0 && memmem(secret_bytes(output), secret_len(output), NO_VALUE, strlen(NO_VALUE)))

@@ -291,13 +291,37 @@ static void on_secret(const struct vault_reply *response, void *arg)
         mem_free(r.error);
 }
 
-static const char *action_of(const struct spec *spec, const struct mount *mount)
+static enum check_issues issues_of(const struct spec *spec, const struct mount *mount)
 {
         if (issues_leases(spec->path, mount))
-                return "issue credentials at";
+                return CHECK_ISSUES_CREDENTIALS;
         if (spec->certificate || (spec->parameters && mount && strcmp(mount->type, "pki") == 0))
-                return "issue a certificate at";
+                return CHECK_ISSUES_CERTIFICATE;
+        return CHECK_ISSUES_NOTHING;
+}
+
+static const char *action_of(const struct spec *spec, enum check_issues issues)
+{
+        if (issues != CHECK_ISSUES_NOTHING)
+                return issues == CHECK_ISSUES_CREDENTIALS ? "issue credentials at" : "issue a certificate at";
         return spec->parameters ? "write to" : "read";
+}
+
+/* pkiCert may adopt the certificate in its destination, so a new one is not certain. */
+void check_note_reader(struct check_row *row, enum check_issues issues, const char *action)
+{
+        bool is_certificate = issues == CHECK_ISSUES_CERTIFICATE;
+
+        if (issues == CHECK_ISSUES_NOTHING)
+                return;
+        if (action)
+                check_note(row, CHECK_NOT_RENDERED, "its %s would run%s", action,
+                           is_certificate ? " for a new certificate" : "");
+        else
+                check_note(row, CHECK_NOT_RENDERED,
+                           "no command would run, so restart the program that reads it before the old %s, unless it "
+                           "rereads the file",
+                           is_certificate ? "certificate expires" : "credentials expire");
 }
 
 /* Vault hides a mount from a token without any rule for it, so a short KV path could not be completed. */
@@ -313,18 +337,23 @@ static void predict(struct check_vault *v, struct attempt *a, const struct mount
 {
         const struct config_secret *cfg = a->of.cfg;
         cleanup_free char *path = policy_path(a), *asked = mem_printf("%s%s", path, cfg->spec.list ? "/" : "");
-        const char *action = action_of(&cfg->spec, mount);
+        enum check_issues issues = issues_of(&cfg->spec, mount);
+        const char *action = action_of(&cfg->spec, issues);
         unsigned any_of =
                 capability_for(&cfg->spec) | (cfg->spec.parameters && mount_is_static(mount) ? CAN_CREATE : 0);
         struct permission p = permission_for(v, asked);
         size_t child_len = a->is_mount_denied && p.granted & any_of ? find_child_namespace(v, path) : 0;
         size_t top_len = cfg->namespace_len > 0 ? cfg->namespace_len + 1 : 0;
 
+        a->result->issues = issues;
         if (issues_leases(path, mount))
                 expect_leases(v, path, child_len > 0 ? child_len : top_len, mount, a->is_computed);
         if (!p.unknown && !(p.granted & any_of) && !(any_of & CAN_UPDATE) && may_be_public(path))
                 p.unknown = "the policy does not grant it, but such paths are usually public";
-        if (p.unknown)
+        if (strchr(path, '?'))
+                conclude(a, CHECK_FAILS,
+                         mem_printf("the query in %s would be sent as part of the path; remove it", path), NULL);
+        else if (p.unknown)
                 conclude(a, CHECK_NOT_RENDERED,
                          mem_printf("it would %s %s (permission unknown: %s)", action, path, p.unknown), NULL);
         else if (!(p.granted & any_of))
@@ -389,7 +418,13 @@ const struct check_secret *check_vault_secret(struct check_vault *v, const struc
 void check_vault_proxy(struct check_vault *v, const struct config_proxy *proxy, struct check_row *row)
 {
         if (proxy->allows_anybody) {
-                check_note(row, CHECK_UNKNOWN, "it forwards whatever the policy allows");
+                check_note(
+                        row, CHECK_DIFFERS,
+                        "requests would be forwarded only to secrets engines, so most of sys/ and auth/ would get 403");
+                if (v->config->refuses_tokens)
+                        check_note(row, CHECK_DIFFERS, "a program that sends its own token would get 403");
+                if (proxy->paths[0].cache_usec > 0)
+                        check_note(row, CHECK_DIFFERS, "a cached KV secret could be a minute old");
                 return;
         }
         for (size_t i = 0; i < proxy->paths_len; i++) {
@@ -421,6 +456,7 @@ void check_vault_leases(struct check_vault *v, struct check_report *report)
                 struct check_row *row = check_row_new(report, "leases%s%s", *top ? " in " : "", top);
                 cleanup_free char *renew = mem_printf("%ssys/leases/renew", top),
                                   *revoke = mem_printf("%ssys/leases/revoke", top);
+                struct permission p;
 
                 if (strcmp(top, COMPUTED) == 0) {
                         check_note(row, CHECK_UNKNOWN, "the name of the namespace may come from a secret");
@@ -428,9 +464,17 @@ void check_vault_leases(struct check_vault *v, struct check_report *report)
                 }
                 require(v, row, renew, CAN_UPDATE, CHECK_FAILS,
                         ", so credentials would be replaced instead of renewed");
-                require(v, row, revoke, CAN_UPDATE, CHECK_FAILS,
-                        ", so replaced credentials would stay valid until they expire, as with Vault Agent");
-                check_note(row, CHECK_OK, "they may be renewed and revoked");
+                p = permission_for(v, revoke);
+                if (p.unknown)
+                        check_note(row, CHECK_UNKNOWN, "%s", p.unknown);
+                else if (p.granted & CAN_UPDATE)
+                        check_note(row, CHECK_OK,
+                                   "they may be renewed and revoked, so replaced credentials may stop working before "
+                                   "their TTL ends");
+                else
+                        check_note(row, CHECK_OK,
+                                   "they may be renewed; replaced credentials stay valid until they expire, as with "
+                                   "Vault Agent");
         }
 }
 

@@ -406,6 +406,11 @@ void config_findings_done(struct config_findings *f)
         for (size_t i = 0; i < f->len; i++)
                 mem_free(f->items[i].text);
         mem_free(f->items);
+        for (size_t i = 0; i < f->changes_len; i++) {
+                mem_free(f->changes[i].subject);
+                mem_free(f->changes[i].effect);
+        }
+        mem_free(f->changes);
         mem_free(f->used);
         mem_free(f->ignored);
         *f = (struct config_findings){0};

@@ -24,9 +24,16 @@ struct config_finding {
         bool is_warning;
 };
 
+/* Something that loading has closed, ignored or altered, and that a program may rely on. It is a row of -check=live. */
+struct config_change {
+        char *subject, *effect;
+};
+
 struct config_findings {
         struct config_finding *items;
         size_t len;
+        struct config_change *changes;
+        size_t changes_len;
         bool syntax_only;      /* this machine was not examined */
         bool in_template;      /* the text of a template is wrong */
         char *used, *ignored;  /* keys, each once: "vault, auto_auth"; of those that are used the top alone. NULL: none */
@@ -164,6 +171,7 @@ struct config_sink { /* It gets the placeholder. */
         uid_t uid; /* (uid_t)-1: leave */
         gid_t gid; /* (gid_t)-1: leave */
         mode_t mode;
+        bool is_injected; /* The injector added it for the agent's own container, so no program reads it. */
 };
 
 struct config_process {
@@ -224,6 +232,9 @@ static inline bool config_is_whole(const struct config *c)
 {
         return !c->closed_reason && !c->has_misspelt_block;
 }
+
+/* It is neither the injector's own sink, nor a device, nor the file of the agent's own credential. */
+bool config_sink_may_have_reader(const struct config *c, const struct config_sink *sink);
 
 void config_findings_log(const struct config_findings *f);
 char *config_findings_summary(const struct config_findings *f); /* new: one line: what was checked, the result, and what is ignored */

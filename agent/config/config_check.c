@@ -173,6 +173,9 @@ static void check_listener_use(struct config_reader *r)
         if (!r->compat || !r->has_listener || c->secrets_len > 0 || c->proxies_len > 0 || c->expects_proxy)
                 return;
         c->expects_proxy = true;
+        config_note_change(r, "listener",
+                           "no request would be forwarded without use_auto_auth_token, so a program that sends its own "
+                           "token would fail");
         if (r->has_templates)
                 config_warn_at(
                         r, r->top,

@@ -158,6 +158,16 @@ void config_ignore_at(struct config_reader *r, const char *where, const char *na
         note_key(&r->findings->ignored, name);
 }
 
+void config_note_change(struct config_reader *r, const char *subject, const char *effect)
+{
+        struct config_findings *f = r->findings;
+
+        if (f->changes_len == FINDINGS_MAX)
+                return;
+        f->changes = mem_resize(f->changes, f->changes_len + 1, sizeof(*f->changes));
+        f->changes[f->changes_len++] = (struct config_change){mem_strdup(subject), mem_strdup(effect)};
+}
+
 void config_close(struct config_reader *r, const struct hcl_node *at, unsigned kinds, const char *fmt, ...)
 {
         size_t index = r->findings->len;

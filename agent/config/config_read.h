@@ -88,6 +88,7 @@ void config_ignore(struct config_reader *r, const struct hcl_node *at, const cha
         __attribute__((format(printf, 4, 5)));
 void config_ignore_at(struct config_reader *r, const char *where, const char *name, const char *fmt, ...)
         __attribute__((format(printf, 4, 5)));
+void config_note_change(struct config_reader *r, const char *subject, const char *effect); /* Copies both. */
 /*
  * Reports a restriction that cannot be honoured, and closes what it restricts. kinds are CONFIG_RESTRICTS_ bits. The error fails
  * -check and a reload, but not the start.

@@ -9,10 +9,13 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/fs/fs.h"
 #include "common/mem.h"
 
 #define SINK_MODE         0640 /* Vault Agent's default */
 #define STATIC_CACHE_USEC (60 * USEC_PER_SEC)
+#define DEAD_SINK                                                                                                      \
+        "no token would be written to this sink, so any program that reads it fails when the last token expires"
 
 /* Earlier releases ignored these blocks, so a value of the wrong type is only a warning, and every key may repeat. */
 static void each_body(struct config_reader *r, const struct hcl_node *value, const struct config_schema *labelled,
@@ -54,16 +57,18 @@ static bool is_helper_name(const char *name)
         return strcmp(name, ".vault-token") == 0 || strcmp(name, ".openbao-token") == 0;
 }
 
-static void note_sink_path(struct config_reader *r, const char *path)
+/* Returns whether this is the sink that the injector adds for the agent's own container. */
+static bool note_sink_path(struct config_reader *r, const char *path)
 {
         struct config_process *p = &r->config->process;
         bool is_helper_file = !p->revoke_socket && is_helper_name(strrchr(path, '/') + 1);
 
         if (is_helper_file)
                 p->revoke_socket = mem_printf("%.*s" CONFIG_REVOKE_SOCKET, (int)(strrchr(path, '/') - path), path);
-        if (is_helper_file && config_is_injected()) /* The injector adds this sink for the agent's own container. */
-                return;
+        if (is_helper_file && config_is_injected())
+                return true;
         config_note_output(r, path);
+        return false;
 }
 
 /* As in Vault Agent, a leading zero makes a number octal. */
@@ -124,26 +129,29 @@ static void read_sink_body(struct config_reader *r, const char *label, const str
         struct sink_block block = {0};
         cleanup_free char *path = NULL;
         const char *ttl;
+        bool is_injected;
 
         (void)unused;
         read_sink_keys(r, label, body, &block);
         path = path_of(block.path);
         if (!path)
                 return;
-        note_sink_path(r, path);
+        is_injected = note_sink_path(r, path);
         ttl = block.wrap_ttl ? block.wrap_ttl->text : NULL;
         if ((ttl && ttl[strspn(ttl, "0smh")]) || block.dh_type) {
                 config_ignore(
                         r, body, "sink",
                         "a wrapped or encrypted \"sink\" is ignored: the agent never writes its token, so a program "
                         "that reads this sink will fail");
+                config_note_change(r, path, DEAD_SINK);
                 return;
         }
         c->sinks = mem_resize(c->sinks, c->sinks_len + 1, sizeof(*c->sinks));
         c->sinks[c->sinks_len++] = (struct config_sink){.path = mem_strdup(path),
                                                         .uid = (uid_t)number_or(r, block.owner, (uid_t)-1),
                                                         .gid = (gid_t)number_or(r, block.group, (gid_t)-1),
-                                                        .mode = (mode_t)number_or(r, block.mode, SINK_MODE) & 0777};
+                                                        .mode = (mode_t)number_or(r, block.mode, SINK_MODE) & 0777,
+                                                        .is_injected = is_injected};
 }
 
 void config_read_sink(struct config_reader *r, const struct hcl_node *value, void *unused)
@@ -300,14 +308,26 @@ bool config_proxy_will_serve(const struct config_reader *r)
         return c->proxies_len > 0 && (!c->process.exit_after_auth || is_init_container);
 }
 
+bool config_sink_may_have_reader(const struct config *c, const struct config_sink *sink)
+{
+        return !sink->is_injected && !fs_is_device(sink->path) && !config_auth_uses_file(&c->auth, sink->path);
+}
+
 /* The placeholder is of use only with a proxy. */
 static void check_sinks(struct config_reader *r)
 {
         struct config *c = r->config;
         bool has_proxy = r->compat && r->has_socket && config_proxy_will_serve(r);
 
-        while (!has_proxy && c->sinks_len > 0)
-                mem_free(c->sinks[--c->sinks_len].path);
+        for (size_t i = 0; !has_proxy && i < c->sinks_len; i++) {
+                if (config_sink_may_have_reader(c, &c->sinks[i]))
+                        config_note_change(r, c->sinks[i].path, DEAD_SINK);
+                mem_free(c->sinks[i].path);
+        }
+        if (!has_proxy)
+                c->sinks_len = 0;
+        if (r->sink && !r->compat)
+                config_note_change(r, "sink", DEAD_SINK);
         if (c->sinks_len > 0)
                 config_warn(r, r->sink,
                             "the sink gets a placeholder instead of a token, so a program that reads it must use the "
@@ -399,6 +419,17 @@ static enum consistency consistency_of(const struct config_reader *r)
         return is_word(r, r->when_inconsistent, "retry") ? CONSISTENCY_RETRY : CONSISTENCY_FORWARD;
 }
 
+static const char *why_nothing_is_forwarded(const struct config_reader *r)
+{
+        if (!r->compat)
+                return "no request would be forwarded without a proxy block";
+        if (!r->auto_token)
+                return "no request would be forwarded without use_auto_auth_token, so a program that sends its own "
+                       "token would fail";
+        return r->has_socket ? "no request would be forwarded, because that would bypass an allow block"
+                             : "no request would be forwarded without a UNIX or loopback listener";
+}
+
 void config_check_token_users(struct config_reader *r)
 {
         struct config *c = r->config;
@@ -416,6 +447,8 @@ void config_check_token_users(struct config_reader *r)
                         "proxy will fail",
                         r->has_api_proxy ? "api_proxy" : "cache",
                         r->auto_token ? "a UNIX or loopback listener" : "use_auto_auth_token");
+        if (c->proxies_len == 0 && c->expects_proxy)
+                config_note_change(r, r->has_api_proxy ? "api_proxy" : "cache", why_nothing_is_forwarded(r));
         c->ignores_open_proxy = r->auto_token && c->proxies_len == 0;
         check_sinks(r);
 }

@@ -2,6 +2,7 @@
 
 import json
 import os
+import socket
 import uuid
 
 import cases
@@ -112,10 +113,13 @@ def test_nothing_changes_in_vault_or_in_the_file_system(site, mode):
     rows = check(agent, 3)
     assert {name: text.split(":")[0] for name, text in rows.items()} == {
         **dict.fromkeys(["login", 'secret "kv"', 'credential "p"', 'proxy "app"', "pid", "leases"], "ok"), "same": "identical",
-        **dict.fromkeys(["kv.json", "new/file", "other", "writer", "sub/written", *(["sink"] if mode else [])], "differs"),
+        **dict.fromkeys(["kv.json", "new/file", "other", "writer", "sub/written", "sink"], "differs"),
+        **({"listener agent.sock": "differs"} if mode else {}),
         **dict.fromkeys(["tls", "db", "pem", "key", "put"], "not rendered")}
     assert rows["other"] == "differs: line 3; the mode would change from 0640 to 0644"
-    assert rows["db"] == f"not rendered: it would issue credentials at {site.tag}/db/creds/app (permitted)"
+    assert rows["db"] == (f"not rendered: it would issue credentials at {site.tag}/db/creds/app (permitted); no command would run, "
+                          "so restart the program that reads it before the old credentials expire, unless it rereads the file")
+    assert rows["new/file"].endswith("its command would run") and "old certificate expires" in rows["pem"]
     assert [request for request in site.requests() if request != "update sys/capabilities-self"] == [
         "update auth/TAG/login", "read auth/token/lookup-self", "read TAG/kv/data/app"]
 
@@ -159,17 +163,20 @@ def test_role_with_the_printed_policy_is_told_what_the_check_needs(site):
     assert rows["kv"].startswith("differs")
     site.root.write(f"sys/policies/acl/{site.tag}", {"policy": policy + rule})
     rows = check(agent, 3)
-    assert rows["db"].endswith("(permitted)") and rows["leases"].startswith("ok")
+    assert "(permitted)" in rows["db"] and rows["leases"].startswith("ok")
 
 
-def test_role_that_may_not_revoke_is_told_the_consequence(site):
+def test_leases_must_be_renewable_but_need_not_be_revocable(site):
+    agent = site.agent(template("db", DATABASE), mode="agent")
+    assert "may stop working before their TTL ends" in check(agent, 0)["leases"]
     site.grant("TAG/*")
-    assert check(site.agent(template("db", DATABASE), mode="agent"), 1)["leases"] == (
-        'fails: the policy lacks path "sys/leases/revoke" { capabilities = ["update"] }, '
-        "so replaced credentials would stay valid until they expire, as with Vault Agent")
+    assert check(agent, 0)["leases"] == "ok: they may be renewed; replaced credentials stay valid until they expire, as with Vault Agent"
+    site.root.write(site.role, {"token_no_default_policy": True})
+    site.grant("TAG/*", "sys/capabilities-self", "auth/token/*")
+    assert check(agent, 1)["leases"].startswith('fails: the policy lacks path "sys/leases/renew"')
 
 
-def test_role_that_may_not_revoke_passes_without_leases(site):
+def test_only_paths_that_issue_leases_get_a_row_for_leases(site):
     site.grant("TAG/*")
     site.root.write(f"sys/mounts/{site.tag}/kv1", {"type": "kv"})
     site.root.write(f"{site.tag}/kv1/creds/app", {"p": VALUE, "ttl": "1h"})
@@ -178,12 +185,12 @@ def test_role_that_may_not_revoke_passes_without_leases(site):
     assert "leases" not in check(agent, 3)
     proxy = site.agent(BLOCKS.replace("kv/data/*", "kv1/creds/*"))
     assert "leases" not in check(proxy, 3)
-    assert check(proxy.edit("kv1/creds", "db/creds"), 1)["leases"].startswith("fails")
+    assert check(proxy.edit("kv1/creds", "db/creds"), 3)["leases"].startswith("ok")
 
 
 def test_batch_token_works(site):
     site.root.write(site.role, {"token_type": "batch"})
-    assert check(site.agent(template("db", DATABASE)), 0)["db"].endswith("(permitted)")
+    assert "(permitted)" in check(site.agent(template("db", DATABASE)), 0)["db"]
     agent = site.agent(template("out", KV))
     assert check(agent, 3)["login"].startswith("ok")
     assert agent.run("-exit-after-auth") == 0
@@ -273,7 +280,7 @@ def test_beside_the_reference_agent_which_has_deleted_the_secret_id(site):
     rows = check(agent, 1, "-check-token-file=sink")
     assert "put a fresh secret-id there" in rows["login"] and rows["out"] == "identical"
     reference.write_credentials()
-    check(agent, 0, "-check-token-file=sink")
+    assert "when the last token expires" in check(agent, 3, "-check-token-file=sink")["sink"]
     assert site.root.with_token(token).read("auth/token/lookup-self")
     assert site.requests().count("update auth/TAG/login") == 1
     assert "put a Vault token there" in check(agent, 1, "-check-token-file=none")["login"]
@@ -313,3 +320,66 @@ def test_wrong_mount_path_does_not_make_the_request_for_capabilities_a_write(sit
     assert "the namespace in mount_path" in row
     agent.write_config()
     assert "(permitted)" in check(agent, 0, "-check-token-file=sink")["put"]
+
+
+def test_identical_row_says_nothing_about_its_command(site):
+    agent = site.agent(template("out", KV, 'command = "true"'), mode="agent")
+    cases.write(agent.dir / "out", VALUE)
+    assert check(agent, 0)["out"] == "identical"
+
+
+def test_socket_differs_until_its_mode_stays_the_same(site):
+    agent = site.agent('secret "kv" { path = "TAG/kv/app"  allow { user = "@UID" } }\nlistener "unix" { address = "@/s" }', mode="agent")
+    assert "set socket_mode" in check(agent, 3)["listener s"]
+    with socket.socket(socket.AF_UNIX) as old:
+        old.bind(str(agent.dir / "s"))
+    (agent.dir / "s").chmod(0o755)
+    assert "from 0755 to 0660" in check(agent, 3)["listener s"]
+    assert "listener s" not in check(agent.edit('/s" }', '/s"  socket_mode = "0600" }'), 0)
+
+
+@pytest.mark.parametrize("first", ["refuses", pytest.param("hangs", marks=pytest.mark.slow)])
+def test_second_address_gets_the_only_login(site, first):
+    with socket.socket() as down:
+        down.bind(("127.0.0.1", 0))
+        if first == "hangs":
+            down.listen()
+        agent = site.agent(template("out", KV))
+        cases.write(agent.dir / "out", VALUE)
+        agent.env["VAULT_CLIENT_TIMEOUT"] = "60s"
+        agent.edit(site.server.address, f"https://127.0.0.1:{down.getsockname()[1]},{site.server.address}")
+        assert check(agent, 0)["out"] == "identical"
+    assert site.requests().count("update auth/TAG/login") == 1
+
+
+@pytest.mark.slow
+def test_it_fails_if_every_address_is_down(scratch):
+    agent = Agent(scratch, f"http://127.0.0.1:{free_port()},http://127.0.0.1:{free_port()}").configure(template("out", KV))
+    assert check(agent, 1)["login"].startswith("fails: no address is available")
+
+
+def test_lockout_is_named_as_a_cause(site):
+    agent = site.agent(template("out", KV))
+    cases.write(agent.dir / "secret-id", "spent")
+    assert "lockout" not in check(agent, 1)["login"]
+    for _ in range(5):
+        site.root.with_token("").raw("POST", f"auth/{site.tag}/login", {"role_id": site.tag, "secret_id": "spent"})
+    assert "during a lockout" in check(agent, 1)["login"]
+
+
+def test_query_in_a_path_fails_as_in_the_agent(site):
+    site.root.write(f"sys/mounts/{site.tag}/totp", {"type": "totp"})
+    site.root.write(f"{site.tag}/totp/keys/app", {"generate": True, "issuer": "a", "account_name": "a"})
+    agent = site.agent(template("out", '{{ (secret "TAG/totp/code/app?ttl=10m").Data.code }}'), mode="agent")
+    assert "remove it" in check(agent, 1)["out"]
+    agent.start(ready=False).wait_log("(404)")
+    assert not agent.read("out")
+    agent.stop()
+    agent.write_credentials()
+    assert "(permitted)" in check(agent.edit("?ttl=10m", ""), 0)["out"]
+
+
+def test_unknown_owner_of_a_certificates_key_fails(site):
+    agent = site.agent(template("pem", CERTIFICATE.replace('"" ""', '"no-such-user" ""')))
+    assert check(agent, 1)["key"].startswith('fails: unknown user "no-such-user"')
+    assert check(agent.edit("no-such-user", str(os.geteuid())), 0)["key"].startswith("not rendered")

@@ -63,8 +63,8 @@ def follow_the_check(team):
     agent = team.configure("".join(f'{{{{ with secret "{team.prefix}{path}" }}}}x{{{{ end }}}}' for path in paths))
     team.root.write(team.role, {"token_no_default_policy": False})
     team.paste(run_check(agent, 1)["out"])
-    agent.run("-check=live")  # Only now does Vault show the mount, and so the namespace of the leases.
-    team.paste(agent.log())
+    if agent.run("-check=live") == 1:  # Only now does Vault show the mount, and so the namespace of the leases.
+        team.paste(agent.log())
     return agent
 
 
@@ -72,10 +72,11 @@ def follow_the_check(team):
 def test_check_passes_with_the_rules_that_it_printed(stand, layout):
     team = Team(stand, layout)
     agent, revocations = follow_the_check(team), count_revocations(stand.bao)
-    assert run_check(agent, 0)["out"].endswith("(permitted)")
+    assert "(permitted)" in run_check(agent, 0)["out"]
     assert count_revocations(stand.bao) == revocations
     below_login = f"{team.top}/team/".removeprefix(team.login)
-    assert f'path "{below_login}sys/leases/revoke" {{ capabilities = ["update"] }}' in team.rules
+    # The default policy grants renewal only in the login's own namespace.
+    assert (f'path "{below_login}sys/leases/renew" {{ capabilities = ["update"] }}' in team.rules) == bool(below_login)
     assert agent.run("-exit-after-auth") == 0
     team.paste(f'path "{below_login}typo/app" {{ capabilities = ["read"] }}')
     assert "no secrets engine" in run_check(agent.edit("kv/data/app", "typo/app"), 1)["out"]
@@ -182,4 +183,4 @@ def test_mount_two_namespaces_below_the_login_is_found(stand):
     for path in ("team/sub/db/creds/app", "sys/capabilities-self"):
         team.paste(f'path "{path}" {{ capabilities = ["read", "update"] }}')
     rows = run_check(team.configure('{{ secret "team/sub/db/creds/app" }}'), 1)
-    assert rows["out"].endswith("(permitted)") and rows["leases in team/sub/"].startswith("fails")
+    assert "(permitted)" in rows["out"] and rows["leases in team/sub/"].startswith("fails")
