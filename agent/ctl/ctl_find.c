@@ -84,6 +84,34 @@ static void list_agents(const struct found_agent *agents, size_t len)
         }
 }
 
+/* Adds the files of this name in the default state directories. */
+static void find_files(const char *name, glob_t *paths)
+{
+        for (size_t i = 0; i < array_len(state_dirs); i++) {
+                cleanup_free char *pattern = mem_printf("%s/%s", state_dirs[i], name);
+
+                (void)glob(pattern, paths->gl_pathc > 0 ? GLOB_APPEND : 0, NULL, paths);
+        }
+}
+
+/* An agent that has stopped, or that has a UNIX listener, has no operators' socket, but it has saved its token. */
+static bool has_other_agent(const char *socket)
+{
+        size_t dir_len = (size_t)(strrchr(socket, '/') - socket) + 1;
+        glob_t paths = {0};
+        bool found = false;
+
+        find_files("operator.sock", &paths);
+        find_files("tokens.json", &paths);
+        for (size_t i = 0; i < paths.gl_pathc && !found; i++) {
+                cleanup_free char *real = realpath(paths.gl_pathv[i], NULL); /* /run/shm is a link to /dev/shm. */
+
+                found = real && (strncmp(real, socket, dir_len) != 0 || strchr(real + dir_len, '/'));
+        }
+        globfree(&paths);
+        return found;
+}
+
 /* A dead default socket means that the usual agent is down, and another agent's health must not hide that. */
 static char *choose(const struct found_agent *agents, size_t len, bool is_default_dead)
 {
@@ -118,15 +146,14 @@ char *ctl_find_agent(void)
 
         if (has_default && probe(CTL_DEFAULT_SOCKET, &pid) != -ECONNREFUSED)
                 return mem_strdup(CTL_DEFAULT_SOCKET);
-        for (size_t i = 0; i < array_len(state_dirs); i++) {
-                cleanup_free char *pattern = mem_printf("%s/operator.sock", state_dirs[i]);
-
-                (void)glob(pattern, paths.gl_pathc > 0 ? GLOB_APPEND : 0, NULL, &paths);
-        }
+        find_files("operator.sock", &paths);
         agents = mem_array(paths.gl_pathc + 1, sizeof(*agents));
         for (size_t i = 0; i < paths.gl_pathc; i++)
                 len += is_running(paths.gl_pathv[i], &agents[len]);
         socket = is_denied && len == 0 ? mem_strdup(CTL_DEFAULT_SOCKET) : choose(agents, len, has_default);
+        if (socket && len > 0 && has_other_agent(socket))
+                ctl_note("using %s; this host also has the state of an agent that is down or has its own listener",
+                         socket);
         globfree(&paths);
         return socket;
 }

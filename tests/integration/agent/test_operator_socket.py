@@ -108,6 +108,21 @@ def test_one_agent_is_found_and_several_are_listed(host):
 
 
 @pytest.mark.root
+def test_socket_is_named_only_beside_another_agent(host):
+    (host.root / "run/link").symlink_to("leasekeeper")
+    first = host.agent(isolated=True).start()
+    assert host.find("health").stderr == ""
+    (host.root / "run/unit").mkdir()
+    second = host.agent(isolated=True)
+    for number in (signal.SIGKILL, signal.SIGTERM):
+        second.start({"RUNTIME_DIRECTORY": "/run/unit"}).stop(number)
+        assert "using /run/leasekeeper/state-" in host.find("health").stderr
+        assert host.found_pid() == first.process.pid
+    shutil.rmtree(host.root / "run/unit")
+    assert host.find("health").stderr == ""
+
+
+@pytest.mark.root
 def test_another_users_agent_in_a_shared_directory_is_only_listed(host):
     user = host.scratch.ids.agent
     agent = host.agent(isolated=True, user=user).start()
