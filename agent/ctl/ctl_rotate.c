@@ -213,13 +213,15 @@ int ctl_rotate(const char *socket, const char *name, bool wait)
         if (err < 0)
                 return ctl_unreachable(socket, err);
         body = read_json(&r);
-        if (r.status == 429)
+        waiting = json_object_get(body, "waiting");
+        if (r.status == 429 && json_array_size(waiting) > 0) /* The agent remembers the request. */
+                code = ctl_fail("nothing can be rotated now");
+        else if (r.status == 429)
                 code = ctl_fail("nothing can be rotated now; try again in %s s",
                                 r.retry_after ? r.retry_after : "a few");
         else if (r.status != 202)
                 code = ctl_refused(&r);
         ctl_reply_done(&r);
-        waiting = json_object_get(body, "waiting");
         print_revoking(json_object_get(body, "revoking"));
         print_waiting(socket, waiting);
         rotating = json_object_get(body, "rotating");

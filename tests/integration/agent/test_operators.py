@@ -80,5 +80,7 @@ def test_rotate_that_leaves_something_waiting_is_no_success(stand, agent):
     assert re.search(r"^db: waiting for the release of the previous version, held by \d+/slow, " + until, again.stdout, re.M)
     assert re.search(r"^tls: waiting for the rate limit of its path \(mint_burst\), " + until, again.stdout, re.M)
     assert re.search(r"^dbinfo: version \d+$", again.stdout, re.M)
+    only_waiting = rotate(stand, "db")
+    assert only_waiting.stderr == "leasekeeper: nothing can be rotated now\n" and re.search(until, only_waiting.stdout)
     assert rotate(stand, "-no-wait").returncode == 0
     assert agent.versions() == before
