@@ -122,7 +122,7 @@ static void check_sink(struct check *c, const struct config_sink *sink)
         const struct fs_owner owner = {sink->uid, sink->gid, sink->mode};
         struct check_row *row;
 
-        if (!config_sink_may_have_reader(c->config, sink))
+        if (!config_sink_may_have_reader(sink) || config_auth_uses_file(&c->config->auth, sink->path))
                 return;
         row = check_row_new(&c->report, "%s", sink->path);
         compare(row, sink->path, &owner, CONFIG_PLACEHOLDER, strlen(CONFIG_PLACEHOLDER));

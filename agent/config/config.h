@@ -233,8 +233,8 @@ static inline bool config_is_whole(const struct config *c)
         return !c->closed_reason && !c->has_misspelt_block;
 }
 
-/* It is neither the injector's own sink, nor a device, nor the file of the agent's own credential. */
-bool config_sink_may_have_reader(const struct config *c, const struct config_sink *sink);
+/* It is neither the injector's own sink nor a device. */
+bool config_sink_may_have_reader(const struct config_sink *sink);
 
 void config_findings_log(const struct config_findings *f);
 char *config_findings_summary(const struct config_findings *f); /* new: one line: what was checked, the result, and what is ignored */

@@ -308,9 +308,9 @@ bool config_proxy_will_serve(const struct config_reader *r)
         return c->proxies_len > 0 && (!c->process.exit_after_auth || is_init_container);
 }
 
-bool config_sink_may_have_reader(const struct config *c, const struct config_sink *sink)
+bool config_sink_may_have_reader(const struct config_sink *sink)
 {
-        return !sink->is_injected && !fs_is_device(sink->path) && !config_auth_uses_file(&c->auth, sink->path);
+        return !sink->is_injected && !fs_is_device(sink->path);
 }
 
 /* The placeholder is of use only with a proxy. */
@@ -320,7 +320,7 @@ static void check_sinks(struct config_reader *r)
         bool has_proxy = r->compat && r->has_socket && config_proxy_will_serve(r);
 
         for (size_t i = 0; !has_proxy && i < c->sinks_len; i++) {
-                if (config_sink_may_have_reader(c, &c->sinks[i]))
+                if (config_sink_may_have_reader(&c->sinks[i]))
                         config_note_change(r, c->sinks[i].path, DEAD_SINK);
                 mem_free(c->sinks[i].path);
         }

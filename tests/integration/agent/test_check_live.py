@@ -170,7 +170,8 @@ def test_leases_must_be_renewable_but_need_not_be_revocable(site):
     agent = site.agent(template("db", DATABASE), mode="agent")
     assert "may stop working before their TTL ends" in check(agent, 0)["leases"]
     site.grant("TAG/*")
-    assert check(agent, 0)["leases"] == "ok: they may be renewed; replaced credentials stay valid until they expire, as with Vault Agent"
+    assert check(agent, 0)["leases"] == (
+        "ok: they may be renewed; replaced credentials stay valid until they expire, as with Vault Agent")
     site.root.write(site.role, {"token_no_default_policy": True})
     site.grant("TAG/*", "sys/capabilities-self", "auth/token/*")
     assert check(agent, 1)["leases"].startswith('fails: the policy lacks path "sys/leases/renew"')
@@ -298,7 +299,8 @@ def test_it_ends_if_vault_hangs(scratch, path):
 
 def test_token_of_a_running_agent_survives_a_check_through_its_proxy(site):
     address = f"127.0.0.1:{free_port()}"
-    reference = site.agent(f'api_proxy {{ use_auto_auth_token = "force" }}\nlistener "tcp" {{ address = "{address}" tls_disable = true }}',
+    reference = site.agent(f'api_proxy {{ use_auto_auth_token = "force" }}\n'
+                           f'listener "tcp" {{ address = "{address}" tls_disable = true }}',
                            program=site.server.program, mode="agent")
     reference.edit("auto_auth {", 'auto_auth {\n sink "file" { config = { path = "@/sink" } }').start()
     token = reference.wait_file("sink")[0]
@@ -329,7 +331,8 @@ def test_identical_row_says_nothing_about_its_command(site):
 
 
 def test_socket_differs_until_its_mode_stays_the_same(site):
-    agent = site.agent('secret "kv" { path = "TAG/kv/app"  allow { user = "@UID" } }\nlistener "unix" { address = "@/s" }', mode="agent")
+    agent = site.agent('secret "kv" { path = "TAG/kv/app"  allow { user = "@UID" } }\nlistener "unix" { address = "@/s" }',
+                       mode="agent")
     assert "set socket_mode" in check(agent, 3)["listener s"]
     with socket.socket(socket.AF_UNIX) as old:
         old.bind(str(agent.dir / "s"))
@@ -383,3 +386,11 @@ def test_unknown_owner_of_a_certificates_key_fails(site):
     agent = site.agent(template("pem", CERTIFICATE.replace('"" ""', '"no-such-user" ""')))
     assert check(agent, 1)["key"].startswith('fails: unknown user "no-such-user"')
     assert check(agent.edit("no-such-user", str(os.geteuid())), 0)["key"].startswith("not rendered")
+
+
+def test_sinks_without_a_reader_get_no_row(site):
+    agent = site.agent(template("out", KV), mode="agent")
+    cases.write(agent.dir / "out", VALUE)
+    for path in ("/dev/null", "@/secret-id"):
+        agent.edit("auto_auth {", f'auto_auth {{\n sink "file" {{ config = {{ path = "{path}" }} }}')
+    assert set(check(agent, 0)) == {"login", "out"}

@@ -40,7 +40,8 @@ class Host:
         login = approle(lambda: "r", lambda: self.root.write(f"{role}/secret-id")["data"]["secret_id"],
                         keys=f'mount_path = "auth/{self.tag}"')
         login.block += f"\n{setup.sink}"
-        self.reference = Agent(stand.scratch, stand.bao.address, stand.bao.ca_file, login=login, mode="agent", program=stand.bao.program)
+        self.reference = Agent(stand.scratch, stand.bao.address, stand.bao.ca_file, login=login, mode="agent",
+                               program=stand.bao.program)
         self.reference.configure(self.expand(OUT + setup.config))
         self.ours = Agent(stand.scratch, stand.bao.address, mode="agent")
         self.ours.dir, self.ours.config_file = self.reference.dir, self.reference.config_file
@@ -63,7 +64,8 @@ class Host:
 
     def get(self, path="KV", token="", tls=False):
         """Return whether a request to the agent's port succeeds."""
-        connection = (http.client.HTTPSConnection("127.0.0.1", self.port, context=ssl.create_default_context(cadata=self.read("tls.pem")))
+        context = ssl.create_default_context(cadata=self.read("tls.pem")) if tls else None
+        connection = (http.client.HTTPSConnection("127.0.0.1", self.port, context=context)
                       if tls else http.client.HTTPConnection("127.0.0.1", self.port))
         try:
             return ask(connection, "GET", self.expand(f"/v1/{path}"), headers={"X-Vault-Token": token} if token else {}).status == 200
@@ -120,8 +122,8 @@ def sends_own_token(host):
 
 def excludes_the_group(host):
     def connects(uid):
-        return subprocess.run(["curl", "-sf", "--unix-socket", host.socket, f"http://localhost/v1/{host.kv}"], user=uid, group=os.getegid(),
-                              extra_groups=[], capture_output=True, check=False, timeout=60).returncode == 0
+        return subprocess.run(["curl", "-sf", "--unix-socket", host.socket, f"http://localhost/v1/{host.kv}"], user=uid,
+                              group=os.getegid(), extra_groups=[], capture_output=True, check=False, timeout=60).returncode == 0
     return connects(0) and not connects(host.stand.scratch.ids.app)
 
 
@@ -179,7 +181,8 @@ SETUPS = {
     "proxy-own-token": Setup(sends_own_token, False, 3, (PROXY, "its own token"), AUTO + listener()),
     "cache-own-token": Setup(sends_own_token, False, 3, ("cache", "use_auto_auth_token"), "cache {}\n" + listener()),
     "bare-listener": Setup(sends_own_token, False, 3, ("listener", "use_auto_auth_token"), listener()),
-    "listener-on-all-addresses": Setup(Host.get, False, 3, ("listener 0.0.0.0:PORT", "stay closed"), FORCE + listener(address="0.0.0.0")),
+    "listener-on-all-addresses": Setup(Host.get, False, 3, ("listener 0.0.0.0:PORT", "stay closed"),
+                                       FORCE + listener(address="0.0.0.0")),
     "listener-with-tls": Setup(lambda host: host.get(tls=True), False, 3, (PORT, "stay closed"), FORCE + listener(TLS)),
     "socket-mode": Setup(excludes_the_group, False, 3, ("listener SOCKET", "from 0755 to 0660"),
                          FORCE + 'listener "unix" {\n address = "SOCKET"\n tls_disable = true\n}\n'),
