@@ -2,14 +2,14 @@
 
 import json
 import os
-import signal
+import socket
 import uuid
 
 import cases
 import pytest
 from daemons import Agent, approle
 from live_check import files_of, parse_rows
-from servers import wait_until
+from servers import free_port
 from vault import FakeVault
 
 pytestmark = pytest.mark.vault
@@ -113,12 +113,15 @@ def test_nothing_changes_in_vault_or_in_the_file_system(site, mode):
     rows = check(agent, 3)
     assert {name: text.split(":")[0] for name, text in rows.items()} == {
         **dict.fromkeys(["login", 'secret "kv"', 'credential "p"', 'proxy "app"', "pid", "leases"], "ok"), "same": "identical",
-        **dict.fromkeys(["kv.json", "new/file", "other", "writer", "sub/written", *(["sink"] if mode else [])], "differs"),
+        **dict.fromkeys(["kv.json", "new/file", "other", "writer", "sub/written", "sink"], "differs"),
+        **({"listener agent.sock": "differs"} if mode else {}),
         **dict.fromkeys(["tls", "db", "pem", "key", "put"], "not rendered")}
     assert rows["other"] == "differs: line 3; the mode would change from 0640 to 0644"
-    assert rows["db"] == f"not rendered: it would issue credentials at {site.tag}/db/creds/app (permitted)"
+    assert rows["db"] == (f"not rendered: it would issue credentials at {site.tag}/db/creds/app (permitted); no command would run, "
+                          "so restart the program that reads it before the old credentials expire, unless it rereads the file")
+    assert rows["new/file"].endswith("its command would run") and "old certificate expires" in rows["pem"]
     assert [request for request in site.requests() if request != "update sys/capabilities-self"] == [
-        "update auth/TAG/login", "read auth/token/lookup-self", "read TAG/kv/data/app", "update auth/token/revoke-self"]
+        "update auth/TAG/login", "read auth/token/lookup-self", "read TAG/kv/data/app"]
 
 
 def test_directory_of_a_secret_is_compared_field_by_field(site):
@@ -154,24 +157,27 @@ def test_role_with_the_printed_policy_is_told_what_the_check_needs(site):
     policy = agent.command("policy", f"-config={agent.config_file}").stdout
     rule = 'path "sys/capabilities-self" { capabilities = ["update"] }'
     site.root.write(site.role, {"token_no_default_policy": True})
-    assert "left to expire" in check(agent, 3)["login"]
     site.root.write(f"sys/policies/acl/{site.tag}", {"policy": policy})
     rows = check(agent, 3)
     assert rule in rows["db"] and rule in rows["leases"] and rows["leases"].startswith("not checked")
-    assert rows["kv"].startswith("differs") and rows["login"].endswith("was revoked")
+    assert rows["kv"].startswith("differs")
     site.root.write(f"sys/policies/acl/{site.tag}", {"policy": policy + rule})
     rows = check(agent, 3)
-    assert rows["db"].endswith("(permitted)") and rows["leases"].startswith("ok")
+    assert "(permitted)" in rows["db"] and rows["leases"].startswith("ok")
 
 
-def test_role_that_may_not_revoke_is_told_the_consequence(site):
+def test_leases_must_be_renewable_but_need_not_be_revocable(site):
+    agent = site.agent(template("db", DATABASE), mode="agent")
+    assert "may stop working before their TTL ends" in check(agent, 0)["leases"]
     site.grant("TAG/*")
-    assert check(site.agent(template("db", DATABASE), mode="agent"), 1)["leases"] == (
-        'fails: the policy lacks path "sys/leases/revoke" { capabilities = ["update"] }, '
-        "so replaced credentials would stay valid until they expire, as with Vault Agent")
+    assert check(agent, 0)["leases"] == (
+        "ok: they may be renewed; replaced credentials stay valid until they expire, as with Vault Agent")
+    site.root.write(site.role, {"token_no_default_policy": True})
+    site.grant("TAG/*", "sys/capabilities-self", "auth/token/*")
+    assert check(agent, 1)["leases"].startswith('fails: the policy lacks path "sys/leases/renew"')
 
 
-def test_role_that_may_not_revoke_passes_without_leases(site):
+def test_only_paths_that_issue_leases_get_a_row_for_leases(site):
     site.grant("TAG/*")
     site.root.write(f"sys/mounts/{site.tag}/kv1", {"type": "kv"})
     site.root.write(f"{site.tag}/kv1/creds/app", {"p": VALUE, "ttl": "1h"})
@@ -180,15 +186,14 @@ def test_role_that_may_not_revoke_passes_without_leases(site):
     assert "leases" not in check(agent, 3)
     proxy = site.agent(BLOCKS.replace("kv/data/*", "kv1/creds/*"))
     assert "leases" not in check(proxy, 3)
-    assert check(proxy.edit("kv1/creds", "db/creds"), 1)["leases"].startswith("fails")
+    assert check(proxy.edit("kv1/creds", "db/creds"), 3)["leases"].startswith("ok")
 
 
-def test_batch_token_works_and_is_left_to_expire(site):
+def test_batch_token_works(site):
     site.root.write(site.role, {"token_type": "batch"})
-    assert check(site.agent(template("db", DATABASE)), 0)["db"].endswith("(permitted)")
+    assert "(permitted)" in check(site.agent(template("db", DATABASE)), 0)["db"]
     agent = site.agent(template("out", KV))
-    login = check(agent, 3)["login"]
-    assert login.startswith("ok") and login.endswith("left to expire")
+    assert check(agent, 3)["login"].startswith("ok")
     assert agent.run("-exit-after-auth") == 0
     assert check(agent, 0)["out"] == "identical"
 
@@ -198,7 +203,7 @@ def test_token_with_limited_uses_is_refused_as_by_the_agent(site, uses):
     site.root.write(site.role, {"token_num_uses": uses})
     agent = site.agent(template("out", KV))
     assert "set token_num_uses = 0" in check(agent, 1)["login"]
-    assert site.requests() == ["update auth/TAG/login", "update auth/token/revoke-self"]
+    assert site.requests() == ["update auth/TAG/login"]
     assert agent.run("-exit-after-auth") == 1 and "set token_num_uses = 0" in agent.log()
 
 
@@ -276,32 +281,116 @@ def test_beside_the_reference_agent_which_has_deleted_the_secret_id(site):
     rows = check(agent, 1, "-check-token-file=sink")
     assert "put a fresh secret-id there" in rows["login"] and rows["out"] == "identical"
     reference.write_credentials()
-    check(agent, 0, "-check-token-file=sink")
+    assert "when the last token expires" in check(agent, 3, "-check-token-file=sink")["sink"]
     assert site.root.with_token(token).read("auth/token/lookup-self")
     assert site.requests().count("update auth/TAG/login") == 1
     assert "put a Vault token there" in check(agent, 1, "-check-token-file=none")["login"]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("path", "revocations"), [("*", 0), ("kv/*", 1)])
-def test_it_ends_if_vault_hangs(scratch, path, revocations):
+@pytest.mark.parametrize("path", ["*", "kv/*"])
+def test_it_ends_if_vault_hangs(scratch, path):
     """A wait for each of the ten secrets would outlast the time limit of Agent.check()."""
     with FakeVault(tls=False) as vault:
         vault.script(path, [{"half_open": True, "forever": True}])
         agent = Agent(scratch, vault.address).configure("".join(template(i, f'{{{{ secret "kv/{i}" }}}}') for i in range(10)))
         assert "no response within 15s" in check(agent, 1)["login"]
-        assert len(vault.requests("auth/token/revoke-self")) == revocations
 
 
-def test_interrupted_check_revokes_its_token(scratch):
-    with FakeVault(tls=False) as vault:
-        agent = Agent(scratch, vault.address).configure(template("out", '{{ secret "kv/notes/dbinfo" }}'))
+def test_token_of_a_running_agent_survives_a_check_through_its_proxy(site):
+    address = f"127.0.0.1:{free_port()}"
+    reference = site.agent(f'api_proxy {{ use_auto_auth_token = "force" }}\n'
+                           f'listener "tcp" {{ address = "{address}" tls_disable = true }}',
+                           program=site.server.program, mode="agent")
+    reference.edit("auto_auth {", 'auto_auth {\n sink "file" { config = { path = "@/sink" } }').start()
+    token = reference.wait_file("sink")[0]
+    agent = site.agent(template("out", KV), mode="agent")
+    agent.env["VAULT_ADDR"] = f"http://{address}"
+    login = check(agent, 3)["login"]
+    assert site.root.with_token(token).raw("GET", "auth/token/lookup-self")[0] == 200
+    assert login.endswith(f"the check's token expires by itself; Vault's address is http://{address}")
 
-        def interrupt(response):
-            wait_until("the process to be known", lambda: agent.process)
-            agent.process.popen.send_signal(signal.SIGINT)
-            return response
 
-        vault.script("auth/approle/login", [{"usual": True, "edit": interrupt}])
-        assert agent.run("-check=live") == 1 and "interrupted" in agent.log()
-        assert len(vault.requests("auth/token/revoke-self")) == 1
+def test_wrong_mount_path_does_not_make_the_request_for_capabilities_a_write(site):
+    site.root.write(f"sys/mounts/{site.tag}/kv1", {"type": "kv"})
+    token = site.root.write("auth/token/create", {"policies": [site.tag]})["auth"]["client_token"]
+    agent = site.agent(template("put", '{{ secret "TAG/kv1/app" "p=new" }}'))
+    agent.edit(f'"auth/{site.tag}"', f'"{site.tag}/kv1/auth/approle"')
+    cases.write(agent.dir / "sink", token)
+    row = check(agent, 0, "-check-token-file=sink")["put"]
+    assert site.root.raw("GET", f"{site.tag}/kv1/sys/capabilities-self")[0] == 404
+    assert "the namespace in mount_path" in row
+    agent.write_config()
+    assert "(permitted)" in check(agent, 0, "-check-token-file=sink")["put"]
+
+
+def test_identical_row_says_nothing_about_its_command(site):
+    agent = site.agent(template("out", KV, 'command = "true"'), mode="agent")
+    cases.write(agent.dir / "out", VALUE)
+    assert check(agent, 0)["out"] == "identical"
+
+
+def test_socket_differs_until_its_mode_stays_the_same(site):
+    agent = site.agent('secret "kv" { path = "TAG/kv/app"  allow { user = "@UID" } }\nlistener "unix" { address = "@/s" }',
+                       mode="agent")
+    assert "set socket_mode" in check(agent, 3)["listener s"]
+    with socket.socket(socket.AF_UNIX) as old:
+        old.bind(str(agent.dir / "s"))
+    (agent.dir / "s").chmod(0o755)
+    assert "from 0755 to 0660" in check(agent, 3)["listener s"]
+    assert "listener s" not in check(agent.edit('/s" }', '/s"  socket_mode = "0600" }'), 0)
+
+
+@pytest.mark.parametrize("first", ["refuses", pytest.param("hangs", marks=pytest.mark.slow)])
+def test_second_address_gets_the_only_login(site, first):
+    with socket.socket() as down:
+        down.bind(("127.0.0.1", 0))
+        if first == "hangs":
+            down.listen()
+        agent = site.agent(template("out", KV))
+        cases.write(agent.dir / "out", VALUE)
+        agent.env["VAULT_CLIENT_TIMEOUT"] = "60s"
+        agent.edit(site.server.address, f"https://127.0.0.1:{down.getsockname()[1]},{site.server.address}")
+        assert check(agent, 0)["out"] == "identical"
+    assert site.requests().count("update auth/TAG/login") == 1
+
+
+@pytest.mark.slow
+def test_it_fails_if_every_address_is_down(scratch):
+    agent = Agent(scratch, f"http://127.0.0.1:{free_port()},http://127.0.0.1:{free_port()}").configure(template("out", KV))
+    assert check(agent, 1)["login"].startswith("fails: no address is available")
+
+
+def test_lockout_is_named_as_a_cause(site):
+    agent = site.agent(template("out", KV))
+    cases.write(agent.dir / "secret-id", "spent")
+    assert "lockout" not in check(agent, 1)["login"]
+    for _ in range(5):
+        site.root.with_token("").raw("POST", f"auth/{site.tag}/login", {"role_id": site.tag, "secret_id": "spent"})
+    assert "during a lockout" in check(agent, 1)["login"]
+
+
+def test_query_in_a_path_fails_as_in_the_agent(site):
+    site.root.write(f"sys/mounts/{site.tag}/totp", {"type": "totp"})
+    site.root.write(f"{site.tag}/totp/keys/app", {"generate": True, "issuer": "a", "account_name": "a"})
+    agent = site.agent(template("out", '{{ (secret "TAG/totp/code/app?ttl=10m").Data.code }}'), mode="agent")
+    assert "remove it" in check(agent, 1)["out"]
+    agent.start(ready=False).wait_log("(404)")
+    assert not agent.read("out")
+    agent.stop()
+    agent.write_credentials()
+    assert "(permitted)" in check(agent.edit("?ttl=10m", ""), 0)["out"]
+
+
+def test_unknown_owner_of_a_certificates_key_fails(site):
+    agent = site.agent(template("pem", CERTIFICATE.replace('"" ""', '"no-such-user" ""')))
+    assert check(agent, 1)["key"].startswith('fails: unknown user "no-such-user"')
+    assert check(agent.edit("no-such-user", str(os.geteuid())), 0)["key"].startswith("not rendered")
+
+
+def test_sinks_without_a_reader_get_no_row(site):
+    agent = site.agent(template("out", KV), mode="agent")
+    cases.write(agent.dir / "out", VALUE)
+    for path in ("/dev/null", "@/secret-id"):
+        agent.edit("auto_auth {", f'auto_auth {{\n sink "file" {{ config = {{ path = "{path}" }} }}')
+    assert set(check(agent, 0)) == {"login", "out"}
