@@ -245,7 +245,7 @@ static void fail(struct attempt *a, const struct vault_reply *reply, const char 
 
         if (a->fetch.bundle) /* The error names the rule or the issuer. */
                 conclude(a, CHECK_FAILS, mem_printf("the trust bundle of %s cannot be built", path), mem_strdup(error));
-        else if (reply->outcome == VAULT_FORBIDDEN && !strstr(reply->error, "invalid token"))
+        else if (vault_is_policy_denial(reply))
                 conclude(a, CHECK_FAILS, missing_rule(a->of.config, path, capability_for(a->fetch.spec)), NULL);
         else if (reply->outcome == VAULT_NOT_FOUND)
                 conclude(a, CHECK_FAILS, mem_printf("there is no secret at %s", path), NULL);

@@ -384,8 +384,7 @@ static char *explain(const struct fetch *f, const struct fetch_secret *s, const 
 {
         const struct spec *spec = s->cfg ? &s->cfg->spec : NULL;
 
-        if (reply->outcome == VAULT_NOT_FOUND ||
-            (reply->outcome == VAULT_FORBIDDEN && !strstr(reply->error, "invalid token")))
+        if (reply->outcome == VAULT_NOT_FOUND || vault_is_policy_denial(reply))
                 return f->bundle ? explain_scan(f, s, reply) : explain_path(f, s, reply);
         if (spec && spec->certificate && reply->outcome == VAULT_REFUSED &&
             (strstr(reply->error, "requires keys of type") || strstr(reply->error, "-bit key")))

@@ -749,7 +749,7 @@ static void report_failed_renewal(struct keeper *k, const struct vault_reply *re
         cleanup_free char *error = NULL, *rule = lease_rule(k, lease, "renew");
         struct vault_reply explained = *reply;
 
-        if (reply->outcome == VAULT_FORBIDDEN && !strstr(reply->error, "invalid token"))
+        if (vault_is_policy_denial(reply))
                 explained.error = error = mem_printf("%s; the token's policy needs %s", reply->error, rule);
         report_failure(k, "renewing the lease", &explained, lease->renew_usec);
 }
@@ -831,11 +831,11 @@ static void looked_up(struct keeper *k, const struct vault_reply *reply)
         } else if (reply->outcome == VAULT_FORBIDDEN && auth_token(k->all->ctx.auth) == k->request.token) {
                 cleanup_free char *rule = lease_rule(k, life_find(&k->life, number), "lookup");
 
-                if (!k->all->said_no_look_up)
+                if (!k->all->said_no_look_up && vault_is_policy_denial(reply))
                         log_warn("the policy forbids sys/leases/lookup, so a revoked lease is detected only when it is "
                                  "renewed or a consumer rejects it; add: %s",
                                  rule);
-                k->all->said_no_look_up = true;
+                k->all->said_no_look_up |= vault_is_policy_denial(reply);
                 life_on_look_up_forbidden(&k->life, keeper_now());
         } else {
                 life_on_look_up_failed(&k->life, keeper_now(), reply->retry_after_usec);

@@ -80,7 +80,8 @@ int pki_content_read(const struct source_answer *answer, struct source_content *
         if (r < 0)
                 return r;
         if (facts.not_after_usec <= clock_realtime_usec()) {
-                *ret_error = mem_strdup("the certificate has already expired; check the clocks of this host and Vault");
+                *ret_error = mem_strdup("the certificate has already expired; check whether its CA has expired, and "
+                                        "the clocks of this host and Vault");
                 return -EBADMSG;
         }
         if (facts.is_ca) {

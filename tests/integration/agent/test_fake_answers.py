@@ -2,6 +2,7 @@
 
 import gzip
 import os
+import re
 import subprocess
 import time
 
@@ -269,6 +270,15 @@ def test_what_the_policy_forbids_to_all_is_said_once_a_token(scene):
     wait_until("leases of that token", lambda: all(v > before[name] for name, v in scene.versions().items()), step=0.1)
     scene.ask("POST", "/agent/v1/rotate")  # those of the old one may end with it before their grace does
     wait_until("both to be said again", lambda: (said("sys/leases/lookup"), said("sys/leases/revoke")) == (2, 2), step=0.1)
+
+
+def test_lookup_with_a_revoked_token_does_not_blame_the_policy(scene):
+    scene.model.lease_ttl = 3600
+    refusal = {"status": 403, "body": {"errors": ["2 errors occurred:\n\t* permission denied\n\t* invalid token\n\n"]}}
+    scene.vault.script("sys/leases/lookup", forever(refusal))
+    scene.start(secret("db", None, 'verify = "1s"'))
+    wait_until("the refusal", lambda: re.search(r'code="403"} [1-9]', scene.metrics()))
+    assert "the policy forbids" not in scene.agent.process.log_text()
 
 
 def test_one_path_that_always_resets_is_no_outage(scene):

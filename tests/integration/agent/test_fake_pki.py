@@ -46,7 +46,7 @@ def bad_answers(scene):
     return {
         "other-key": (with_data(private_key=other_key), "does not belong"),
         "no-intermediate": (with_data(issuing_ca=foreign_ca, ca_chain=[foreign_ca]), "was not issued by any"),
-        "ended": (with_data(certificate=ended, private_key=ended_key), "already expired"),
+        "ended": (with_data(certificate=ended, private_key=ended_key), "whether its CA has expired"),
         "of-a-ca": (with_data(certificate=of_ca, private_key=ca_key), "is a CA certificate"),
         "no-certificate": (with_data(certificate=None), ""),
         "no-key": (with_data(private_key=None), "no private key"),
