@@ -2,60 +2,32 @@
 
 import collections
 import os
-import shutil
-import subprocess
-import tempfile
+import re
+from pathlib import Path
 
 import pytest
-from box import TOP, Unchanged, carry_load, install_on_host, once, run, wait_until
+import releases
+from box import TOP, Unchanged, carry_load, once, run, wait_until
 from daemons import App
 from load import Load
 from stand import Stand
 
-COMMITS = {"0.1.0": "8118b35", "0.2.0": "7358c2c", "0.4.0": "3791e38", "0.5.0": "90f5fa4e"}
-SINGLE_PACKAGE = ("0.1.0", "0.2.0")
-# CI builds one release. tests/integration/agent/test_released_state.py covers the saved state of all four.
-RELEASES = [version if version == "0.2.0" else pytest.param(version, marks=pytest.mark.nightly) for version in COMMITS]
+VERSION = re.search(r"^VERSION := (\S+)", Path(TOP, "Makefile").read_text(encoding="utf-8"), re.M)[1]
+# CI builds one release. tests/integration/agent/test_released_state.py covers the saved state of all five.
+RELEASES = [version if version == "0.2.0" else pytest.param(version, marks=pytest.mark.nightly) for version in releases.COMMITS]
 # The packaged /etc/default/notesd has changed since, so dpkg would ask whether to keep the edited one.
 APT_INSTALL = "apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-confold"
 DPKG_INSTALL = "dpkg --force-confold -i"
 
 
 def released_debs(version):
-    """Return the packages that hold the daemons of a release. Before 0.4.0, one package had both."""
-    return once(f"release-{version}", lambda: build_released_debs(version))
-
-
-def build_released_debs(version):
-    archive = subprocess.run(["git", "archive", COMMITS[version]], cwd=TOP, capture_output=True, check=False)
-    if archive.returncode:
-        pytest.skip(f"this checkout lacks commit {COMMITS[version]}; run: git fetch --unshallow")
-    tree = os.path.join(TOP, "build", "deploy", f"release-{version}")
-    architecture = run("dpkg", "--print-architecture").strip()
-    names = ["leasekeeper"] if version in SINGLE_PACKAGE else ["leasekeeper", "leasekeeper-agent"]
-    debs = [os.path.join(os.path.dirname(tree), f"{name}_{version}_{architecture}.deb") for name in names]
-    if all(os.path.exists(deb) for deb in debs):
-        return debs
-    install_on_host("debhelper", "dpkg-dev", *(["libpcre2-dev"] if version == "0.4.0" else []))
-    shutil.rmtree(tree, ignore_errors=True)
-    os.makedirs(tree)
-    subprocess.run(["tar", "-x", "-C", tree], input=archive.stdout, check=True)
-    shutil.copytree(os.path.join(tree, "systemd", "debian"), os.path.join(tree, "debian"))
-    # Without the variables of an outer make.
-    env = {"PATH": os.environ["PATH"], "OPT": "-O0 -g0", "DPKG_DEB_COMPRESSOR_TYPE": "none",
-           "DEB_BUILD_OPTIONS": f"noopt nostrip parallel={os.cpu_count()}"}
-    run("dpkg-buildpackage", "-us", "-uc", "-b", cwd=tree, env=env)
-    return debs
+    return once(f"release-{version}", lambda: releases.debs(version))
 
 
 @pytest.fixture
 def daemons(version):
-    """A directory with the daemons of a release. Every user can reach it, which may not be true of the checkout."""
-    with tempfile.TemporaryDirectory(prefix="leasekeeper-release.") as root:
-        os.chmod(root, 0o755)
-        for deb in released_debs(version):
-            run("dpkg-deb", "-x", deb, root)
-        yield os.path.join(root, "usr", "sbin")
+    with releases.installed(released_debs(version)) as directory:
+        yield directory
 
 
 @pytest.fixture
@@ -136,7 +108,7 @@ def test_upgrade_needs_no_login_no_lease_and_repeats_no_command(stand, version, 
         assert agent.stop() == 0
         agent.launch(env=env)
         agent.wait_ready()
-        assert agent.status()["version"] != version
+        assert agent.status()["version"] == VERSION
         assert ("moved the state" in agent.process.log_text()) == (version in ("0.1.0", "0.2.0"))
         carry_load(load, 25)
         assert (logins(stand), stand.mints(), agent.versions(), stand.users(), outputs.checksums()) == before
@@ -181,7 +153,7 @@ def test_package_upgrade_keeps_configuration_state_and_services(own_box, version
         carry_load(load, 25)
     load.check(d.stand)
     assert (d.box.sh(sums), outputs.checksums()) == before
-    assert d.status()["version"] != version
+    assert d.status()["version"] == VERSION
     assert not pids & {d.box.pid(unit) for unit in units}
     assert d.box.sh("systemctl is-enabled leasekeeperd notesd").split() == ["enabled", "enabled"]
     d.box.sh("leasekeeper rotate db")
