@@ -14,6 +14,7 @@ import re
 import shutil
 import sys
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +24,7 @@ import servers
 from vault import FakeVault
 
 SAMPLES = TOP / "tests" / "data" / "state"
+READS_OF_A_GLOB = 40  # A page of the proxy's state holds 32 leases.
 BOOT_TIMES = {"end_usec", "late_usec", "renew_usec", "last_start_usec", "login_usec", "hidden_login_usec", "at_usec"}
 
 
@@ -44,6 +46,15 @@ def leave_actions_pending(agent: Agent) -> None:
     servers.wait_until("three failing actions", lambda: len(agent.ask("GET", "health").json()["reasons"]) >= 3)
 
 
+def proxied_paths(blocks: str) -> Iterator[str]:
+    """Yield a path for each rule of the proxy, and many for a rule that ends in "*"."""
+    for rule in re.findall(r'path "(.*?)"', blocks):
+        if rule.endswith("*"):
+            yield from (f"{rule[:-1]}{number}" for number in range(READS_OF_A_GLOB))
+        else:
+            yield rule
+
+
 def freeze(program: str, sample: Path, scratch: Any) -> None:
     blocks = (sample / "blocks.hcl").read_text()
     with FakeVault(tls=False) as vault:
@@ -54,7 +65,7 @@ def freeze(program: str, sample: Path, scratch: Any) -> None:
             servers.wait_until("readiness", lambda: agent.ask("GET", "health").status == 200)
             if "broken" in blocks:
                 leave_actions_pending(agent)
-            for proxied in re.findall(r'path "(.*?)"', blocks):
+            for proxied in proxied_paths(blocks):
                 assert ask(UnixConnection(str(agent.dir / "agent.sock")), "GET", f"/v1/{proxied}").status == 200
             secrets = {n: agent.ask("GET", f"secrets/{n}?consumer=app").json() for n in ("db", "dbinfo", "tls")}
         finally:

@@ -5,11 +5,12 @@ import json
 import pytest
 from frozen_state import thaw
 from daemons import Agent
+from releases import COMMITS
 import servers
 from vault import FakeVault
 
 PENDING = ["pending-command", "pending-secret-hook", "pending-template-hook"]
-with_actions = pytest.mark.parametrize("version", ["0.2.0", "0.4.0", "0.5.0"])
+with_actions = pytest.mark.parametrize("version", [version for version in COMMITS if version != "0.1.0"])
 
 
 @pytest.fixture
@@ -33,7 +34,7 @@ def assert_adopted(agent, vault, world):
     assert not list(agent.state.glob("*.aside"))
 
 
-@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.4.0", "0.5.0"])
+@pytest.mark.parametrize("version", COMMITS)
 def test_released_state_needs_no_login_and_no_new_lease(agent, vault, version):
     world = thaw(version, agent, vault)
     for _ in ("upgrade", "restart on the converted state"):

@@ -1,4 +1,7 @@
-"""Release 0.5.0 saved only the user of a proxy's lease. Its leases survive an upgrade, and still end with their rule."""
+"""The proxy's leases survive an upgrade, and still end with their rule.
+
+Release 0.5.0 saved one file, with only the user of each lease. Release 0.6.0 saves pages of 32 leases, and their callers.
+"""
 
 import pytest
 from daemons import UnixConnection, ask
@@ -26,7 +29,7 @@ def agent(scratch, vault):
 
 @pytest.fixture
 def leases(agent, vault):
-    """The sample's lease IDs, by role."""
+    """The lease IDs of 0.5.0's sample, by role."""
     return {lease.split("/")[2]: lease for lease in thaw("0.5.0-proxy", agent, vault)["leases"]}
 
 
@@ -63,3 +66,31 @@ def test_saved_lease_of_a_renamed_block_is_left_to_expire(agent, vault, leases):
     wait_until("the lease to leave the proxy", lambda: agent.ask("GET", "status").json()["leaving"] == 1)
     assert agent.stop() == 0
     assert leases["group"] in vault.model.leases
+
+
+@pytest.mark.quick
+def test_every_page_of_leases_is_adopted(agent, vault):
+    leases = {lease.split("/")[2]: lease for lease in thaw("0.6.0-proxy", agent, vault)["leases"]}
+    assert sorted(path.name for path in agent.state.glob("proxy*")) == ["proxy-1.json", "proxy-2.json", "proxy.json"]
+    unshared = [lease for role, lease in leases.items() if role.startswith("own-")]
+    assert len(unshared) == 80
+    for _ in ("upgrade", "restart on the converted state"):
+        agent.start()
+        for role in ("user", "group", "last"):
+            assert call(agent, "GET", f"database/creds/{role}").json()["lease_id"] == leases[role]
+        assert not [lease for lease in unshared if call(agent, "PUT", "sys/leases/renew", {"lease_id": lease}).status != 200]
+        assert agent.stop() == 0
+    assert (vault.model.counts["login"], vault.model.counts["mint"]) == (0, 0)
+    assert set(vault.model.leases) == set(leases.values())
+    assert not list(agent.state.glob("*.aside"))
+
+
+def test_callers_on_later_pages_are_checked_against_a_changed_rule(agent, vault):
+    """The saved callers show that a renamed block still admits them, and then that it no longer does."""
+    leases = {lease.split("/")[2]: lease for lease in thaw("0.6.0-proxy", agent, vault)["leases"]}
+    agent.edit('proxy "by-group"', 'proxy "renamed"').start()
+    for role in ("group", "last"):
+        assert call(agent, "PUT", "sys/leases/renew", {"lease_id": leases[role]}).status == 200
+    assert agent.edit('group = "0"', 'group = "4242"').ask("POST", "reload").status == 200
+    wait_until("the group's leases to be revoked", lambda: not {leases["group"], leases["last"]} & set(vault.model.leases))
+    assert set(leases.values()) - set(vault.model.leases) == {leases["group"], leases["last"]}
