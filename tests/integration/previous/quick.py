@@ -1,0 +1,53 @@
+"""Runs the previous release's quick integration tests on the programs and client libraries of this checkout.
+
+    tests/lib/launch.py tests/integration/previous/quick.py [PYTEST_OPTION...]
+
+The harness, the configurations and the manual's recipes are those of the release, because its users have copies of them.
+"""
+
+import os
+import sys
+from pathlib import Path
+
+import pytest
+import releases
+from servers import TOP
+
+HERE = Path(__file__).resolve().parent
+TREE = Path(TOP, "build", "previous")
+PRODUCT = ("Makefile", "agent", "app", "common", "systemd")
+NOT_SHARED = (TREE.name, "pycache", "test-logs")  # in build/
+
+
+def prepare() -> None:
+    """Unpack the release, and replace its product with links to ours."""
+    releases.unpack(releases.PREVIOUS, TREE)
+    (TREE / "replaced").mkdir()
+    for name in PRODUCT:
+        (TREE / name).rename(TREE / "replaced" / name)
+        (TREE / name).symlink_to(Path(TOP, name))
+    logs = Path(TOP, "build", "test-logs", "previous")
+    logs.mkdir(parents=True, exist_ok=True)
+    (TREE / "build").mkdir()
+    (TREE / "build" / "test-logs").symlink_to(logs)
+    for path in Path(TOP, "build").iterdir():
+        if path.name not in NOT_SHARED:
+            (TREE / "build" / path.name).symlink_to(path)
+    (TREE / "tests/lib/expected_failures.py").symlink_to(HERE / "expected_failures.py")
+    with (TREE / "tests/conftest.py").open("a", encoding="utf-8") as conftest:
+        conftest.write('pytest_plugins.append("expected_failures")\n')
+
+
+def main() -> None:
+    try:
+        prepare()
+    except pytest.skip.Exception as e:
+        sys.exit(e.msg)
+    os.chdir(TREE)
+    os.execv(sys.executable, [sys.executable, "-B", "-m", "pytest", "-c", "tests/pytest.ini", "tests/integration", "tests/clients/python",
+                              "--ignore=tests/integration/cluster", "--ignore=tests/integration/compat", "-m", "quick",
+                              "--dist", "loadgroup", *sys.argv[1:]])
+
+
+if __name__ == "__main__":
+    main()
