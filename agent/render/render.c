@@ -225,20 +225,42 @@ static int refuse_kv_version(struct render *r, const char *name, char **error)
         return -EPROTO;
 }
 
-static int run_pass(struct render *r, struct render_pass *ret_pass, struct secret **ret_output, char **ret_error)
+static int run_pass(struct render *r, bool as_kv1, struct render_pass *ret_pass, struct secret **ret_output,
+                    char **ret_error)
 {
         *ret_pass = (struct render_pass){.store = r->target.group->all->ctx.store,
                                          .render = r,
                                          .cfg = r->cfg,
                                          .swept = renders_of(&r->target)->swept,
-                                         .before_read = before_read};
+                                         .before_read = before_read,
+                                         .as_kv1 = as_kv1};
         dependencies_begin(&r->target);
         return render_pass_run(ret_pass, ret_output, ret_error);
 }
 
 /*
- * After such a change, a pass is a trial without writeToFile. A template that handles both versions gives the same output as before,
- * and then runs in earnest. Any other fails until its text changes. Return: as render_pass_run().
+ * A template handles both versions if its output is the same as before. The values may have changed since the last read, so the
+ * output is also compared with what version 1 would give now. That needs was_flat, which a refused template loses at a restart.
+ */
+static bool handles_both_versions(struct render *r, uint64_t digest)
+{
+        cleanup_secret struct secret *output = NULL;
+        cleanup_free char *error = NULL;
+        struct render_pass p;
+        bool is_same;
+
+        if (digest == r->output_digest)
+                return true;
+        if (r->kv1_text)
+                return false;
+        is_same = run_pass(r, true, &p, &output, &error) == 0 && p.digest == digest;
+        render_pass_done(&p);
+        return is_same;
+}
+
+/*
+ * After such a change, a pass is a trial without writeToFile. A template that handles both versions then runs in earnest. Any other
+ * fails until its text changes. Return: as render_pass_run().
  */
 static int run(struct render *r, struct render_pass *ret_pass, struct secret **ret_output, char **ret_error)
 {
@@ -246,17 +268,22 @@ static int run(struct render *r, struct render_pass *ret_pass, struct secret **r
 
         if (r->kv1_text && has_new_text(r))
                 accept_kv_version(r);
-        err = run_pass(r, ret_pass, ret_output, ret_error);
+        err = run_pass(r, false, ret_pass, ret_output, ret_error);
         if (!ret_pass->upgraded && err == 0)
                 r->kv1_text = mem_free(r->kv1_text);
         if (!ret_pass->upgraded || err == TEMPLATE_INCOMPLETE)
                 return err;
-        if (err < 0 || ret_pass->digest != r->output_digest)
+        if (err < 0)
                 return refuse_kv_version(r, ret_pass->upgraded, ret_error);
-        accept_kv_version(r);
+        if (handles_both_versions(r, ret_pass->digest))
+                accept_kv_version(r);
+        /* A refused template runs again too, because the last pass determines its dependencies. */
         render_pass_done(ret_pass);
         *ret_output = secret_free(*ret_output);
-        return run_pass(r, ret_pass, ret_output, ret_error);
+        err = run_pass(r, false, ret_pass, ret_output, ret_error);
+        if (!ret_pass->upgraded || err == TEMPLATE_INCOMPLETE)
+                return err;
+        return refuse_kv_version(r, ret_pass->upgraded, ret_error);
 }
 
 void render_now(struct target *t)

@@ -35,6 +35,7 @@ struct render_pass { /* one execution */
         char **files; /* that were read: NULL-terminated, new; NULL: none */
         char **written; /* the same, of the files that writeToFile has replaced */
         size_t files_len, written_len;
+        bool as_kv1;     /* A trial in which the secrets of an upgraded mount keep the fields of KV version 1. */
         bool has_secret; /* It has read a secret, so a computed argument may be one. */
 };
 

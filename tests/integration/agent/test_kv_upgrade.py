@@ -13,7 +13,8 @@ MESSAGE = "has changed from KV version 1 to 2"
 OLD, NEW = "{{ .Data.p }}", "{{ .Data.data.p }}"
 
 
-def test_templates_keep_their_files_until_they_are_corrected(scratch, pair):
+@pytest.mark.parametrize("value_changes_too", [False, True])
+def test_templates_keep_their_files_until_they_are_corrected(scratch, pair, value_changes_too):
     root, tag = pair.bao.vault(), f"kv{uuid.uuid4().hex[:8]}"
     root.write(f"sys/mounts/{tag}", {"type": "kv"})
     root.write(f"sys/auth/{tag}", {"type": "approle"})
@@ -36,13 +37,22 @@ def test_templates_keep_their_files_until_they_are_corrected(scratch, pair):
         wait_until("both errors", lambda: agent.log().count(MESSAGE) >= 2)
         assert (agent.read("plain"), agent.read("side")) == ("first", "first")
 
+    def write_second():
+        wait_until("Vault to finish the upgrade", lambda: root.raw("POST", f"{tag}/data/app", {"data": {"p": "second"}})[0] == 200)
+
     configure(OLD)
     agent.launch()
     try:
         agent.wait_log("ready")
-        root.write(f"sys/mounts/{tag}/tune", {"options": {"version": "2"}})
+        agent.process.popen.send_signal(signal.SIGSTOP)  # Both changes then fall between two reads.
+        try:
+            root.write(f"sys/mounts/{tag}/tune", {"options": {"version": "2"}})
+            if value_changes_too:
+                write_second()
+        finally:
+            agent.process.popen.send_signal(signal.SIGCONT)
         assert_files_are_kept()
-        root.write(f"{tag}/data/app", {"data": {"p": "second"}})
+        write_second()
         wait_until("the new value", lambda: all("second" in agent.read(name) for name in ("both", "early", "block")))
         agent.stop()
         agent.launch()
