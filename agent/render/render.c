@@ -225,41 +225,51 @@ static int refuse_kv_version(struct render *r, const char *name, char **error)
         return -EPROTO;
 }
 
-static int run_pass(struct render *r, bool as_kv1, struct render_pass *ret_pass, struct secret **ret_output,
-                    char **ret_error)
+static int run_pass(struct render *r, enum render_trial trial, struct render_pass *ret_pass,
+                    struct secret **ret_output, char **ret_error)
 {
         *ret_pass = (struct render_pass){.store = r->target.group->all->ctx.store,
                                          .render = r,
                                          .cfg = r->cfg,
                                          .swept = renders_of(&r->target)->swept,
                                          .before_read = before_read,
-                                         .as_kv1 = as_kv1};
+                                         .trial = trial};
         dependencies_begin(&r->target);
         return render_pass_run(ret_pass, ret_output, ret_error);
 }
 
-/*
- * A template handles both versions if its output is the same as before. The values may have changed since the last read, so the
- * output is also compared with what version 1 would give now. That needs was_flat, which a refused template loses at a restart.
- */
-static bool handles_both_versions(struct render *r, uint64_t digest)
+/* Return: the digest of the output; 0 if the pass did not complete. */
+static uint64_t run_trial(struct render *r, enum render_trial trial)
 {
         cleanup_secret struct secret *output = NULL;
         cleanup_free char *error = NULL;
         struct render_pass p;
-        bool is_same;
+        uint64_t digest = run_pass(r, trial, &p, &output, &error) == 0 ? p.digest : 0;
+
+        render_pass_done(&p);
+        return digest;
+}
+
+/*
+ * Version 2 does no harm if the output is the same as before, or the same as version 1 would give with the present values, or if
+ * the template takes nothing from version 1. The trials need was_flat, which a refused template loses at a restart.
+ */
+static bool may_follow_kv_version(struct render *r, uint64_t digest)
+{
+        uint64_t on_kv1;
 
         if (digest == r->output_digest)
                 return true;
         if (r->kv1_text)
                 return false;
-        is_same = run_pass(r, true, &p, &output, &error) == 0 && p.digest == digest;
-        render_pass_done(&p);
-        return is_same;
+        on_kv1 = run_trial(r, TRIAL_KV1);
+        if (on_kv1 == 0)
+                return false;
+        return on_kv1 == digest || (on_kv1 == r->output_digest && on_kv1 == run_trial(r, TRIAL_KV1_EMPTY));
 }
 
 /*
- * After such a change, a pass is a trial without writeToFile. A template that handles both versions then runs in earnest. Any other
+ * After such a change, a pass is a trial without writeToFile. A template that may follow it then runs in earnest. Any other
  * fails until its text changes. Return: as render_pass_run().
  */
 static int run(struct render *r, struct render_pass *ret_pass, struct secret **ret_output, char **ret_error)
@@ -268,19 +278,19 @@ static int run(struct render *r, struct render_pass *ret_pass, struct secret **r
 
         if (r->kv1_text && has_new_text(r))
                 accept_kv_version(r);
-        err = run_pass(r, false, ret_pass, ret_output, ret_error);
+        err = run_pass(r, TRIAL_NONE, ret_pass, ret_output, ret_error);
         if (!ret_pass->upgraded && err == 0)
                 r->kv1_text = mem_free(r->kv1_text);
         if (!ret_pass->upgraded || err == TEMPLATE_INCOMPLETE)
                 return err;
         if (err < 0)
                 return refuse_kv_version(r, ret_pass->upgraded, ret_error);
-        if (handles_both_versions(r, ret_pass->digest))
+        if (may_follow_kv_version(r, ret_pass->digest))
                 accept_kv_version(r);
         /* A refused template runs again too, because the last pass determines its dependencies. */
         render_pass_done(ret_pass);
         *ret_output = secret_free(*ret_output);
-        err = run_pass(r, false, ret_pass, ret_output, ret_error);
+        err = run_pass(r, TRIAL_NONE, ret_pass, ret_output, ret_error);
         if (!ret_pass->upgraded || err == TEMPLATE_INCOMPLETE)
                 return err;
         return refuse_kv_version(r, ret_pass->upgraded, ret_error);

@@ -46,9 +46,9 @@ static void take_names(const struct secret *data, struct template_reply *ret)
         ret->data_len = keys.len;
 }
 
-static void fill(const struct template_ask *ask, const struct store_version *v, bool as_kv1, struct template_reply *ret)
+static void fill(const struct template_ask *ask, const struct store_version *v, struct template_reply *ret)
 {
-        const struct secret *data = v->envelope && !as_kv1 ? v->envelope : v->data;
+        const struct secret *data = v->envelope ? v->envelope : v->data;
 
         *ret = (struct template_reply){.request_id = v->request_id,
                                        .lease_id = v->lease_id,
@@ -137,7 +137,11 @@ static int answer(void *context, const struct template_ask *ask, struct template
         store_give_to_output(p->store, s); /* whoever reads the file may have it the moment it is there */
         if (v->lease_id)
                 snapshot_add(&p->snapshot, store_name(s), v->number);
-        fill(ask, v, p->as_kv1 && d->was_flat, ret);
+        fill(ask, v, ret);
+        if (p->trial != TRIAL_NONE && d->was_flat && v->envelope) {
+                ret->data = p->trial == TRIAL_KV1 ? secret_bytes(v->data) : "{}";
+                ret->data_len = strlen(ret->data);
+        }
         p->has_secret = true;
         return 1;
 }
@@ -154,7 +158,7 @@ static int answer_preview(void *context, const struct template_ask *ask, struct 
         v = p->preview->secret(p, &spec);
         if (!v)
                 return 0;
-        fill(ask, v, false, ret);
+        fill(ask, v, ret);
         p->has_secret = true;
         return 1;
 }

@@ -21,6 +21,13 @@ struct render_preview {
         void (*write)(struct render_pass *p, const char *name, const struct render_file *f, const char *bytes, size_t len);
 };
 
+/* What a template gets for a secret whose mount has changed from KV version 1 to 2. */
+enum render_trial {
+        TRIAL_NONE,      /* The data as Vault sent it. */
+        TRIAL_KV1,       /* The present values, as version 1 would return them. */
+        TRIAL_KV1_EMPTY, /* No values. */
+};
+
 struct render_pass { /* one execution */
         struct store *store;
         const struct render_preview *preview; /* If it is set, render, swept and before_read are NULL. */
@@ -35,7 +42,7 @@ struct render_pass { /* one execution */
         char **files; /* that were read: NULL-terminated, new; NULL: none */
         char **written; /* the same, of the files that writeToFile has replaced */
         size_t files_len, written_len;
-        bool as_kv1;     /* A trial in which the secrets of an upgraded mount keep the fields of KV version 1. */
+        enum render_trial trial;
         bool has_secret; /* It has read a secret, so a computed argument may be one. */
 };
 

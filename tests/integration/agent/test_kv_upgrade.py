@@ -27,7 +27,8 @@ def test_templates_keep_their_files_until_they_are_corrected(scratch, pair, valu
 
     def configure(field):
         texts = {"plain": field, "writer": field.replace("}}", "| print | writeToFile `@/side` `` `` `0600` }}"),
-                 "both": f"{{{{ if .Data.metadata }}}}{NEW}{{{{ else }}}}{OLD}{{{{ end }}}}", "early": "{{ index .Data `data` }}"}
+                 "both": f"{{{{ if .Data.metadata }}}}{NEW}{{{{ else }}}}{OLD}{{{{ end }}}}", "early": "{{ index .Data `data` }}",
+                 "early-loop": "values:{{ range .Data.data }} {{ . }}{{ end }}"}
         bodies = {name: json.dumps(f"{{{{ with secret `{tag}/app` }}}}{text}{{{{ end }}}}") for name, text in texts.items()}
         agent.configure('on_hup = "reload"\ntemplate_config { static_secret_render_interval = "1s" }\n'
                         + "".join(f'template {{ destination = "@/{name}"  contents = {body} }}\n' for name, body in bodies.items())
@@ -53,7 +54,7 @@ def test_templates_keep_their_files_until_they_are_corrected(scratch, pair, valu
             agent.process.popen.send_signal(signal.SIGCONT)
         assert_files_are_kept()
         write_second()
-        wait_until("the new value", lambda: all("second" in agent.read(name) for name in ("both", "early", "block")))
+        wait_until("the new value", lambda: all("second" in agent.read(name) for name in ("both", "early", "early-loop", "block")))
         agent.stop()
         agent.launch()
         assert_files_are_kept()
