@@ -23,6 +23,12 @@ def _run(*words: str | Path, **options) -> str:
     return done.stdout
 
 
+def changes_since_previous() -> str:
+    """Return the part of the changelog above the previous release, as one line."""
+    changelog = Path(TOP, "docs/CHANGELOG.md").read_text(encoding="utf-8")
+    return " ".join(changelog[:changelog.index(f"\n## {PREVIOUS}\n")].split())
+
+
 def unpack(version: str, tree: Path) -> None:
     """Replace a directory with the sources of a release."""
     archive = subprocess.run(["git", "archive", COMMITS[version]], cwd=TOP, capture_output=True, check=False)

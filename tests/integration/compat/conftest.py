@@ -11,10 +11,12 @@ import pytest
 def pytest_addoption(parser):
     parser.addoption("--quick", action="store_true", help="run only the scenarios that need no database and wait for no expiry")
     parser.addoption("--ours", action="store_true", help="do not run the reference agent")
+    parser.addoption("--previous", action="store_true", help="only compare the scenarios with the previous release, which it builds")
     parser.addoption("--jobs", type=int, default=min(24 * len(os.sched_getaffinity(0)), 96), help="scenarios that run at once")
 
 
 def pytest_collection_modifyitems(config, items):
+    items[:] = [item for item in items if (item.originalname == "test_previous_release") == config.getoption("previous")]
     if config.getoption("quick"):
         items[:] = [item for item in items if item.get_closest_marker("quick")]
     if config.getoption("ours"):

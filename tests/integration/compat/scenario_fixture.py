@@ -20,7 +20,7 @@ TOP = Path(__file__).resolve().parents[3]
 import oracle
 from daemons import Agent, Login
 from ports import free_port
-from programs import Failed, bao_program
+from programs import Failed
 from servers import OpenBao, Scratch, new_database, openssl, wait_until
 
 DEADLINE_SECONDS = 60
@@ -179,11 +179,11 @@ def template(contents: str, destination: str = "@/app/out", inner: str = "", **k
 class Fixture:
     """In configurations, @/ stands for the scenario's directory, and file names are relative to it."""
 
-    def __init__(self, servers: Servers, name: str, is_ours: bool) -> None:
+    def __init__(self, servers: Servers, name: str, program: str) -> None:
         self.servers, self.vault, self.name = servers, servers.vault, name
         self.relay = Relay(self.vault)
         self.agent = agent = Agent(servers.scratch, f"http://127.0.0.1:{self.relay.server_port}", login=Login(""), name=name,
-                                   program="" if is_ours else bao_program(), mode="agent")
+                                   program=program, mode="agent")
         self.dir, agent.state = agent.dir, agent.dir / "run"
         agent.env = {"HOME": str(self.dir), "RUNTIME_DIRECTORY": str(agent.state), "GOMAXPROCS": "1", "GOGC": "400"}
         self.dir.chmod(0o755)

@@ -1,6 +1,7 @@
 """Plays each scenario on `leasekeeperd agent` and on the reference agent, and checks that ours is at least as good.
 
-The reference is `bao agent`, or `vault agent` with VAULT=vault. docs/HACKING.md describes the method.
+The reference is `bao agent`, or `vault agent` with VAULT=vault. With --previous, the previous release takes its place.
+docs/HACKING.md describes the method.
 """
 
 import concurrent.futures
@@ -16,6 +17,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import releases
 import scenario_cluster  # noqa: F401 (adds to CASES)
 import scenario_matrix
 import scenario_proxy_load  # noqa: F401 (adds to CASES)
@@ -23,6 +25,7 @@ import scenario_proxy_outage  # noqa: F401 (adds to CASES)
 import scenario_repairs  # noqa: F401 (adds to CASES)
 import scenario_settings  # noqa: F401 (adds to CASES)
 import scenario_token  # noqa: F401 (adds to CASES)
+from programs import bao_program
 from scenario_cases import CASES
 from scenario_fixture import TOP, Failed, Fixture, Missed, Observation, Servers, Skipped, interrupted
 
@@ -73,6 +76,16 @@ DIFFERENCES = {
 }
 
 
+@dataclasses.dataclass(frozen=True)
+class Correction:
+    observations: tuple[str, ...]
+    entry: str  # text in docs/CHANGELOG.md, above the section of the previous release
+
+
+# Where ours differs from the previous release. Empty this when releases.py gets a new release.
+CORRECTIONS: dict[str, Correction] = {}
+
+
 @dataclasses.dataclass
 class Outcome:
     observed: dict[str, Observation] = dataclasses.field(default_factory=dict)
@@ -84,9 +97,9 @@ class Outcome:
         return "; ".join([*(f"{what}: {seen.value}" for what, seen in self.observed.items()), *filter(None, [self.error])])
 
 
-def play(servers: Servers, name: str, is_ours: bool) -> Outcome:
+def play(servers: Servers, name: str, agent: str, program: str) -> Outcome:
     outcome, began = Outcome(), time.monotonic()
-    f = Fixture(servers, f"{'ours' if is_ours else 'reference'}{list(SCENARIOS).index(name)}", is_ours)
+    f = Fixture(servers, f"{agent}{list(SCENARIOS).index(name)}", program)
     try:
         with contextlib.closing(f):
             SCENARIOS[name](f)
@@ -117,21 +130,43 @@ def worse(ours: Outcome, theirs: Outcome) -> Iterator[str]:
             yield what
 
 
+def changed(ours: Outcome, previous: Outcome) -> Iterator[str]:
+    """Yield the observations that differ. A count that fell within its limit is no change, because timing affects counts."""
+    for what, mine in ours.observed.items():
+        if what in previous.observed:
+            other = previous.observed[what]
+            if mine.value != other.value and not (mine.is_count and mine.value < other.value and other.is_expected()):
+                yield what
+    if previous.error:
+        yield "completes"
+
+
 def enter_mount_namespace() -> bool:
     """Keep the scenarios' mounts private. This applies to the calling thread and to the threads that it starts later."""
     return ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0 and subprocess.call(["mount", "--make-rprivate", "/"]) == 0
 
 
 @pytest.fixture(scope="module")
-def outcomes(pytestconfig, selected):
+def programs(pytestconfig):
+    """The program of each agent."""
+    if pytestconfig.getoption("previous"):
+        with releases.installed(releases.debs(releases.PREVIOUS)) as directory:
+            yield {"ours": "", "previous": f"{directory}/leasekeeperd"}
+    else:
+        yield {"ours": "", "reference": bao_program()}
+
+
+@pytest.fixture(scope="module")
+def outcomes(pytestconfig, selected, programs):
     """Start the selected scenarios, and yield the future of each by (name, agent). A comparison needs our outcome too."""
     servers = Servers(can_mount=enter_mount_namespace())
     pool = concurrent.futures.ThreadPoolExecutor(pytestconfig.getoption("jobs"))
     on_sigterm = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         servers.start()
-        runs = dict.fromkeys((name, who) for name, agent in selected(test_scenario) for who in ("ours", agent))
-        yield {(name, agent): pool.submit(play, servers, name, agent == "ours") for name, agent in runs}
+        pairs = selected(test_scenario) + selected(test_previous_release)
+        runs = dict.fromkeys((name, who) for name, agent in pairs for who in ("ours", agent))
+        yield {(name, agent): pool.submit(play, servers, name, agent, programs[agent]) for name, agent in runs}
     finally:
         interrupted.set()
         pool.shutdown(cancel_futures=True)
@@ -139,24 +174,53 @@ def outcomes(pytestconfig, selected):
         signal.signal(signal.SIGTERM, on_sigterm)
 
 
-@pytest.mark.parametrize("agent", ["ours", "reference"])
-@pytest.mark.parametrize("name", [pytest.param(name, marks=[pytest.mark.quick for pattern in QUICK if fnmatch.fnmatch(name, pattern)])
-                                  for name in SCENARIOS])
-def test_scenario(outcomes, name, agent):
-    """Ours must reach the stated outcome. The reference must be better in nothing but the listed difference."""
+def results(outcomes, name: str, agent: str) -> tuple[Outcome, Outcome]:
+    """Wait for our outcome and for that of an agent, and print their logs."""
     played = {who: outcomes[name, who].result() for who in ("ours", agent)}
-    ours = played["ours"]
-    if ours.skipped:
-        pytest.skip(ours.skipped)
+    if played["ours"].skipped:
+        pytest.skip(played["ours"].skipped)
     for who, outcome in played.items():
         print(f"--- {who}: {outcome}\n{outcome.log}")
-    assert not played[agent].error, played[agent].error
+    return played["ours"], played[agent]
+
+
+def assert_reached(ours: Outcome) -> None:
+    assert not ours.error, ours.error
+    assert ours.observed
+    assert not {what: seen for what, seen in ours.observed.items() if not seen.is_expected()}
+
+
+each_scenario = pytest.mark.parametrize("name", [
+    pytest.param(name, marks=[pytest.mark.quick for pattern in QUICK if fnmatch.fnmatch(name, pattern)]) for name in SCENARIOS])
+
+
+@pytest.mark.parametrize("agent", ["ours", "reference"])
+@each_scenario
+def test_scenario(outcomes, name, agent):
+    """Ours must reach the stated outcome. The reference must be better in nothing but the listed difference."""
+    ours, theirs = results(outcomes, name, agent)
     if agent == "ours":
-        assert ours.observed
-        assert not {what: seen for what, seen in ours.observed.items() if not seen.is_expected()}
+        assert_reached(ours)
     else:
+        assert not theirs.error, theirs.error
         listed = [DIFFERENCES[name].observation] if name in DIFFERENCES else []
-        assert list(worse(ours, played[agent])) == listed, "ours must be worse in exactly what DIFFERENCES lists"
+        assert list(worse(ours, theirs)) == listed, "ours must be worse in exactly what DIFFERENCES lists"
+
+
+@pytest.mark.parametrize("agent", ["previous"])
+@each_scenario
+def test_previous_release(outcomes, name, agent):
+    """Ours must reach the stated outcome, and may differ from the previous release only by a listed correction."""
+    ours, previous = results(outcomes, name, agent)
+    assert_reached(ours)
+    listed = CORRECTIONS[name].observations if name in CORRECTIONS else ()
+    assert tuple(changed(ours, previous)) == listed, "ours must differ in exactly what CORRECTIONS lists"
+
+
+@pytest.mark.quick
+def test_corrections_are_in_the_changelog():
+    changes = releases.changes_since_previous()
+    assert not [name for name, each in CORRECTIONS.items() if name not in SCENARIOS or each.entry not in changes]
 
 
 @pytest.mark.quick
