@@ -1,10 +1,12 @@
 """A pytest plugin with the tests of the previous release that must fail on this checkout. quick.py loads it.
 
-An entry is either a correction that docs/CHANGELOG.md lists, or a test of the release's own tree. Any other failure means that
-a working setup has broken. Empty the list when releases.py gets a new release.
+Each entry is a deliberate correction, and quotes docs/CHANGELOG.md as its reason. Any other failure means that a working setup
+has broken. Empty the list when releases.py gets a new release.
 """
 
 import dataclasses
+import json
+import re
 
 import pytest
 
@@ -12,10 +14,10 @@ import pytest
 @dataclasses.dataclass(frozen=True)
 class Failure:
     error: str  # text in the error message, so that the entry cannot hide another failure of the same test
-    reason: str
+    reason: str  # text in docs/CHANGELOG.md, above the section of the previous release
 
 
-SERIAL_LOGINS = "The libraries log in to a static MySQL account one at a time, because two busy pools could lock it in a rotation."
+SERIAL_LOGINS = "Two busy pools no longer lock a static MySQL or MariaDB account"
 
 EXPECTED: dict[str, Failure] = {
     "test_python_rules.py::test_hung_login_delays_only_unproven_passwords_and_only_for_a_second[options0-1-0]":
@@ -27,8 +29,10 @@ EXPECTED: dict[str, Failure] = {
 }
 
 
-def name_of(item):
-    return f"{item.path.name}::{item.name}"
+def name_of(test):
+    """Return FILE::TEST for an item or a report, without the directory and the group that xdist appends."""
+    path, _, name = test.nodeid.partition("::")
+    return f"{path.rpartition('/')[2]}::{re.sub(r'@[^][]*$', '', name)}"
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -51,3 +55,12 @@ def pytest_runtest_makereport(item, call):
             report.outcome, report.wasxfail = "skipped", expected.reason
     elif report.skipped or call.when == "call":
         report.outcome, report.longrepr = "failed", "This test no longer fails; remove it from expected_failures.py."
+
+
+def pytest_terminal_summary(terminalreporter):
+    crashes = {name_of(report): report.longrepr.reprcrash for report in terminalreporter.stats.get("failed", [])
+               if hasattr(report.longrepr, "reprcrash")}
+    if crashes:
+        terminalreporter.section("entries for expected_failures.py, if these failures are corrections")
+    for name, crash in sorted(crashes.items()):
+        terminalreporter.line(f"    {json.dumps(name)}:\n        Failure({json.dumps(crash.message.splitlines()[0][:80])}, REASON),")
