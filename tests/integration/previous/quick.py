@@ -6,6 +6,7 @@ The harness, the configurations and the manual's recipes are those of the releas
 """
 
 import os
+import subprocess
 import sys
 from pathlib import Path
 
@@ -17,6 +18,8 @@ HERE = Path(__file__).resolve().parent
 TREE = Path(TOP, "build", "previous")
 PRODUCT = ("Makefile", "agent", "app", "common", "systemd")
 NOT_SHARED = (TREE.name, "pycache", "test-logs")  # in build/
+PYTEST = (sys.executable, "-B", "-m", "pytest", "-c", "tests/pytest.ini", "tests/integration", "tests/clients/python",
+          "--ignore=tests/integration/cluster", "--ignore=tests/integration/compat", "-m", "quick")
 
 
 def prepare() -> None:
@@ -44,9 +47,10 @@ def main() -> None:
     except pytest.skip.Exception as e:
         sys.exit(e.msg)
     os.chdir(TREE)
-    os.execv(sys.executable, [sys.executable, "-B", "-m", "pytest", "-c", "tests/pytest.ini", "tests/integration", "tests/clients/python",
-                              "--ignore=tests/integration/cluster", "--ignore=tests/integration/compat", "-m", "quick",
-                              "--dist", "loadgroup", *sys.argv[1:]])
+    # A worker of xdist would hide the message about a stale entry.
+    if subprocess.call([*PYTEST, "--collect-only"], stdout=subprocess.DEVNULL) == pytest.ExitCode.USAGE_ERROR:
+        sys.exit(1)
+    os.execv(sys.executable, [*PYTEST, "--dist", "loadgroup", *sys.argv[1:]])
 
 
 if __name__ == "__main__":
