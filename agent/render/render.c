@@ -225,8 +225,8 @@ static int refuse_kv_version(struct render *r, const char *name, char **error)
         return -EPROTO;
 }
 
-static int run_pass(struct render *r, enum render_trial trial, struct render_pass *ret_pass,
-                    struct secret **ret_output, char **ret_error)
+static int run_pass(struct render *r, enum render_trial trial, struct render_pass *ret_pass, struct secret **ret_output,
+                    char **ret_error)
 {
         *ret_pass = (struct render_pass){.store = r->target.group->all->ctx.store,
                                          .render = r,
