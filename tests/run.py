@@ -166,6 +166,8 @@ NIGHTLY = [
           "SIM_SEEDS=3000 UNIT_TIMEOUT=2100 make --no-print-directory unit ONLY='sim/test_histories sim/test_three_rules'"),
     alone("fuzz", 45, "deps", "tests/verify/fuzz/run.sh"),
     alone("compat", 15, "build deps", compat(setting("COMPAT_ARGS"))),
+    alone("previous", 30, "build deps", f"{LAUNCH} tests/integration/previous/quick.py -n {4 * CORES} {shlex.join(PYTEST_ARGS)}",
+          compat("--previous")),
     alone("faults", 60, "build deps", integration("", f"{SLOW} --faults='{setting('FAULTS', 'all')}'")),
     alone("slow", 15, "build deps", f"(command -v go || {INSTALL} golang-go) && {integration('slow and not fault', SLOW)}"),
     alone("pools-all", 60, "build deps-test", pools("--time-limits")),
