@@ -7,6 +7,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "agent/config/config.h"
 #include "agent/vault/vault_api.h"
@@ -82,5 +83,11 @@ uint64_t vault_link_outage_usec(const struct vault_link *link);
 const char *vault_link_error(const struct vault_link *link); /* why it is shut, for people; "" while open */
 int64_t vault_link_skew_usec(
         const struct vault_link *link); /* Vault's clock minus ours, by its Date; 0 while unknown */
+
+/* Vault also responds with 403 to a token that has expired or was revoked, and then says so. */
+static inline bool vault_is_policy_denial(const struct vault_reply *reply)
+{
+        return reply->outcome == VAULT_FORBIDDEN && !strstr(reply->error, "invalid token");
+}
 
 #endif

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "agent/client/vault_link.h"
 #include "agent/config/config.h"
 #include "agent/config/config_namespace.h"
 #include "agent/login/entrance.h"

@@ -4,7 +4,6 @@
 
 #include <stdbool.h>
 #include <stdint.h>
-#include <string.h>
 
 #include "common/json/json.h"
 
@@ -140,12 +139,6 @@ struct vault_reply {
         json_t *token_meta;         /* TOKEN_LOOKUP: data.meta (role, username, cert_name); NULL if absent */
         char *creation_path;        /* WRAP_LOOKUP */
 };
-
-/* Vault also responds with 403 to a token that has expired or was revoked, and then says so. */
-static inline bool vault_is_policy_denial(const struct vault_reply *reply)
-{
-        return reply->outcome == VAULT_FORBIDDEN && !strstr(reply->error, "invalid token");
-}
 
 /*
  * Reads one reply for one operation. Durations are clamped to 10 years; negative ones and ones of a wrong type are VAULT_MALFORMED; so is
