@@ -155,8 +155,8 @@ def test_rotate_tells_who_has_to_wait(stand, agent):
     assert operator(agent, "rotate", "db").returncode == 0
     again = operator(agent, "rotate", "db")
     assert again.returncode == 1
-    assert re.search(r"again in \d+ s", again.stderr), again.stderr
-    assert "db: waiting for" in again.stdout
+    assert again.stderr == "leasekeeper: nothing can be rotated now\n"
+    assert re.search(r"db: waiting for .*\(\d+ s\); it will then be rotated automatically", again.stdout), again.stdout
 
 
 @pytest.mark.quick
