@@ -17,6 +17,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/sys/thread.h"
+#include "tests/unit/support_wait.h"
 
 #define PAIRS_MAX 64
 
@@ -25,7 +26,7 @@ struct relay {
         int listen_fd, ends[PAIRS_MAX][2]; /* -1: closed; the second is -1 for one that hangs */
         size_t len;
         unsigned port, to_port;
-        atomic_uint pass, hanging;
+        atomic_uint pass, hanging, forwarding;
         atomic_bool stop;
 };
 
@@ -83,6 +84,7 @@ static void take_one(struct relay *r)
         if (r->pass > 0) {
                 r->pass--;
                 r->ends[r->len][1] = dial(r->to_port);
+                r->forwarding += r->ends[r->len][1] >= 0;
         } else {
                 hanging_ports[r->len] = port_of(fd, true);
                 r->hanging++;
@@ -90,7 +92,7 @@ static void take_one(struct relay *r)
         r->len++;
 }
 
-static void copy(int ends[2], int from)
+static void copy(struct relay *r, int ends[2], int from)
 {
         char bytes[65536];
         ssize_t n = recv(ends[from], bytes, sizeof(bytes), MSG_DONTWAIT);
@@ -101,6 +103,7 @@ static void copy(int ends[2], int from)
                 close(ends[i]);
                 ends[i] = -1;
         }
+        r->forwarding--;
 }
 
 static void *run(void *arg)
@@ -122,7 +125,7 @@ static void *run(void *arg)
                 for (size_t i = 0; i < len; i++)
                         for (int j = 0; j < 2; j++)
                                 if (p[1 + 2 * i + (size_t)j].revents && r->ends[i][1] >= 0)
-                                        copy(r->ends[i], j);
+                                        copy(r, r->ends[i], j);
         }
         return NULL;
 }
@@ -175,4 +178,10 @@ void relay_pass(struct relay *r, unsigned more)
 unsigned relay_hanging(struct relay *r)
 {
         return r->hanging;
+}
+
+void relay_wait_until_closed(struct relay *r)
+{
+        for (uint64_t end = give_up_time(); r->forwarding > 0; poll(NULL, 0, 1))
+                assert_false(has_given_up(end));
 }

@@ -506,6 +506,7 @@ static uint64_t hang_one_login(struct desk *d, bool is_test, struct outcome *ret
                 desk_until(d, hangs, relay);
         }
         mariadb_sql(server, "KILL USER app");
+        relay_wait_until_closed(relay); /* Otherwise the write could still be sent on a session that is ending. */
         notes_add(d->notes, "after", 5, NULL, on_outcome, ret_write);
         desk_until(d, hangs, relay);
         relay_pass(relay, UINT32_MAX);

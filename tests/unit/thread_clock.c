@@ -239,12 +239,14 @@ static int receive_timeout_ms(int fd)
 ssize_t simulated_read(int fd, void *bytes, size_t len) __asm__("read");
 ssize_t simulated_read(int fd, void *bytes, size_t len)
 {
-        int timeout_ms = self ? receive_timeout_ms(fd) : 0;
+        int saved_errno = errno, timeout_ms = self ? receive_timeout_ms(fd) : 0;
 
         if (timeout_ms > 0 && simulated_poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, timeout_ms) == 0) {
                 errno = EAGAIN;
                 return -1;
         }
+        /* OpenSSL checks errno even at the end of the stream, and would retry for ever after is_silent()'s ENOTCONN. */
+        errno = saved_errno;
         return syscall(SYS_read, fd, bytes, len);
 }
 
