@@ -45,7 +45,8 @@ class Bench(app_bench.Bench):
         self.app = App(self.scratch, self.agent, self.root_ca)
         self.app.log_level = "warn"
         try:
-            self.app.start(program=program)
+            # With the default ID, each stopped notesd would remain a consumer, and rotations would wait for its grace period.
+            self.app.start(program=program, words=("--consumer", "bench"))
             self.list_notes(1)  # warm-up
             cost = Cost(app=[self.app.process.pid])
             done = self.list_notes(self.plan.seconds)
