@@ -231,6 +231,23 @@ static void rule_12_failing_rotation_of_a_pinned_role_does_not_freeze_its_templa
         (void)state;
 }
 
+static void rule_12_restart_during_a_failing_rotation_does_not_freeze_the_template(void **state)
+{
+        cleanup_free char *text = NULL;
+
+        pki.role_issuer = 1;
+        replace_the_default_issuer();
+        configure(TEMPLATE("out", SERIAL CHAIN "kv=" KV, ""));
+        world_at(PKI_ISSUE)->status = 403;
+        assert_int_equal(world_rotate(NULL), 202);
+        restart();
+        world.content = 7;
+        world_run_for(REFRESH_S);
+        text = world_read("out");
+        assert_non_null(strstr(text, "kv=7"));
+        (void)state;
+}
+
 static void rule_12_certificate_of_a_new_issuer_waits_for_its_chain(void **state)
 {
         configure(FULL_FILE);
@@ -291,6 +308,7 @@ int main(void)
                 world_test(rule_12_old_file_stays_while_no_certificate_can_be_issued),
                 world_test(rule_12_pinned_role_gets_one_certificate_for_each_change_of_the_chain),
                 world_test(rule_12_failing_rotation_of_a_pinned_role_does_not_freeze_its_template),
+                world_test(rule_12_restart_during_a_failing_rotation_does_not_freeze_the_template),
                 world_test(rule_12_certificate_of_a_new_issuer_waits_for_its_chain),
                 world_test(rule_12_regular_replacement_reads_the_chain_at_once),
                 world_test(rule_12_restart_after_a_rotation_writes_no_mismatch),
