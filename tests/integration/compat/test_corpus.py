@@ -12,7 +12,7 @@ from servers import TOP, OpenBao, new_database
 
 @pytest.fixture(scope="module")
 def results(scratch, selected):
-    database, bao = new_database(scratch), OpenBao(scratch)
+    database, bao = new_database(scratch, "corpus-database"), OpenBao(scratch, "corpus")
     try:
         database.start()
         bao.start()
