@@ -176,6 +176,8 @@ RUNAWAY = {
     "one call of printf": (doubled("%[", 22) + "{{ printf $x }}", "printf: the template takes too long"),
     "one call of eq": (doubled("a", 23) + '{{ eq (print $x "a")' + " $x" * 100000 + " }}", "eq: the template takes too long"),
     "interface pattern": ('{{ sockaddr "GetInterfaceIP `(' + ".?" * 100 + '){1000}`" }}', "too many groups and repetitions"),
+}
+OVERSIZED_VALUES = {
     "string": (doubled("a", 64), "48 MiB"),
     "output": ('{{ range loop 1000 }}{{ printf "%999999s" "" }}{{ end }}', "48 MiB"),
     "memory": ('{{ range loop 1000 }}{{ scratch.Set (print .) (printf "%999999s" "") }}{{ end }}', "128 MiB of memory"),
@@ -188,6 +190,14 @@ RUNAWAY = {
 @pytest.mark.parametrize("name", RUNAWAY)
 def test_a_runaway_template_is_refused_quickly(agent, name):
     assert_refused_in_time(agent.render(RUNAWAY[name][0]), RUNAWAY[name][1])
+    assert not agent.output.exists()
+
+
+@pytest.mark.parametrize("name", OVERSIZED_VALUES)
+def test_an_oversized_value_is_refused_quickly(agent, name):
+    """On a slow machine, a sanitized agent would reach the default cpu_limit first."""
+    agent.configure(OVERSIZED_VALUES[name][0], top='template_config { cpu_limit = "20s" exit_on_retry_failure = true }')
+    assert_refused_in_time(agent.run("-exit-after-auth", 256), OVERSIZED_VALUES[name][1])
     assert not agent.output.exists()
 
 
@@ -205,13 +215,13 @@ def test_cpu_limit_has_a_maximum(agent):
 
 
 def test_check_applies_the_limits_of_an_execution(agent):
-    assert_refused_in_time(agent.check(RUNAWAY["output"][0]), "48 MiB")
+    assert_refused_in_time(agent.check(OVERSIZED_VALUES["output"][0]), "48 MiB")
     assert agent.check('{{ writeToFile "copy" "" "" "0600" "x" }}').code == 0
     assert not (agent.dir / "copy").exists()
 
 
 def test_check_executes_with_the_environment(agent):
-    text = '{{ if eq (env "STAGE") "prod" }}' + RUNAWAY["output"][0] + "{{ end }}"
+    text = '{{ if eq (env "STAGE") "prod" }}' + OVERSIZED_VALUES["output"][0] + "{{ end }}"
     assert_refused(agent.check(text), "48 MiB")
     agent.env["STAGE"] = "test"
     assert agent.check(text).code == 0
