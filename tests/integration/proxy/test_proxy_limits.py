@@ -166,6 +166,7 @@ def test_concurrent_bodies_wait_instead_of_taking_memory(scene):
 
 
 @pytest.mark.slow
+@pytest.mark.alone
 @measures_memory
 def test_mixed_load_fits_into_64_mib_beside_a_rotation(scene):
     start(scene, secret("db"))
