@@ -6,6 +6,7 @@ The harness, the configurations and the manual's recipes are those of the releas
 """
 
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -22,6 +23,13 @@ PYTEST = (sys.executable, "-B", "-m", "pytest", "-c", "tests/pytest.ini", "tests
           "--ignore=tests/integration/cluster", "--ignore=tests/integration/compat", "-m", "quick")
 
 
+def name_our_tarball(readme: Path) -> None:
+    """A test compares the tarball's name in the README with the version of the programs."""
+    version = re.findall(r"^VERSION := (\S+)", Path(TOP, "Makefile").read_text(encoding="utf-8"), re.MULTILINE)[0]
+    text = re.sub(r"leasekeeper-[\d.]+-linux", f"leasekeeper-{version}-linux", readme.read_text(encoding="utf-8"))
+    readme.write_text(text, encoding="utf-8")
+
+
 def prepare() -> None:
     """Unpack the release, and replace its product with links to ours."""
     releases.unpack(releases.PREVIOUS, TREE)
@@ -29,6 +37,7 @@ def prepare() -> None:
     for name in PRODUCT:
         (TREE / name).rename(TREE / "replaced" / name)
         (TREE / name).symlink_to(Path(TOP, name))
+    name_our_tarball(TREE / "README.md")
     logs = Path(TOP, "build", "test-logs", "previous")
     logs.mkdir(parents=True, exist_ok=True)
     (TREE / "build").mkdir()
