@@ -1031,6 +1031,8 @@ static void take_content(struct keeper *k, const struct vault_reply *reply, cons
         (void)note_identity(k);
         k->gone_lease = mem_free(k->gone_lease);
         begin_life(k, c);
+        if (k->life.wish == LIFE_WHY_NONE) /* Otherwise, the chain may have changed during the request. */
+                k->is_behind_chain = false;
         if (has_lease(k) && k->life.replaced_len > 0 && keeper_shares_lease(k, &k->life.current))
                 life_on_suspect(&k->life, keeper_now()); /* A cached response has the lease's original TTL. */
         stage(k,
@@ -1623,6 +1625,7 @@ static int load(struct keeper *k)
         else if (k->cfg) /* It was leaving, but is still wanted. */
                 life_on_returned(&k->life);
         life_wish(&k->life, saved.wish, 0);
+        k->is_behind_chain = saved.is_behind_chain;
         k->saved_wish = life_open_wish(&k->life);
         save_rights(k, saved.rights);
         return 0;

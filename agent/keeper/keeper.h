@@ -63,6 +63,7 @@ struct keeper { /* The small fields are last, because there may be ten thousand 
         bool kind_known;          /* a response has shown the kind of what is configured */
         bool said_budget;         /* the wait for the budget was logged */
         bool in_template;         /* a template has asked for it */
+        bool is_behind_chain;     /* The certificate was requested before its mount's chain changed to one without its issuer. */
         bool is_named;            /* A template has asked for it since the configuration was last loaded. */
 };
 

@@ -121,6 +121,7 @@ static void pack_version(const struct keeper *k, const struct store_version *v, 
         if (k->life.config.writes && k->life.ttl_usec > 0)
                 set_time(top, "ttl_usec", k->life.ttl_usec);
         set_flag(top, "ttl_decides", k->life.ttl_decides);
+        set_flag(top, "behind_chain", k->is_behind_chain);
         json_object_set_new(top, "rights", rights_save(v->before ? v->before : rights));
         json_object_set_new(top, "identity", json_string(identity));
         rights_free(rights);
@@ -190,7 +191,8 @@ struct saved_secret keeper_record_read(const json_t *top, const struct auth *aut
                                  .grace_usec = time_of(top, "grace_usec"),
                                  .replaced = mem_array(json_array_size(replaced) + 1, sizeof(struct lease)),
                                  .wish = read_wish(json_str(top, "wish")),
-                                 .ttl_decides = json_flag(top, "ttl_decides")};
+                                 .ttl_decides = json_flag(top, "ttl_decides"),
+                                 .is_behind_chain = json_flag(top, "behind_chain")};
         uint64_t kind = 0;
 
         json_u64(top, "last_number", &s.last_number);

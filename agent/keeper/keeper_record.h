@@ -21,7 +21,7 @@ struct saved_secret {
         struct store_version version; /* The content of the current version. Its data is NULL if there is none. */
         enum secret_kind kind;        /* Only if has_kind is set. */
         enum life_why wish;           /* The pending rotation. */
-        bool has_kind, has_current, ttl_decides;
+        bool has_kind, has_current, ttl_decides, is_behind_chain;
 };
 
 /* The caller owns the leases, the array `replaced` and the members of `version`. Without cfg, no content is read. */

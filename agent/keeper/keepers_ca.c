@@ -37,12 +37,15 @@ static bool is_being_replaced(const struct keeper *k)
 static void follow_chain(const struct keeper *chain)
 {
         for (struct keeper *k = chain->all->first; k; k = k->next) {
-                if (!k->in_template || !is_mismatch(k, chain) ||
-                    is_firm(k->life.wish)) /* One in flight may be too early. */
+                if (!k->in_template || !is_mismatch(k, chain))
                         continue;
-                log_info("%s: replacing the certificate, because %s has changed and lacks its issuer", k->name,
-                         chain->cfg->spec.path);
-                life_wish(&k->life, LIFE_WHY_ROTATE, 0);
+                if (!is_firm(k->life.wish)) { /* One in flight may be too early. */
+                        log_info("%s: replacing the certificate, because %s has changed and lacks its issuer", k->name,
+                                 chain->cfg->spec.path);
+                        life_wish(&k->life, LIFE_WHY_ROTATE, 0);
+                }
+                k->is_behind_chain = true;
+                k->saved_wish = LIFE_WHY_NONE; /* The keeper saves that fact with its wish, even with an earlier one. */
                 loop_timer_in(k->timer, 0);
         }
 }
@@ -85,14 +88,17 @@ void keepers_follow_ca(struct keeper *k, struct instant now, bool is_change)
                 follow_chain(k);
 }
 
-/* Without an old file to keep, a failed attempt to replace the certificate must not leave the template with nothing. */
+/*
+ * Without an old file to keep, a failed attempt to replace the certificate must not leave the template with nothing. Nor may it stop
+ * the updates of a template whose role pins another issuer, because that certificate never matches.
+ */
 bool keepers_await_match(struct store_secret *leaf_secret, struct store_secret *chain_secret, bool has_old_file)
 {
         struct keeper *leaf = store_tag(leaf_secret), *chain = store_tag(chain_secret), *awaited;
 
         if (!is_mismatch(leaf, chain))
                 return false;
-        if (is_being_replaced(leaf) && has_old_file)
+        if (is_being_replaced(leaf) && leaf->is_behind_chain && has_old_file)
                 return true;
         awaited = is_being_replaced(leaf) ? leaf : chain;
         if (!trust_await(&awaited->life.current.trust, awaited == leaf ? READER_MISSING_FILE : READER_WITH_LEAF,

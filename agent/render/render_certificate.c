@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "agent/config/config.h"
-#include "common/json/json.h"
 #include "common/log.h"
 #include "common/secret.h"
 
@@ -39,16 +38,24 @@ static bool is_trusted(const struct render_config *c, const struct stat *st)
                (!(st->st_mode & S_IWGRP) || st->st_gid == getegid() || st->st_gid == c->gid);
 }
 
-/* Return: new; NULL if the destination is not a readable regular file with a certificate. */
-static struct secret *read_destination(const struct render_config *c, struct stat *ret_st)
+/* Return: new; NULL if the destination is not a readable regular file with a certificate, or if others may have written it. */
+static struct secret *read_destination(const struct render_config *c)
 {
         struct secret *text = NULL;
-        int fd = fs_open(c->destination, O_RDONLY, 0, ret_st);
+        struct stat st;
+        int fd = fs_open(c->destination, O_RDONLY, 0, &st);
 
         if (fd < 0)
                 return NULL;
-        if (secret_read_fd(fd, FILE_MAX, &text) == 0 && !strstr(secret_bytes(text), "-----BEGIN CERTIFICATE-----"))
-                text = secret_free(text);
+        if (secret_read_fd(fd, FILE_MAX, &text) == 0) {
+                if (!strstr(secret_bytes(text), "-----BEGIN CERTIFICATE-----")) {
+                        text = secret_free(text);
+                } else if (!is_trusted(c, &st)) {
+                        log_info("the certificate in %s is not adopted: another user can write the file",
+                                 c->destination);
+                        text = secret_free(text);
+                }
+        }
         close(fd);
         return text;
 }
@@ -56,15 +63,12 @@ static struct secret *read_destination(const struct render_config *c, struct sta
 void render_offer_certificate(const struct render *r, struct store_secret *s)
 {
         const struct render_config *c = r->cfg;
-        struct stat st;
-        cleanup_secret struct secret *text = c->is_variable || r->has_written ? NULL : read_destination(c, &st);
+        cleanup_secret struct secret *text = c->is_variable || r->has_written ? NULL : read_destination(c);
         const struct store_found_certificate found = {.path = c->destination, .text = text};
         void *arg;
 
-        if (text && is_trusted(c, &st))
+        if (text)
                 store_control(r->target.group->all->ctx.store, &arg)->adopt_certificate(s, &found);
-        else if (text)
-                log_info("the certificate in %s is not adopted: another user can write the file", c->destination);
 }
 
 static bool await(const struct render *r, struct store_secret *s, enum store_need need)
@@ -79,17 +83,6 @@ static bool is_chain(const struct store_secret *s)
         return strstr(store_config(s)->spec.path, STORE_CHAIN_PATH) != NULL;
 }
 
-static bool file_contains(const struct render_config *c, const struct store_version *chain)
-{
-        struct stat st;
-        cleanup_secret struct secret *text = chain ? read_destination(c, &st) : NULL;
-        cleanup_json json_t *fields =
-                text ? json_read(secret_bytes(chain->data), secret_len(chain->data), NULL, 0) : NULL;
-        const char *pems = json_str(fields, "certificate");
-
-        return pems && strstr(secret_bytes(text), pems);
-}
-
 /* A file that already has the current chain gains nothing by waiting, and its other secrets must stay up to date. */
 static bool has_old_file(const struct render *r, const struct store_secret *chain)
 {
@@ -98,11 +91,7 @@ static bool has_old_file(const struct render *r, const struct store_secret *chai
         for (const struct dependency *d = r->target.dependencies; d; d = d->next)
                 if (d->secret == chain && !d->is_stale)
                         return false;
-        if (r->cfg->is_variable)
-                return r->variable != NULL;
-        /* After a restart, only the file itself shows which chain it has. */
-        return fs_stat(r->cfg->destination, FS_FOLLOW, &st) == 0 &&
-               (r->has_written || !file_contains(r->cfg, store_usable(chain)));
+        return r->cfg->is_variable ? r->variable != NULL : fs_stat(r->cfg->destination, FS_FOLLOW, &st) == 0;
 }
 
 /* The template may ask for the certificate and the chain in either order, and writeToFile may act between the two. */

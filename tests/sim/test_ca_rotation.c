@@ -8,12 +8,13 @@
 #include "tests/sim/world_pki.h"
 #include "tests/sim/world_runner.h"
 
-#define YEAR_S    (365 * 86400)
-#define ISSUE     "secret `" PKI_ISSUE "` `common_name=a.test`"
-#define SERIAL    "{{ with " ISSUE " }}{{ .Data.serial_number }}{{ end }}"
-#define CHAIN     "{{ with secret `" PKI_CHAIN "` }}{{ .Data.ca_chain }}{{ end }}"
-#define LEAF_FILE TEMPLATE("out", SERIAL, COMMAND("a"))
-#define FULL_FILE TEMPLATE("out", SERIAL CHAIN, COMMAND("a"))
+#define YEAR_S                  (365 * 86400)
+#define ISSUE                   "secret `" PKI_ISSUE "` `common_name=a.test`"
+#define SERIAL                  "{{ with " ISSUE " }}{{ .Data.serial_number }}{{ end }}"
+#define CHAIN                   "{{ with secret `" PKI_CHAIN "` }}{{ .Data.ca_chain }}{{ end }}"
+#define CHAIN_THROUGH(function) "{{ with secret `" PKI_CHAIN "` }}{{ .Data.ca_chain | " function " }}{{ end }}"
+#define LEAF_FILE               TEMPLATE("out", SERIAL, COMMAND("a"))
+#define FULL_FILE               TEMPLATE("out", SERIAL CHAIN, COMMAND("a"))
 
 static unsigned mismatches; /* Runs of the command at which the certificate was not from the chain's issuer. */
 
@@ -231,13 +232,13 @@ static void rule_12_failing_rotation_of_a_pinned_role_does_not_freeze_its_templa
         (void)state;
 }
 
-static void rule_12_restart_during_a_failing_rotation_does_not_freeze_the_template(void **state)
+static void assert_update_after_a_restart_during_a_failing_rotation(const char *config)
 {
         cleanup_free char *text = NULL;
 
         pki.role_issuer = 1;
         replace_the_default_issuer();
-        configure(TEMPLATE("out", SERIAL CHAIN "kv=" KV, ""));
+        configure(config);
         world_at(PKI_ISSUE)->status = 403;
         assert_int_equal(world_rotate(NULL), 202);
         restart();
@@ -245,6 +246,71 @@ static void rule_12_restart_during_a_failing_rotation_does_not_freeze_the_templa
         world_run_for(REFRESH_S);
         text = world_read("out");
         assert_non_null(strstr(text, "kv=7"));
+}
+
+static void rule_12_restart_during_a_failing_rotation_does_not_freeze_the_template(void **state)
+{
+        assert_update_after_a_restart_during_a_failing_rotation(TEMPLATE("out", SERIAL CHAIN "kv=" KV, ""));
+        (void)state;
+}
+
+static void rule_12_restart_does_not_freeze_a_template_that_encodes_the_chain(void **state)
+{
+        assert_update_after_a_restart_during_a_failing_rotation(
+                TEMPLATE("out", SERIAL CHAIN_THROUGH("base64Encode") "kv=" KV, ""));
+        (void)state;
+}
+
+static void rule_12_restart_does_not_freeze_a_template_that_writes_the_chain_elsewhere(void **state)
+{
+        assert_update_after_a_restart_during_a_failing_rotation(
+                TEMPLATE("out", SERIAL CHAIN_THROUGH("writeToFile `@/chain` `` `` `0600`") "kv=" KV, ""));
+        (void)state;
+}
+
+static void rule_12_certificate_that_was_in_flight_during_the_change_is_not_written(void **state)
+{
+        configure(FULL_FILE "template_config { static_secret_render_interval = \"5s\" }\n");
+        world_at(PKI_ISSUE)->back_s = 20;
+        assert_int_equal(world_rotate(NULL), 202);
+        world_run_for(1);
+        replace_the_default_issuer();
+        world_run_for(REFRESH_S);
+        assert_int_equal(pki.leaves, 3);
+        assert_int_equal(leaf_in_file(), 3);
+        assert_int_equal(mismatches, 0);
+        (void)state;
+}
+
+static void rule_12_old_file_stays_if_the_chain_changes_during_a_failing_rotation(void **state)
+{
+        configure(FULL_FILE "template_config { static_secret_render_interval = \"5s\" }\n");
+        world_at(PKI_ISSUE)->status = 403;
+        assert_int_equal(world_rotate(NULL), 202);
+        world_run_for(600);
+        replace_the_default_issuer();
+        world_run_for(6);
+        restart();
+        assert_int_equal(chain_in_file(), 1);
+        world_at(PKI_ISSUE)->status = 0;
+        world_run_for(REFRESH_S);
+        assert_second_pair_without_a_mismatch();
+        (void)state;
+}
+
+static void rule_12_old_file_stays_if_the_list_of_issuers_is_denied(void **state)
+{
+        world_at(PKI_LIST)->status = 403;
+        configure(FULL_FILE);
+        replace_the_default_issuer();
+        world_at(PKI_ISSUE)->status = 500;
+        world_run_for(2 * REFRESH_S);
+        assert_int_equal(chain_in_file(), 1);
+        restart();
+        assert_int_equal(chain_in_file(), 1);
+        world_at(PKI_ISSUE)->status = 0;
+        world_run_for(REFRESH_S);
+        assert_second_pair_without_a_mismatch();
         (void)state;
 }
 
@@ -309,6 +375,11 @@ int main(void)
                 world_test(rule_12_pinned_role_gets_one_certificate_for_each_change_of_the_chain),
                 world_test(rule_12_failing_rotation_of_a_pinned_role_does_not_freeze_its_template),
                 world_test(rule_12_restart_during_a_failing_rotation_does_not_freeze_the_template),
+                world_test(rule_12_restart_does_not_freeze_a_template_that_encodes_the_chain),
+                world_test(rule_12_restart_does_not_freeze_a_template_that_writes_the_chain_elsewhere),
+                world_test(rule_12_certificate_that_was_in_flight_during_the_change_is_not_written),
+                world_test(rule_12_old_file_stays_if_the_chain_changes_during_a_failing_rotation),
+                world_test(rule_12_old_file_stays_if_the_list_of_issuers_is_denied),
                 world_test(rule_12_certificate_of_a_new_issuer_waits_for_its_chain),
                 world_test(rule_12_regular_replacement_reads_the_chain_at_once),
                 world_test(rule_12_restart_after_a_rotation_writes_no_mismatch),

@@ -97,6 +97,35 @@ def test_certificate_follows_the_default_issuer(scratch, pair, mount):
     assert first != second == one_shot(agent)
 
 
+def test_failing_rotation_of_a_pinned_role_does_not_freeze_its_template(scratch, pair, mount):
+    vault = pair.bao.vault()
+    vault.write(f"sys/mounts/{mount}", {"type": "pki"})
+    pinned = new_default_issuer(vault, mount, is_root=True)
+    new_default_issuer(vault, mount, is_root=True)
+    vault.write(f"{mount}/roles/app", {"allow_any_name": True, "key_type": "ec", "ttl": "1h", "issuer_ref": pinned})
+    agent = new_agent(scratch, vault, mount, "common_name=a.test", "")
+
+    def start_and_expect(word):
+        agent.configure(f"""
+            listener "unix" {{ address = "@/agent.sock" }}
+            template {{
+              contents = <<EOT
+{{{{ (secret `{mount}/issue/app` `common_name=a.test`).Data.serial_number }}}}
+{{{{ (secret `{mount}/cert/ca_chain`).Data.certificate | base64Encode }}}} {word}
+EOT
+              destination = "@/out"
+            }}""").start()
+        wait_until(f"the file to end with {word}", lambda: agent.read("out").split()[-1:] == [word])
+        return agent.read("out").split()[0]
+
+    serial = start_and_expect("before")
+    vault.call("DELETE", f"{mount}/roles/app")
+    assert agent.ask("POST", "rotate").status == 202
+    wait_until("the rotation to fail", lambda: "unknown role" in agent.log())
+    assert agent.stop() == 0
+    assert start_and_expect("after") == serial
+
+
 @pytest.mark.parametrize("may_read", ["config/ca", ""])
 def test_ssh_certificate_follows_its_ca(scratch, pair, mount, may_read):
     vault = pair.bao.vault()
