@@ -160,32 +160,33 @@ CI = [
     step("clang", "deps", f"{MAKE} CC=clang BUILD=build/clang-check OPT='-O0 -g0' FORTIFY=0 binaries"),
 ]
 
+# The suites that are most likely to fail come first.
 NIGHTLY = [
-    alone("proof", 30, "deps-build", "tests/verify/proof/run.sh"),
-    alone("sim-seeds", 40, "deps-build",
-          "SIM_SEEDS=3000 UNIT_TIMEOUT=2100 make --no-print-directory unit ONLY='sim/test_histories sim/test_three_rules'"),
-    alone("fuzz", 45, "deps", "tests/verify/fuzz/run.sh"),
-    alone("compat", 15, "build deps", compat(setting("COMPAT_ARGS"))),
-    alone("previous", 30, "build deps", f"{LAUNCH} tests/integration/previous/quick.py -n {4 * CORES} {shlex.join(PYTEST_ARGS)}",
-          compat("--previous")),
+    # The first two tiers run mostly on OpenBao, so this suite is also the one that runs every test on HashiCorp Vault.
+    alone("sanitize-all", 60, "sanitize-build deps deps-vault", f"UNIT_FULL=1 {SANITIZE} unit",
+          f"{VAULT} {SANITIZED} {integration('not slow')}", f"{VAULT} {SANITIZED} {compat('')}"),
     alone("faults", 60, "build deps", integration("", f"{SLOW} --faults='{setting('FAULTS', 'all')}'")),
     alone("slow", 15, "build deps",
           f"(command -v go || {INSTALL} golang-go) && {integration('slow and not fault and not alone', SLOW)}",
           integration("alone", SLOW, workers=0)),
     alone("pools-all", 60, "build deps-test", pools("--time-limits")),
     alone("pools-mysql", 45, "build deps-vault deps-mysql", f"{VAULT} {MYSQL} {pools('--time-limits --server=mysql')}"),
-    alone("java-slow", 15, "build deps-test", java("slow")),
-    alone("terraform", 15, "build deps-vault", f"{VAULT} {pytest('tests/clients/terraform')}"),
-    # The first two tiers run mostly on OpenBao, so this suite is also the one that runs every test on HashiCorp Vault.
-    alone("sanitize-all", 60, "sanitize-build deps deps-vault", f"UNIT_FULL=1 {SANITIZE} unit",
-          f"{VAULT} {SANITIZED} {integration('not slow')}", f"{VAULT} {SANITIZED} {compat('')}"),
+    alone("test-deploy-more", 60, "build deps deps-vault", deploy("nightly and not sid")),
+    alone("test-cluster-real", 30, "build deps deps-vault deps-mysql", cluster(f"{VAULT} {MYSQL}", "vault or mysql")),
+    alone("compat", 15, "build deps", compat(setting("COMPAT_ARGS"))),
+    alone("previous", 30, "build deps", f"{LAUNCH} tests/integration/previous/quick.py -n {4 * CORES} {shlex.join(PYTEST_ARGS)}",
+          compat("--previous")),
+    alone("static-quick", 30, "build static-build deps",
+          f"{MAKE} static-bin && BIN_DIR=\"$PWD/build/static/bin\" {integration('quick or real_time')}"),
     alone("sanitize-threads", 20, "threads-build deps",
           THREAD_SANITIZED + " " + integration("", f'{SLOW} -k "${{THREAD_TESTS:-under_load or test_database}}"', CORES + 1)),
     alone("history", 15, "build deps-test", history("history.py")),
-    alone("test-cluster-real", 30, "build deps deps-vault deps-mysql", cluster(f"{VAULT} {MYSQL}", "vault or mysql")),
-    alone("test-deploy-more", 60, "build deps deps-vault", deploy("nightly and not sid")),
-    alone("static-quick", 30, "build static-build deps",
-          f"{MAKE} static-bin && BIN_DIR=\"$PWD/build/static/bin\" {integration('quick or real_time')}"),
+    alone("java-slow", 15, "build deps-test", java("slow")),
+    alone("terraform", 15, "build deps-vault", f"{VAULT} {pytest('tests/clients/terraform')}"),
+    alone("sim-seeds", 40, "deps-build",
+          "SIM_SEEDS=3000 UNIT_TIMEOUT=2100 make --no-print-directory unit ONLY='sim/test_histories sim/test_three_rules'"),
+    alone("fuzz", 45, "deps", "tests/verify/fuzz/run.sh"),
+    alone("proof", 30, "deps-build", "tests/verify/proof/run.sh"),
 ]
 
 RELEASE = [
