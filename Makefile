@@ -179,7 +179,7 @@ Tests that .ci/run runs (PYTEST_ARGS='-k NAME' selects tests in any pytest suite
   test-pools        test every pool library against the same scenarios on PostgreSQL and MariaDB (CI: PYTEST_ARGS=--ci)
   test-go           lint and test the Go modules (needs micromamba)
   test-deploy       test the package under systemd, and the containers (needs root)
-  test-static       test the static build and its tarball in bare roots (needs root; CI: PYTEST_ARGS="-m 'not nightly'")
+  test-static       test the static build and its tarball in bare roots (needs root)
 
 Tests that .ci/nightly runs
   proof             prove the lease and delivery rules free of undefined behaviour with Frama-C

@@ -152,7 +152,6 @@ CI = [
     suite("test-pools-ci", 30, "build deps", pools("--ci", 3 * CORES), uses="servers clients"),
     suite("test-mysql", 20, "oracle-build deps", f"{MYSQL} {integration('mysql', workers=2 * CORES)}",
           f"{MYSQL} BIN_DIR=\"$PWD/build/oracle\" {integration('mysql', WITHOUT_C_CLIENT, 2 * CORES)}"),
-    suite("test-static-ci", 20, "static-build deps", static("not nightly")),
     suite("scenarios", 10, "build deps", compat("--quick")),
     suite("lint", 30, "deps", *(f"{LAUNCH} tests/verify/lint/{script}" for script in (
         "test_fences.py", "lint.py", "test_outside.py", f"outside.py {LINT_FLAGS}", f"linters.py {LINT_FLAGS}")), uses="background"),
@@ -178,6 +177,7 @@ NIGHTLY = [
           compat("--previous")),
     alone("static-quick", 30, "build static-build deps",
           f"{MAKE} static-bin && BIN_DIR=\"$PWD/build/static/bin\" {integration('quick or real_time')}"),
+    alone("static-install", 20, "static-build deps", static("not nightly")),
     alone("sanitize-threads", 20, "threads-build deps",
           THREAD_SANITIZED + " " + integration("", f'{SLOW} -k "${{THREAD_TESTS:-under_load or test_database}}"', CORES + 1)),
     alone("history", 15, "build deps-test", history("history.py")),
