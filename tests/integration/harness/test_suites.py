@@ -155,7 +155,8 @@ def test_repeat_names_a_test_that_failed_once(tmp_path, capfd):
 def test_every_target_is_a_suite_that_can_start_and_is_in_the_readme():
     targets = set(re.search(r"^SUITES :=(.*)", Path(TOP, "tests/tests.mk").read_text().replace("\\\n", " "), re.M)[1].split())
     assert "proof" in targets and targets - set(run.SUITES) == {"test"}
-    assert {f"{suite.name}-ci" for suite in run.WHOLE} <= set(run.names_of(["ci"]))
+    parts = {"static-install" if suite.name == "test-static" else f"{suite.name}-ci" for suite in run.WHOLE}
+    assert parts <= {*run.names_of(["ci"]), *run.names_of(["nightly"])}
     for suite in with_prerequisites(run.SUITES, run.SUITES):
         assert all(suite.uses.count(slot) <= run.SLOTS[slot] for slot in suite.uses)
     assert not set(run.SUITES) - set(re.findall(r"`([\w-]+)`", Path(TOP, "tests/README.md").read_text()))
