@@ -89,8 +89,8 @@ void keepers_follow_ca(struct keeper *k, struct instant now, bool is_change)
 }
 
 /*
- * Without an old file to keep, a failed attempt to replace the certificate must not leave the template with nothing. Nor may it stop
- * the updates of a template whose role pins another issuer, because that certificate never matches.
+ * Without an old file to keep, a failed attempt to replace the certificate must not leave the template with nothing. Only a change
+ * of the chain justifies keeping the file, because the certificate of a role that pins another issuer never matches.
  */
 bool keepers_await_match(struct store_secret *leaf_secret, struct store_secret *chain_secret, bool has_old_file)
 {
