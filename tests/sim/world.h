@@ -65,11 +65,14 @@ struct world {
         double lease_s, max_s, token_s, token_max_s;
         unsigned token_uses; /* 0: without limit */
         bool sealed, away, hide_lookup;
+        bool refuses_tokens;        /* Valid tokens get a bare 403, as outside token_bound_cidrs. */
+        bool refuses_logins;        /* AppRole logins get a 400, as outside secret_id_bound_cidrs. */
+        bool lacks_policy;          /* The tokens' only policy is missing, so it denies every path, even lookup-self. */
         const char *address;        /* of the configuration; NULL: node 1 alone */
         struct world_node node[4];  /* by number */
         bool leaderless;            /* no standby can hand anything on */
         double secret_id_s;         /* when the secret-id was made */
-        bool hashicorp;             /* Behave like HashiCorp Vault: 400 for X-Vault-Inconsistent and for unclean paths. */
+        bool hashicorp;             /* Behave like HashiCorp Vault: "invalid token", and 400 for X-Vault-Inconsistent and unclean paths. */
         unsigned refused_headers;   /* Requests that were refused because of X-Vault-Inconsistent. */
         const char *other_role_id;  /* A second role that accepts the same secret-id; may be NULL. */
         bool has_cache;             /* See world_use_cache(). */
@@ -122,6 +125,8 @@ bool world_lease_lives(const struct world_lease *l);
 unsigned world_live(void);      /* leases alive at Vault */
 void world_revoke_tokens(void); /* by hand */
 unsigned world_all_requests(void);
+/* The machine is paused: time passes for Vault but not on the boot clock, and then the wall clock steps forward. */
+void world_pause(double seconds);
 /* Puts an empty caching Vault Proxy in front of Vault, or removes it. It repeats responses to AppRole logins and to reads of leases. */
 void world_use_cache(bool has_cache);
 

@@ -103,6 +103,21 @@ void world_revoke_tokens(void)
                 world.token[i].revoked = true;
 }
 
+/* now_s is the boot clock, so Vault's deadlines move closer instead. */
+void world_pause(double seconds)
+{
+        world.wall_off_s += seconds;
+        world.rotation_s -= seconds;
+        for (struct world_token *t = world.token; t < world.token + world.tokens; t++) {
+                t->end_s -= seconds;
+                t->max_end_s -= seconds;
+        }
+        for (struct world_lease *l = world.lease; l < world.lease + world.leases; l++) {
+                l->end_s -= seconds;
+                l->max_end_s -= seconds;
+        }
+}
+
 void world_use_cache(bool has_cache)
 {
         world.has_cache = has_cache;
@@ -122,6 +137,19 @@ static struct answer refuse(int status, const char *error)
         if (!*error)
                 return (struct answer){.status = status, .body = json_pack("{s:[]}", "errors")};
         return (struct answer){.status = status, .body = json_pack("{s:[s]}", "errors", error)};
+}
+
+static struct answer deny_by_policy(void)
+{
+        return refuse(403, "1 error occurred:\n\t* permission denied\n\n");
+}
+
+/* Only HashiCorp Vault tells a dead token from one that is sent from the wrong address. */
+static struct answer refuse_token(unsigned number)
+{
+        if (world.hashicorp && number > 0 && !token_lives(number))
+                return refuse(403, "2 errors occurred:\n\t* permission denied\n\t* invalid token\n\n");
+        return refuse(403, "permission denied");
 }
 
 unsigned world_add_token(void)
@@ -197,6 +225,10 @@ static struct answer log_in(const json_t *body)
                 return refuse(500, "missing role_id");
         if (!secret_id || *secret_id == '\0')
                 return refuse(400, "missing secret_id");
+        if (world.refuses_logins) {
+                world.refused_logins++;
+                return refuse(400, "source address \"127.0.0.2\" unauthorized by CIDR restrictions on the role");
+        }
         cached = cached_token(is_other_role);
         if (cached > 0)
                 return token_answer(cached);
@@ -232,7 +264,7 @@ static struct answer token_call(const char *path, unsigned number)
                                                          "accessor", "")};
         }
         if (world.hide_lookup)
-                return refuse(403, "1 error occurred:\n\t* permission denied\n\n");
+                return deny_by_policy();
         return (struct answer){.status = 200,
                                .body = json_pack("{s:{s:I, s:b, s:s, s:I}}", "data", "ttl",
                                                  (json_int_t)(t->end_s - world.now_s + 1e-6), "renewable",
@@ -334,7 +366,10 @@ static struct answer mount_of(const char *path, unsigned token)
         size_t len = strcspn(path, "/");
         bool is_kv = strncmp(path, "kv/", 3) == 0;
 
-        if (!token_lives(token) || path[len] == '\0' || (!is_kv && strncmp(path, "database/", 9) != 0))
+        if (world.refuses_tokens)
+                return refuse_token(token);
+        if (!token_lives(token) || world.lacks_policy || path[len] == '\0' ||
+            (!is_kv && strncmp(path, "database/", 9) != 0))
                 return refuse(403,
                               "preflight capability check returned 403, please ensure client's policies grant access");
         return (struct answer){.status = 200,
@@ -397,8 +432,10 @@ static struct answer usual(struct http_call *c)
                 return issue_token(false);
         if (strncmp(path, MOUNTS, strlen(MOUNTS)) == 0)
                 return mount_of(path + strlen(MOUNTS), c->token);
-        if (!is_public(path) && (!use_token(c->token) || c->token <= world_at(path)->denied_tokens))
-                return refuse(403, "permission denied");
+        if (!is_public(path) && (world.refuses_tokens || !use_token(c->token)))
+                return refuse_token(c->token);
+        if (!is_public(path) && (world.lacks_policy || c->token <= world_at(path)->denied_tokens))
+                return deny_by_policy();
         if (strncmp(path, "auth/token/", strlen("auth/token/")) == 0)
                 return token_call(path, c->token);
         if (strncmp(path, "sys/leases/", strlen("sys/leases/")) == 0)
