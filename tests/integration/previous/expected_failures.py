@@ -17,16 +17,7 @@ class Failure:
     reason: str  # text in docs/CHANGELOG.md, above the section of the previous release
 
 
-SERIAL_LOGINS = "Two busy pools no longer lock a static MySQL or MariaDB account"
-
-EXPECTED: dict[str, Failure] = {
-    "test_python_rules.py::test_hung_login_delays_only_unproven_passwords_and_only_for_a_second[options0-1-0]":
-        Failure("assert 1.0 == 0", SERIAL_LOGINS),
-    "test_python_rules.py::test_proven_logins_are_limited_only_where_accounts_lock[False-3-0]":
-        Failure("assert 2.0 == 0", SERIAL_LOGINS),
-    "test_python_rules.py::test_proven_logins_are_limited_only_where_accounts_lock[False-4-1]":
-        Failure("assert 3.0 == 1", SERIAL_LOGINS),
-}
+EXPECTED: dict[str, Failure] = {}
 
 
 def name_of(test):
