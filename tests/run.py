@@ -13,6 +13,7 @@ import dataclasses
 import json
 import math
 import os
+import random
 import shlex
 import signal
 import sys
@@ -103,6 +104,15 @@ def compat(options: str) -> str:
     return pytest("tests/integration/compat", f"--timeout=900 {options}")
 
 
+def sim_seeds() -> Suite:
+    """Each run plays new histories, from SIM_SEED to SIM_SEEDS. The seeds up to a million are left to make test and to debugging."""
+    last = setting("SIM_SEEDS")
+    first = int(setting("SIM_SEED") or (1 if last else random.randrange(1_000_001, 2_000_000_000)))
+    seeds = f"SIM_SEED={first} SIM_SEEDS={last or first + 2999}"
+    command = f"{seeds} UNIT_TIMEOUT=2100 make --no-print-directory unit ONLY='sim/test_histories sim/test_three_rules'"
+    return dataclasses.replace(alone("sim-seeds", 40, "deps-build", command), note=seeds)
+
+
 AS_ROOT = "{ [ $(id -u) = 0 ] || { echo 'This suite needs root; run it with sudo.'; false; }; }"
 # The pinned builds, unless VAULT or DB names another build of that server.
 VAULT = "VAULT=vault" if setting("VAULT", "openbao") == "openbao" else ""
@@ -183,8 +193,7 @@ NIGHTLY = [
     alone("history", 15, "build deps-test", history("history.py")),
     alone("java-slow", 15, "build deps-test", java("slow")),
     alone("terraform", 15, "build deps-vault", f"{VAULT} {pytest('tests/clients/terraform')}"),
-    alone("sim-seeds", 40, "deps-build",
-          "SIM_SEEDS=3000 UNIT_TIMEOUT=2100 make --no-print-directory unit ONLY='sim/test_histories sim/test_three_rules'"),
+    sim_seeds(),
     alone("fuzz", 45, "deps", "tests/verify/fuzz/run.sh"),
     alone("proof", 30, "deps-build", "tests/verify/proof/run.sh"),
 ]

@@ -30,6 +30,7 @@ class Suite:
     uses: tuple[str, ...] = ()  # It occupies one of each of these slots.
     has_no_count: bool = False  # A build, for example, counts as one test.
     parts: int = 1
+    note: str = ""  # Printed when the suite starts.
 
 
 def with_prerequisites(names: Iterable[str], suites: Mapping[str, Suite]) -> list[Suite]:
@@ -150,7 +151,7 @@ class Runner:
             run.fail(f"not run: it needs {failed[0]}")
         elif all(other.verdict for other in needs) and Counter(run.suite.uses) <= self._free:
             self._free.subtract(run.suite.uses)
-            self._progress(run, "started")
+            self._progress(run, f"started with {run.suite.note}" if run.suite.note else "started")
             run.start()
 
     def _poll(self, run: Run, is_live: bool) -> None:

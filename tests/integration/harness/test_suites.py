@@ -1,6 +1,7 @@
 """The runner of the suites, the list of suites, and the time limit of a test."""
 
 import concurrent.futures
+import dataclasses
 import os
 import re
 import signal
@@ -92,6 +93,21 @@ def test_nightly_script_also_runs_the_suites_of_later_tiers_by_name():
     assert "faults" in nightly and "mutants" in release and not set(nightly) & set(release)
     assert "valgrind" not in nightly + release
     assert run.names_of(["nightly", "mutants", "valgrind"]) == ["mutants", "valgrind"]
+
+
+def test_nightly_simulation_prints_new_seeds_that_repeat_it(tmp_path, capfd, monkeypatch):
+    monkeypatch.setenv("SIM_SEED", "")
+    monkeypatch.setenv("SIM_SEEDS", "")
+    suite = run.sim_seeds()
+    _, lines = run_suites(tmp_path, capfd, [dataclasses.replace(suite, command="true", needs=(), uses=())])
+    printed = re.search(r"SIM_SEED=(\d+) SIM_SEEDS=(\d+)$", lines[0])
+    first, last = map(int, printed.groups())
+    assert first > 1_000_000 and last == first + 2999 and printed[0] in suite.command
+    assert len({run.sim_seeds().command for _ in range(3)}) > 1
+    monkeypatch.setenv("SIM_SEED", str(first))
+    assert run.sim_seeds() == suite
+    monkeypatch.setenv("SIM_SEEDS", str(first + 1))
+    assert f"SIM_SEED={first} SIM_SEEDS={first + 1} " in run.sim_seeds().command
 
 
 def test_failed_prerequisite_stops_only_the_suites_that_need_it(tmp_path, capfd):
