@@ -121,6 +121,7 @@ void socket_secret(const struct socket_call *call)
         }
         if (read_query(call, &q) < 0)
                 return;
+        store_hear_consumer(call->o->ctx.store, call->peer->uid, q.consumer);
         v = socket_version_for(call->peer, s);
         if (q.wait_usec > 0 && (!v || v->number == q.after))
                 socket_watch_wait(call->o->watch, call, s, q.after, q.wait_usec, q.consumer);

@@ -45,6 +45,7 @@ struct poll {
         TAILQ_ENTRY(poll) link;
         struct socket_watch *watch;
         struct socket_call call;
+        uid_t uid; /* The call's peer may be gone once the response is sent. */
         char *consumer;
         struct consumer *holder;
         struct store_secret *s;
@@ -408,11 +409,13 @@ static void tell_streams(struct socket_watch *w, struct store_secret *s, enum st
 
 /* --- long polls --- */
 
-static void poll_free(struct poll *p)
+static void poll_free(struct poll *p, bool is_answered)
 {
         TAILQ_REMOVE(&p->watch->polls, p, link);
         store_count_watcher(p->watch->store, false);
         store_release_consumer(p->watch->store, p->holder);
+        if (is_answered) /* Unlike one that hangs up, this consumer may pause before its next request. */
+                store_hear_consumer(p->watch->store, p->uid, p->consumer);
         loop_timer_free(p->timer);
         mem_free(p->consumer);
         mem_free(p);
@@ -421,7 +424,7 @@ static void poll_free(struct poll *p)
 static void on_poll_gone(struct http_request *req, void *arg)
 {
         (void)req;
-        poll_free(arg);
+        poll_free(arg, false);
 }
 
 static void on_poll_over(void *arg)
@@ -434,7 +437,7 @@ static void on_poll_over(void *arg)
                 socket_not_modified(&p->call, v);
         else
                 socket_reply_nothing(&p->call, p->s);
-        poll_free(p);
+        poll_free(p, true);
 }
 
 /**
@@ -457,6 +460,7 @@ void socket_watch_wait(struct socket_watch *w, const struct socket_call *call, s
         p = mem_new(sizeof(*p));
         *p = (struct poll){.watch = w, .call = *call, .holder = holder, .s = s, .after = after};
         p->call.name = NULL; /* borrowed from a request that is over by then */
+        p->uid = call->peer->uid;
         p->consumer = mem_strdup(consumer);
         p->timer = loop_timer_new(w->loop, on_poll_over, p);
         loop_timer_in(p->timer, wait_usec);
@@ -483,7 +487,7 @@ static void answer_poll(struct poll *p, enum store_change change)
         } else {
                 socket_give(&p->call, p->s, p->consumer);
         }
-        poll_free(p);
+        poll_free(p, true);
 }
 
 /**

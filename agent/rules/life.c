@@ -6,7 +6,6 @@
 #include "common/mem.h"
 
 #define LAST_MOMENT_USEC (10 * USEC_PER_SEC) /* enough for a mint */
-#define DENIAL_USEC      (90 * USEC_PER_SEC) /* A pool that avoids a lockout tries a refused password once a minute. */
 
 const char *life_step_text(enum life_step step)
 {
@@ -214,7 +213,8 @@ bool life_needs_version(const struct life *l, struct instant now)
 
 bool life_is_denied(const struct life *l, struct instant now)
 {
-        return l->has_current && l->last_denied_usec > 0 && usec_sub(now.boot_usec, l->last_denied_usec) < DENIAL_USEC;
+        return l->has_current && l->last_denied_usec > 0 &&
+               usec_sub(now.boot_usec, l->last_denied_usec) < LIFE_DENIAL_USEC;
 }
 
 /* is_needed: nothing can take the lease's place, so it is renewed even after a shorter renewal, while Vault agrees. */

@@ -5,13 +5,19 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "common/clock.h"
 #include "common/mem.h"
+
+#define RECONNECT_USEC (15 * USEC_PER_SEC)  /* The libraries reconnect within 5 s. */
+#define SILENCE_USEC   (600 * USEC_PER_SEC) /* A consumer without a connection may be polling. */
 
 struct consumer {
         uid_t uid;
         unsigned holds; /* one for each secret that has it as a reader, one for each open stream */
         unsigned open;  /* streams */
         uint64_t heard; /* in which turn of the registry it was last there */
+        /* Without an open stream, the consumer counts as running until this time. */
+        uint64_t present_usec;
         char id[];
 };
 
@@ -93,6 +99,7 @@ struct consumer *consumers_find(const struct consumers *c, uid_t uid, const char
 void consumers_hear(struct consumers *c, struct consumer *who)
 {
         who->heard = ++c->turn;
+        who->present_usec = clock_boottime_usec() + SILENCE_USEC;
 }
 
 int consumers_hold(struct consumers *c, uid_t uid, const char *id, struct consumer **ret_consumer)
@@ -171,8 +178,10 @@ int consumers_open(struct consumers *c, uid_t uid, const char *id, struct consum
 
 void consumers_close(struct consumers *c, struct consumer *who)
 {
-        if (who)
-                who->open--;
+        if (!who)
+                return;
+        who->open--;
+        who->present_usec = clock_boottime_usec() + RECONNECT_USEC;
         consumers_release(c, who);
 }
 
@@ -191,6 +200,11 @@ struct consumer *consumers_silent(const struct consumers *c, uid_t uid)
 bool consumer_is_connected(const struct consumer *who)
 {
         return who->open > 0;
+}
+
+bool consumer_is_present(const struct consumer *who)
+{
+        return who->open > 0 || clock_boottime_usec() < who->present_usec;
 }
 
 uid_t consumer_uid(const struct consumer *who)

@@ -27,6 +27,7 @@ void consumers_hear(struct consumers *c, struct consumer *who); /* it was there 
 struct consumer *consumers_silent(const struct consumers *c, uid_t uid);
 
 bool consumer_is_connected(const struct consumer *who); /* It has a stream or a long poll open. */
+bool consumer_is_present(const struct consumer *who);   /* It is connected, may be reconnecting, or was heard recently. */
 uid_t consumer_uid(const struct consumer *who);
 const char *consumer_id(const struct consumer *who);
 

@@ -6,6 +6,7 @@
 
 #include "agent/store/consumers.h"
 #include "agent/store/identity.h"
+#include "common/clock.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/sys/unixsock.h"
@@ -36,6 +37,7 @@ struct reader {
                 denied; /* the last version that it rejected as denied, until it acknowledges that or a later one; 0: none */
         uint64_t
                 denied_since; /* the first version that it denied without ever using it, until it acknowledges one; 0: none */
+        uint64_t denied_usec; /* When it last denied a version in this run of the agent. */
         struct given *given;
         unsigned given_len;
 };
@@ -320,11 +322,16 @@ int readers_ack(struct readers *r, struct consumers *c, uint64_t version, uid_t 
         return 0;
 }
 
-/* Has a consumer acknowledged the version, and not denied it since? */
+/* Has the consumer acknowledged the version, and not denied it since? */
+static bool works_for(const struct reader *reader, uint64_t version)
+{
+        return reader->acked == version && reader->denied != version;
+}
+
 static bool works_for_anyone(const struct readers *r, uint64_t version)
 {
         for (unsigned i = 0; i < r->len; i++)
-                if (r->items[i].acked == version && r->items[i].denied != version)
+                if (works_for(&r->items[i], version))
                         return true;
         return false;
 }
@@ -340,6 +347,7 @@ bool readers_deny(struct readers *r, const struct consumers *c, uint64_t version
         struct reader *reader = find_reader(r, consumers_find(c, uid, id));
 
         reader->denied = version;
+        reader->denied_usec = clock_boottime_usec();
         if (reader->denied_since == 0 && version > reader->acked)
                 reader->denied_since = version;
         return asks_for_replacement(reader, version, works_for_anyone(r, version));
@@ -357,9 +365,17 @@ bool readers_anyone_denies(const struct readers *r, uint64_t version)
         return is_denied && !works_for_anyone(r, version);
 }
 
-bool readers_is_refused(const struct readers *r, uint64_t version)
+uint64_t readers_refused_usec(const struct readers *r, uint64_t version)
 {
-        return !works_for_anyone(r, version) && readers_anyone_denies(r, version);
+        uint64_t last_usec = 0;
+
+        for (const struct reader *reader = r->items; reader && reader < r->items + r->len; reader++) {
+                if (works_for(reader, version) && consumer_is_present(reader->who))
+                        return 0;
+                if (reader->denied == version && reader->denied_usec > last_usec)
+                        last_usec = reader->denied_usec;
+        }
+        return last_usec;
 }
 
 /* Return: the reader's entry for a version that it may still use; NULL if it has moved on or never had it. */

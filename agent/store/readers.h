@@ -41,7 +41,7 @@ int readers_ack(struct readers *r, struct consumers *c, uint64_t version, uid_t 
 /* The consumer must have been given the version. Return: false if its denial asks for no replacement (LEASES.md, rule 15). */
 bool readers_deny(struct readers *r, const struct consumers *c, uint64_t version, uid_t uid, const char *id);
 bool readers_anyone_denies(const struct readers *r, uint64_t version);
-bool readers_is_refused(const struct readers *r, uint64_t version);
+uint64_t readers_refused_usec(const struct readers *r, uint64_t version);
 /* Return: false if the consumer was not given the version, or has acknowledged a later one. */
 bool readers_hold(struct readers *r, struct consumers *c, uint64_t version, const struct peer *peer, const char *id,
                   uint64_t until_usec);

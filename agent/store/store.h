@@ -116,7 +116,8 @@ bool store_all_moved_on(const struct store_secret *s, uint64_t replaced);
 bool store_anyone_acked(const struct store_secret *s, uint64_t version);
 /* Is there a `denied` reject that asks for a replacement, and that its consumer has not withdrawn by acknowledging? */
 bool store_anyone_denies(const struct store_secret *s, uint64_t version);
-bool store_is_refused(const struct store_secret *s, uint64_t version); /* A consumer denies it, and it works for no other. */
+/* When a consumer last denied it; 0 if none has, or if it works for a consumer that is connected or was heard recently. */
+uint64_t store_refused_usec(const struct store_secret *s, uint64_t version);
 uint64_t store_kept_until(const struct store_secret *s, uint64_t version); /* CLOCK_BOOTTIME: by store_keep(); 0: by nobody */
 /* new: ["uid/ID", ...]: the consumers that keep a version at now_usec. or_connected adds those that watch and have not moved on. */
 json_t *store_users(const struct store_secret *s, uint64_t version, uint64_t now_usec, bool or_connected);
@@ -241,5 +242,6 @@ void store_count_watcher(struct store *st, bool connected);
 /* An open stream's place among its user's consumers; -ENOSPC. */
 int store_hold_consumer(struct store *st, uid_t uid, const char *consumer, struct consumer **ret_holder);
 void store_release_consumer(struct store *st, struct consumer *holder);
+void store_hear_consumer(struct store *st, uid_t uid, const char *consumer); /* It is still running. Takes NULL. */
 
 #endif

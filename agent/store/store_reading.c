@@ -178,6 +178,14 @@ void store_release_consumer(struct store *st, struct consumer *holder)
         consumers_close(st->consumers, holder);
 }
 
+void store_hear_consumer(struct store *st, uid_t uid, const char *consumer)
+{
+        struct consumer *who = consumer ? consumers_find(st->consumers, uid, consumer) : NULL;
+
+        if (who)
+                consumers_hear(st->consumers, who);
+}
+
 /* --- for keeper and agent --- */
 
 bool store_all_moved_on(const struct store_secret *s, uint64_t replaced)
@@ -210,9 +218,9 @@ bool store_anyone_denies(const struct store_secret *s, uint64_t version)
         return readers_anyone_denies(&s->readers, version);
 }
 
-bool store_is_refused(const struct store_secret *s, uint64_t version)
+uint64_t store_refused_usec(const struct store_secret *s, uint64_t version)
 {
-        return readers_is_refused(&s->readers, version);
+        return readers_refused_usec(&s->readers, version);
 }
 
 uint64_t store_kept_until(const struct store_secret *s, uint64_t version)

@@ -151,6 +151,59 @@ static void health_recovers_when_a_failing_replacement_is_no_longer_needed(void 
         (void)state;
 }
 
+static struct consumer *connect_and_acknowledge(const char *consumer)
+{
+        struct consumer *connection;
+
+        assert_int_equal(store_hold_consumer(world_store(), UID, consumer, &connection), 0);
+        report(consumer, true);
+        return connection;
+}
+
+/* By then, the broken consumer has had its one replacement, and its further denials replace nothing. */
+static struct consumer *start_with_a_working_and_a_broken_consumer(void)
+{
+        struct consumer *connection;
+
+        start();
+        deny_until_replaced("broken");
+        connection = connect_and_acknowledge("working");
+        deny_for("broken", 2000);
+        assert_health("ok");
+        return connection;
+}
+
+static void acknowledgement_of_an_exited_consumer_does_not_hide_a_refusal(void **state)
+{
+        struct consumer *connection = start_with_a_working_and_a_broken_consumer();
+
+        store_release_consumer(world_store(), connection);
+        deny_for("broken", 10); /* It may be reconnecting. */
+        assert_health("ok");
+        deny_for("broken", 10);
+        assert_health("degraded");
+        deny_for("broken", 2000);
+        assert_int_equal(world.leases, 2); /* Only health is affected. */
+        (void)connect_and_acknowledge("working");
+        assert_health("ok");
+        (void)state;
+}
+
+static void acknowledgement_counts_while_its_consumer_polls(void **state)
+{
+        struct consumer *long_poll = start_with_a_working_and_a_broken_consumer();
+
+        store_release_consumer(world_store(), long_poll);
+        for (unsigned polls = 0; polls < 4; polls++) {
+                store_hear_consumer(world_store(), UID, "working");
+                deny_for("broken", 590);
+                assert_health("ok");
+        }
+        deny_for("broken", 20);
+        assert_health("degraded");
+        (void)state;
+}
+
 static void failing_rotation_stays_degraded_across_renewals(void **state)
 {
         start();
@@ -201,6 +254,8 @@ int main(void)
                 world_test(rule_15_broken_consumer_does_not_rotate_what_another_uses),
                 world_test(health_is_degraded_while_the_current_version_is_refused),
                 world_test(denial_of_a_consumer_that_has_gone_is_forgotten),
+                world_test(acknowledgement_of_an_exited_consumer_does_not_hide_a_refusal),
+                world_test(acknowledgement_counts_while_its_consumer_polls),
                 world_test(health_recovers_when_a_failing_replacement_is_no_longer_needed),
                 world_test(failing_rotation_stays_degraded_across_renewals),
                 world_test(status_predicts_a_loss_only_if_the_token_cannot_be_kept),
