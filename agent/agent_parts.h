@@ -54,6 +54,7 @@ struct agent {
         struct outputs *outputs; /* NULL until they start */
         struct loop_timer *look_timer, *extend_timer;
         uint64_t start_usec;
+        uint64_t provisioning_usec; /* Until then, an empty required file or a missing credential file delays the boot. */
         enum agent_phase phase;
         bool ready, looking;
         bool has_released_boot; /* The service manager got READY=1 before the agent was ready. */
@@ -72,7 +73,8 @@ void agent_reload_done(struct agent *a);
 void agent_configure_keepers(struct agent *a); /* passes on what template_config means for them */
 
 /* --- agent_boot.c --- */
-bool agent_boot_may_continue(const struct agent *a); /* Vault is down, but the required files exist. */
+/* Checks the files. Return: when the boot may continue even if the agent is not ready, or USEC_NEVER. */
+uint64_t agent_boot_deadline(struct agent *a);
 
 /* --- agent_control.c --- */
 void agent_control_set(struct agent *a); /* answers what comes from below the seam */

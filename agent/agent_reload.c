@@ -118,6 +118,8 @@ static void apply(struct agent *a, struct config *next)
         config_free(old);
         if (a->ready)
                 loop_timer_in(a->look_timer, AGENT_SETTLE_USEC); /* the old one's memory is given back */
+        else
+                loop_timer_in(a->extend_timer, 0); /* ready_after or the required files may have changed. */
         log_info("configuration reloaded");
 }
 

@@ -28,6 +28,7 @@ $(BUILD)/tests/sim/test_three_rules: $(BUILD)/tests/sim/history_apps.o $(BUILD)/
 $(call including,tests/sim/world_pki.h): $(BUILD)/tests/sim/world_pki.o
 $(BUILD)/tests/sim/test_proxy $(BUILD)/tests/sim/test_restart_matrix $(BUILD)/tests/sim/test_three_rules: LDFLAGS += -Wl,--wrap=proxy_new
 $(BUILD)/tests/sim/test_logins: LDFLAGS += -Wl,--wrap=auth_file_read
+$(BUILD)/tests/sim/test_boot: LDFLAGS += -Wl,--wrap=sdnotify_ready -Wl,--wrap=sdnotify_extend_timeout
 RUNNER_BIN := $(call including,tests/sim/world_runner.h)
 $(RUNNER_BIN): $(BUILD)/tests/sim/world_runner.o
 $(RUNNER_BIN): LDFLAGS += $(patsubst %,-Wl$(,)--wrap=runner_%,attach drop run signal)

@@ -13,6 +13,7 @@
 #include "common/fs/fs.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/parse.h"
 
 #define COMPAT_LOG_USEC (USEC_PER_SEC * 24 * 3600) /* Vault Agent's default log_rotate_duration */
 
@@ -67,6 +68,20 @@ static void read_on_hup(struct config_reader *r, const struct hcl_node *value, v
         ((struct config *)config)->rotate_on_hup = config_read_choice(r, value, words, array_len(words)) == 1;
 }
 
+static void read_ready_after(struct config_reader *r, const struct hcl_node *value, void *config)
+{
+        const char *text = value->type == HCL_STRING || value->type == HCL_NUMBER ? value->text : "";
+        struct config *c = config;
+
+        if (config_is_word(r, text, "never"))
+                c->ready_after_usec = USEC_NEVER;
+        else if (parse_duration(text, &c->ready_after_usec) < 0)
+                config_error(r, value,
+                             "\"ready_after\" is not a duration%s%.100s; write \"90s\", \"5m\", seconds or \"never\"",
+                             *text ? ": " : "", text);
+        c->ready_limit_usec = c->ready_after_usec;
+}
+
 static void read_state_dir(struct config_reader *r, const struct hcl_node *value, void *config)
 {
         struct config *c = config;
@@ -89,6 +104,7 @@ static const struct config_key top_keys[] = {
         {"limits", CONFIG_KEY_BUILT | CONFIG_KEY_OWN, config_read_limits, offsetof(struct config, limits), NULL},
         {"on_stop", CONFIG_KEY_BUILT, read_on_stop, 0, NULL},
         {"on_hup", CONFIG_KEY_BUILT, read_on_hup, 0, NULL},
+        {"ready_after", CONFIG_KEY_BUILT, read_ready_after, 0, NULL},
         {"state_dir", CONFIG_KEY_BUILT | CONFIG_RESTRICTS_STATE | CONFIG_KEY_MAY_BE_EMPTY, read_state_dir, 0, NULL},
         {"proxy", CONFIG_KEY_REPEATS | CONFIG_KEY_OWN | CONFIG_RESTRICTS_PROXY, config_read_proxy, 0, NULL},
         {"cache", CONFIG_KEY_REPEATS, config_read_token_user, 0, NULL},
@@ -261,6 +277,8 @@ static struct config *config_new(void)
         c->limits = config_default_limits;
         c->compat = config_flags()->compat;
         c->rotate_on_hup = !c->compat;
+        c->ready_after_usec = c->compat ? 60 * USEC_PER_SEC : USEC_NEVER;
+        c->ready_limit_usec = c->compat ? 300 * USEC_PER_SEC : USEC_NEVER;
         if (c->compat)
                 c->process.log_rotation.usec = COMPAT_LOG_USEC;
         config_parts_new(c);
@@ -296,6 +314,10 @@ static void read_files(struct config_reader *r, const struct files *files)
         config_check_vault(r);
         config_check(r);
         config_parts_checked(r->config);
+        if (has_key(&root, "ready_after") && r->config->ready_after_usec != USEC_NEVER &&
+            (r->config->process.has_child || r->config->process.exit_after_auth))
+                config_ignore(r, config_member(&root, "ready_after"), "ready_after",
+                              "ready_after is ignored: with exec or exit_after_auth, the agent waits for its secrets");
         for (size_t i = 0; i < r->config->secrets_len; i++)
                 r->config->secrets[i].where = mem_free(r->config->secrets[i].where);
         if (r->config->secrets_len > 0) /* it grew by doubling */

@@ -203,6 +203,8 @@ struct config {
         bool revoke_on_stop; /* on_stop = "revoke" or "auto" */
         bool keep_if_connected; /* on_stop = "auto" */
         bool rotate_on_hup;  /* on_hup = "rotate" (the default, except in compatibility mode) */
+        uint64_t ready_after_usec; /* ready_after; USEC_NEVER for "never" */
+        uint64_t ready_limit_usec; /* The same, while a required file is empty or a credential file is missing. */
         bool compat;         /* compatibility mode */
         bool expects_proxy;  /* programs may expect a listener to forward every request, as Vault Agent's does */
         char *state_dir;     /* NULL: the state is kept in memory only */

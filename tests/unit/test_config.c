@@ -154,8 +154,8 @@ static char *dump(const struct config *c)
         }
         for (size_t i = 0; i < c->secrets_len; i++)
                 dump_secret(&b, &c->secrets[i]);
-        buf_printf(&b, "operators %d %u revoke=%d rotate=%d state=%s\n", c->has_operators_gid, c->operators_gid,
-                   c->revoke_on_stop, c->rotate_on_hup, c->state_dir);
+        buf_printf(&b, "operators %d %u revoke=%d rotate=%d ready=%" PRIu64 " state=%s\n", c->has_operators_gid,
+                   c->operators_gid, c->revoke_on_stop, c->rotate_on_hup, c->ready_after_usec, c->state_dir);
         return buf_take(&b);
 }
 

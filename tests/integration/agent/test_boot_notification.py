@@ -1,4 +1,4 @@
-"""When a Type=notify unit reports that it has started, if Vault is down at boot."""
+"""When a Type=notify unit reports that it has started, if Vault is down at boot. tests/sim/test_boot.c has the timing."""
 
 import signal
 import socket
@@ -55,7 +55,7 @@ def manager(agent):
 
 def test_existing_files_let_the_boot_continue(agent, vault, manager):
     (agent.dir / "db.json").write_text("{}")
-    agent.configure(SOCKET + TEMPLATE + OPTIONAL + FILE_BLOCK).launch(env=manager.env)
+    agent.configure(SOCKET + TEMPLATE + OPTIONAL + FILE_BLOCK + 'ready_after = "1s"').launch(env=manager.env)
     manager.wait_for(READY)
     health = agent.ask("GET", "health")
     assert (health.status, health.json()["status"]) == (503, "starting") and agent.read("out") == "from before the reboot"
@@ -64,22 +64,3 @@ def test_existing_files_let_the_boot_continue(agent, vault, manager):
     vault.unseal()
     lines += manager.wait_for("all required secrets are published")
     assert agent.read("out") != "from before the reboot" and not any("EXTEND" in line for line in lines)
-
-
-@pytest.mark.parametrize(("words", "text"), [
-    pytest.param([], TEMPLATE, id="native-mode"),
-    pytest.param(["agent", "-exit-after-auth"], TEMPLATE, id="one-shot"),
-    pytest.param(["agent"], TEMPLATE + TEMPLATE.replace("@/out", "@/missing"), id="missing-destination"),
-    pytest.param(["agent"], TEMPLATE + FILE_BLOCK, id="missing-file"),
-    pytest.param(["agent"], TEMPLATE.replace(" }}", ' | writeToFile \\"@/more\\" \\"\\" \\"\\" \\"0600\\" }}'), id="write-to-file"),
-    pytest.param(["agent"], SOCKET + TEMPLATE + 'secret "db" { path = "database/creds/db"\n allow { user = "@UID" } }', id="socket"),
-    pytest.param(["agent"], 'env_template "A" { contents = "{{ (secret \\"database/creds/db\\").Data.username }}" }\n'
-                            'exec { command = ["sleep", "600"] }', id="exec"),
-])
-def test_boot_waits_for_vault_otherwise(agent, vault, manager, words, text):
-    agent.words = words
-    agent.configure(text).launch(env=manager.env)
-    # The timeout is extended at the start, and again when the outage has been noticed.
-    assert READY not in manager.wait_for("EXTEND") + manager.wait_for("EXTEND")
-    vault.unseal()
-    assert "STATUS=all required secrets are published" in manager.wait_for(READY)

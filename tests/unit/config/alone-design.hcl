@@ -41,4 +41,5 @@ certificate "tls" {
 operators { group = 4 }
 on_stop   = "keep"
 on_hup    = "rotate"
+ready_after = "1m30s"
 state_dir = "/run/leasekeeper/state"
