@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <sys/inotify.h>
+#include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -29,6 +30,15 @@ int inotify_init1(int flags)
         while (read(inotify_fd, stale, sizeof(stale)) > 0)
                 continue;
         return dup(inotify_fd);
+}
+
+/* An idle agent gives its code pages back. Mapping them again would take a fifth of a history's time. */
+int madvise(void *addr, size_t len, int advice)
+{
+        (void)addr;
+        (void)len;
+        (void)advice;
+        return 0;
 }
 
 static unsigned number_from_environment(const char *name, unsigned fallback)

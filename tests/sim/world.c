@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <dirent.h>
 #include <fcntl.h>
+#include <ftw.h>
 #include <poll.h>
 #include <setjmp.h>
 #include <signal.h>
@@ -28,6 +29,7 @@
 #include "common/clock.h"
 #include "common/fs/fs.h"
 #include "common/log.h"
+#include "common/loop/clock_step.h"
 #include "common/loop/loop.h"
 #include "common/loop/loop_signal.h"
 #include "common/mem.h"
@@ -38,6 +40,7 @@
 #define WATCHES_MAX 16
 #define SIGNALS_MAX 8
 #define START_S     1000.0
+#define STEP_S      10 /* The agent ignores smaller steps of the wall clock. */
 
 struct world world;
 static double fixed_jitter = -1;
@@ -381,21 +384,39 @@ static bool run_one_defer(struct loop *loop)
         return true;
 }
 
+/* Returns the first watch whose descriptor is readable, or NULL. */
+static struct loop_watch *ready_watch(const struct loop *loop)
+{
+        struct loop_watch *polled[WATCHES_MAX];
+        struct pollfd fds[WATCHES_MAX];
+        nfds_t len = 0;
+
+        for (unsigned i = 0; i < WATCHES_MAX; i++) {
+                if (!loop->watches[i] || !(loop->watches[i]->what & LOOP_READ))
+                        continue;
+                polled[len] = loop->watches[i];
+                fds[len++] = (struct pollfd){.fd = loop->watches[i]->fd, .events = POLLIN};
+        }
+        if (len == 0 || poll(fds, len, 0) <= 0)
+                return NULL;
+        for (nfds_t i = 0; i < len; i++)
+                if (fds[i].revents != 0)
+                        return polled[i];
+        return NULL;
+}
+
 static bool run_one_watch(struct loop *loop)
 {
-        for (unsigned i = 0; i < WATCHES_MAX; i++) {
-                struct loop_watch *w = loop->watches[i];
-                struct pollfd p = {.events = POLLIN};
+        struct loop_watch *w = ready_watch(loop);
 
-                if (!w || !(w->what & LOOP_READ))
-                        continue;
-                p.fd = w->fd;
-                if (poll(&p, 1, 0) == 1) {
-                        w->fn(w->fd, LOOP_READ, w->arg);
-                        return true;
-                }
-        }
-        return false;
+        if (w)
+                w->fn(w->fd, LOOP_READ, w->arg);
+        return w != NULL;
+}
+
+static bool has_due_timer(const struct loop *loop)
+{
+        return loop->heap_len > 0 && (double)loop->heap[0]->due_usec / 1e6 <= until_s;
 }
 
 int loop_run(struct loop *loop)
@@ -409,12 +430,12 @@ int loop_run(struct loop *loop)
                         assert_in_range(++spin, 0, 100000);
                         continue;
                 }
-                t = loop->heap_len ? loop->heap[0] : NULL;
-                if (!t || (double)t->due_usec / 1e6 > until_s) {
+                if (!has_due_timer(loop)) {
                         world.now_s = until_s > world.now_s ? until_s : world.now_s;
                         switch_stacks(&of_agent, &of_test, test_stack, test_stack_size);
                         continue;
                 }
+                t = loop->heap[0];
                 if (t->due_usec > clock_boottime_usec()) {
                         world.now_s = (double)t->due_usec / 1e6;
                         spin = 0;
@@ -424,6 +445,36 @@ int loop_run(struct loop *loop)
                 t->fn(t->arg);
         }
         return 0;
+}
+
+/* --- steps of the wall clock: stands in for common/loop/clock_step.c --- */
+
+struct clock_step {
+        loop_fn fn;
+        void *arg;
+};
+
+static struct clock_step *the_clock_step;
+
+struct clock_step *clock_step_new(struct loop *loop, loop_fn fn, void *arg)
+{
+        (void)loop;
+        the_clock_step = mem_new(sizeof(*the_clock_step));
+        *the_clock_step = (struct clock_step){.fn = fn, .arg = arg};
+        return the_clock_step;
+}
+
+struct clock_step *clock_step_free(struct clock_step *c)
+{
+        the_clock_step = NULL;
+        return mem_free(c);
+}
+
+void world_step_clock(double seconds)
+{
+        world.wall_off_s += seconds;
+        if (world.running && the_clock_step && (seconds >= STEP_S || seconds <= -STEP_S))
+                loop_defer(the_loop, the_clock_step->fn, the_clock_step->arg);
 }
 
 /* --- the process --- */
@@ -468,12 +519,17 @@ void world_start(void)
         swap_in();
 }
 
+static bool has_work(const struct loop *loop)
+{
+        return loop->stopped || loop->defer_first != loop->defer_end || has_due_timer(loop) || ready_watch(loop);
+}
+
 void world_run_for(double seconds)
 {
         until_s = world.now_s + seconds;
-        if (world.running)
+        if (world.running && has_work(the_loop))
                 swap_in();
-        if (!world.running)
+        if (!world.running || world.now_s < until_s)
                 world.now_s = until_s;
 }
 
@@ -665,19 +721,19 @@ int world_setup(void **state)
         return 0;
 }
 
-static void remove_dir(const char *path)
+static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
 {
-        char *command = mem_printf("rm -rf -- '%s'", path);
-
-        assert_int_equal(system(command), 0);
-        mem_free(command);
+        (void)st;
+        (void)type;
+        (void)ftw;
+        return remove(path);
 }
 
 int world_teardown(void **state)
 {
         if (world.running)
                 world_kill();
-        remove_dir(world.dir);
+        assert_int_equal(nftw(world.dir, remove_entry, 16, FTW_DEPTH | FTW_PHYS), 0);
         stack = mem_free(stack);
         (void)state;
         return 0;

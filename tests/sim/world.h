@@ -106,6 +106,7 @@ void world_config(const char *more); /* writes the configuration: vault, auto_au
 void world_start(void);
 void world_run_to(double seconds); /* since the start of the world */
 void world_run_for(double seconds);
+void world_step_clock(double seconds); /* Sets the wall clock. The agent notices that when it next runs. */
 void world_signal(int signo);
 void world_kill(void);                                      /* kill -9 */
 void world_file(const char *name, const char *text);        /* writes a file in dir */

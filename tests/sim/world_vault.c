@@ -106,7 +106,7 @@ void world_revoke_tokens(void)
 /* now_s is the boot clock, so Vault's deadlines move closer instead. */
 void world_pause(double seconds)
 {
-        world.wall_off_s += seconds;
+        world_step_clock(seconds);
         world.rotation_s -= seconds;
         for (struct world_token *t = world.token; t < world.token + world.tokens; t++) {
                 t->end_s -= seconds;
