@@ -146,10 +146,11 @@ static void troubles(void *self, struct health *h)
         for (size_t i = 0; i < g->len; i++) {
                 const struct target *t = g->items[i], *file = NULL;
                 struct store_secret *s = secret_of(t);
+                cleanup_free char *failure = actions_report(t, false);
                 cleanup_free char *wait = NULL;
 
-                if (s && actions_error(t, false))
-                        health_of_secret(h, store_config(s), "a hook is failing", actions_error(t, false));
+                if (s && failure)
+                        health_of_secret(h, store_config(s), "a hook is failing", failure);
                 else if (s && has_on_change(t) && delivery_status(&t->delivery) == ACTIONS_PENDING)
                         file = dependency_unwritten(s);
                 if (!file || file->is_queued || file->delivery.state == DELIVERY_WRITTEN)

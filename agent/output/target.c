@@ -161,10 +161,20 @@ void target_repeat_hooks(struct target *t)
         actions_wake(hooks);
 }
 
+/* A damaged file is being written again, and none of its secrets has changed. */
+static bool is_only_restored(const struct target *t)
+{
+        for (const struct dependency *d = t->dependencies; d; d = d->next)
+                if (d->is_stale)
+                        return false;
+        return t->restore == RESTORE_DUE;
+}
+
 void target_placed(struct target *t, json_t *snapshot, bool is_changed, const struct place_receipt *receipt)
 {
         /* Without leases and actions, nothing is held, and the record that was saved ahead is final. */
         bool is_saved = receipt && !snapshot && !t->delivery.written && t->delivery.actions_len == 0;
+        bool is_restored = is_changed && is_only_restored(t);
 
         if (is_changed) {
                 tell_hooks_of_first_file(t);
@@ -177,7 +187,10 @@ void target_placed(struct target *t, json_t *snapshot, bool is_changed, const st
                 t->lost_adjustment = true;
                 target_repeat_hooks(t);
         }
-        delivery_on_written(&t->delivery, snapshot, is_changed);
+        if (is_restored)
+                delivery_on_restored(&t->delivery, snapshot);
+        else
+                delivery_on_written(&t->delivery, snapshot, is_changed);
         end_attempt(t, NULL, is_saved);
 }
 

@@ -208,15 +208,17 @@ static void troubles(void *self, struct health *h)
 
         for (size_t i = 0; i < all->group->len; i++) {
                 const struct target *t = all->group->items[i];
+                cleanup_free char *command = n < NAMED_MAX ? actions_report(t, true) : NULL;
+                cleanup_free char *hook = n < NAMED_MAX ? actions_report(t, false) : NULL;
 
                 if (t->error && ++n <= NAMED_MAX)
                         health_of_agent(h, "template", "a template cannot be rendered", t->error);
                 if (t->restore == RESTORE_WAITING && lacks_a_file(render_at(all, i)) && ++n <= NAMED_MAX)
                         report_missing(t, h);
                 if (actions_error(t, true) && ++n <= NAMED_MAX)
-                        health_of_agent(h, "template", "a command is failing", actions_error(t, true));
+                        health_of_agent(h, "template", "a command is failing", command);
                 if (actions_error(t, false) && ++n <= NAMED_MAX)
-                        health_of_agent(h, "template", "a hook is failing", actions_error(t, false));
+                        health_of_agent(h, "template", "a hook is failing", hook);
         }
         if (n > NAMED_MAX)
                 health_of_agent(h, "template", "more templates are failing",

@@ -180,6 +180,11 @@ struct store_control {
         /* Why there is nothing new of it, and how often that was tried. Borrowed, for this moment; NULL: nothing fails */
         const char *(*trouble)(const struct store_secret *s, unsigned *ret_tries);
         json_t *(*leases)(const struct store_secret *s); /* new: the snapshot of its current and replaced leases */
+        /*
+         * For the key of a snapshot: when that replaced lease is about to expire (CLOCK_BOOTTIME), or USEC_NEVER. With is_certain,
+         * an expiry that a renewal can still move does not count.
+         */
+        uint64_t (*last_try)(const char *key, bool is_certain, void *arg);
         void (*reread)(struct store_secret *s, uint64_t at_usec); /* A template cannot use its content: read it by then, if free. */
         /* Requests what a template needs. Return: must the template wait? The store notifies it when that ends. */
         bool (*await)(struct store_secret *s, enum store_need need);

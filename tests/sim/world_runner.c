@@ -1,6 +1,8 @@
 /* tests/sim/world_runner.c: programs in the simulated world: stands in for agent/runner. */
 #include "tests/sim/world_runner.h"
 
+#include <signal.h>
+
 #include "agent/runner/runner.h"
 #include "common/clock.h"
 #include "common/loop/loop.h"
@@ -14,6 +16,7 @@ struct runner_run {
         runner_fn on_end;
         void *arg;
         void *seen;
+        bool times_out;
 };
 
 static struct loop *loop;
@@ -27,7 +30,11 @@ static void on_over(void *arg)
         if (run.program->on_end)
                 run.program->on_end(run.program, run.seen);
         mem_free(run.seen);
-        run.on_end(&(struct runner_end){.exit_code = run.program->exit_code, .output = ""}, run.arg);
+        run.on_end(&(struct runner_end){.exit_code = run.times_out ? 0 : run.program->exit_code,
+                                        .signo = run.times_out ? SIGTERM : 0,
+                                        .timed_out = run.times_out,
+                                        .output = ""},
+                   run.arg);
 }
 
 void __wrap_runner_attach(struct runner *r, struct loop *l);
@@ -43,15 +50,17 @@ struct runner_run *__wrap_runner_run(struct runner *r, const struct runner_comma
         struct runner_run *run = mem_new(sizeof(*run));
 
         (void)r;
-        *run = (struct runner_run){&programs[(int)c->argv[0][0]], loop_timer_new(loop, on_over, run), on_end, arg,
-                                   NULL};
+        *run = (struct runner_run){
+                &programs[(int)c->argv[0][0]], loop_timer_new(loop, on_over, run), on_end, arg, NULL, false};
         run->program->runs++;
         run->program->env = c->env;
         if (run->program->on_begin)
                 run->seen = run->program->on_begin(run->program);
         run->program->env = NULL;
+        run->times_out = run->program->times_out && c->timeout_usec > 0;
         if (c->timeout_usec > 0)
-                loop_timer_in(run->timer, run->program->takes_s * USEC_PER_SEC + 1000);
+                loop_timer_in(run->timer,
+                              (run->times_out ? c->timeout_usec : run->program->takes_s * USEC_PER_SEC) + 1000);
         return run;
 }
 

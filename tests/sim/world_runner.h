@@ -2,6 +2,8 @@
 #ifndef TESTS_SIM_WORLD_RUNNER_H
 #define TESTS_SIM_WORLD_RUNNER_H
 
+#include <stdbool.h>
+
 struct program {
         unsigned takes_s; /* that of exec stays until it gets a signal */
         int exit_code;
@@ -11,6 +13,7 @@ struct program {
         void (*on_drop)(const struct program *p, const void *seen); /* The agent abandoned the run. May be NULL. */
         const char *const *env; /* The environment of the run; valid only during on_begin. */
         unsigned stop_s;        /* How long the program takes to exit after a signal. */
+        bool times_out;         /* A run that starts now lasts until its timeout, whatever takes_s and exit_code say. */
 };
 
 extern struct program programs['z' + 1]; /* by the first letter of its name */
