@@ -37,7 +37,7 @@ static void take_back_queued(struct keepers *all)
         for (struct keeper *k = all->first; k; k = k->next)
                 if (k->request.call && k->life.in_flight == LIFE_MINT && vault_link_is_queued(k->request.call))
                         life_on_unsent(&k->life, now);
-        /* Once all draws are given back: secrets of one path share a budget, and each saves it. */
+        /* Once all draws are given back, because a secret that is leaving may share its budget with its successor. */
         for (struct keeper *k = all->first; k; k = k->next) {
                 if (!k->request.call || k->life.in_flight != LIFE_WAIT)
                         continue;

@@ -1,26 +1,38 @@
-/* agent/keeper/mint_budget.h: the mint budgets, one a path, shared by the secrets that read it (rule 5). */
+/*
+ * agent/keeper/mint_budget.h: the mint budgets (rule 5). Each secret has its own, and those of one path share the pause after a 429.
+ *
+ * A template that computes its parameters can replace one secret by another without end. A new secret therefore takes over the
+ * budget that was last vacated on its path, so a path has only as many budgets as it has had secrets at the same time.
+ */
 #ifndef AGENT_MINT_BUDGET_H
 #define AGENT_MINT_BUDGET_H
 
 #include "agent/rules/bucket.h"
 #include "common/json/json.h"
 
-struct mint_budget {
-        char *path;
+struct mint_path {
+        char *name;
+        struct mint_budget *budgets, *vacant; /* It owns all of them until the last reference is put. */
+        uint64_t pause_usec;
         unsigned refs;
+};
+
+struct mint_budget {
+        struct mint_path *path;
+        struct mint_budget *next, *next_vacant;
         struct bucket bucket;
         bool known; /* taken from the state, or drawn on: no older state counts */
 };
 
 struct mint_budgets {
-        void *tree; /* tsearch(3), by path */
+        void *tree; /* tsearch(3) of struct mint_path */
 };
 
-/* One more reference: mint_budget_put() it. burst: the secret's mint_burst; of several the largest counts. */
-struct mint_budget *mint_budget_get(struct mint_budgets *all, const char *path, unsigned burst);
+struct mint_budget *mint_budget_get(struct mint_budgets *all, const char *name, unsigned burst); /* name: the path; burst: at least 1 */
+void mint_budget_vacate(struct mint_budget *b); /* Its secret begins no more mints. Call it at most once for each get. */
 void mint_budget_put(struct mint_budgets *all, struct mint_budget *b);
 
-/* It is saved beside each secret of its path, at another time beside each. A state that does not name the path is one of before. */
+/* Releases up to 0.7.0 saved one budget for the whole path beside each secret, and the first ones did not name the path. */
 json_t *mint_budget_save(const struct mint_budget *b); /* new */
 void mint_budget_load(struct mint_budget *b, const json_t *saved);
 

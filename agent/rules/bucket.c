@@ -1,4 +1,4 @@
-/* agent/rules/bucket.c: the mint budget of one path (rule 5). Pure. */
+/* agent/rules/bucket.c: the mint budget of one secret (rule 5). Pure. */
 #include "agent/rules/bucket.h"
 
 #include "agent/rules/instant.h"
@@ -31,15 +31,11 @@ void bucket_init(struct bucket *b, unsigned burst, uint64_t now_usec)
         };
 }
 
-/* It holds more, and what is added is full: as if the largest burst had been known first. */
-void bucket_grow(struct bucket *b, unsigned burst)
+static void shut_until(struct bucket *b, uint64_t until_usec)
 {
-        double more = (double)burst - b->burst;
-
-        if (more <= 0)
-                return;
-        b->tokens += more;
-        b->burst = burst;
+        b->shut_usec = usec_max(b->shut_usec, until_usec);
+        if (b->pause_usec)
+                *b->pause_usec = usec_max(*b->pause_usec, until_usec);
 }
 
 void bucket_adopt(struct bucket *b, uint64_t now_usec, const struct bucket *saved, bool is_new)
@@ -48,7 +44,7 @@ void bucket_adopt(struct bucket *b, uint64_t now_usec, const struct bucket *save
         uint64_t at = usec_min(saved->at_usec, usec_max(now_usec, shut));
         double tokens = saved->tokens < 0 ? 0 : saved->tokens > b->burst ? b->burst : saved->tokens;
 
-        b->shut_usec = usec_max(b->shut_usec, shut);
+        shut_until(b, shut);
         if (!is_new && (at < b->at_usec || (at == b->at_usec && tokens >= b->tokens)))
                 return;
         b->interval_usec = usec_min(usec_max(saved->interval_usec, REFILL_FASTEST_USEC), REFILL_SLOWEST_USEC);
@@ -72,7 +68,7 @@ uint64_t bucket_ready(const struct bucket *b, uint64_t now_usec, enum bucket_cla
 
         if (tokens < need - 1e-9)
                 at = usec_add(now_usec, (uint64_t)((need - tokens) * (double)b->interval_usec) + 1);
-        return usec_max(at, b->shut_usec);
+        return usec_max(at, b->pause_usec ? *b->pause_usec : b->shut_usec);
 }
 
 void bucket_take(struct bucket *b, uint64_t now_usec)
@@ -90,7 +86,7 @@ void bucket_give_back(struct bucket *b, uint64_t now_usec)
 void bucket_empty_until(struct bucket *b, uint64_t now_usec, uint64_t until_usec)
 {
         settle(b, now_usec);
-        b->shut_usec = usec_max(b->shut_usec, until_usec);
+        shut_until(b, until_usec);
         b->tokens = 1; /* the one that may be drawn when it opens again */
         b->at_usec = usec_max(until_usec, now_usec);
 }

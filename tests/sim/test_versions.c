@@ -697,8 +697,7 @@ static void rule_5_request_that_cannot_be_made_never_draws(void **state)
         (void)state;
 }
 
-/* Each of them has saved the bucket that they share, one as it was before the other drew. */
-static void rule_5_shared_budget_outlives_the_process(void **state)
+static void rule_5_budgets_of_one_path_outlive_the_process(void **state)
 {
         cleanup_free char *text =
                 mem_printf("secret \"a\" { path = \"%s\" }\nsecret \"b\" { path = \"%s\" }\n", DB, DB);
@@ -712,7 +711,7 @@ static void rule_5_shared_budget_outlives_the_process(void **state)
                 world_signal(SIGUSR1);
                 restart();
         }
-        assert_in_range(world.leases, 3, 3 + (unsigned)((world.now_s - began_s) / 60) + 1);
+        assert_in_range(world.leases, 4, 2 * (3 + (unsigned)((world.now_s - began_s) / 60)));
         (void)state;
 }
 
@@ -845,7 +844,7 @@ int main(void)
                 T(rule_10_static_secret_gone_meanwhile_is_not_revoked),
                 T(rule_10_lease_that_may_live_on_is_revoked_after_a_restart),
                 T(rule_10_lost_lease_that_may_live_on_is_revoked_after_a_restart),
-                T(rule_5_shared_budget_outlives_the_process),
+                T(rule_5_budgets_of_one_path_outlive_the_process),
                 T(rule_3_readers_of_what_fell_out_are_forgotten),
                 T(rule_16_nothing_begins_after_the_farewell),
                 T(rule_5_mint_that_was_never_sent_gives_its_draw_back),

@@ -1,4 +1,4 @@
-/* tests/unit/test_bucket.c: rule 5: the mint budget of one path. */
+/* tests/unit/test_bucket.c: rule 5: the mint budget of one secret. */
 #include "agent/rules/bucket.h"
 
 #include <setjmp.h>
@@ -143,20 +143,19 @@ static void rule_5_restart_does_not_refill_what_a_429_shut(void **state)
         (void)state;
 }
 
-/* Each secret that only a template names widens the budget of its path, and has a draw of its own. */
-static void rule_5_what_joins_brings_its_draw(void **state)
+static void rule_5_429_pauses_every_bucket_of_the_path(void **state)
 {
-        struct bucket b;
+        struct bucket throttled, other;
+        uint64_t pause_usec = 0;
 
-        bucket_init(&b, 3, 0);
-        for (int i = 0; i < 3; i++)
-                assert_true(draw(&b, 0, BUCKET_NEED));
-        bucket_grow(&b, 2);
-        assert_false(draw(&b, 0, BUCKET_NEED));
-        bucket_grow(&b, 5);
-        for (int i = 0; i < 2; i++)
-                assert_true(draw(&b, 0, BUCKET_NEED));
-        assert_false(draw(&b, 0, BUCKET_NEED));
+        bucket_init(&throttled, 3, 0);
+        bucket_init(&other, 3, 0);
+        throttled.pause_usec = other.pause_usec = &pause_usec;
+        bucket_empty_until(&throttled, 0, 29 * S);
+        bucket_empty_until(&other, 0, 5 * S);
+        assert_false(draw(&other, 28, BUCKET_NEED));
+        assert_true(draw(&other, 29, BUCKET_NEED));
+        assert_true(draw(&throttled, 29, BUCKET_NEED));
         (void)state;
 }
 
@@ -170,7 +169,7 @@ int main(void)
                 cmocka_unit_test(rule_5_given_back_is_as_never_drawn_and_no_more),
                 cmocka_unit_test(rule_5_shorter_lives_do_not_refill_the_past),
                 cmocka_unit_test(rule_5_newest_saved_state_counts_whatever_the_order),
-                cmocka_unit_test(rule_5_what_joins_brings_its_draw),
+                cmocka_unit_test(rule_5_429_pauses_every_bucket_of_the_path),
                 cmocka_unit_test(rule_5_restart_does_not_refill_what_a_429_shut),
         };
 
