@@ -287,7 +287,7 @@ static void the_example_means_what_it_says(void **state)
                 "  allow 1 1500 0 4294967295\n"
                 "  file /run/leasekeeper/out/tls.pem format=pem uid=4294967295 gid=1600 mode=440 disk=0\n"
                 "  directory /run/leasekeeper/out/tls format=pem uid=4294967295 gid=1600 mode=550 disk=0\n"
-                "operators 1 4 revoke=0 rotate=1 state=/run/leasekeeper/state\n");
+                "operators 1 4 revoke=0 rotate=1 ready=90000000 state=/run/leasekeeper/state\n");
 }
 
 static void what_is_left_out_has_its_default(void **state)
@@ -298,7 +298,7 @@ static void what_is_left_out_has_its_default(void **state)
         clear_environment();
         setenv("RUNTIME_DIRECTORY", "/run/lk:/run/other", 1);
         text = load_and_dump(DIR_NAME "/base.hcl");
-        assert_non_null(strstr(text, "rotate=1 state=/run/lk/state\n"));
+        assert_non_null(strstr(text, "rotate=1 ready=18446744073709551615 state=/run/lk/state\n"));
         assert_non_null(strstr(text, " mode=660 user=- group=- uid=4294967295 gid=4294967295\n"));
         assert_non_null(strstr(text, "burst=3 required=1\n"));
         unsetenv("RUNTIME_DIRECTORY");
