@@ -45,7 +45,9 @@ void render_on_secret(struct dependency *d, enum store_change change)
         }
         if (change == STORE_FAILING) /* Commands no longer wait for this template. */
                 loop_timer_in(renders_of(d->target)->patience, 0);
-        if (change == STORE_NEW || change == STORE_METADATA || change == STORE_LOST)
+        /* A failure can end the wait for a certificate that matches the chain. */
+        if (change == STORE_NEW || change == STORE_METADATA || change == STORE_LOST ||
+            (change == STORE_FAILING && r->missing > 0 && store_kind(d->secret) == KIND_CERTIFICATE))
                 on_input(r);
 }
 
@@ -308,6 +310,8 @@ void render_now(struct target *t)
                 target_missing(t);
                 return;
         }
+        if (r->began_usec == 0)
+                r->began_usec = clock_realtime_usec();
         err = run(r, &p, &output, &error);
         r->missing = p.missing;
         r->paced_usec = clock_boottime_usec() + usec_sub(count_secrets(t), PACED_SECRETS) * PACE_USEC;

@@ -14,6 +14,7 @@ struct render {
         struct secret *variable; /* of an env_template: "NAME=value"; NULL: none yet */
         char *kv1_text;          /* The digest of its text, while that is known to need KV version 1 but gets version 2; else NULL. */
         uint64_t output_digest;  /* render_pass.digest of the last output that was written; 0: none since the start */
+        uint64_t began_usec;     /* CLOCK_REALTIME: when it first ran */
         uint64_t waits_usec;     /* CLOCK_BOOTTIME: since when a secret has been missing; 0: none is */
         uint64_t paced_usec;     /* CLOCK_BOOTTIME: a template with many secrets is not run again before this time */
         unsigned missing;        /* dependencies with is_missing */

@@ -14,6 +14,6 @@ void render_offer_certificate(const struct render *r, struct store_secret *s);
  */
 bool render_refuses_adopted(const struct render *r, struct store_secret *s);
 /* Must the template wait for the next version of s, although it could read the current one? */
-bool render_awaits(const struct render *r, struct store_secret *s);
+bool render_awaits(const struct render *r, const struct dependency *d);
 
 #endif

@@ -126,7 +126,7 @@ static int answer(void *context, const struct template_ask *ask, struct template
         if (!v && ask->kind == TEMPLATE_PKI)
                 render_offer_certificate(p->render, s);
         is_usable = v && (ask->kind == TEMPLATE_PKI || !render_refuses_adopted(p->render, s));
-        if (render_awaits(p->render, s) || !is_usable) {
+        if (render_awaits(p->render, d) || !is_usable) {
                 p->missing += !d->is_missing;
                 d->is_missing = true;
         }

@@ -15,7 +15,11 @@
 #define CHAIN_THROUGH(function) "{{ with secret `" PKI_CHAIN "` }}{{ .Data.ca_chain | " function " }}{{ end }}"
 #define LEAF_FILE               TEMPLATE("out", SERIAL, COMMAND("a"))
 #define FULL_FILE               TEMPLATE("out", SERIAL CHAIN, COMMAND("a"))
+#define OTHER_SERIAL            "{{ with " ISSUE " `ou=b` }}{{ .Data.serial_number }}{{ end }}"
+#define WITH_TRUST              LEAF_FILE TEMPLATE("trust", CHAIN, "")
+#define INTERVAL(duration)      "template_config { static_secret_render_interval = \"" duration "\" }\n"
 
+static unsigned leaf_in_variable;
 static unsigned mismatches; /* Runs of the command at which the certificate was not from the chain's issuer. */
 
 static unsigned leaf_in_file(void)
@@ -358,6 +362,247 @@ static void rule_12_missing_file_of_a_pinned_role_is_written_during_an_outage(vo
         (void)state;
 }
 
+/* --- a former default issuer while no certificate can be issued --- */
+
+static void *note_variable(const struct program *p)
+{
+        for (const char *const *e = p->env; *e; e++)
+                if (strncmp(*e, "LEAF=", strlen("LEAF=")) == 0)
+                        leaf_in_variable = (unsigned)strtoul(*e + strlen("LEAF="), NULL, 10);
+        return NULL;
+}
+
+static void replace_the_default_issuer_by_a_failing_one(void)
+{
+        replace_the_default_issuer();
+        world_at(PKI_ISSUE)->status = 400;
+}
+
+static void rule_10_program_starts_with_the_certificate_of_a_former_default_issuer(void **state)
+{
+        programs['a'] = (struct program){.on_begin = note_variable};
+        configure("env_template \"LEAF\" { contents = \"" SERIAL "\" }\nexec {\n" COMMAND("a") "}\n");
+        replace_the_default_issuer_by_a_failing_one();
+        leaf_in_variable = 0;
+        restart();
+        assert_int_equal(leaf_in_variable, 1);
+        world_at(PKI_ISSUE)->status = 0;
+        world_run_for(60);
+        assert_int_equal(leaf_in_variable, 2);
+        (void)state;
+}
+
+static void rule_10_one_shot_run_keeps_the_certificate_of_a_former_default_issuer(void **state)
+{
+        configure(LEAF_FILE);
+        world_kill();
+        replace_the_default_issuer_by_a_failing_one();
+        run_once();
+        run_once();
+        assert_file("out", "01");
+        assert_int_equal(programs['a'].runs, 1);
+        world_at(PKI_ISSUE)->status = 0;
+        world_at(PKI_ISSUE)->back_s = 3;
+        run_once();
+        assert_file("out", "02");
+        (void)state;
+}
+
+static void rule_10_former_default_issuer_that_is_revoked_is_still_refused(void **state)
+{
+        programs['a'] = (struct program){0};
+        configure("env_template \"LEAF\" { contents = \"" SERIAL "\" }\nexec {\n" COMMAND("a") "}\n");
+        replace_the_default_issuer_by_a_failing_one();
+        pki.issuer[1].is_revoked = true;
+        restart();
+        assert_int_equal(programs['a'].runs, 1);
+        (void)state;
+}
+
+/* --- a held file with other secrets --- */
+
+static void hold_the_file(const char *config)
+{
+        configure(config);
+        replace_the_default_issuer_by_a_failing_one();
+        world_run_for(REFRESH_S);
+        assert_int_equal(chain_in_file(), 1);
+}
+
+static void assert_file_has(const char *part)
+{
+        cleanup_free char *text = world_read("out");
+
+        assert_non_null(strstr(text, part));
+}
+
+static void rule_12_new_lease_ends_the_hold(void **state)
+{
+        cleanup_free char *user = NULL;
+
+        hold_the_file(TEMPLATE("out", SERIAL CHAIN USER, "") TEMPLATE("user", USER, ""));
+        rotate(DB);
+        user = world_read("user");
+        assert_file_has(user);
+        world_at(PKI_ISSUE)->status = 0;
+        world_run_for(REFRESH_S);
+        assert_int_equal(leaf_in_file(), 2);
+        (void)state;
+}
+
+static void rule_12_hold_survives_a_restart_until_another_secret_changes(void **state)
+{
+        hold_the_file(TEMPLATE("out", SERIAL "kv=" KV CHAIN, ""));
+        restart();
+        world_run_for(REFRESH_S);
+        assert_int_equal(chain_in_file(), 1);
+        world.content = 7;
+        restart();
+        assert_file_has("kv=7");
+        (void)state;
+}
+
+/* The run cannot deliver a matching pair, so it must neither break the file nor wait for ever. */
+static void rule_12_one_shot_run_with_a_held_file_fails(void **state)
+{
+        hold_the_file(FULL_FILE);
+        world_kill();
+        world.exit_after_auth = true;
+        world_start();
+        world_run_for(3600);
+        assert_false(world.running);
+        assert_int_not_equal(world.exit_code, 0);
+        assert_int_equal(chain_in_file(), 1);
+        (void)state;
+}
+
+static void rule_12_two_certificates_of_one_file_follow_the_chain_together(void **state)
+{
+        configure(TEMPLATE("out", SERIAL "," OTHER_SERIAL "," CHAIN, COMMAND("a")));
+        replace_the_default_issuer();
+        world_at(PKI_ISSUE)->back_s = 1;
+        world_run_for(REFRESH_S);
+        assert_int_equal(pki.leaves, 4);
+        assert_int_equal(programs['a'].runs, 2);
+        (void)state;
+}
+
+static void rule_12_failing_certificate_does_not_hold_back_another_one(void **state)
+{
+        configure(TEMPLATE("out", SERIAL "," OTHER_SERIAL "," CHAIN, ""));
+        replace_the_default_issuer_by_a_failing_one();
+        world_at(PKI_ISSUE)->times = 1;
+        while (pki.leaves < 3)
+                world_run_for(0.1);
+        world_at(PKI_ISSUE)->status = 400;
+        world_run_for(1);
+        assert_int_equal(pki.leaves, 3);
+        assert_file_has("03,");
+        (void)state;
+}
+
+/* --- a new root --- */
+
+/* Return: when the agent read the new root. */
+static double rotate_the_root(const char *config)
+{
+        pki.default_issuer = world_pki_add_root();
+        configure(config);
+        pki.default_issuer = world_pki_add_root();
+        for (unsigned reads = world_asked(PKI_CHAIN); world_asked(PKI_CHAIN) == reads;)
+                world_run_for(1);
+        world_run_for(1);
+        return world_at(PKI_CHAIN)->last_s;
+}
+
+static void assert_replacement_at(double at_s)
+{
+        cleanup_free char *trust = world_read("trust");
+
+        assert_int_equal(world_pki_issuer_in(trust), pki.default_issuer);
+        world_run_for(at_s - 15 - world.now_s);
+        assert_int_equal(pki.leaves, 1);
+        world_run_for(30);
+        assert_file("out", "02");
+        world_run_for(3600);
+        assert_int_equal(pki.leaves, 2);
+}
+
+static void rule_12_certificate_follows_a_new_root_after_ten_minutes(void **state)
+{
+        assert_replacement_at(rotate_the_root(WITH_TRUST INTERVAL("5s")) + 600);
+        (void)state;
+}
+
+static void rule_12_certificate_follows_a_new_root_after_two_reads_of_the_chain(void **state)
+{
+        assert_replacement_at(rotate_the_root(WITH_TRUST INTERVAL("1h")) + 7200);
+        (void)state;
+}
+
+static void rule_12_delay_for_a_new_root_survives_a_reload_and_a_restart(void **state)
+{
+        double seen_s = rotate_the_root(WITH_TRUST);
+
+        world_run_for(100);
+        configure(WITH_TRUST INTERVAL("1m"));
+        world_run_for(100);
+        restart();
+        assert_replacement_at(seen_s + 600);
+        (void)state;
+}
+
+static void rule_12_root_that_changed_during_a_restart_gets_the_same_delay(void **state)
+{
+        double restart_s;
+
+        pki.default_issuer = world_pki_add_root();
+        configure(WITH_TRUST);
+        pki.default_issuer = world_pki_add_root();
+        world_at(PKI_CHAIN)->back_s = 3; /* The list of issuers shows the change first. */
+        restart_s = world.now_s;
+        restart();
+        assert_replacement_at(restart_s + 600);
+        (void)state;
+}
+
+static void rule_12_rotate_ends_the_delay_for_a_new_root(void **state)
+{
+        (void)rotate_the_root(WITH_TRUST);
+        assert_int_equal(world_rotate(NULL), 202);
+        world_run_for(5);
+        assert_file("out", "02");
+        world_run_for(3600);
+        assert_int_equal(pki.leaves, 2);
+        (void)state;
+}
+
+static void rule_12_deleted_root_gets_no_delay_at_a_restart(void **state)
+{
+        (void)rotate_the_root(WITH_TRUST);
+        pki.issuer[pki.leaf[1].issuer].is_deleted = true;
+        restart();
+        assert_file("out", "02");
+        (void)state;
+}
+
+static void rule_12_one_shot_run_follows_a_new_root_at_once(void **state)
+{
+        (void)rotate_the_root(WITH_TRUST);
+        world_kill();
+        run_once();
+        assert_file("out", "02");
+        (void)state;
+}
+
+static void rule_12_file_with_a_certificate_gets_a_new_root_at_once(void **state)
+{
+        (void)rotate_the_root(TEMPLATE("out", SERIAL CHAIN, ""));
+        assert_int_equal(chain_in_file(), pki.default_issuer);
+        assert_int_equal(leaf_in_file(), 1);
+        (void)state;
+}
+
 #define world_test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -384,6 +629,22 @@ int main(void)
                 world_test(rule_12_regular_replacement_reads_the_chain_at_once),
                 world_test(rule_12_restart_after_a_rotation_writes_no_mismatch),
                 world_test(rule_12_missing_file_of_a_pinned_role_is_written_during_an_outage),
+                world_test(rule_10_program_starts_with_the_certificate_of_a_former_default_issuer),
+                world_test(rule_10_one_shot_run_keeps_the_certificate_of_a_former_default_issuer),
+                world_test(rule_10_former_default_issuer_that_is_revoked_is_still_refused),
+                world_test(rule_12_new_lease_ends_the_hold),
+                world_test(rule_12_hold_survives_a_restart_until_another_secret_changes),
+                world_test(rule_12_one_shot_run_with_a_held_file_fails),
+                world_test(rule_12_two_certificates_of_one_file_follow_the_chain_together),
+                world_test(rule_12_failing_certificate_does_not_hold_back_another_one),
+                world_test(rule_12_certificate_follows_a_new_root_after_ten_minutes),
+                world_test(rule_12_certificate_follows_a_new_root_after_two_reads_of_the_chain),
+                world_test(rule_12_delay_for_a_new_root_survives_a_reload_and_a_restart),
+                world_test(rule_12_root_that_changed_during_a_restart_gets_the_same_delay),
+                world_test(rule_12_rotate_ends_the_delay_for_a_new_root),
+                world_test(rule_12_deleted_root_gets_no_delay_at_a_restart),
+                world_test(rule_12_one_shot_run_follows_a_new_root_at_once),
+                world_test(rule_12_file_with_a_certificate_gets_a_new_root_at_once),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

@@ -18,6 +18,7 @@
 
 #define CERTIFICATE_TTL_S (30 * 86400)
 #define ISSUER_SERIAL     0x70 /* Issuer N has this serial number plus N. */
+#define ISSUER_DIGITS     70   /* The same serial number, read as a decimal one. */
 #define LEAF_KEY          array_len(pki.issuer)
 
 struct world_pki pki;
@@ -85,14 +86,24 @@ static char *certify(size_t key, size_t signer, long serial, double ttl_s)
         return text_of(bio);
 }
 
-unsigned world_pki_add_issuer(double ttl_s)
+static unsigned add_issuer(double ttl_s, bool is_root)
 {
         unsigned n = ++pki.issuers;
 
         assert_in_range(n, 1, array_len(pki.issuer) - 1);
         mem_free(issuer_pem[n]);
-        issuer_pem[n] = certify(n, 0, ISSUER_SERIAL + n, ttl_s);
+        issuer_pem[n] = certify(n, is_root ? n : 0, ISSUER_SERIAL + n, ttl_s);
         return n;
+}
+
+unsigned world_pki_add_issuer(double ttl_s)
+{
+        return add_issuer(ttl_s, false);
+}
+
+unsigned world_pki_add_root(void)
+{
+        return add_issuer(10 * CERTIFICATE_TTL_S, true);
 }
 
 unsigned world_pki_issuer_in(const char *text)
@@ -214,6 +225,8 @@ static json_t *read_path(const char *path)
                 return list_issuers();
         if (strcmp(path, PKI_CHAIN) == 0)
                 return json_pack("{s:s, s:s, s:i}", "ca_chain", chain, "certificate", chain, "revocation_time", 0);
+        if (leaf > ISSUER_DIGITS) /* The record of a root. */
+                return json_pack("{s:i}", "revocation_time", (int)pki.issuer[leaf - ISSUER_DIGITS].is_revoked);
         if (leaf > 0 && leaf <= pki.leaves)
                 return json_pack("{s:s, s:i}", "certificate", leaf_pem[leaf], "revocation_time",
                                  (int)pki.leaf[leaf].is_revoked);

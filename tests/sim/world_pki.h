@@ -10,7 +10,7 @@
 #define SSH_SIGN    "ssh-ca/sign/user"
 #define SSH_CA      "ssh-ca/config/ca"
 
-/* Issuers are intermediate CAs, and are numbered from 1 like certificates. pki/issuer/N reports on issuer N. */
+/* Issuers are numbered from 1 like certificates. pki/issuer/N reports on issuer N. */
 struct world_pki {
         struct {
                 bool is_revoked, is_deleted;
@@ -28,7 +28,8 @@ struct world_pki {
 extern struct world_pki pki;
 
 void world_pki_mount(void); /* Call it after world_setup(). The mount gets one issuer. */
-unsigned world_pki_add_issuer(double ttl_s);
+unsigned world_pki_add_issuer(double ttl_s); /* An intermediate CA. */
+unsigned world_pki_add_root(void);
 unsigned world_pki_issuer_in(const char *text); /* Return: the first issuer whose certificate is in text; 0 if there is none. */
 
 #endif
