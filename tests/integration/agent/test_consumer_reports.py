@@ -1,7 +1,10 @@
 """The agent reports each lease's grace period to consumers, and logs why a consumer rejects a version."""
 
+import contextlib
+
 import pytest
 from daemons import Agent
+from servers import wait_until
 import daemons
 from vault import FakeVault
 
@@ -52,6 +55,43 @@ def test_reason_is_logged_once_on_one_short_line(start):
     assert f"no grant for {secret['data']['username']}" in line
     assert "second line" in line
     assert 0 < line.count("again") < 40
+
+
+@pytest.mark.slow
+def test_only_a_running_consumer_hides_a_denial(scratch):
+    """A consumer that has hung up counts for 15 s. The others were last heard before that, by a 304 of either kind."""
+    names = ("watch", "long-poll", "poll")
+    with FakeVault(tls=False) as vault:
+        blocks = "".join(f'secret "{name}" {{\n path = "kv/{name}"\n allow {{ user = "@UID" }}\n}}\n' for name in names)
+        for name in names:
+            vault.model.kv[f"kv/{name}"] = {"password": name}
+        agent = Agent(scratch, vault.address).configure('listener "unix" { address = "@/agent.sock" }\n' + blocks).start()
+        versions = agent.versions()
+
+        def post(name, what, consumer):
+            assert agent.ask("GET", f"secrets/{name}?consumer={consumer}").status == 200
+            body = {"version": versions[name], "consumer": consumer, "reason": "denied"}
+            assert agent.ask("POST", f"secrets/{name}/{what}", body).status in {202, 204}
+
+        def hang_up(name):
+            connection = daemons.UnixConnection(agent.socket)
+            connection.request("GET", f"/agent/v1/watch?name={name}&consumer={name}")
+            with contextlib.closing(connection), connection.getresponse() as stream:
+                assert stream.status == 200
+            agent.status()  # The agent has noticed the end of the stream by the time that it responds.
+
+        def degraded():
+            return {secret["name"] for secret in agent.status()["secrets"] if secret["state"] == "degraded"}
+
+        for name in names:
+            post(name, "ack", name)
+            post(name, "reject", "broken")
+        hang_up("poll")
+        assert agent.ask("GET", f"secrets/poll?consumer=poll&after={versions['poll']}").status == 304
+        assert agent.ask("GET", f"secrets/long-poll?consumer=long-poll&after={versions['long-poll']}&wait=1s").status == 304
+        hang_up("watch")
+        assert wait_until("a refused version", degraded, step=0.2) == {"watch"}
+        agent.stop()
 
 
 def test_reason_that_quotes_the_password_is_withheld(start):

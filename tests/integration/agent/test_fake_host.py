@@ -267,7 +267,7 @@ def test_a_machine_that_slept(scene):
 @pytest.mark.no_sanitizer("a sanitizer's runtime must be the first library of a process")
 def test_the_wall_clock_is_set(scene):
     """
-    An hour on, an hour back: leases do not move, each is looked up once, certificates stay. Ten years on: the certificate has
+    An hour on, an hour back: leases do not move, each is renewed once, certificates stay. Ten years on: the certificate has
     ended and says so, the lease does not care; and back: all is well.
     """
     clock = FakeClock(scene)
@@ -275,13 +275,13 @@ def test_the_wall_clock_is_set(scene):
         scene.start(secret("db"), certificate("tls", "pki/sign/notes", "mint_burst = 10"), env=clock.env)
         before = scene.versions()
         for number, seconds in enumerate((3600, -3600)):
-            asked = scene.count("sys/leases/lookup")
+            asked = scene.count("sys/leases/*")
             clock.set(seconds)
-            scene.vault.wait_for("sys/leases/lookup", asked + 1)
+            scene.vault.wait_for("sys/leases/*", asked + 1)
             text = f"the wall clock jumped by {seconds - (3600 if number else 0)} s"
             assert text in re.sub(r"by (-?\d+) s", lambda m: f"by {round(int(m[1]), -1)} s", scene.agent.process.log_text())
             time.sleep(0.5)
-            assert scene.versions() == before and scene.count("sys/leases/lookup") == asked + 1
+            assert scene.versions() == before and scene.count("sys/leases/*") == asked + 1
         clock.set(10 * 365 * 86400)
         wait_until("the certificate to have ended", lambda: scene.read("tls").status == 503, step=0.1)
         assert scene.data("db")["version"] == before["db"]

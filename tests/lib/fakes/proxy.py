@@ -45,7 +45,7 @@ class Link:
 
     def run(self):
         try:
-            self.far = connect(self.proxy.target)
+            self.far = connect(self.proxy.target, self.proxy.source)
         except OSError:
             self.end(reset=True)
             return
@@ -112,12 +112,12 @@ def hang_up(end):
         pass
 
 
-def connect(target):
+def connect(target, source=None):
     if isinstance(target, str):
         end = socket.socket(socket.AF_UNIX)
         end.connect(target)
         return end
-    end = socket.create_connection(target, 10)
+    end = socket.create_connection(target, 10, source and (source, 0))
     end.settimeout(None)
     end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return end
@@ -130,6 +130,7 @@ class Proxy:
         self.target, self.listen, self.seed = target, listen, seed
         self.way = way or Way()
         self.connects = 0
+        self.source = None  # New connections to the target come from this loopback address.
         self._plans, self._links, self._lock, self._listener = [], set(), threading.Lock(), None
         self.up()
 

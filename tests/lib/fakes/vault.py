@@ -251,6 +251,8 @@ class Model:
                 raise Refusal(400, "wrapping token is not valid or does not exist")
             return 200, self._shape(data={"secret_id": self.wrapped.pop(token), "secret_id_accessor": "a", "secret_id_ttl": 0,
                                           "secret_id_num_uses": 0})
+        if token not in self.tokens and token and self.hashicorp:
+            raise Refusal(403, "2 errors occurred:\n\t* permission denied\n\t* invalid token\n\n")
         if token not in self.tokens:
             raise Refusal(403, "permission denied")
         if any(fnmatch.fnmatchcase(path, pattern) for pattern in self.forbidden):

@@ -84,6 +84,7 @@ static void read_errors(void)
         vault_error_line(any_text());
         vault_error_first(any_json());
         vault_error_says(any_json(), any_text());
+        vault_error_token(any_json());
         vault_error_node(&http, any_json());
 }
 

@@ -1,0 +1,431 @@
+/* tests/sim/test_doubts.c: a refused token is a doubt, and so is every deadline after a clock step (LEASES.md, rules 7, 13 and 15). */
+#include "agent/store/store.h"
+#include "tests/sim/world.h"
+#include "tests/sim/world_outputs.h"
+
+#define LOGIN        "auth/approle/login"
+#define LOOKUP       "auth/token/lookup-self"
+#define RENEW        "auth/token/renew-self"
+#define LEASE_LOOKUP "sys/leases/lookup"
+#define ALL_TOKENS   array_len(world.token)
+
+/* The KV secret is read every 2 s, so the agent meets every refusal. */
+#define POLLED "secret \"kv\" {\n path = \"kv/a\"\n refresh = \"2s\"\n file \"@/kv\" { }\n}\n"
+#define CONFIG SECRET(FILE_BLOCK("out")) POLLED
+
+static int on_vault(void **state)
+{
+        int r = world_setup(state);
+
+        world.hashicorp = true;
+        return r;
+}
+
+static const char *health(void)
+{
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+        const char *status;
+
+        control->health(NULL, &status, arg);
+        return status;
+}
+
+static void refuse_address(bool is_refused)
+{
+        world.refuses_tokens = world.refuses_logins = is_refused;
+}
+
+static void assert_doubt_for(unsigned seconds)
+{
+        for (unsigned elapsed = 0; elapsed < seconds; elapsed++) {
+                assert_string_equal(health(), "degraded");
+                assert_non_null(world_served("db"));
+                world_run_for(1);
+        }
+}
+
+static void assert_recovers_with_the_first_lease(void)
+{
+        world_run_for(35); /* The lookups of a doubt are at most 30 s apart. */
+        assert_string_equal(health(), "ok");
+        assert_first_lease_is_held();
+        assert_int_equal(world.leases, 1);
+        assert_file("out", "u1");
+}
+
+static void assert_revoked_token_is_replaced(double within_s)
+{
+        unsigned logins = world.logins, leases = world.leases;
+
+        world_revoke_tokens();
+        world_run_for(within_s);
+        assert_int_equal(world.logins, logins + 1);
+        assert_int_equal(world.leases, leases + 1);
+        assert_string_equal(health(), "ok");
+}
+
+/* --- refusals that pass --- */
+
+static void rule_7_passing_refusal_keeps_the_token_and_its_lease(void **state)
+{
+        configure(CONFIG);
+        world.secret_id = "spent";
+        refuse_address(true);
+        world_run_for(3);
+        assert_doubt_for(10);
+        refuse_address(false);
+        assert_recovers_with_the_first_lease();
+        assert_int_equal(world.refused_logins, 1);
+        (void)state;
+}
+
+static void rule_7_missing_policy_keeps_the_lease(void **state)
+{
+        configure(CONFIG);
+        world.lacks_policy = true;
+        world_run_for(3);
+        assert_doubt_for(1200);
+        assert_int_equal(world.logins, 1 + 3); /* The trials come at once, after a minute, and after 15 more. */
+        world.lacks_policy = false;
+        assert_recovers_with_the_first_lease();
+        (void)state;
+}
+
+static void rule_7_new_token_that_is_refused_too_is_not_adopted(void **state)
+{
+        configure(CONFIG);
+        world.refuses_tokens = true;
+        world_run_for(3);
+        assert_doubt_for(100);
+        assert_int_equal(world.logins, 1 + 2);
+        world.refuses_tokens = false;
+        assert_recovers_with_the_first_lease();
+        (void)state;
+}
+
+/* The refusal ends at every point of the exchange, also between the last refused lookup and the new token's first one. */
+static void rule_7_refusal_that_ends_during_the_login_proves_nothing(void **state)
+{
+        configure(CONFIG);
+        for (unsigned ms = 0; ms < 40; ms += 2) {
+                unsigned asked;
+
+                world_run_for(60);
+                asked = world_asked("kv/a");
+                world.refuses_tokens = true;
+                while (world_asked("kv/a") == asked)
+                        world_run_for(0.001);
+                world_run_for(ms / 1000.0);
+                world.refuses_tokens = false;
+        }
+        assert_true(world.logins > 1);
+        assert_recovers_with_the_first_lease();
+        (void)state;
+}
+
+static void rule_7_one_refused_renewal_causes_no_login(void **state)
+{
+        configure(CONFIG);
+        *world_at(RENEW) = (struct world_path){.path = RENEW, .status = 403, .error = "permission denied", .times = 1};
+        assert_first_lease_is_held();
+        assert_true(world_asked(RENEW) > 1);
+        assert_int_equal(world.logins, 1);
+        (void)state;
+}
+
+static void rule_7_restart_does_not_hide_a_doubt(void **state)
+{
+        configure(CONFIG);
+        refuse_address(true);
+        world_run_for(5);
+        world_kill();
+        world_at(LOOKUP)->back_s = world_at("kv/a")->back_s = world_at("sys/leases/renew")->back_s = 1.5;
+        world_start();
+        world_run_for(0.5);
+        assert_doubt_for(20);
+        refuse_address(false);
+        assert_recovers_with_the_first_lease();
+        (void)state;
+}
+
+static void rule_7_long_refusal_sends_few_requests_and_locks_no_account(void **state)
+{
+        unsigned before;
+
+        configure(CONFIG);
+        before = world_all_requests();
+        refuse_address(true);
+        world_run_for(3);
+        assert_doubt_for(1800);
+        assert_int_equal(world.refused_logins, 3); /* Vault locks the role after five within 15 min of each other. */
+        assert_in_range(world_all_requests() - before, 1, 150);
+        refuse_address(false);
+        assert_recovers_with_the_first_lease();
+        (void)state;
+}
+
+static void rule_7_repeated_refusals_cost_one_login(void **state)
+{
+        configure(CONFIG);
+        for (unsigned i = 0; i < 5; i++) {
+                refuse_address(true);
+                world_run_for(5);
+                refuse_address(false);
+                world_run_for(6);
+        }
+        assert_int_equal(world_asked(LOGIN), 2);
+        assert_recovers_with_the_first_lease();
+        (void)state;
+}
+
+static void rule_7_token_that_expires_in_a_doubt_takes_its_lease_along(void **state)
+{
+        world.token_s = 100;
+        configure(CONFIG);
+        refuse_address(true);
+        world_run_for(101);
+        assert_null(world_served("db"));
+        assert_string_equal(health(), "failing");
+        assert_in_range(world_asked(RENEW), 1, 40); /* They do not spin as the expiry approaches. */
+        refuse_address(false);
+        world_run_for(900);
+        assert_file("out", "u2");
+        assert_string_equal(health(), "ok");
+        (void)state;
+}
+
+static void rule_7_revocation_that_was_refused_in_a_doubt_is_repeated(void **state)
+{
+        configure(CONFIG);
+        assert_int_equal(world_rotate("db"), 202);
+        world_run_for(0.5);
+        world.lacks_policy = true;
+        world_run_for(10);
+        assert_int_equal(world_asked("sys/leases/revoke"), 1);
+        world.lacks_policy = false;
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
+/* --- tokens that are really gone --- */
+
+static void rule_7_revoked_token_is_replaced_within_seconds(void **state)
+{
+        configure(CONFIG);
+        assert_revoked_token_is_replaced(3);
+        (void)state;
+}
+
+static void rule_7_only_invalid_token_withdraws_the_lease_without_a_login(void **state)
+{
+        configure(CONFIG);
+        world.secret_id = "another";
+        world_revoke_tokens();
+        world_run_for(30);
+        assert_string_equal(health(), world.hashicorp ? "failing" : "degraded");
+        assert_int_equal(world_served("db") == NULL, world.hashicorp);
+        world_file("secret-id", "another");
+        world_run_for(3);
+        assert_file("out", "u2");
+        assert_string_equal(health(), "ok");
+        (void)state;
+}
+
+static void rule_7_early_403_does_not_hide_a_revoked_token(void **state)
+{
+        world.hide_lookup = true;
+        configure(CONFIG);
+        world.hide_lookup = false;
+        world_run_for(60);
+        assert_revoked_token_is_replaced(3);
+        (void)state;
+}
+
+static void rule_7_token_that_is_revoked_before_its_first_lookup_is_replaced(void **state)
+{
+        world_at(LOOKUP)->there_s = 2;
+        configure(CONFIG);
+        world_revoke_tokens();
+        world_run_for(15);
+        assert_int_equal(world.logins, 2);
+        assert_file("out", "u1");
+        (void)state;
+}
+
+/* --- policies and gateways that forbid the lookup on purpose --- */
+
+static void rule_7_policy_without_lookups_is_no_doubt(void **state)
+{
+        world.hide_lookup = true;
+        world_at("sys/leases/revoke")->denied_tokens = world_at(LEASE_LOOKUP)->denied_tokens = ALL_TOKENS;
+        configure(CONFIG);
+        for (unsigned minutes = 0; minutes < 240; minutes++) {
+                world_run_for(60);
+                assert_string_equal(health(), "ok");
+        }
+        assert_int_equal(world.logins, 1);
+        assert_in_range(world_asked(LEASE_LOOKUP), 2, 240 / 15);
+        assert_revoked_token_is_replaced(13);
+        (void)state;
+}
+
+static void rule_7_renewal_shows_that_only_the_lookup_was_taken_away(void **state)
+{
+        configure(CONFIG);
+        world.hide_lookup = true;
+        world_at(LEASE_LOOKUP)->denied_tokens = ALL_TOKENS;
+        assert_first_lease_is_held();
+        assert_true(world_asked(LOOKUP) > 1);
+        assert_int_equal(world.logins, 1);
+        assert_string_equal(health(), "ok");
+        (void)state;
+}
+
+static void rule_7_gateway_that_refuses_the_lookup_does_not_stop_the_token(void **state)
+{
+        *world_at(LOOKUP) = (struct world_path){.path = LOOKUP, .status = 403, .error = "permission denied"};
+        world_at(LEASE_LOOKUP)->denied_tokens = ALL_TOKENS;
+        configure(CONFIG);
+        assert_first_lease_is_held();
+        restart();
+        assert_string_equal(health(), "ok");
+        assert_first_lease_is_held();
+        assert_int_equal(world.logins, 1);
+        (void)state;
+}
+
+static void rule_7_token_with_a_better_policy_replaces_the_leases(void **state)
+{
+        configure(CONFIG);
+        world_at(LOOKUP)->denied_tokens = world_at(RENEW)->denied_tokens = world_at("kv/a")->denied_tokens = 1;
+        world_run_for(5);
+        assert_file("out", "u2");
+        assert_string_equal(health(), "ok");
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
+static void assert_lease_lookups_resume(bool is_reloaded, double within_s)
+{
+        const char *config = SECRET("verify = \"10s\"\n" FILE_BLOCK("out"));
+
+        world_at(LEASE_LOOKUP)->denied_tokens = ALL_TOKENS;
+        configure(config);
+        world_run_for(60);
+        assert_int_equal(world_asked(LEASE_LOOKUP), 1);
+        world_at(LEASE_LOOKUP)->denied_tokens = 0;
+        if (is_reloaded)
+                configure(config);
+        world.lease[0].revoked_s = world.now_s;
+        world_run_for(within_s);
+        assert_file("out", "u2");
+}
+
+static void rule_15_denied_lookups_resume_after_a_reload(void **state)
+{
+        assert_lease_lookups_resume(true, 11);
+        (void)state;
+}
+
+static void rule_15_denied_lookups_resume_by_themselves(void **state)
+{
+        assert_lease_lookups_resume(false, 900);
+        (void)state;
+}
+
+/* --- a paused machine --- */
+
+static void assert_survives_a_pause(void)
+{
+        configure(SECRET(FILE_BLOCK("out")));
+        world_pause(500);
+        assert_first_lease_is_held();
+        assert_int_equal(world.logins, 1);
+        assert_int_equal(world.leases, 1);
+}
+
+static void rule_13_token_is_renewed_after_a_pause(void **state)
+{
+        world.token_s = 600;
+        assert_survives_a_pause();
+        (void)state;
+}
+
+static void rule_13_lease_is_renewed_after_a_pause(void **state)
+{
+        world.lease_s = 600;
+        assert_survives_a_pause();
+        (void)state;
+}
+
+static void rule_13_pause_needs_no_lookups(void **state)
+{
+        world.lease_s = world.token_s = 600;
+        world.hide_lookup = true;
+        world_at(LEASE_LOOKUP)->denied_tokens = ALL_TOKENS;
+        assert_survives_a_pause();
+        (void)state;
+}
+
+static void rule_13_batch_token_is_replaced_in_time_after_a_pause(void **state)
+{
+        world.token_s = 600;
+        world.token_batch = true;
+        configure(SECRET(FILE_BLOCK("out")));
+        world_pause(500);
+        world_run_for(90); /* The token has 99 s left. */
+        assert_file("out", "u2");
+        (void)state;
+}
+
+#define SECRET_ID "auth/approle/role/child/secret-id"
+
+static void rule_13_value_without_a_lease_is_fetched_only_if_it_is_due(void **state)
+{
+        configure(TEMPLATE("id", "{{ (secret `" SECRET_ID "` ``).Data.secret_id }}", ""));
+        world_pause(600);
+        world_run_for(60);
+        assert_file("id", "s1");
+        world_pause(2400);
+        world_run_for(60);
+        assert_file("id", "s2");
+        (void)state;
+}
+
+#define named_test(text, name, setup) ((struct CMUnitTest){text, name, setup, world_teardown, NULL})
+#define world_test(name)              named_test(#name, name, world_setup)
+#define on_both(name)                 world_test(name), named_test(#name "_on_vault", name, on_vault)
+
+int main(void)
+{
+        const struct CMUnitTest tests[] = {
+                on_both(rule_7_passing_refusal_keeps_the_token_and_its_lease),
+                world_test(rule_7_missing_policy_keeps_the_lease),
+                world_test(rule_7_new_token_that_is_refused_too_is_not_adopted),
+                world_test(rule_7_refusal_that_ends_during_the_login_proves_nothing),
+                world_test(rule_7_one_refused_renewal_causes_no_login),
+                world_test(rule_7_restart_does_not_hide_a_doubt),
+                world_test(rule_7_long_refusal_sends_few_requests_and_locks_no_account),
+                world_test(rule_7_repeated_refusals_cost_one_login),
+                world_test(rule_7_token_that_expires_in_a_doubt_takes_its_lease_along),
+                world_test(rule_7_revocation_that_was_refused_in_a_doubt_is_repeated),
+                on_both(rule_7_revoked_token_is_replaced_within_seconds),
+                on_both(rule_7_only_invalid_token_withdraws_the_lease_without_a_login),
+                on_both(rule_7_early_403_does_not_hide_a_revoked_token),
+                on_both(rule_7_token_that_is_revoked_before_its_first_lookup_is_replaced),
+                on_both(rule_7_policy_without_lookups_is_no_doubt),
+                world_test(rule_7_renewal_shows_that_only_the_lookup_was_taken_away),
+                world_test(rule_7_gateway_that_refuses_the_lookup_does_not_stop_the_token),
+                world_test(rule_7_token_with_a_better_policy_replaces_the_leases),
+                world_test(rule_15_denied_lookups_resume_after_a_reload),
+                world_test(rule_15_denied_lookups_resume_by_themselves),
+                world_test(rule_13_token_is_renewed_after_a_pause),
+                world_test(rule_13_lease_is_renewed_after_a_pause),
+                world_test(rule_13_pause_needs_no_lookups),
+                world_test(rule_13_batch_token_is_replaced_in_time_after_a_pause),
+                world_test(rule_13_value_without_a_lease_is_fetched_only_if_it_is_due),
+        };
+
+        return cmocka_run_group_tests(tests, NULL, NULL);
+}
