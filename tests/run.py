@@ -129,6 +129,10 @@ THREAD_SANITIZED = ('BIN_DIR="$PWD/build/thread" '
 NEWEST = 'BIN_DIR="$PWD/build/newest/out" LIBCURL_BUNDLE="$PWD/build/newest/deps/ssl/cacert.pem"'
 LINT_FLAGS = "$(make --no-print-directory lint-flags)"
 SLOW = "--timeout=900"
+# CI runs each integration test once, unless it is slow. make test runs the quick ones, and these expressions divide the others.
+CI_SANITIZED = "not quick and not slow and (smoke or fault) and not no_sanitizer"
+CI_VAULT = f"not quick and not slow and vault and not ({CI_SANITIZED})"
+CI_OPENBAO = f"not quick and not slow and not vault and not ({CI_SANITIZED})"
 
 # The columns are the name, the time limit in minutes, the prerequisites and the commands.
 STEPS = [
@@ -152,25 +156,29 @@ TEST = [
 
 CI = [
     suite("first-tier", 25, "build deps", "UNIT_FULL=1 make --no-print-directory test"),
-    suite("test-deploy-ci", 40, "build deps", deploy("not nightly")),
-    # These are the tests that neither the first tier nor sanitize runs. make faults repeats the faults on the normal build.
-    suite("integration-ci", 25, "build deps", integration("not quick and not slow and (not fault or no_sanitizer or real_time)")),
-    suite("sanitize", 30, "sanitize-build deps", f"{SANITIZE} unit", f"{SANITIZED} {integration('smoke or (fault and not slow)')}"),
-    suite("test-vault", 20, "build deps deps-vault", f"{VAULT} {integration('vault', workers=3 * CORES)}"),
-    suite("test-java", 15, "build deps-vault", java("not slow"), uses="servers clients"),
-    suite("test-go", 20, "build deps", pytest("tests/clients/go", "--timeout=900"), uses="servers clients"),
-    suite("test-pools-ci", 30, "build deps", pools("--ci", 3 * CORES), uses="servers clients"),
-    suite("test-mysql", 20, "oracle-build deps", f"{MYSQL} {integration('mysql', workers=2 * CORES)}",
-          f"{MYSQL} BIN_DIR=\"$PWD/build/oracle\" {integration('mysql', WITHOUT_C_CLIENT, 2 * CORES)}"),
+    suite("test-deploy-ci", 30, "build deps", deploy("ci")),
+    suite("integration-ci", 25, "build deps", integration(CI_OPENBAO)),
+    suite("sanitize-ci", 25, "sanitize-build deps", f"{SANITIZE} unit", f"{SANITIZED} {integration(CI_SANITIZED)}"),
+    suite("test-vault-ci", 20, "build deps deps-vault", f"{VAULT} {integration(CI_VAULT, workers=3 * CORES)}"),
+    suite("test-pools-ci", 15, "build deps", pools("--ci", 3 * CORES), uses="servers clients"),
     suite("scenarios", 10, "build deps", compat("--quick")),
     suite("lint", 30, "deps", *(f"{LAUNCH} tests/verify/lint/{script}" for script in (
         "test_fences.py", "lint.py", "test_outside.py", f"outside.py {LINT_FLAGS}", f"linters.py {LINT_FLAGS}")), uses="background"),
-    # clang finds its warnings before it optimizes, and nothing runs these programs.
-    step("clang", "deps", f"{MAKE} CC=clang BUILD=build/clang-check OPT='-O0 -g0' FORTIFY=0 binaries"),
 ]
 
-# The suites that are most likely to fail come first.
+# Of the suites that run alone, those that are most likely to fail come first.
 NIGHTLY = [
+    # These run two at a time, like the suites of CI.
+    suite("test-java", 15, "build deps-vault", java("not slow"), uses="servers clients"),
+    # What the -ci parts and make test leave of sanitize, test-vault and integration. The suite faults covers the faults on OpenBao.
+    suite("combinations", 45, "sanitize-build deps deps-vault", f"{SANITIZED} {integration('quick and (smoke or fault)')}",
+          f"{VAULT} {integration(f'vault and not ({CI_VAULT})', workers=3 * CORES)}",
+          integration(f"not quick and not slow and not fault and not ({CI_OPENBAO})")),
+    suite("test-mysql", 20, "oracle-build deps", f"{MYSQL} {integration('mysql', workers=2 * CORES)}",
+          f"{MYSQL} BIN_DIR=\"$PWD/build/oracle\" {integration('mysql', WITHOUT_C_CLIENT, 2 * CORES)}"),
+    suite("test-go", 20, "build deps", pytest("tests/clients/go", "--timeout=900"), uses="servers clients"),
+    # clang finds its warnings before it optimizes, and nothing runs these programs.
+    step("clang", "deps", f"{MAKE} CC=clang BUILD=build/clang-check OPT='-O0 -g0' FORTIFY=0 binaries"),
     # The first two tiers run mostly on OpenBao, so this suite is also the one that runs every test on HashiCorp Vault.
     alone("sanitize-all", 60, "sanitize-build deps deps-vault", f"UNIT_FULL=1 {SANITIZE} unit",
           f"{VAULT} {SANITIZED} {integration('not slow')}", f"{VAULT} {SANITIZED} {compat('')}"),
@@ -180,7 +188,7 @@ NIGHTLY = [
           integration("alone", SLOW, workers=0)),
     alone("pools-all", 60, "build deps-test", pools("--time-limits")),
     alone("pools-mysql", 45, "build deps-vault deps-mysql", f"{VAULT} {MYSQL} {pools('--time-limits --server=mysql')}"),
-    alone("test-deploy-more", 60, "build deps deps-vault", deploy("nightly and not sid")),
+    alone("test-deploy-more", 90, "build deps deps-vault", deploy("not ci and not sid")),
     alone("test-cluster-real", 30, "build deps deps-vault deps-mysql", cluster(f"{VAULT} {MYSQL}", "vault or mysql")),
     alone("compat", 15, "build deps", compat(setting("COMPAT_ARGS"))),
     alone("previous", 30, "build deps", f"{LAUNCH} tests/integration/previous/quick.py -n {4 * CORES} {shlex.join(PYTEST_ARGS)}",
@@ -228,6 +236,8 @@ ON_DEMAND = [
 # The tiers run these in parts.
 WHOLE = [
     suite("integration", 45, "build deps", integration("" if IS_PICKED else "not slow")),
+    suite("sanitize", 30, "sanitize-build deps", f"{SANITIZE} unit", f"{SANITIZED} {integration('smoke or (fault and not slow)')}"),
+    suite("test-vault", 20, "build deps deps-vault", f"{VAULT} {integration('vault', workers=3 * CORES)}"),
     suite("test-pools", 60, "build deps-test", pools("")),
     suite("test-deploy", 90, "build deps deps-vault", deploy("")),
     suite("test-static", 60, "static-build deps", static("")),

@@ -10,6 +10,6 @@ def build() -> None:
 
 
 DRIVERS = [
-    Driver(name="go-sql", command=[str(DRIVER), "sql"], servers=("postgresql", "mysql"), ci=("mysql",), has_get=True),
-    Driver(name="go-pgxpool", command=[str(DRIVER), "pgxpool"], servers=("postgresql",), ci=("postgresql",), has_get=True),
+    Driver(name="go-sql", command=[str(DRIVER), "sql"], servers=("postgresql", "mysql"), has_get=True),
+    Driver(name="go-pgxpool", command=[str(DRIVER), "pgxpool"], servers=("postgresql",), has_get=True),
 ]

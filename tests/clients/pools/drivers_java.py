@@ -16,6 +16,6 @@ def command(mysql_scheme: str) -> list[str]:
 
 
 DRIVERS = [
-    Driver("hikari", command("mariadb"), ("postgresql", "mysql"), ci=("postgresql", "mysql"), parallel_logins=False),
+    Driver("hikari", command("mariadb"), ("postgresql", "mysql"), parallel_logins=False),
     Driver("hikari-connectorj", command("mysql"), ("mysql",), parallel_logins=False),
 ]

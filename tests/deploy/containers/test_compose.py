@@ -31,6 +31,7 @@ def settle(stack, load):
 
 # What separates the parts
 
+@pytest.mark.ci
 def test_all_parts_are_up_and_the_notes_are_served(stack):
     stack.wait_healthy(*SERVICES)
     assert stack.inspect("provisioner")["State"]["ExitCode"] == 0
@@ -180,6 +181,7 @@ def test_a_restarted_and_a_recreated_agent_adopt_too(stack):
     load.check(stack)
 
 
+@pytest.mark.ci
 def test_hup_rotates_under_load_and_a_crash_after_it_is_survived(stack):
     started = stack.inspect("agent")["State"]["StartedAt"]
     with Load(stack.app, each=1, name="hup") as load:
@@ -225,7 +227,6 @@ def test_containers_that_start_in_any_order_recover(stack):
 
 # The commands
 
-@pytest.mark.nightly
 def test_newer_images_adopt_too(stack):
     """The agent is replaced while the old app runs, then the app: a version that is valid stays the one in use."""
     versions, users, tag = stack.versions(), stack.users(), "next"
@@ -245,6 +246,7 @@ def test_newer_images_adopt_too(stack):
     assert stack.versions() == versions
 
 
+@pytest.mark.ci
 def test_up_again_changes_nothing(stack, tmp_path):
     ids = stack.ids()
     with Unchanged(stack):
@@ -256,6 +258,7 @@ def test_up_again_changes_nothing(stack, tmp_path):
     assert {s: stack.ids()[s] for s in SERVICES} == {s: ids[s] for s in SERVICES}
 
 
+@pytest.mark.ci
 def test_the_readme_adds_a_note_and_shows_and_revokes_its_user(stack, tmp_path):
     add_note = readme_command("curl .*/api/v1/notes").replace(":5000/", f":{stack.ports['NOTES_PORT']}/")
     users, notes = stack.users(), len(stack.table())
@@ -385,7 +388,6 @@ def test_no_right_to_the_engine_is_said_in_one_line(stack):
 
 # The older Compose, and what stays
 
-@pytest.mark.nightly
 def test_compose_1_29_and_the_notes_outlast_down(stack):
     """The same file with Compose 1.29: up, down, up again; the notes stay, memory does not. The test's stack runs beside it."""
     if not shutil.which("docker-compose"):
@@ -417,7 +419,6 @@ def test_compose_1_29_and_the_notes_outlast_down(stack):
     assert stack.app.is_ready()
 
 
-@pytest.mark.nightly
 def test_openbao_image_supplies_the_program(images):
     """A script stands in for the program, because OpenBao's own image needs a registry."""
     source, built = "localhost/leasekeeper-test/openbao", "localhost/leasekeeper-test/vault:1"

@@ -10,6 +10,8 @@ from box import TOP
 from release import base_image
 from servers import Failed
 
+pytestmark = pytest.mark.ci
+
 # The script's own engine responds once it has started. Before that, the forked shell still has the script's traps and would lose a
 # SIGTERM. Every other engine responds, except for one named "down".
 FAKES = {"docker": 'echo "$DOCKER_HOST$DOCKER_CONTEXT" >>contacted; '

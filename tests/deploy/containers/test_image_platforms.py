@@ -7,6 +7,8 @@ import pytest
 
 from box import TOP
 
+pytestmark = pytest.mark.ci
+
 BOTH = "linux/amd64,linux/arm64"
 EMULATING = "linux/amd64, linux/amd64/v2, linux/arm64, linux/386"
 DOCKER = r"""#!/bin/sh

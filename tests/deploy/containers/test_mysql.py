@@ -9,7 +9,7 @@ from compose_stack import SQL, Stack
 from load import Load
 from release import base_image
 
-pytestmark = [pytest.mark.nightly, pytest.mark.sid]
+pytestmark = pytest.mark.sid
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,6 @@ from backends import complaints
 from box import run, wait_until
 from compose_stack import Stack, read_page
 
-pytestmark = pytest.mark.nightly
 SECTION = read_page("docs/DEPLOYMENT.md").partition("## A sidecar for your application")[2].partition("\n## ")[0]
 COPY, SET_UP = re.findall(r"^```sh\n(.*?)^```", SECTION, re.M | re.S)
 # Like most images, it reads its files at startup and exits if one is missing.

@@ -12,7 +12,6 @@ import yaml
 from box import TOP, run, wait_until
 from compose_stack import Stack
 
-pytestmark = pytest.mark.nightly
 SECTION = re.search(r"^### Two Compose containers\n(.*?)^#{2,3} ", Path(TOP, "docs/PROXY.md").read_text(), re.M | re.S)[1]
 SHARED_SOCKET, SHARED_NETWORK = re.findall(r"^```yaml\n(.*?)^```", SECTION, re.M | re.S)
 AGENT_UID = 64013

@@ -11,7 +11,6 @@ import pytest
 from box import TOP, run, wait_until
 from compose_stack import Stack, readme_command
 
-pytestmark = pytest.mark.nightly
 SERVICES = ["agent", "app", "db", "prometheus", "vault"]
 
 

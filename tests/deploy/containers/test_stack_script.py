@@ -12,6 +12,8 @@ from box import TOP, run
 from compose_stack import one_line, read_page
 from servers import free_port
 
+pytestmark = pytest.mark.ci
+
 # It answers as an engine on which no container runs, and records each other command. Compose's `up` fails, which ends `make up`.
 DOCKER = """#!/bin/sh
 case $* in

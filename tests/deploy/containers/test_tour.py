@@ -71,7 +71,6 @@ def fresh():
         stack.remove()
 
 
-@pytest.mark.nightly
 def test_the_tour(stack, fresh, tmp_path):
     assert stack.app.is_ready()  # it stays beside the reader's
     ports = {"5000": fresh.ports["NOTES_PORT"], "5443": fresh.ports["NOTES_TLS_PORT"], "9090": fresh.ports["PROMETHEUS_PORT"]}

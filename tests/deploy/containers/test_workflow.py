@@ -9,6 +9,8 @@ import pytest
 from box import TOP, run
 from manifests import documents
 
+pytestmark = pytest.mark.ci
+
 JOBS = documents(f"{TOP}/.github/workflows/ci.yaml")[0]["jobs"]
 
 

@@ -3,8 +3,6 @@
 import os
 import re
 
-import pytest
-
 from box import run
 from compose_stack import read_page
 from programs import bao_program
@@ -13,7 +11,6 @@ SECTION = read_page("docs/SECURITY.md").partition("## After a compromise")[2].pa
 UNITS = "leasekeeperd.service notesd.service"
 
 
-@pytest.mark.nightly
 def test_the_steps_revoke_everything_and_outlast_a_reboot(own_box, debs):
     box, names = own_box.box, own_box.stand.names
     box.install(debs)

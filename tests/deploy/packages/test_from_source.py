@@ -54,7 +54,6 @@ def test_uninstall_stops_the_daemons_that_it_removes(running):
     running.app.add("installed again")
 
 
-@pytest.mark.nightly
 def test_uninstall_leaves_the_daemons_to_a_package(running, debs):
     box = running.box
     box.install(debs, "dpkg -i --force-confold")

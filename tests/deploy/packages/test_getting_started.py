@@ -46,7 +46,7 @@ def reboot(box):
     box.wait_up()
 
 
-@pytest.mark.parametrize("way", ["deb", *(pytest.param(way, marks=pytest.mark.nightly) for way in ("tarball", "rpm", "source"))])
+@pytest.mark.parametrize("way", ["deb", "tarball", "rpm", "source"])
 def test_getting_started_works_after_each_way_of_installing(own_box, debs, paste, tmp_path, way):
     box = own_box.box
     if way == "deb":
@@ -101,6 +101,7 @@ def assert_sighup_rotates_without_a_failed_request(app, paste):
     load.check_requests()
 
 
+@pytest.mark.ci
 def test_example_and_readme_work_from_the_packages(own_box, debs, scratch, paste):
     """One test covers all steps, because booting a machine and setting up Vault costs more than any of them."""
     box = own_box.box

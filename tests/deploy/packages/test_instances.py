@@ -1,6 +1,5 @@
 """leasekeeperd@.service under a real systemd: several identities on one host, beside the plain unit."""
 
-import pytest
 from box import Unchanged, earlier_version, wait_until
 from instance import Instance
 from box import exposure, listing
@@ -76,7 +75,6 @@ def test_instances_from_installation_to_purge(own_box, debs, packages):
     assert [path for path in listing(plain)[0] - files_before if "leasekeeper" in path] == []
 
 
-@pytest.mark.nightly
 def test_upgrade_does_not_hang_on_an_instance_that_never_becomes_ready(own_box, debs):
     box = own_box.box
     box.install([debs.agent])

@@ -3,7 +3,11 @@
 import os
 import re
 
+import pytest
+
 from box import TOP, run
+
+pytestmark = pytest.mark.ci
 
 # What the operator may have changed is left.
 KEPT = {"etc/default/notesd"}

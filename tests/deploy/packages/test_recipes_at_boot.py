@@ -12,8 +12,6 @@ from manual import code_of
 from recipes import block as recipe
 from servers import free_port
 
-pytestmark = pytest.mark.nightly
-
 RULES = "/usr/share/doc/leasekeeper/examples/leasekeeper-hooks.rules"
 ENABLED = "[Install]\nWantedBy=multi-user.target\n"
 # Each stand-in for an application writes what it was given to a file that the reboot deletes.

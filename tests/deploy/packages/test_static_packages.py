@@ -7,7 +7,6 @@ import pytest
 from box import INSTALL, TOP, Unchanged, run, wait_until
 from instance import Instance
 
-pytestmark = pytest.mark.nightly
 STATIC = Path(TOP, "build/static/amd64")
 # rpm cannot see that dpkg has installed systemd.
 RPM = "rpm -U --nodeps /var/tmp/agent.rpm"

@@ -9,8 +9,6 @@ import pytest
 from box import TOP, wait_until
 from stand import provision
 
-pytestmark = pytest.mark.nightly
-
 UNIT = """[Service]
 Type=notify
 ExecStart=/usr/local/bin/vault agent -config=/etc/vault-agent.hcl

@@ -3,18 +3,19 @@
 import collections
 import os
 import re
+import tempfile
 from pathlib import Path
 
 import pytest
 import releases
-from box import TOP, Unchanged, carry_load, once, run, wait_until
+from box import TOP, Unchanged, carry_load, earlier_version, once, run, wait_until
 from daemons import App
 from load import Load
 from stand import Stand
 
 VERSION = re.search(r"^VERSION := (\S+)", Path(TOP, "Makefile").read_text(encoding="utf-8"), re.M)[1]
-# CI builds one release. tests/integration/agent/test_released_state.py covers the saved state of all five.
-RELEASES = [version if version == "0.2.0" else pytest.param(version, marks=pytest.mark.nightly) for version in releases.COMMITS]
+# CI builds one release. tests/integration/agent/test_released_state.py covers the saved state of all of them.
+RELEASES = [pytest.param(version, marks=pytest.mark.ci) if version == releases.PREVIOUS else version for version in releases.COMMITS]
 # The packaged /etc/default/notesd has changed since, so dpkg would ask whether to keep the edited one.
 APT_INSTALL = "apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-confold"
 DPKG_INSTALL = "dpkg --force-confold -i"
@@ -128,6 +129,9 @@ def test_upgrade_needs_no_login_no_lease_and_repeats_no_command(stand, version, 
 def deploy_release(deployment, version):
     if version == "0.1.0":  # It needs a library that the image lacks.
         deployment.box.install(released_debs(version), f"apt-get update -qq && {APT_INSTALL}")
+    elif version == VERSION:  # The next release has no number yet, and apt may skip a package whose version is installed.
+        with tempfile.TemporaryDirectory() as directory:
+            deployment.box.install([earlier_version(deb, directory) for deb in released_debs(version)])
     else:
         deployment.box.install(released_debs(version))
     deployment.provision()
@@ -155,6 +159,9 @@ def test_package_upgrade_keeps_configuration_state_and_services(own_box, version
     assert (d.box.sh(sums), outputs.checksums()) == before
     assert d.status()["version"] == VERSION
     assert not pids & {d.box.pid(unit) for unit in units}
+    with releases.installed(debs) as directory:  # Both builds may report the same version.
+        for unit in units:
+            assert d.box.sh(f"sha256sum /proc/{d.box.pid(unit)}/exe").split()[0] == run("sha256sum", f"{directory}/{unit}").split()[0]
     assert d.box.sh("systemctl is-enabled leasekeeperd notesd").split() == ["enabled", "enabled"]
     d.box.sh("leasekeeper rotate db")
     outputs.assert_only_one_rotation_of_db_ran_actions()
@@ -197,7 +204,6 @@ def test_dpkg_refuses_an_upgrade_that_would_delete_the_agent(own_box, debs):
     assert d.status()["version"] != "0.2.0"
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("command", [
     f"{DPKG_INSTALL} --auto-deconfigure agent.deb app.deb",
     f"{APT_INSTALL} ./app.deb ./agent.deb",
