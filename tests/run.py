@@ -129,10 +129,11 @@ THREAD_SANITIZED = ('BIN_DIR="$PWD/build/thread" '
 NEWEST = 'BIN_DIR="$PWD/build/newest/out" LIBCURL_BUNDLE="$PWD/build/newest/deps/ssl/cacert.pem"'
 LINT_FLAGS = "$(make --no-print-directory lint-flags)"
 SLOW = "--timeout=900"
-# CI runs each integration test once, unless it is slow. make test runs the quick ones, and these expressions divide the others.
-CI_SANITIZED = "not quick and not slow and (smoke or fault) and not no_sanitizer"
-CI_VAULT = f"not quick and not slow and vault and not ({CI_SANITIZED})"
-CI_OPENBAO = f"not quick and not slow and not vault and not ({CI_SANITIZED})"
+# CI runs each of its integration tests once. make test runs the quick ones, and these expressions divide the others.
+CI_REST = "not quick and not slow and not nightly"
+CI_SANITIZED = f"{CI_REST} and (smoke or fault) and not no_sanitizer"
+CI_VAULT = f"{CI_REST} and vault and not ({CI_SANITIZED})"
+CI_OPENBAO = f"{CI_REST} and not vault and not ({CI_SANITIZED})"
 
 # The columns are the name, the time limit in minutes, the prerequisites and the commands.
 STEPS = [

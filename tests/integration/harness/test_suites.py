@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import dataclasses
+import itertools
 import os
 import re
 import signal
@@ -108,6 +109,22 @@ def test_nightly_simulation_prints_new_seeds_that_repeat_it(tmp_path, capfd, mon
     assert run.sim_seeds() == suite
     monkeypatch.setenv("SIM_SEEDS", str(first + 1))
     assert f"SIM_SEED={first} SIM_SEEDS={first + 1} " in run.sim_seeds().command
+
+
+def test_ci_runs_each_integration_test_once_and_vault_runs_each_marked_test_once():
+    def selections(names):
+        commands = " ".join(run.SUITES[name].command for name in names)
+        return [expression for expression, options in re.findall(r"--ignore=tests/integration/compat -m '(.+?)'(.*?)(?:&&|\|\|)", commands)
+                if "--collect-only" not in options]
+
+    ci, night = selections(["quick", *run.names_of(["ci"])]), selections(["combinations"])
+    markers = ("quick", "slow", "nightly", "smoke", "fault", "no_sanitizer", "vault")
+    for values in itertools.product((False, True), repeat=len(markers)):
+        has = dict(zip(markers, values, strict=True))
+        # Marker expressions are also Python expressions.
+        count = sum(eval(expression, {}, has) for expression in ci)
+        assert count == (has["quick"] or not (has["slow"] or has["nightly"])), has
+        assert sum(eval(expression, {}, has) for expression in (run.CI_VAULT, night[1])) == has["vault"], has
 
 
 def test_failed_prerequisite_stops_only_the_suites_that_need_it(tmp_path, capfd):
