@@ -168,20 +168,21 @@ Containers
   logs              follow the containers' logs
   OPENBAO_IMAGE=REF take OpenBao from this image instead of a third party's Python wheel
 
-Tests that .ci/run runs (PYTEST_ARGS='-k NAME' selects tests in any pytest suite)
+Tests that .ci/run runs, some only in part (PYTEST_ARGS='-k NAME' selects tests in any pytest suite)
   lint              check formatting and the project's rules; run shellcheck, clang-tidy, ruff and mypy
   unit              run the unit tests and simulations, and replay the fuzzing corpus (ONLY='unit/test_loop sim/%')
   integration       run the integration and browser tests
   sanitize          run the unit tests, a smoke set and the faults under ASan and UBSan
   test-vault        test logins, leases, templates, policy and restarts on HashiCorp Vault
-  test-mysql        test the app on MySQL, with MariaDB's and with Oracle's client library
-  test-java         test the Java library with HikariCP and Spring Boot (installs a JDK and Maven)
-  test-pools        test every pool library against the same scenarios on PostgreSQL and MariaDB (CI: PYTEST_ARGS=--ci)
-  test-go           lint and test the Go modules (needs micromamba)
+  test-pools        test every pool library against the same scenarios on PostgreSQL and MariaDB
   test-deploy       test the package under systemd, and the containers (needs root)
-  test-static       test the static build and its tarball in bare roots (needs root)
 
 Tests that .ci/nightly runs
+  test-mysql        test the app on MySQL, with MariaDB's and with Oracle's client library
+  test-java         test the Java library with HikariCP and Spring Boot (installs a JDK and Maven)
+  test-go           lint and test the Go modules (needs micromamba)
+  test-static       test the static build and its tarball in bare roots (needs root)
+  analyze           run the static analyzers
   proof             prove the lease and delivery rules free of undefined behaviour with Frama-C
   fuzz              fuzz every parser (FUZZ_SECONDS, FUZZ_TARGETS)
   compat            compare templates and configurations with bao agent, or with vault agent (VAULT=vault)
@@ -193,7 +194,6 @@ Tests that .ci/nightly runs
 
 Tests before a release (.ci/nightly release)
   mutants           check that the tests notice deliberately broken rules
-  analyze           run the static analyzers
   soak              simulate a day of leases in ten minutes and look for leaks
   test-cluster      test failover on three-node clusters
   test-oldest       build and test with the oldest supported compiler and libraries (needs micromamba)

@@ -204,12 +204,12 @@ NIGHTLY = [
     alone("terraform", 15, "build deps-vault", f"{VAULT} {pytest('tests/clients/terraform')}"),
     sim_seeds(),
     alone("fuzz", 45, "deps", "tests/verify/fuzz/run.sh"),
+    alone("analyze", 90, "deps", "tests/verify/analyze/run.sh"),
     alone("proof", 30, "deps-build", "tests/verify/proof/run.sh"),
 ]
 
 RELEASE = [
     alone("mutants", 60, "build deps", f"{LAUNCH} tests/verify/mutants/mutants.py $MUTANTS"),
-    alone("analyze", 90, "deps", "tests/verify/analyze/run.sh"),
     # With a number of requests or rotations, it runs without faults.
     alone("soak", 30, "build deps-test", history("soak.py" if setting("SOAK_REQUESTS") or setting("SOAK_ROTATIONS") else "day.py")),
     alone("test-cluster", 30, "build deps", cluster("", "")),
