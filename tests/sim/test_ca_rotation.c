@@ -476,27 +476,32 @@ static void rule_12_one_shot_run_with_a_held_file_fails(void **state)
         (void)state;
 }
 
+/* The mint budget delays the replacement of the file's second certificate by most of a minute. */
+static void replace_one_of_two_certificates(void)
+{
+        configure("secret \"b\" {\n path = \"" PKI_ISSUE "\"\n mint_burst = 2\n"
+                  "parameters {\n common_name = \"a.test\"\n ou = \"b\"\n}\n}\n" INTERVAL("5s")
+                          TEMPLATE("out", SERIAL "," OTHER_SERIAL "," CHAIN, COMMAND("a")));
+        replace_the_default_issuer();
+        world_run_for(10);
+        assert_int_equal(pki.leaves, 3);
+        assert_int_equal(chain_in_file(), 1);
+}
+
 static void rule_12_two_certificates_of_one_file_follow_the_chain_together(void **state)
 {
-        configure(TEMPLATE("out", SERIAL "," OTHER_SERIAL "," CHAIN, COMMAND("a")));
-        replace_the_default_issuer();
-        world_at(PKI_ISSUE)->back_s = 1;
-        world_run_for(REFRESH_S);
-        assert_int_equal(pki.leaves, 4);
+        replace_one_of_two_certificates();
+        world_run_for(60);
+        assert_file_has("03,04,");
         assert_int_equal(programs['a'].runs, 2);
         (void)state;
 }
 
 static void rule_12_failing_certificate_does_not_hold_back_another_one(void **state)
 {
-        configure(TEMPLATE("out", SERIAL "," OTHER_SERIAL "," CHAIN, ""));
-        replace_the_default_issuer_by_a_failing_one();
-        world_at(PKI_ISSUE)->times = 1;
-        while (pki.leaves < 3)
-                world_run_for(0.1);
+        replace_one_of_two_certificates();
         world_at(PKI_ISSUE)->status = 400;
-        world_run_for(1);
-        assert_int_equal(pki.leaves, 3);
+        world_run_for(60);
         assert_file_has("03,");
         (void)state;
 }
