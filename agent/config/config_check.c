@@ -51,42 +51,6 @@ static void check_names(struct config_reader *r)
                                 sorted[i]->name, sorted[i - 1]->where);
 }
 
-static int compare_sources(const void *a, const void *b)
-{
-        const struct config_secret *const *x = a, *const *y = b;
-        int by_path = strcmp((*x)->spec.path, (*y)->spec.path);
-
-        return by_path ? by_path : (*x > *y) - (*x < *y);
-}
-
-/* All secrets of one path draw from one budget (rule 5): more of them than it holds start a minute apart. */
-static void check_budgets(struct config_reader *r)
-{
-        const struct config *c = r->config;
-        size_t len = 0, same = 1;
-        cleanup_free const struct config_secret **sorted =
-                mem_array(c->secrets_len + 1, sizeof(const struct config_secret *));
-
-        for (size_t i = 0; i < c->secrets_len; i++)
-                if (c->secrets[i].spec.path)
-                        sorted[len++] = &c->secrets[i];
-        qsort(sorted, len, sizeof(const struct config_secret *), compare_sources);
-        for (size_t i = 0; i < len; i += same) {
-                unsigned burst = 0;
-
-                for (same = 0; i + same < len && strcmp(sorted[i]->spec.path, sorted[i + same]->spec.path) == 0; same++)
-                        if (sorted[i + same]->mint_burst > burst)
-                                burst = sorted[i + same]->mint_burst;
-                if (same > burst && burst < MINT_BURST_MAX)
-                        config_warn_at(r, sorted[i + same - 1]->where,
-                                       "%zu secrets use the path \"%.100s\" and mint_burst is %u: if they are leases "
-                                       "or certificates, the first %u are issued at once and the rest up to a minute "
-                                       "apart; raise mint_burst to %zu",
-                                       same, sorted[i]->spec.path, burst, burst,
-                                       same < MINT_BURST_MAX ? same : (size_t)MINT_BURST_MAX);
-        }
-}
-
 /* Which of them are static only Vault knows: at worst all that is read. */
 static void check_rate(struct config_reader *r)
 {
@@ -215,7 +179,6 @@ void config_check(struct config_reader *r)
         config_warn_of_overlaps(r, r->config);
         check_listener_use(r);
         check_names(r);
-        check_budgets(r);
         check_rate(r);
         claim_paths(r);
         config_check_claims(r);
