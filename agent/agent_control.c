@@ -197,6 +197,13 @@ static struct store_secret *on_resolve(const struct spec *spec, struct store_sec
         return keepers_resolve(a->keepers, spec, ret_successor);
 }
 
+static uint64_t on_last_try(const char *key, bool is_certain, void *arg)
+{
+        const struct agent *a = arg;
+
+        return keepers_last_try(a->keepers, key, is_certain);
+}
+
 static void on_refresh_implicit(uint64_t refresh_usec, void *arg)
 {
         struct agent *a = arg;
@@ -237,6 +244,7 @@ void agent_control_set(struct agent *a)
                 .refresh_implicit = on_refresh_implicit,
                 .trouble = keepers_trouble,
                 .leases = keepers_leases,
+                .last_try = on_last_try,
                 .reread = keepers_reread,
                 .await = keepers_await,
                 .await_match = keepers_await_match,
