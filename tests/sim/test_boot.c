@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "agent/config/config_flags.h"
+#include "agent/config/credential.h"
 #include "common/buf.h"
 #include "common/mem.h"
 #include "tests/sim/world.h"
@@ -210,6 +211,7 @@ static void failing_read_delays_the_boot_by_a_minute(void **state)
         assert_released_at(60);
         assert_null(world_read("secret-id"));
         world_kill();
+        credential_mark_removed(""); /* A new process would not remember the removal. */
         start();
         assert_released_at(60);
 }
@@ -345,6 +347,16 @@ static void one_shot_run_waits(void **state)
         assert_waits_for_vault();
 }
 
+/* The variable's name must not be mistaken for the file of that name in the working directory. */
+static void exec_waits(void **state)
+{
+        (void)state;
+        assert_int_equal(chdir(world.dir), 0);
+        boot("env_template \"out\" { contents = \"" USERNAME "\" }\nexec { command = [\"p\"] }\nready_after = 1");
+        assert_waits_for_vault();
+        assert_int_equal(chdir("/"), 0);
+}
+
 static void configuration_waits(void **state)
 {
         boot(*state);
@@ -426,8 +438,7 @@ int main(void)
                                        "{{ (secret \"database/creds/notes\").Data.username | writeToFile \"@/more\" "
                                        "\"\" \"\" \"0600\" }}\n"
                                        "EOT\n}"),
-                WAITS("exec", "env_template \"A\" { contents = \"" USERNAME "\" }\n"
-                              "exec { command = [\"p\"] }\nready_after = 1"),
+                TEST(exec_waits),
                 TEST(reload_does_not_restart_the_wait),
                 TEST(reload_can_end_the_wait),
                 TEST(reload_can_prolong_the_wait),
