@@ -177,6 +177,7 @@ static json_t *on_status(void *arg)
         json_object_set_new(j, "vault", vault_status(a));
         json_object_set_new(j, "token", auth_status(a->auth));
         json_object_set_new(j, "leaving", json_integer(keepers_leaving(a->keepers)));
+        json_object_set_new(j, "leaving_secrets", keepers_describe_leaving(a->keepers));
         json_object_set_new(j, "warnings", warnings);
         json_object_set_new(j, "kernel",
                             json_pack("{s:b, s:b, s:b}", "peerpidfd", unixsock_has_peerpidfd(), "swap", swap_is_on(),

@@ -173,14 +173,13 @@ static void print_waiting(const char *socket, const json_t *waiting)
         fflush(stdout);
 }
 
-static void print_revoking(const json_t *names)
+static void print_names(const json_t *names, const char *text)
 {
         json_t *name;
         size_t i;
 
         json_array_foreach (names, i, name)
-                ctl_print("%s: being revoked; the next read through the proxy gets a new lease",
-                          json_string_value(name));
+                ctl_print("%s: %s", json_string_value(name), text);
 }
 
 /**
@@ -222,7 +221,10 @@ int ctl_rotate(const char *socket, const char *name, bool wait)
         else if (r.status != 202)
                 code = ctl_refused(&r);
         ctl_reply_done(&r);
-        print_revoking(json_object_get(body, "revoking"));
+        print_names(json_object_get(body, "revoking"),
+                    "being revoked; the next read through the proxy gets a new lease");
+        print_names(json_object_get(body, "leaving"),
+                    "no longer in use; its leases will be revoked after the grace period");
         print_waiting(socket, waiting);
         rotating = json_object_get(body, "rotating");
         if (code != CTL_DONE || !wait)

@@ -248,6 +248,75 @@ static void path_that_follows_another_secret_is_no_request_of_an_operator(void *
         (void)state;
 }
 
+/* The template takes its role from KV, and the role changes. Return: new: the name of the old role's secret in the status. */
+static char *withdraw_role(void)
+{
+        cleanup_json json_t *status = NULL;
+        const json_t *leaving;
+        void *arg;
+        const struct store_control *control;
+
+        configure(TEMPLATE(
+                "out", "{{ with secret `kv/a` }}{{ (secret (print `" DB "` .Data.content)).Data.username }}{{ end }}",
+                ""));
+        world.content++;
+        run_past_lease(2);
+        control = world_control(&arg);
+        status = control->status(arg);
+        assert_int_equal(json_integer_value(json_object_get(status, "leaving")), 1);
+        assert_int_equal(json_array_size(json_object_get(status, "leaving_secrets")), 1);
+        leaving = json_array_get(json_object_get(status, "leaving_secrets"), 0);
+        assert_string_equal(json_str(leaving, "name"), world.lease[0].path);
+        assert_string_equal(json_str(json_array_get(json_object_get(leaving, "expiring"), 0), "reason"), "no_action");
+        return mem_strdup(json_str(leaving, "name"));
+}
+
+static void withdrawn_role_is_revoked_by_its_name_even_after_a_crash(void **state)
+{
+        cleanup_free char *name = withdraw_role();
+
+        assert_int_equal(world_rotate(name), 202);
+        restart();
+        world_run_for(20);
+        assert_true(first_lease_lives());
+        assert_only_the_last_lease_remains();
+        assert_int_equal(world.leases, 2);
+        assert_int_equal(world_rotate(name), 404);
+        (void)state;
+}
+
+static void withdrawn_role_is_revoked_by_rotating_everything(void **state)
+{
+        mem_free(withdraw_role());
+        assert_int_equal(world_rotate(NULL), 202);
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
+static void withdrawn_role_is_revoked_by_relogin(void **state)
+{
+        struct store_relogin request = {on_relogin};
+        const struct store_control *control;
+        void *arg;
+
+        mem_free(withdraw_role());
+        control = world_control(&arg);
+        control->relogin(&request, arg);
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
+static void withdrawn_role_outlives_a_signal_and_the_rotation_of_another_secret(void **state)
+{
+        mem_free(withdraw_role());
+        assert_int_equal(world_rotate(world.lease[1].path), 202);
+        world_signal(SIGUSR1);
+        world_run_for(100);
+        assert_false(world_lease_lives(&world.lease[1]));
+        assert_true(first_lease_lives());
+        (void)state;
+}
+
 static void template_that_fails_at_a_restart_was_not_removed(void **state)
 {
         world_file("part", "x");
@@ -412,6 +481,10 @@ int main(void)
                 world_test(many_overlapping_leases_keep_their_token),
                 world_test(removed_template_has_its_leases_revoked),
                 world_test(path_that_follows_another_secret_is_no_request_of_an_operator),
+                world_test(withdrawn_role_is_revoked_by_its_name_even_after_a_crash),
+                world_test(withdrawn_role_is_revoked_by_rotating_everything),
+                world_test(withdrawn_role_is_revoked_by_relogin),
+                world_test(withdrawn_role_outlives_a_signal_and_the_rotation_of_another_secret),
                 world_test(library_account_is_checked_in),
                 world_test(template_that_fails_at_a_restart_was_not_removed),
                 world_test(closed_rule_keeps_the_lease_of_its_consumer),
