@@ -240,34 +240,38 @@ static int run_pass(struct render *r, enum render_trial trial, struct render_pas
         return render_pass_run(ret_pass, ret_output, ret_error);
 }
 
-/* Return: the digest of the output; 0 if the pass did not complete. */
-static uint64_t run_trial(struct render *r, enum render_trial trial)
+/* Return: as render_pass_run(). *ret_digest is that of the output. */
+static int run_trial(struct render *r, enum render_trial trial, uint64_t *ret_digest)
 {
         cleanup_secret struct secret *output = NULL;
         cleanup_free char *error = NULL;
         struct render_pass p;
-        uint64_t digest = run_pass(r, trial, &p, &output, &error) == 0 ? p.digest : 0;
+        int err = run_pass(r, trial, &p, &output, &error);
 
+        *ret_digest = p.digest;
         render_pass_done(&p);
-        return digest;
+        return err;
 }
 
 /*
  * Version 2 does no harm if the output is the same as before, or the same as version 1 would give with the present values, or if
- * the template takes nothing from version 1. The trials need was_flat, which a refused template loses at a restart.
+ * the template takes nothing from version 1, or fails on it both with and without the values. The trials need was_flat, which a
+ * refused template loses at a restart.
  */
 static bool may_follow_kv_version(struct render *r, uint64_t digest)
 {
-        uint64_t on_kv1;
+        uint64_t on_kv1, on_empty;
+        int err;
 
         if (digest == r->output_digest)
                 return true;
-        if (r->kv1_text)
+        err = run_trial(r, TRIAL_KV1, &on_kv1);
+        if (err < 0)
+                return run_trial(r, TRIAL_KV1_EMPTY, &on_empty) < 0;
+        if (err != 0 || r->kv1_text)
                 return false;
-        on_kv1 = run_trial(r, TRIAL_KV1);
-        if (on_kv1 == 0)
-                return false;
-        return on_kv1 == digest || (on_kv1 == r->output_digest && on_kv1 == run_trial(r, TRIAL_KV1_EMPTY));
+        return on_kv1 == digest ||
+               (on_kv1 == r->output_digest && run_trial(r, TRIAL_KV1_EMPTY, &on_empty) == 0 && on_empty == on_kv1);
 }
 
 /*

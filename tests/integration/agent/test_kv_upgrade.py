@@ -13,8 +13,8 @@ MESSAGE = "has changed from KV version 1 to 2"
 OLD, NEW = "{{ .Data.p }}", "{{ .Data.data.p }}"
 
 
-@pytest.mark.parametrize("value_changes_too", [False, True])
-def test_templates_keep_their_files_until_they_are_corrected(scratch, pair, value_changes_too):
+def agent_on_kv1(scratch, pair):
+    """Return an administrator's client, a new KV version 1 mount with the secret `app`, and an agent that may read it."""
     root, tag = pair.bao.vault(), f"kv{uuid.uuid4().hex[:8]}"
     root.write(f"sys/mounts/{tag}", {"type": "kv"})
     root.write(f"sys/auth/{tag}", {"type": "approle"})
@@ -23,7 +23,12 @@ def test_templates_keep_their_files_until_they_are_corrected(scratch, pair, valu
     root.write(f"{tag}/app", {"p": "first"})
     login = approle(lambda: tag, lambda: root.write(f"auth/{tag}/role/r/secret-id", {})["data"]["secret_id"],
                     keys=f'mount_path = "auth/{tag}"')
-    agent = Agent(scratch, pair.bao.address, pair.bao.ca_file, login=login)
+    return root, tag, Agent(scratch, pair.bao.address, pair.bao.ca_file, login=login)
+
+
+@pytest.mark.parametrize("value_changes_too", [False, True])
+def test_templates_keep_their_files_until_they_are_corrected(scratch, pair, value_changes_too):
+    root, tag, agent = agent_on_kv1(scratch, pair)
 
     def configure(field):
         texts = {"plain": field, "writer": field.replace("}}", "| print | writeToFile `@/side` `` `` `0600` }}"),
@@ -61,5 +66,35 @@ def test_templates_keep_their_files_until_they_are_corrected(scratch, pair, valu
         configure(NEW)
         agent.process.popen.send_signal(signal.SIGHUP)
         wait_until("the corrected files", lambda: (agent.read("plain"), agent.read("side")) == ("second", "second"))
+    finally:
+        agent.stop()
+
+
+def test_template_that_is_corrected_before_the_agent_sees_version_2_is_rendered(scratch, pair):
+    root, tag, agent = agent_on_kv1(scratch, pair)
+
+    def configure(field, late_field, interval):
+        # The last template fails on version 1 only because of the new value, and version 2 would empty its file.
+        texts = {"strict": (field, "true"), "late": (late_field, "true"),
+                 "decoder": ("{{ with .Data.encoded }}{{ base64Decode . }}{{ end }}", "false")}
+        agent.configure(f'on_hup = "reload"\ntemplate_config {{ static_secret_render_interval = "{interval}" }}\n' + "".join(
+            f'template {{ destination = "@/{name}"  error_on_missing_key = {is_strict}\n'
+            f'contents = "{{{{ with secret `{tag}/app` }}}}{text}{{{{ end }}}}" }}\n' for name, (text, is_strict) in texts.items()))
+
+    root.write(f"{tag}/app", {"p": "first", "encoded": "Zmlyc3Q="})
+    configure(OLD, OLD, "1h")
+    agent.launch()
+    try:
+        agent.wait_log("ready")
+        root.write(f"sys/mounts/{tag}/tune", {"options": {"version": "2"}})
+        values = {"p": "second", "encoded": "not base64"}
+        wait_until("Vault to finish the upgrade", lambda: root.raw("POST", f"{tag}/data/app", {"data": values})[0] == 200)
+        configure(NEW, "{{ .Data.data.added }}", "1s")
+        agent.process.popen.send_signal(signal.SIGHUP)
+        wait_until("the corrected file", lambda: agent.read("strict") == "second")
+        agent.wait_log(MESSAGE)
+        root.write(f"{tag}/data/app", {"data": {**values, "added": "third"}})
+        wait_until("the file whose key was added later", lambda: agent.read("late") == "third")
+        assert agent.read("decoder") == "first"
     finally:
         agent.stop()
