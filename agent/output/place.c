@@ -85,6 +85,13 @@ static bool has_file(const struct place *p, const char *path, const struct fs_fi
         return fs_same_content(path, file->bytes, file->len, &owner, &same) == 0 && same;
 }
 
+void place_warn_not_in_place(const char *name)
+{
+        log_warn("%s was replaced instead of being written in place; it must be a regular file that the agent "
+                 "can write, owned by root, the agent or the configured user",
+                 name);
+}
+
 /* The link rule may refuse the directory and still allow the file, so a failure to open it only rules out a replacement. */
 static int write_file(const struct place *p, const struct fs_file *file, struct place_receipt *ret_receipt,
                       char **ret_error)
@@ -92,14 +99,21 @@ static int write_file(const struct place *p, const struct fs_file *file, struct 
         __attribute__((cleanup(fs_place_close))) struct fs_place at = FS_PLACE_NONE;
         int opened = fs_place_open(p->path, &at), r = check_memory(p, &at, ret_error);
         bool same = opened < 0 || fs_place_has_size(&at, file->len);
+        struct stat st;
 
         if (r < 0)
                 return r;
         if (same && has_file(p, p->path, file, 0777))
                 return PLACE_SAME;
-        r = p->in_place ? fs_overwrite(p->path, file->bytes, file->len, &p->owner) : FS_NOT_OVERWRITTEN;
-        if (r == FS_NOT_OVERWRITTEN)
+        r = p->in_place ? fs_overwrite_via(p->path, FS_TAKE_BACK, file->bytes, file->len, &p->owner)
+                        : FS_NOT_OVERWRITTEN;
+        if (r == FS_NOT_OVERWRITTEN) {
+                bool should_stay = p->in_place && fs_stat(p->path, 0, &st) == 0;
+
                 r = opened < 0 ? opened : replace_file(p, &at, file, ret_receipt);
+                if (r == 0 && should_stay)
+                        place_warn_not_in_place(p->path);
+        }
         return !p->in_place && fs_forbids_rename(r) && fs_overwrite(p->path, file->bytes, file->len, &p->owner) == 0
                        ? 0
                        : r;

@@ -137,7 +137,9 @@ static int replace_as(const char *path, unsigned how, const void *bytes, size_t 
 static int write_as(const struct render_file *f, unsigned how, const void *bytes, size_t len,
                     const struct fs_owner *owner)
 {
-        int r = f->in_place ? fs_overwrite_via(f->path, how, bytes, len, owner) : FS_NOT_OVERWRITTEN;
+        unsigned take_back =
+                f->owner.uid != (uid_t)-1 ? FS_TAKE_BACK : 0; /* Otherwise owner is only that of the old file. */
+        int r = f->in_place ? fs_overwrite_via(f->path, how | take_back, bytes, len, owner) : FS_NOT_OVERWRITTEN;
 
         if (r == FS_NOT_OVERWRITTEN)
                 r = replace_as(f->path, how, bytes, len, *owner, &f->owner);
@@ -204,9 +206,7 @@ static void warn_of_changes(const struct render_file *f, const struct old_file *
                          name, (unsigned)old->st.st_uid);
         else if (f->in_place && old->kind != OLD_NONE && old->kind != OLD_UNFOLLOWED &&
                  fs_stat(f->path, old->how, &now) == 0 && now.st_ino != old->st.st_ino)
-                log_warn("%s was replaced instead of being written in place; it must be a regular file that the agent "
-                         "can write, owned by root, the agent or the configured user",
-                         name);
+                place_warn_not_in_place(name);
 }
 
 static bool is_regular(const struct old_file *old)

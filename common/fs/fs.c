@@ -331,19 +331,53 @@ static int open_to_overwrite(const char *path, unsigned how, const struct fs_own
         return fs_open(path, O_WRONLY, how, ret_st);
 }
 
-/* Whoever owns the file can read it through an old descriptor, so a planted one is not used. Space is reserved first. */
-int fs_overwrite_via(const char *path, unsigned how, const void *bytes, size_t len, const struct fs_owner *owner)
+/* Whoever owns the file can read it through an old descriptor, so a planted one is not used. */
+static int open_and_set_owner(const char *path, unsigned how, const struct fs_owner *owner)
 {
         struct stat st;
         int r = 0, fd = open_to_overwrite(path, how, owner, &st);
 
         if (fd < 0)
+                return fd;
+        if (!fs_is_trusted(st.st_uid) && st.st_uid != owner->uid)
+                r = -EPERM;
+        else if (owner->mode != FS_MODE_LEAVE && !is_owned(&st, owner))
+                r = fs_set_owner(fd, owner);
+        if (r < 0)
+                close(fd);
+        return r < 0 ? r : fd;
+}
+
+/*
+ * The file is returned before anything is written, also if it cannot be opened or the path has meanwhile come to name another file.
+ * A crash in between leaves the old content with this user as its owner, which the next write corrects.
+ */
+static int open_given_away(const char *path, unsigned how, const struct fs_owner *owner)
+{
+        struct stat st;
+        int fd = -EPERM, taken = fs_open(path, O_PATH, how, &st);
+
+        if (taken < 0)
+                return taken;
+        if (st.st_uid == owner->uid && st.st_nlink == 1 &&
+            fchownat(taken, "", geteuid(), (gid_t)-1, AT_EMPTY_PATH) == 0) {
+                fd = open_and_set_owner(path, how, owner);
+                (void)!fchownat(taken, "", owner->uid, (gid_t)-1, AT_EMPTY_PATH);
+        }
+        close(taken);
+        return fd;
+}
+
+/* Space is reserved first. */
+int fs_overwrite_via(const char *path, unsigned how, const void *bytes, size_t len, const struct fs_owner *owner)
+{
+        int r = 0, fd = open_and_set_owner(path, how, owner);
+
+        if ((fd == -EACCES || fd == -EPERM) && (how & FS_TAKE_BACK))
+                fd = open_given_away(path, how, owner);
+        if (fd < 0)
                 return FS_NOT_OVERWRITTEN;
-        if ((!fs_is_trusted(st.st_uid) && st.st_uid != owner->uid) ||
-            (owner->mode != FS_MODE_LEAVE && !is_owned(&st, owner) && fs_set_owner(fd, owner) < 0))
-                r = FS_NOT_OVERWRITTEN;
-        else if (len > 0 && fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, (off_t)len) < 0 &&
-                 (errno == ENOSPC || errno == EDQUOT))
+        if (len > 0 && fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, (off_t)len) < 0 && (errno == ENOSPC || errno == EDQUOT))
                 r = -errno;
         if (r == 0)
                 r = write_all(fd, bytes, len);

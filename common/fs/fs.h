@@ -35,6 +35,7 @@ enum {
         FS_STREAM = 4,        /* A FIFO or character device of root or of this user is accepted. */
         FS_TRUST_OWNER = 8,   /* The caller relies on who owns the file, so even a public file must not be a planted hard link. */
         FS_FIXED_LINKS = 16,  /* The caller goes on to use the path by name, so no link that another user can replace is followed. */
+        FS_TAKE_BACK = 32,    /* For fs_overwrite_via(): a file of owner->uid with one link may be opened by way of CAP_CHOWN. */
 };
 
 void fs_reserve(const char *directory); /* the state directory, by its identity; call it again when that is re-created */

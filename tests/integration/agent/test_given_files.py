@@ -55,3 +55,45 @@ def test_error_of_a_template_names_the_missing_capability(stand):
     agent = stand.make_agent()
     agent.config.top_extra = f'template {{ destination = "{agent.out}/text"  contents = "x"  user = "{READER}" }}'
     agent.start(ready=False).wait_log("give the agent CAP_CHOWN")
+
+
+REPLACED = "was replaced instead of being written in place"
+IN_PLACE = {
+    "file block": 'file "{file}" {{ in_place = true  perms = "0400"  {user} }}',
+    "template": 'template {{ destination = "{file}"  contents = "new"  in_place = true  perms = "0400"  {user} }}',
+}
+
+
+def write_over(stand, output, owner, user=f'user = "{READER}"', links=1):
+    """Let an agent write in place over a file of `owner` (None: the agent). Return the agent, the path, and the old file, opened."""
+    agent = agent_with_cap_chown(stand)
+    file = Path(agent.out) / "file"
+    file.write_text("old")
+    file.chmod(0o400)
+    os.chown(file, file.parent.stat().st_uid if owner is None else owner, -1)
+    for n in range(1, links):
+        os.link(file, f"{file}.{n}")
+    old = file.open()
+    setattr(agent.config, "top_extra" if output == "template" else "tls_extra", IN_PLACE[output].format(file=file, user=user))
+    return agent.start(), file, old
+
+
+@pytest.mark.parametrize("output", IN_PLACE)
+@pytest.mark.parametrize("owner", [READER, None], ids=["given away", "taken back before a crash"])
+def test_file_of_the_configured_user_is_written_in_place(stand, output, owner):
+    agent, file, old = write_over(stand, output, owner)
+    with old:
+        assert old.read() == file.read_text() != "old"
+    assert (file.stat().st_uid, file.stat().st_mode & 0o777) == (READER, 0o400)
+    assert REPLACED not in agent.log()
+
+
+@pytest.mark.parametrize("output", IN_PLACE)
+@pytest.mark.parametrize("case", [{"owner": READER + 1}, {"owner": READER, "links": 2}, {"owner": READER, "user": ""}],
+                         ids=["other owner", "two links", "no configured user"])
+def test_any_other_file_is_replaced_with_a_warning(stand, output, case):
+    agent, file, old = write_over(stand, output, **case)
+    with old:
+        assert (old.read(), os.fstat(old.fileno()).st_uid) == ("old", case["owner"])
+    assert file.read_text() != "old"
+    assert REPLACED in agent.log()
