@@ -84,6 +84,8 @@ void outputs_warn(const struct outputs *o, json_t *warnings)
         for (size_t i = 0; o && i < array_len(kinds); i++)
                 if (kinds[i]->warn)
                         kinds[i]->warn(o->selves[i], warnings);
+        if (o)
+                restore_warn(o->targets, warnings);
 }
 
 void outputs_troubles(const struct outputs *o, struct health *h)

@@ -13,6 +13,15 @@
 
 #define FIGHT_USEC    (30 * USEC_PER_SEC) /* how long a restarted program usually takes to change its file */
 #define WAIT_MAX_USEC (3600 * USEC_PER_SEC)
+#define NAMED_MAX     20 /* files in the warnings of status */
+
+#define CEDED_FORMAT                                                                                                   \
+        "%s is edited after each run of its command or hooks, so it is left alone until its content is due to "        \
+        "change; "                                                                                                     \
+        "if its service does not make these edits, stop whatever does, and restart the agent"
+#define WAITING_FORMAT                                                                                                 \
+        "%s was changed or removed again, and is not restored yet; set restore = false if a program edits or "         \
+        "consumes it"
 
 /*
  * Evidence that the program edits its own file. Two edits in a row suffice if each came within FIGHT_USEC of an action. An edit
@@ -162,9 +171,7 @@ static bool on_change_after_action(struct target *t, const struct sight *s, uint
                 return false;
         }
         if (t->restore != RESTORE_CEDED)
-                log_info("%s is edited after each run of its command or hooks, so it is left alone until its content "
-                         "is due to change",
-                         target_name(t));
+                log_warn(CEDED_FORMAT, target_name(t));
         t->restore = RESTORE_CEDED;
         remember(t, s->stamp, &s->owner);
         return true;
@@ -200,6 +207,34 @@ uint64_t restore_next_check(const struct target *t, uint64_t now_usec)
         if (t->action_usec > 0 && now_usec < prompt)
                 return t->restore == RESTORE_DONE || t->evidence > 0 ? prompt : usec_min(prompt, next);
         return t->restore_usec > now_usec ? usec_min(t->restore_usec, next) : next;
+}
+
+void restore_resume(struct target *t)
+{
+        if (t->restore == RESTORE_CEDED)
+                t->restore = RESTORE_NONE;
+}
+
+/* The agent cannot tell a service's own edit from an overwrite, so these files do not affect health. */
+void restore_warn(const struct targets *all, json_t *warnings)
+{
+        size_t n = 0;
+
+        for (const struct target_group *g = all->groups; g; g = g->next) {
+                for (size_t i = 0; i < g->len; i++) {
+                        const struct target *t = g->items[i];
+
+                        if ((t->restore == RESTORE_CEDED || t->restore == RESTORE_WAITING) && ++n <= NAMED_MAX)
+                                json_array_append_new(
+                                        warnings,
+                                        json_sprintf(t->restore == RESTORE_CEDED ? CEDED_FORMAT : WAITING_FORMAT,
+                                                     target_name(t)));
+                }
+        }
+        if (n > NAMED_MAX)
+                json_array_append_new(
+                        warnings,
+                        json_sprintf("%zu more changed files are not restored; the log names them", n - NAMED_MAX));
 }
 
 /* --- actions --- */

@@ -323,8 +323,6 @@ struct target *target_claim(struct target_group *g, const char *name, json_t **r
                 t->timer = loop_timer_new(g->all->ctx.loop, on_target_timer, t);
                 *ret_record = target_restore(t);
         }
-        if (t->restore == RESTORE_CEDED) /* A reload is how an operator undoes the program's edit. */
-                t->restore = RESTORE_NONE;
         t->order = (unsigned)g->len;
         return g->items[g->len++] = t;
 }

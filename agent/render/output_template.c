@@ -67,6 +67,7 @@ static void claim(struct renders *all, const struct render_config *cfg)
         struct target *t = target_claim(all->group, cfg->destination, &record);
 
         ((struct render *)t)->cfg = cfg;
+        restore_resume(t);
         t->is_required = cfg->required && (cfg->error_is_fatal || !all->group->all->ctx.ends_once_current);
         t->is_private = cfg->is_variable;
         t->has_file = !cfg->is_variable;
