@@ -212,10 +212,12 @@ struct config {
         char *old_state_dir; /* the default before 0.3.0, if it is to be checked for this configuration's state; or NULL */
         char *closed_reason; /* The first restriction that cannot be honoured, and what it closed; or NULL. */
         bool has_closed_template;
-        bool has_misspelt_block; /* An unknown block that resembles a known one is ignored. */
+        bool has_misspelt_block; /* An unknown block that resembles one that delivers secrets is ignored. */
         bool ignores_open_proxy; /* use_auto_auth_token is set, but there is no proxy. */
         void **parts; /* what the outputs add: config_part() */
 };
+
+#define CONFIG_OPEN_PROXY "api_proxy" /* The name of the proxy block that use_auto_auth_token stands for. */
 
 enum config_depth { CONFIG_SYNTAX, CONFIG_FULL }; /* FULL also looks at users, groups, tmpfs and credential files */
 

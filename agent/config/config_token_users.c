@@ -342,7 +342,7 @@ static void check_sinks(struct config_reader *r)
 
 static void add_open_proxy(struct config_reader *r)
 {
-        struct config_proxy proxy = {.name = mem_strdup("api_proxy"),
+        struct config_proxy proxy = {.name = mem_strdup(CONFIG_OPEN_PROXY),
                                      .allows_anybody = !(r->closed_kinds & CONFIG_RESTRICTS_PROXY),
                                      .paths_len = 1,
                                      .where = config_where(r->auto_token)};

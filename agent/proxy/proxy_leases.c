@@ -367,8 +367,9 @@ static void commit_releases(const struct page *page)
 static bool is_withdrawn(const struct proxy_lease *l)
 {
         const struct config *c = l->all->ctx->config;
+        bool is_ignored = c->ignores_open_proxy && strcmp(l->block, CONFIG_OPEN_PROXY) == 0;
 
-        return config_is_whole(c) && !c->ignores_open_proxy && !(l->callers.are_unknown && c->proxies_len > 0);
+        return config_is_whole(c) && !is_ignored && !(l->callers.are_unknown && c->proxies_len > 0);
 }
 
 static void sweep(void *arg)

@@ -278,12 +278,8 @@ static void rule_that_was_removed_while_the_agent_was_stopped_ends_its_lease(voi
         (void)state;
 }
 
-static void restart_open_proxy(const char *more)
+static void restart_compat(const char *text)
 {
-        cleanup_free char *text = mem_printf("listener \"unix\" { address = \"%s/sock\" }\ncache { }\n"
-                                             "api_proxy { use_auto_auth_token = true }\n%s",
-                                             world.dir, more);
-
         if (world.running)
                 world_kill();
         world_config(text);
@@ -291,6 +287,15 @@ static void restart_open_proxy(const char *more)
         world_start();
         world_run_for(60);
         config_flags_set(&(struct config_flags){0});
+}
+
+static void restart_open_proxy(const char *more)
+{
+        cleanup_free char *text = mem_printf("listener \"unix\" { address = \"%s/sock\" }\ncache { }\n"
+                                             "api_proxy { use_auto_auth_token = true }\n%s",
+                                             world.dir, more);
+
+        restart_compat(text);
 }
 
 static const char *health(void)
@@ -328,6 +333,46 @@ static void open_proxy_that_is_ignored_revokes_nothing(void **state)
 static void open_proxy_that_is_closed_revokes_nothing(void **state)
 {
         expect_lease_to_expire_after("proxy = \"\"\n");
+        (void)state;
+}
+
+static void open_proxy_that_is_misspelt_revokes_nothing(void **state)
+{
+        cleanup_free char *text = mem_printf("listener \"unix\" { address = \"%s/sock\" }\ncache { }\n"
+                                             "api_prxy { use_auto_auth_token = true }\n"
+                                             "secret \"s\" {\n path = \"" KV "\"\n allow { user = \"1002\" }\n}\n",
+                                             world.dir);
+
+        restart_open_proxy("");
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/1");
+        restart_compat(text);
+        assert_int_equal(get(ALICE, DB).status, 403);
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+static void expect_removed_rule_to_revoke_despite(const char *mistake)
+{
+        cleanup_free char *text = mem_printf("%sproxy \"p\" {\n allow { user = \"1001\" }\n" SHARED "}\n", mistake);
+
+        restart_open_proxy(text);
+        assert_string_equal(get(ALICE, DB).lease_id, "lease/1");
+        restart_open_proxy(mistake);
+        assert_int_equal(get(ALICE, DB).status, 403);
+        assert_int_equal(world_live(), 0);
+        assert_string_equal(health(), "ok");
+}
+
+static void removed_rule_revokes_despite_a_misspelt_telemetry_block(void **state)
+{
+        expect_removed_rule_to_revoke_despite("telemetery { disable_hostname = true }\n"
+                                              "proxy \"q\" {\n allow { user = \"1002\" }\n" SHARED "}\n");
+        (void)state;
+}
+
+static void removed_rule_revokes_despite_a_leftover_open_proxy(void **state)
+{
+        expect_removed_rule_to_revoke_despite("secret \"s\" {\n path = \"" KV "\"\n allow { user = \"1002\" }\n}\n");
         (void)state;
 }
 
@@ -1383,6 +1428,9 @@ int main(void)
                 T(rule_that_was_removed_while_the_agent_was_stopped_ends_its_lease),
                 T(open_proxy_that_is_ignored_revokes_nothing),
                 T(open_proxy_that_is_closed_revokes_nothing),
+                T(open_proxy_that_is_misspelt_revokes_nothing),
+                T(removed_rule_revokes_despite_a_misspelt_telemetry_block),
+                T(removed_rule_revokes_despite_a_leftover_open_proxy),
                 T(replaced_token_lives_as_long_as_a_lease_that_was_handed_out),
                 T(lease_that_vault_has_lost_is_replaced_by_the_next_read),
                 T(rule_10_lease_whose_user_was_dropped_is_not_offered),
