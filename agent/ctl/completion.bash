@@ -41,7 +41,7 @@ _leasekeeper() {
         explain:*) words="-user -pid $(_leasekeeper_secrets "${socket[@]}")" ;;
         get:get | watch:*) words=$(_leasekeeper_secrets "${socket[@]}") ;;
         rotate:*) words="-no-wait $(_leasekeeper_secrets "${socket[@]}")" ;;
-        exec:*) words='-env -env-all -pristine -on-change -keep -kill-after --' ;;
+        exec:*) words='-env -env-all -pristine -on-change -keep -kill-after -no-kill-group --' ;;
         esac
         mapfile -t COMPREPLY < <(compgen -W "$words" -- "$cur")
 }

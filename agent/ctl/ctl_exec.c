@@ -49,7 +49,7 @@ struct exec {
         uint64_t kill_usec;   /* when a child that was told to end is killed */
         int code;             /* ours; GOES_ON until it is known */
 
-        bool has_group;     /* The child leads a process group that we created. */
+        bool stops_group;   /* The child leads a process group, which is stopped with it. */
         sigset_t forwarded; /* The signals that were passed on to this child. */
         struct leftovers leftovers;
 
@@ -63,7 +63,7 @@ struct exec {
 static void start_child(struct exec *x)
 {
         cleanup_free const char **environment = exec_env_list(x->env, x->options->is_pristine ? NULL : environ);
-        int err = exec_child_start(x->options->command, environment, &x->mask_before, &x->pid, &x->has_group);
+        int err = exec_child_start(x->options, environment, &x->mask_before, &x->pid, &x->stops_group);
         const char *name;
         uint64_t version;
 
@@ -122,7 +122,7 @@ static bool was_told_to_stop(const struct exec *x, int status)
 /* The group is signalled only now, so that a master process can drain its workers first. */
 static void on_child_exit(struct exec *x, int status)
 {
-        if (x->has_group && was_told_to_stop(x, status)) {
+        if (x->stops_group && was_told_to_stop(x, status)) {
                 kill(-x->pid, SIGTERM);
                 x->leftovers = (struct leftovers){.state = LEFTOVERS_TERMINATED,
                                                   .group = x->pid,

@@ -25,6 +25,7 @@ struct exec_options {
         uint64_t kill_after_usec;
         bool is_pristine;
         bool keeps; /* the program's versions are kept while it runs */
+        bool spares_group; /* -no-kill-group */
         struct exec_want *wants;
         size_t wants_len;
         char *const *command; /* borrowed, NULL-terminated */
@@ -59,9 +60,9 @@ const char **exec_env_list(const struct exec_env *env, char *const *inherited);
 
 /* Those that are passed on are blocked from now on, and read from *ret_fd. 0, -errno. */
 int exec_signals_open(int *ret_fd, sigset_t *ret_before);
-/* Starts it with the signal mask of before. Both lists end in NULL. 0, -errno of exec(). */
-int exec_child_start(char *const *command, const char *const *environment, const sigset_t *before, pid_t *ret_pid,
-                     bool *ret_has_group); /* true if the child leads a new process group */
+/* Starts it with the signal mask of before. The environment ends in NULL. 0, -errno of exec(). */
+int exec_child_start(const struct exec_options *o, const char *const *environment, const sigset_t *before, pid_t *ret_pid,
+                     bool *ret_stops_group); /* true if the child leads a new process group, which is stopped with it */
 int exec_child_code(int status);                   /* as a shell has it: 128 + signal */
 bool exec_signal_ends(int signo);                  /* us, while there is no child; not what our caller ignored */
 void exec_signals_exit_at_once(bool is_on);        /* for those signals, around a call that blocks */

@@ -41,8 +41,8 @@ static bool has_terminal(void)
  * in our process group, for the terminal's keys reach the group that stands in its foreground. Elsewhere it gets one of its own: who
  * signals our whole group then reaches the child once, through us.
  */
-int exec_child_start(char *const *command, const char *const *environment, const sigset_t *before, pid_t *ret_pid,
-                     bool *ret_has_group)
+int exec_child_start(const struct exec_options *o, const char *const *environment, const sigset_t *before,
+                     pid_t *ret_pid, bool *ret_stops_group)
 {
         const union { /* POSIX has no const there, and changes nothing */
                 const char *const *ours;
@@ -55,13 +55,13 @@ int exec_child_start(char *const *command, const char *const *environment, const
 
         if (err)
                 return -err;
+        *ret_stops_group = has_group && !o->spares_group;
         /* A zombie counts as a member of its group, and process 1 of a container may never reap it. */
-        if (has_group)
+        if (*ret_stops_group)
                 (void)prctl(PR_SET_CHILD_SUBREAPER, 1UL, 0UL, 0UL, 0UL);
-        *ret_has_group = has_group;
         err = posix_spawnattr_setflags(&attributes, flags);
         err = err ? err : posix_spawnattr_setsigmask(&attributes, before);
-        err = err ? err : posix_spawnp(ret_pid, command[0], NULL, &attributes, command, list.theirs);
+        err = err ? err : posix_spawnp(ret_pid, o->command[0], NULL, &attributes, o->command, list.theirs);
         posix_spawnattr_destroy(&attributes);
         return -err;
 }

@@ -13,7 +13,7 @@
 
 #define KILL_AFTER_USEC (30 * USEC_PER_SEC)
 
-enum { ON_CHANGE = 1, KILL_AFTER, ENV, ENV_ALL, PRISTINE, KEEP };
+enum { ON_CHANGE = 1, KILL_AFTER, ENV, ENV_ALL, PRISTINE, KEEP, NO_KILL_GROUP };
 
 static const struct option options[] = {
         {"on-change", required_argument, NULL, ON_CHANGE},
@@ -22,6 +22,7 @@ static const struct option options[] = {
         {"env-all", required_argument, NULL, ENV_ALL},
         {"pristine", no_argument, NULL, PRISTINE},
         {"keep", no_argument, NULL, KEEP},
+        {"no-kill-group", no_argument, NULL, NO_KILL_GROUP},
         {0},
 };
 
@@ -79,6 +80,7 @@ static int read_value(struct exec_options *o, int which, const char *value, char
                 return 0;
         case PRISTINE: o->is_pristine = true; return 0;
         case KEEP: o->keeps = true; return 0;
+        case NO_KILL_GROUP: o->spares_group = true; return 0;
         case ENV: return read_env(o, value, ret_error);
         default:
                 if (!parse_is_name(value, strlen(value)))

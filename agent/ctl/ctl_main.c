@@ -35,6 +35,7 @@ static const char usage[] =
         "    -keep                   keep the secrets valid until PROGRAM exits, within their keep_limit;\n"
         "                            -on-change then defaults to ignore\n"
         "    -kill-after DURATION    time between SIGTERM and SIGKILL (default 30s)\n"
+        "    -no-kill-group          do not stop or wait for the rest of PROGRAM's process group\n"
         "\n"
         "  -socket PATH   the agent's socket; default: LEASEKEEPER_SOCKET, or " CTL_DEFAULT_SOCKET ",\n"
         "                 or the operators' socket of the only running agent\n"

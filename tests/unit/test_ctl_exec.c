@@ -760,15 +760,20 @@ static int run_without_terminal(struct world *w, const char *arg)
 }
 
 /* Return: the worker's process ID. */
-static pid_t begin_script(struct world *w, struct run *r, const char *script)
+static pid_t begin_worker(struct world *w, struct run *r, const char *const *args)
 {
         add_db(w);
-        words = (const char *const[]){"-env", "U=db.username", "--", "sh", "-c", script, NULL};
+        words = args;
         begin(w, r, run_without_terminal, NULL);
         words = NULL;
         last_command = r->pid;
         wait_for_text(w, r, " works\n");
         return (pid_t)strtol(buf_text(&r->text[0]), NULL, 10);
+}
+
+static pid_t begin_script(struct world *w, struct run *r, const char *script)
+{
+        return begin_worker(w, r, (const char *const[]){"-env", "U=db.username", "--", "sh", "-c", script, NULL});
 }
 
 static void stop_reaches_the_group_after_the_master_has_exited(void **state)
@@ -841,6 +846,28 @@ static void program_that_exits_by_itself_keeps_its_background_processes(void **s
         finish(w, &r);
         assert_int_equal(kill(worker, SIGKILL), 0);
         assert_int_equal(r.code, 3);
+        assert_null(strstr(buf_text(&r.text[0]), "worker term"));
+        run_done(&r);
+}
+
+static void no_kill_group_lets_a_job_outlive_a_restart_and_a_stop(void **state)
+{
+        static const char script[] = "if [ $U = u2 ]; then " SERVICE "; fi; " WITH_WORKER("wait");
+        struct world *w = *state;
+        struct run r;
+        pid_t worker = begin_worker(
+                w, &r,
+                (const char *const[]){"-no-kill-group", "-env", "U=db.username", "--", "sh", "-c", script, NULL});
+
+        assert_int_not_equal(getpgid(worker), getpgid(r.pid));
+        wait_for_acks(w, 1);
+        world_publish(w, "db", "{\"username\":\"u2\"}", 60);
+        expire_timer(w);
+        wait_for_text(w, &r, "user u2\n");
+        wait_for_acks(w, 2);
+        kill(r.pid, SIGTERM);
+        finish(w, &r);
+        assert_int_equal(kill(worker, SIGKILL), 0);
         assert_null(strstr(buf_text(&r.text[0]), "worker term"));
         run_done(&r);
 }
@@ -919,6 +946,7 @@ int main(void)
                 on_a_world(stop_reaches_the_group_after_the_master_has_exited),
                 on_a_world(restart_and_acknowledgement_wait_for_an_empty_group),
                 on_a_world(signal_that_terminates_the_program_stops_its_group),
+                on_a_world(no_kill_group_lets_a_job_outlive_a_restart_and_a_stop),
                 on_a_world(program_that_exits_by_itself_keeps_its_background_processes),
                 on_a_world(ready_is_said_once_the_program_lives),
         };
