@@ -1,6 +1,7 @@
 /* agent/check/check_template.c: renders each template in memory, and compares the result with its files. */
 #include "agent/check/check_template.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "agent/check/check_host.h"
@@ -214,6 +215,31 @@ static void check_one(struct trial *t)
         json_decref(t->computed);
 }
 
+/* Would a program inherit this variable from Vault Agent? An env_template of the same name overrides it. */
+static bool has_heir(const struct renders_config *all, const char *name)
+{
+        bool is_overridden = false;
+
+        for (size_t i = 0; i < all->len; i++) {
+                if (all->items[i].command)
+                        return true;
+                is_overridden |= all->items[i].is_variable && strcmp(all->items[i].destination, name) == 0;
+        }
+        return all->child.command && !is_overridden;
+}
+
+static void check_environment(const struct renders_config *all, struct check_report *report)
+{
+        for (const char *const *name = render_withheld_credentials; *name; name++) {
+                const char *value = getenv(*name);
+
+                if (value && *value && has_heir(all, *name))
+                        check_note(check_row_new(report, "%s", *name), CHECK_DIFFERS,
+                                   "template commands and the exec program would no longer inherit this variable; if "
+                                   "none of them needs it, unset it for the check");
+        }
+}
+
 void check_templates(const struct config *config, struct check_vault *vault, struct store *store,
                      struct check_report *report)
 {
@@ -233,4 +259,6 @@ void check_templates(const struct config *config, struct check_vault *vault, str
         }
         if (all->child.command)
                 check_command(check_row_new(report, "exec"), all->child.command, NULL);
+        if (config->compat)
+                check_environment(all, report);
 }

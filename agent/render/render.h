@@ -58,6 +58,7 @@ void render_on_record(struct render *r, const json_t *record); /* The record is 
 bool render_wants_fresh(const struct render *r);               /* At the start: does a missing destination ask for new secrets? */
 
 /* --- render_command.c --- */
+extern const char *const render_withheld_credentials[]; /* The names of variables that no program inherits, and NULL. */
 const char **render_environment(void); /* new: the agent's environment, without the variables that are meant for the agent */
 struct runner_command render_program(char *const *command, const char *const *env); /* borrows both */
 struct runner_run *render_run_command(const struct target *t, runner_fn on_end, void *arg);

@@ -7,17 +7,24 @@
 #include "agent/render/render.h"
 #include "common/mem.h"
 
-/* The agent's token, and what the service manager passes to the agent alone. */
-static bool is_ours(const char *variable)
-{
-        static const char *const names[] = {"VAULT_TOKEN=",    "BAO_TOKEN=",  "NOTIFY_SOCKET=",        "WATCHDOG_USEC=",
-                                            "WATCHDOG_PID=",   "LISTEN_PID=", "LISTEN_PIDFDID=",       "LISTEN_FDS=",
-                                            "LISTEN_FDNAMES=", "MAINPID=",    "CREDENTIALS_DIRECTORY="};
+const char *const render_withheld_credentials[] = {"VAULT_TOKEN", "BAO_TOKEN", "CREDENTIALS_DIRECTORY", NULL};
 
-        for (size_t i = 0; i < array_len(names); i++)
-                if (strncmp(variable, names[i], strlen(names[i])) == 0)
+static bool is_listed(const char *variable, const char *const *names)
+{
+        for (; *names; names++)
+                if (strncmp(variable, *names, strlen(*names)) == 0 && variable[strlen(*names)] == '=')
                         return true;
         return false;
+}
+
+/* The agent's credentials, and what the service manager passes to the agent alone. */
+static bool is_ours(const char *variable)
+{
+        static const char *const protocol[] = {"NOTIFY_SOCKET",  "WATCHDOG_USEC",  "WATCHDOG_PID",
+                                               "LISTEN_PID",     "LISTEN_PIDFDID", "LISTEN_FDS",
+                                               "LISTEN_FDNAMES", "MAINPID",        NULL};
+
+        return is_listed(variable, render_withheld_credentials) || is_listed(variable, protocol);
 }
 
 /* As Vault Agent's commands have it, but for the above. */

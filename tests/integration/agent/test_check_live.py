@@ -330,6 +330,25 @@ def test_identical_row_says_nothing_about_its_command(site):
     assert check(agent, 0)["out"] == "identical"
 
 
+EXEC = 'env_template "%s" { contents = "x" }\nexec { command = ["true"] }'
+
+
+@pytest.mark.parametrize(("text", "names"), [
+    (template("out", KV, 'command = "true"'), {"VAULT_TOKEN", "CREDENTIALS_DIRECTORY"}),
+    (EXEC % "P", {"VAULT_TOKEN", "CREDENTIALS_DIRECTORY"}),
+    (EXEC % "VAULT_TOKEN", {"CREDENTIALS_DIRECTORY"}),
+    (template("out", KV), set()),
+], ids=["command", "exec", "overridden", "no-program"])
+def test_variable_that_a_program_would_lose_differs_until_it_is_unset(site, text, names):
+    agent = site.agent(text, mode="agent")
+    cases.write(agent.dir / "out", VALUE)
+    agent.env.update(VAULT_TOKEN=VALUE, CREDENTIALS_DIRECTORY=str(agent.dir), BAO_TOKEN="", VAULT_TOKEN_FILE="x",
+                     NOTIFY_SOCKET=str(agent.dir / "notify"), MAINPID="1")
+    assert set(check(agent, 3 if names else 0)) & set(agent.env) == names
+    del agent.env["VAULT_TOKEN"], agent.env["CREDENTIALS_DIRECTORY"]
+    check(agent, 0)
+
+
 def test_socket_differs_until_its_mode_stays_the_same(site):
     agent = site.agent('secret "kv" { path = "TAG/kv/app"  allow { user = "@UID" } }\nlistener "unix" { address = "@/s" }',
                        mode="agent")

@@ -46,6 +46,8 @@ class Host:
         self.ours = Agent(stand.scratch, stand.bao.address, mode="agent")
         self.ours.dir, self.ours.config_file = self.reference.dir, self.reference.config_file
         self.ours.env = {"RUNTIME_DIRECTORY": self.ours.run_dir, **setup.env}
+        if setup.unit_has_token:
+            self.reference.env["VAULT_TOKEN"] = self.ours.env["VAULT_TOKEN"] = self.own_token
         self.reference.before = self.ours.before = ["sh", "-c", 'umask 022; exec "$@"', "sh"]
         if "tls_cert_file" in setup.config:
             openssl("req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=agent", "-addext", "subjectAltName=IP:127.0.0.1",
@@ -137,6 +139,7 @@ class Setup:
     sink: str = ""
     rule: str = ""
     env: dict[str, str] = field(default_factory=dict)
+    unit_has_token: bool = False
 
 
 def template(name, text, keys=""):
@@ -165,6 +168,9 @@ SETUPS = {
     "command": Setup(is_restarted_by_command, True, 0, ("db", "its command would run"), COMMAND),
     "command-may-revoke": Setup(is_restarted_by_command, True, 0, ("leases", "renewed and revoked"), COMMAND,
                                 rule='path "sys/leases/revoke" { capabilities = ["update"] }'),
+    "command-with-token": Setup(is_restarted_by_command, False, 3, ("VAULT_TOKEN", "no longer inherit"),
+                                COMMAND.replace("cp ", "printenv VAULT_TOKEN >/dev/null && cp "), unit_has_token=True),
+    "token-without-command": Setup(reads_file, True, 0, ("out", "identical"), unit_has_token=True),
     "credentials-reread": Setup(rereads_credentials, True, 0, ("leases", "as with Vault Agent"), template("db", USER)),
     "credentials-read-once": Setup(reads_credentials_once, False, 0, ("db", RESTART), template("db", USER)),
     "sink": Setup(sends_sink_to_vault, False, 3, ("sink", "expires"), sink=sink()),
