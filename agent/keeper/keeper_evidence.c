@@ -6,6 +6,13 @@
 #include "agent/rules/snapshot.h"
 #include "agent/store/holds.h"
 #include "common/mem.h"
+#include "common/name_map.h"
+
+struct indexed_lease {
+        unsigned
+                records; /* It may be too high, because a lease that has ended counts until its keeper is indexed again. */
+        char id[];
+};
 
 /* The replaced leases come first. Return: borrowed; NULL after the last. */
 static const struct lease *lease_at(const struct keeper *k, size_t i)
@@ -80,8 +87,44 @@ static bool has_other_record(const struct keeper *k, const char *id, const struc
         return false;
 }
 
-bool keeper_shares_lease(const struct keeper *k, const struct lease *lease)
+static struct indexed_lease *count_record(struct name_map *index, const char *id)
 {
+        struct indexed_lease *entry = name_map_get(index, id);
+
+        if (!entry) {
+                entry = mem_new(sizeof(*entry) + strlen(id) + 1);
+                memcpy(entry->id, id, strlen(id) + 1);
+                name_map_put(index, entry->id, entry);
+        }
+        entry->records++;
+        return entry;
+}
+
+void keeper_index_leases(struct keeper *k)
+{
+        struct indexed_lease **old = k->indexed;
+        const struct lease *lease;
+
+        k->indexed = lease_at(k, 0) ? mem_array(k->life.replaced_len + 2, sizeof(struct indexed_lease *)) : NULL;
+        for (size_t i = 0; k->indexed && (lease = lease_at(k, i)); i++)
+                k->indexed[i] = count_record(k->all->lease_index, lease->id);
+        for (size_t i = 0; old && old[i]; i++) {
+                if (--old[i]->records > 0)
+                        continue;
+                name_map_remove(k->all->lease_index, old[i]->id);
+                mem_free(old[i]);
+        }
+        mem_free(old);
+}
+
+bool keeper_shares_lease(struct keeper *k, const struct lease *lease)
+{
+        const struct indexed_lease *entry;
+
+        keeper_index_leases(k);
+        entry = name_map_get(k->all->lease_index, lease->id);
+        if (entry->records == 1)
+                return false;
         for (const struct keeper *other = k->all->first; other; other = other->next)
                 if (has_other_record(other, lease->id, lease))
                         return true;
