@@ -50,9 +50,12 @@ static void take_back_queued(struct keepers *all)
 void keepers_drain(struct keepers *all, void (*wake)(void *arg), void *arg)
 {
         take_back_queued(all);
-        for (struct keeper *k = all->first; k; k = k->next)
-                if (k->acks_timer)
+        for (struct keeper *k = all->first; k; k = k->next) {
+                if (k->acks_timer && k->secret) {
+                        store_close_reader_list(k->secret);
                         keeper_save(k);
+                }
+        }
         vault_link_recheck(all->ctx.link); /* The last revocations must not fail because the probe had slowed down. */
         all->phase = KEEPERS_FINISHING;
         all->wake = wake;

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "common/clock.h"
@@ -18,7 +19,8 @@ struct consumer {
         uint64_t heard; /* in which turn of the registry it was last there */
         /* Without an open stream, the consumer counts as running until this time. */
         uint64_t present_usec;
-        char id[];
+        const char *id; /* the end of name */
+        char name[];    /* "UID/ID" */
 };
 
 struct consumers_of_uid {
@@ -105,6 +107,7 @@ void consumers_hear(struct consumers *c, struct consumer *who)
 int consumers_hold(struct consumers *c, uid_t uid, const char *id, struct consumer **ret_consumer)
 {
         struct consumer *who = consumers_find(c, uid, id);
+        size_t name_size = sizeof("4294967295/") + strlen(id);
         struct consumers_of_uid *u;
         unsigned at;
 
@@ -123,11 +126,12 @@ int consumers_hold(struct consumers *c, uid_t uid, const char *id, struct consum
         }
         if (c->per_user > 0 && u->len >= c->per_user)
                 return -ENOSPC;
-        who = mem_new(sizeof(*who) + strlen(id) + 1);
+        who = mem_new(sizeof(*who) + name_size);
         who->uid = uid;
         who->holds = 1;
         consumers_hear(c, who);
-        memcpy(who->id, id, strlen(id) + 1);
+        snprintf(who->name, name_size, "%u/%s", (unsigned)uid, id);
+        who->id = strchr(who->name, '/') + 1;
         u->items = mem_resize(u->items, u->len + 1, sizeof(struct consumer *));
         at = index_of(u, id);
         memmove(&u->items[at + 1], &u->items[at], (u->len - at) * sizeof(struct consumer *));
@@ -215,4 +219,9 @@ uid_t consumer_uid(const struct consumer *who)
 const char *consumer_id(const struct consumer *who)
 {
         return who->id;
+}
+
+const char *consumer_name(const struct consumer *who)
+{
+        return who->name;
 }

@@ -30,5 +30,6 @@ bool consumer_is_connected(const struct consumer *who); /* It has a stream or a 
 bool consumer_is_present(const struct consumer *who);   /* It is connected, may be reconnecting, or was heard recently. */
 uid_t consumer_uid(const struct consumer *who);
 const char *consumer_id(const struct consumer *who);
+const char *consumer_name(const struct consumer *who); /* "UID/ID" */
 
 #endif

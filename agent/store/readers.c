@@ -8,17 +8,23 @@
 #include "agent/store/identity.h"
 #include "common/clock.h"
 #include "common/mem.h"
+#include "common/name_map.h"
 #include "common/parse.h"
 #include "common/sys/unixsock.h"
 
 #define FEW_READERS_MAX 32
 
 /* How readers without a consumer ID got a version. The values are saved. If the way is unknown, it counts as the socket. */
-enum { BY_SOCKET = 1, BY_OUTPUT = 2 };
+enum {
+        BY_SOCKET = 1,
+        BY_OUTPUT = 2,
+        BY_UNLISTED =
+                4, /* A crash may have lost consumers' names. It comes with BY_SOCKET, which releases up to 0.7.0 know. */
+};
 
 struct kept {
         uint64_t version;
-        unsigned unnamed; /* BY_SOCKET and BY_OUTPUT; 0 if only consumers read it */
+        unsigned unnamed; /* BY_SOCKET and the others; 0 if only consumers read it */
         bool leased;      /* the keeper will say when it is forgotten */
 };
 
@@ -66,6 +72,8 @@ static struct kept *keep(struct readers *r, uint64_t version, bool leased)
 
 static struct reader *find_reader(const struct readers *r, const struct consumer *who)
 {
+        if (who && r->index)
+                return name_map_get(r->index, consumer_name(who));
         for (unsigned i = 0; who && i < r->len; i++) {
                 if (r->items[i].who == who)
                         return &r->items[i];
@@ -82,13 +90,32 @@ static struct given *find_given(const struct reader *reader, uint64_t version)
         return NULL;
 }
 
+static void index_reader(struct readers *r, unsigned at)
+{
+        if (r->index && at < r->len)
+                name_map_put(r->index, consumer_name(r->items[at].who), &r->items[at]);
+}
+
+static void grow(struct readers *r)
+{
+        r->cap = r->cap > 0 ? 2 * r->cap : 1;
+        r->items = mem_resize(r->items, r->cap, sizeof(*r->items));
+        if (!r->index && r->cap > FEW_READERS_MAX)
+                r->index = name_map_new(r->cap);
+        for (unsigned i = 0; i < r->len; i++)
+                index_reader(r, i);
+}
+
 static void remove_reader(struct readers *r, struct consumers *c, unsigned at)
 {
+        if (r->index)
+                name_map_remove(r->index, consumer_name(r->items[at].who));
         consumers_release(c, r->items[at].who);
         for (unsigned i = 0; i < r->items[at].given_len; i++)
                 identity_free(r->items[at].given[i].kept_by);
         mem_free(r->items[at].given);
         r->items[at] = r->items[--r->len];
+        index_reader(r, at);
 }
 
 /**
@@ -100,6 +127,7 @@ void readers_done(struct readers *r, struct consumers *c)
 {
         while (r->len > 0)
                 remove_reader(r, c, r->len - 1);
+        name_map_free(r->index);
         mem_free(r->items);
         mem_free(r->kept);
         *r = (struct readers){0};
@@ -210,9 +238,11 @@ static int add_reader(struct readers *r, struct consumers *c, uid_t uid, const c
                 err = consumers_hold(c, uid, id, &who);
                 if (err < 0)
                         return err;
-                r->items = mem_resize(r->items, r->len + 1, sizeof(*r->items));
+                if (r->len == r->cap)
+                        grow(r);
                 reader = &r->items[r->len++];
                 *reader = (struct reader){.who = who};
+                index_reader(r, r->len - 1);
         }
         *ret_reader = reader;
         return 0;
@@ -267,10 +297,28 @@ int readers_give(struct readers *r, struct consumers *c, uint64_t version, uid_t
         if (find_given(reader, version))
                 return 0;
         add_given(reader, version);
-        *ret_must_save = r->len > len_before || r->announced != version;
+        *ret_must_save = (r->len > len_before && r->open_list != version) || r->announced != version;
         if (readers_are_many(r))
                 r->announced = version;
+        if (readers_are_many(r) && r->len > len_before)
+                r->open_list = version;
         return 0;
+}
+
+void readers_close_list(struct readers *r)
+{
+        r->open_list = 0;
+}
+
+void readers_recall(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id)
+{
+        const struct kept *k = find_kept(r, version);
+        struct reader *reader;
+
+        if (!k || !(k->unnamed & BY_UNLISTED) || add_reader(r, c, uid, id, &reader) < 0 || find_given(reader, version))
+                return;
+        add_given(reader, version);
+        r->announced = 0; /* The saved state may lack this reader, so the next version that it gets must be saved. */
 }
 
 /**
@@ -347,6 +395,7 @@ bool readers_deny(struct readers *r, const struct consumers *c, uint64_t version
         struct reader *reader = find_reader(r, consumers_find(c, uid, id));
 
         reader->denied = version;
+        r->last_denied = version > r->last_denied ? version : r->last_denied;
         reader->denied_usec = clock_boottime_usec();
         if (reader->denied_since == 0 && version > reader->acked)
                 reader->denied_since = version;
@@ -357,7 +406,7 @@ bool readers_anyone_denies(const struct readers *r, uint64_t version)
 {
         bool is_denied = false;
 
-        for (unsigned i = 0; i < r->len; i++) {
+        for (unsigned i = 0; version <= r->last_denied && i < r->len; i++) {
                 if (asks_for_replacement(&r->items[i], version, true))
                         return true;
                 is_denied = is_denied || r->items[i].denied == version;
@@ -455,8 +504,7 @@ json_t *readers_users(const struct readers *r, uint64_t version, uint64_t now_us
 
                 if (g && (g->keep_usec > now_usec || (or_connected && consumer_is_connected(who) &&
                                                       !keeps_only_others(&r->items[i], g, now_usec))))
-                        json_array_append_new(list,
-                                              json_sprintf("%u/%s", (unsigned)consumer_uid(who), consumer_id(who)));
+                        json_array_append_new(list, json_string(consumer_name(who)));
         }
         return list;
 }
@@ -528,8 +576,7 @@ json_t *readers_holders(const struct readers *r, uint64_t version)
                 const struct reader *reader = &r->items[i];
 
                 if (find_given(reader, version) && reader->acked <= version)
-                        json_array_append_new(list, json_sprintf("%u/%s", (unsigned)consumer_uid(reader->who),
-                                                                 consumer_id(reader->who)));
+                        json_array_append_new(list, json_string(consumer_name(reader->who)));
         }
         if (k && k->unnamed & BY_SOCKET)
                 json_array_append_new(list, json_string("(unnamed)"));
@@ -549,9 +596,11 @@ json_t *readers_save(const struct readers *r)
         json_t *versions = json_array(), *consumers = json_array();
 
         for (unsigned i = 0; i < r->kept_len; i++) {
-                json_array_append_new(versions,
-                                      json_pack("[I,b,b,i]", (json_int_t)r->kept[i].version, r->kept[i].unnamed != 0,
-                                                (int)r->kept[i].leased, (int)r->kept[i].unnamed));
+                const struct kept *k = &r->kept[i];
+                unsigned ways = k->unnamed | (k->version == r->open_list ? BY_SOCKET | BY_UNLISTED : 0);
+
+                json_array_append_new(
+                        versions, json_pack("[I,b,b,i]", (json_int_t)k->version, ways != 0, (int)k->leased, (int)ways));
         }
         for (unsigned i = 0; i < r->len; i++) {
                 const struct reader *reader = &r->items[i];
@@ -622,7 +671,8 @@ static bool load_consumer(struct readers *r, struct consumers *c, const json_t *
         whole = load_given(r, reader, json_object_get(saved, "given"));
         if (json_u64(saved, "acked", &acked) && acked > reader->acked)
                 reader->acked = acked;
-        json_u64(saved, "denied", &reader->denied);
+        if (json_u64(saved, "denied", &reader->denied) && reader->denied > r->last_denied)
+                r->last_denied = reader->denied;
         if (!json_u64(saved, "denied_since", &reader->denied_since) && json_flag(saved, "got_replacement"))
                 reader->denied_since = 1; /* Releases up to 0.6.0 saved only that there was an earlier version. */
         if (reader->given_len == 0)
@@ -640,7 +690,8 @@ static bool load_versions(struct readers *r, const json_t *saved)
 
         json_array_foreach (saved, i, item) {
                 /* Releases before 0.5.0 saved no ways. */
-                unsigned ways = (unsigned)json_integer_value(json_array_get(item, 3)) & (BY_SOCKET | BY_OUTPUT);
+                unsigned ways =
+                        (unsigned)json_integer_value(json_array_get(item, 3)) & (BY_SOCKET | BY_OUTPUT | BY_UNLISTED);
                 struct kept *k;
 
                 if (!read_number(json_array_get(item, 0), &version)) {

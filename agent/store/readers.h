@@ -13,18 +13,26 @@ struct config_secret;
 struct consumer;
 struct consumers;
 struct kept;
+struct name_map;
 struct peer;
 struct reader;
 
 struct readers {           /* of one secret; all zero: none */
         struct kept *kept; /* the versions that still matter, oldest first */
         struct reader *items;
+        struct name_map *index; /* consumer_name() -> its item; NULL while there is room for only a few */
         /*
          * With many readers, the saved state says that all of them have this version as soon as the first one has it, so that it
          * need not be saved again for each. After a crash, every consumer that did get it can then keep and acknowledge it.
          */
         uint64_t announced;
-        unsigned kept_len, len;
+        /*
+         * Likewise, when a new consumer joins many, the saved state says that its list of this version's consumers is incomplete,
+         * so that it need not be saved again for the next one. This lasts until readers_close_list(). 0: the list is complete.
+         */
+        uint64_t open_list;
+        uint64_t last_denied; /* No reader has denied a later version. */
+        unsigned kept_len, len, cap;
         bool damaged; /* what was loaded hides readers of the version that is published next */
 };
 
@@ -35,6 +43,9 @@ void readers_keep(struct readers *r, struct consumers *c, const uint64_t *versio
 void readers_forget(struct readers *r, struct consumers *c, uint64_t version);
 int readers_give(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id, bool *ret_must_save);
 bool readers_are_many(const struct readers *r); /* Saving them once for each of them would block the event loop. */
+void readers_close_list(struct readers *r);
+/* If a crash lost the names of a version's consumers, this takes a consumer's word that it was given the version. */
+void readers_recall(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id);
 bool readers_give_to_output(struct readers *r, uint64_t version); /* Return: true the first time. */
 void readers_lose_name(struct readers *r, struct consumers *c, const struct consumer *who);
 int readers_ack(struct readers *r, struct consumers *c, uint64_t version, uid_t uid, const char *id, bool *ret_first);

@@ -122,6 +122,8 @@ uint64_t store_kept_until(const struct store_secret *s, uint64_t version); /* CL
 /* new: ["uid/ID", ...]: the consumers that keep a version at now_usec. or_connected adds those that watch and have not moved on. */
 json_t *store_users(const struct store_secret *s, uint64_t version, uint64_t now_usec, bool or_connected);
 bool store_has_many_readers(const struct store_secret *s); /* Work for each of them must not involve all the others. */
+/* With many readers, one call of control->given() covers all new consumers until this is called. Save the readers afterwards. */
+void store_close_reader_list(struct store_secret *s);
 bool store_read_unnamed(const struct store_secret *s, uint64_t version); /* by somebody without a name */
 bool store_read_by_output(const struct store_secret *s, uint64_t version); /* after store_give_to_output() */
 /* new: ["uid/ID", ...]: who was given it and acknowledged no later one; "(unnamed)" for socket reads without a name. */

@@ -69,6 +69,7 @@ int store_ack(struct store *st, struct store_secret *s, uid_t uid, const char *c
 {
         bool first;
 
+        readers_recall(&s->readers, st->consumers, version, uid, consumer);
         if (readers_ack(&s->readers, st->consumers, version, uid, consumer, &first) > 0)
                 return 1;
         if (first && st->control.acked)
@@ -90,6 +91,7 @@ int store_ack(struct store *st, struct store_secret *s, uid_t uid, const char *c
 int store_reject(struct store *st, struct store_secret *s, uid_t uid, const char *consumer, uint64_t version,
                  enum store_rejection how)
 {
+        readers_recall(&s->readers, st->consumers, version, uid, consumer);
         if (!s->current.data || s->current.number != version ||
             !readers_was_given(&s->readers, st->consumers, version, uid, consumer))
                 return 1;
@@ -106,6 +108,7 @@ const char *store_keep(struct store *st, struct store_secret *s, const struct pe
         uid_t uid = peer->uid;
         const char *refusal;
 
+        readers_recall(&s->readers, st->consumers, version, uid, consumer);
         if (!readers_was_given(&s->readers, st->consumers, version, uid, consumer))
                 return "it is gone, or was not given to this consumer";
         refusal = st->control.refuses_keep ? st->control.refuses_keep(s, version) : NULL;
@@ -196,6 +199,11 @@ bool store_all_moved_on(const struct store_secret *s, uint64_t replaced)
 bool store_has_many_readers(const struct store_secret *s)
 {
         return readers_are_many(&s->readers);
+}
+
+void store_close_reader_list(struct store_secret *s)
+{
+        readers_close_list(&s->readers);
 }
 
 bool store_read_unnamed(const struct store_secret *s, uint64_t version)

@@ -450,6 +450,7 @@ static void rule_3_each_of_many_consumers_can_keep_its_version_after_a_crash(voi
         for (unsigned i = 0; i < CROWD; i++)
                 receive(member(i));
         receive("newcomer");
+        world_run_for(1.1);
         crash();
         assert_null(keep("newcomer", store_current(db())->number));
         assert_non_null(keep("stranger", store_current(db())->number));
@@ -475,6 +476,105 @@ static void rule_3_last_of_many_consumers_has_its_grace_period_after_a_crash(voi
         assert_true(world_lease_lives(&world.lease[1]));
         world_run_for(10);
         assert_false(world_lease_lives(&world.lease[1]));
+}
+
+static void many_new_consumers_are_saved_together(void **state)
+{
+        cleanup_free char *saved = NULL;
+        unsigned saves = 0;
+
+        (void)state;
+        start_with_crowd();
+        for (unsigned i = CROWD; i < 2 * CROWD; i++) {
+                cleanup_free char *before = world_read("state/secret-db.json"), *after = NULL;
+
+                acknowledge(member(i));
+                world_run_for(0.001);
+                after = world_read("state/secret-db.json");
+                saves += strcmp(before, after) != 0;
+        }
+        assert_int_equal(saves, 1);
+        world_run_for(1.1);
+        saved = world_read("state/secret-db.json");
+        assert_non_null(strstr(saved, member(2 * CROWD - 1)));
+}
+
+/* Two consumers join the crowd. The state does not have the name of the second one yet. Return: the version that they get. */
+static uint64_t start_with_unsaved_consumer(void)
+{
+        uint64_t version = start_with_crowd();
+        cleanup_free char *saved = NULL;
+
+        receive(member(CROWD));
+        receive("unsaved");
+        saved = world_read("state/secret-db.json");
+        assert_null(strstr(saved, "unsaved"));
+        return version;
+}
+
+static void rotate_for_all_but_the_unsaved_consumer(void)
+{
+        rotate();
+        for (unsigned i = 0; i <= CROWD; i++)
+                acknowledge(member(i));
+}
+
+static void rule_3_unsaved_consumer_has_its_grace_period_after_two_crashes(void **state)
+{
+        (void)state;
+        start_with_unsaved_consumer();
+        crash();
+        acknowledge(member(CROWD));
+        world_run_for(2);
+        crash();
+        rotate_for_all_but_the_unsaved_consumer();
+        world_run_for(25);
+        assert_true(first_lease_lives());
+        world_run_for(10);
+        assert_false(first_lease_lives());
+        rotate_for_all_but_the_unsaved_consumer();
+        world_run_for(1.1);
+        assert_int_equal(world_live(), 1);
+}
+
+static void rule_3_unsaved_consumer_can_keep_its_version_after_a_crash(void **state)
+{
+        uint64_t old = start_with_unsaved_consumer();
+
+        (void)state;
+        crash();
+        rotate_for_all_but_the_unsaved_consumer();
+        assert_non_null(keep("unsaved", store_current(db())->number));
+        assert_null(keep_for("unsaved", old, 300));
+        assert_true(first_lease_lives());
+}
+
+/* Releases up to 0.7.0 read the flag, and the two lowest bits of the last member. */
+static void unsaved_consumer_is_an_unnamed_reader_to_older_releases(void **state)
+{
+        cleanup_free char *expected =
+                mem_printf("[%llu,true,true,5]", (unsigned long long)start_with_unsaved_consumer());
+        cleanup_free char *saved = world_read("state/secret-db.json");
+
+        (void)state;
+        assert_non_null(strstr(saved, expected));
+}
+
+static void shutdown_saves_new_consumers_by_name(void **state)
+{
+        (void)state;
+        start_with_unsaved_consumer();
+        world_signal(SIGTERM);
+        world_run_for(0.5);
+        assert_false(world.running);
+        world_start();
+        world_run_for(1);
+        rotate_for_all_but_the_unsaved_consumer();
+        world_run_for(5);
+        assert_true(first_lease_lives());
+        acknowledge("unsaved");
+        world_run_for(1.1);
+        assert_false(first_lease_lives());
 }
 
 static void shutdown_saves_the_acknowledgements_of_many_consumers(void **state)
@@ -542,6 +642,14 @@ int main(void)
                                                 world_setup, world_teardown),
                 cmocka_unit_test_setup_teardown(shutdown_saves_the_acknowledgements_of_many_consumers, world_setup,
                                                 world_teardown),
+                cmocka_unit_test_setup_teardown(many_new_consumers_are_saved_together, world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_unsaved_consumer_has_its_grace_period_after_two_crashes,
+                                                world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_unsaved_consumer_can_keep_its_version_after_a_crash, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(unsaved_consumer_is_an_unnamed_reader_to_older_releases, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(shutdown_saves_new_consumers_by_name, world_setup, world_teardown),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

@@ -662,7 +662,7 @@ void world_file(const char *name, const char *text)
 
 char *world_read(const char *name)
 {
-        char path[256], text[8192];
+        char path[256], text[65536];
         size_t len;
         FILE *f;
 
