@@ -1,6 +1,7 @@
 """make bench: notesd beside what others would write, and leasekeeperd beside the reference agent, on this machine, in one run.
 
-bench.py [app] [agent] [templates] [fetch] [delivery] [consumers] [proxy] [python] [java] [go] [image] [baseline]
+bench.py [app] [agent] [templates] [fetch] [delivery] [consumers] [newcomers] [rotation] [proxy] [python] [java] [go] [image]
+         [baseline]
                            runs these parts, or all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
 BENCH_ROUNDS=5 BENCH_SECONDS=3 BENCH_ONLY=go,axum    what they say
@@ -33,6 +34,7 @@ import consumer_bench
 import delivery_bench
 import fetch_bench
 import go_bench
+import growth_bench
 import image_bench
 import java_bench
 import measure
@@ -109,7 +111,8 @@ def measure_part(name, module, a_plan):
 
 
 MODULES = {"agent": agent_bench, "templates": template_bench, "fetch": fetch_bench, "delivery": delivery_bench,
-           "consumers": consumer_bench, "proxy": proxy_bench, "python": python_bench, "java": java_bench, "go": go_bench,
+           "consumers": consumer_bench, "newcomers": growth_bench.NEWCOMERS, "rotation": growth_bench.ROTATION,
+           "proxy": proxy_bench, "python": python_bench, "java": java_bench, "go": go_bench,
            "image": image_bench, "baseline": baseline_bench}
 PARTS = {"app": app, **{name: functools.partial(measure_part, name, module) for name, module in MODULES.items()}}
 
