@@ -202,6 +202,8 @@ struct saved_secret keeper_record_read(const json_t *top, const struct auth *aut
         s.kind = s.has_kind ? (enum secret_kind)kind : KIND_STATIC;
         for (size_t i = 0; i < json_array_size(replaced); i++)
                 s.replaced_len += read_lease(json_array_get(replaced, i), auth, &s.replaced[s.replaced_len]) == 0;
+        for (size_t i = 0; i < s.replaced_len; i++) /* If one is held, a renewal checks its saved expiry. */
+                s.replaced[i].renew_usec = s.replaced[i].movable ? 0 : s.replaced[i].renew_usec;
         s.has_current = read_lease(json_object_get(top, "current"), auth, &s.current) == 0;
         if (s.has_current && cfg)
                 s.version = read_version(top, cfg);

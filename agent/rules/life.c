@@ -96,6 +96,7 @@ bool life_holds_replaced(const struct life *l)
 enum revocation_verdict life_revocation(const struct life *l, const struct lease *lease)
 {
         return revocation_decide(lease, (struct revocation_context){.has_grace_limit = !l->config.keeps_overlap,
+                                                                    .awaits_version = !l->has_current && !l->leaving,
                                                                     .is_secret_held = lease->evidence.is_removed &&
                                                                                       life_holds_replaced(l)});
 }

@@ -11,7 +11,9 @@ static bool is_library_account(const struct lease *lease)
 
 enum revocation_verdict revocation_decide(const struct lease *lease, struct revocation_context context)
 {
-        if (lease->evidence.is_requested || (lease->rejected && !lease->acked))
+        bool must_wait = lease->evidence.has_closed_reader && context.awaits_version;
+
+        if ((lease->evidence.is_requested && !must_wait) || (lease->rejected && !lease->acked))
                 return REVOCATION_JUSTIFIED;
         if (lease->evidence.is_removed && !context.is_secret_held)
                 return REVOCATION_JUSTIFIED;

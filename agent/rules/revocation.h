@@ -17,6 +17,7 @@ enum revocation_verdict {
 struct revocation_context {
         bool has_grace_limit; /* The user has chosen the grace period as the time within which every reader must switch. */
         bool is_secret_held;  /* An output still holds one of the secret's replaced leases, so it may not have been removed. */
+        bool awaits_version;  /* The secret has no version yet to which a reader that was cut off could switch. */
 };
 
 enum revocation_verdict revocation_decide(const struct lease *lease, struct revocation_context context);
