@@ -24,7 +24,7 @@ WORLD_BIN := $(call including,tests/sim/world.h)
 $(WORLD_BIN): $(BUILD)/tests/sim/world.o $(BUILD)/tests/sim/world_vault.o
 $(WORLD_BIN): LDFLAGS += -Wl,--wrap=store_new -Wl,--wrap=keypair_csr -Wl,--wrap=backoff_random
 $(call including,tests/sim/history.h): $(BUILD)/tests/sim/history.o
-$(BUILD)/tests/sim/test_three_rules: $(BUILD)/tests/sim/history_apps.o $(BUILD)/tests/sim/history_checks.o
+$(BUILD)/tests/sim/test_three_rules: $(patsubst %,$(BUILD)/tests/sim/history_%.o,apps checks excuses)
 $(call including,tests/sim/world_pki.h): $(BUILD)/tests/sim/world_pki.o
 $(BUILD)/tests/sim/test_proxy $(BUILD)/tests/sim/test_restart_matrix $(BUILD)/tests/sim/test_three_rules: LDFLAGS += -Wl,--wrap=proxy_new
 $(BUILD)/tests/sim/test_logins: LDFLAGS += -Wl,--wrap=auth_file_read

@@ -10,6 +10,11 @@
 
 #define append(buffer, ...) snprintf((buffer) + strlen(buffer), sizeof(buffer) - strlen(buffer), __VA_ARGS__)
 
+static inline double later(double a_s, double b_s)
+{
+        return a_s > b_s ? a_s : b_s;
+}
+
 /* The seeds to play: from SIM_SEED (default: 1) to SIM_SEEDS, which defaults to SIM_SEED, or else to `seeds`. */
 void history_seeds(unsigned seeds, unsigned *ret_first, unsigned *ret_last);
 /*

@@ -5,6 +5,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "agent/config/config.h"
 #include "agent/proxy/proxy.h"
 #include "agent/store/policy.h"
 #include "agent/store/store.h"
@@ -13,16 +14,46 @@
 #include "common/sys/unixsock.h"
 #include "tests/sim/history.h"
 #include "tests/sim/history_checks.h"
+#include "tests/sim/history_excuses.h"
 #include "tests/sim/world_runner.h"
 
 #define POLL_S 60
 
 struct app apps[APPS];
-const char *const role_paths[ROLES] = {"database/creds/a", "database/creds/b", "database/creds/c", "database/creds/p"};
+const char *role_paths[ROLES] = {"database/creds/a", "database/creds/b", "database/creds/c", "database/creds/p"};
+const char *role_addresses[ROLES] = {"", "", "", ""};
 const char *const block_names[ROLES] = {"a", "b", "c", "p"};
 
 static const struct peer peer = {.uid = APP_UID, .gid = APP_UID, .pidfd = -1};
 static struct proxy *proxy;
+
+unsigned role_of_request(const char *path, const char *address)
+{
+        unsigned role = 0;
+
+        while (role < ROLES && (strcmp(role_paths[role], path) != 0 || strcmp(role_addresses[role], address) != 0))
+                role++;
+        return role;
+}
+
+unsigned role_of_lease(unsigned lease)
+{
+        return role_of_request(world.lease[lease - 1].path, world.lease[lease - 1].address);
+}
+
+const struct store_secret *role_secret(unsigned role)
+{
+        const struct store_secret *s = NULL;
+
+        while ((s = store_next(world_store(), s))) {
+                const struct spec *spec = &store_config(s)->spec;
+
+                if (strcmp(spec->path, role_paths[role]) == 0 &&
+                    (!spec->parameters || strstr(secret_bytes(spec->parameters), role_addresses[role])))
+                        return s;
+        }
+        return NULL;
+}
 
 bool app_has_file(const struct app *a)
 {
@@ -103,8 +134,11 @@ bool app_lacks_file(const struct app *a)
 static void on_written(struct app *a)
 {
         bool was_closed = a->receipt[a->offered].was_closed;
+        unsigned lease = read_file(a);
 
-        receive(a, read_file(a));
+        if (lease != a->offered)
+                checks_on_new_file(a);
+        receive(a, lease);
         a->receipt[a->offered].is_in_doubt |=
                 was_closed && app_has_action(a); /* To the agent, this is the first file. */
         a->is_moved = a->will_touch_file = false;
@@ -130,18 +164,29 @@ static struct app *app_of(const struct program *p)
 
 static void *on_command_begin(const struct program *p)
 {
-        app_of(p)->starting = read_file(app_of(p));
+        struct app *a = app_of(p);
+
+        a->starting = read_file(a);
+        a->is_running = true;
+        a->run_mode = a->mode;
+        if (a->mode >= FAILS_AFTERWARDS && a->starting > 0) {
+                a->restarted = a->starting;
+                checks_on_failing_restart(a);
+        }
         return NULL;
 }
 
 static void on_command_end(const struct program *p, const void *run)
 {
         struct app *a = app_of(p);
-        bool has_same_file = a->starting == a->offered;
+        bool has_same_file = a->starting == a->offered, has_failed = p->exit_code != 0 || a->run_mode == TIMES_OUT;
 
         (void)run;
         record_holds(a);
-        if (p->exit_code == 0 && a->starting > 0) {
+        a->is_running = false;
+        checks_on_command_end(a, has_failed, a->run_mode == TIMES_OUT);
+        if (!has_failed && a->starting > 0) {
+                a->restarted = 0;
                 a->repeats = a->has_run && a->starting == a->used ? a->repeats + 1 : 0;
                 a->has_run = true;
                 a->interrupted = 0;
@@ -162,9 +207,19 @@ static void on_command_drop(const struct program *p, const void *run)
 
         (void)run;
         record_holds(a);
+        a->is_running = false;
         a->interrupted += a->starting > 0;
         a->receipt[a->starting].is_in_doubt = true;
         a->starting = 0;
+}
+
+void app_set_mode(struct app *a, enum command_mode mode)
+{
+        struct program *p = &programs[(int)app_program(a)];
+
+        a->mode = mode;
+        p->exit_code = mode == FAILS || mode == FAILS_AFTERWARDS;
+        p->times_out = mode == TIMES_OUT;
 }
 
 static void tick_file(struct app *a)
@@ -201,6 +256,7 @@ static void acknowledge(struct app *a, struct store_secret *s)
 {
         if (a->receipt[a->offered].is_acknowledged && a->is_connected)
                 return;
+        excuses_on_acknowledged(a->role);
         (void)store_ack(world_store(), s, APP_UID, a->name, a->version);
         for (unsigned lease = 1; lease <= world.leases; lease++)
                 a->receipt[lease].has_moved_on = lease != a->offered;
@@ -227,12 +283,21 @@ static void test_current_version(struct app *a, struct store_secret *s, const st
                 acknowledge(a, s);
 }
 
+static void disconnect(struct app *a)
+{
+        if (a->stream && world.running)
+                store_release_consumer(world_store(), a->stream);
+        a->stream = NULL;
+}
+
 static void tick_consumer(struct app *a)
 {
         struct store_secret *s = world.running ? store_find(world_store(), block_names[a->role]) : NULL;
 
         if (world.now_s >= a->job_end_s)
                 a->job = 0;
+        if (s && !a->stream && store_hold_consumer(world_store(), APP_UID, a->name, &a->stream) < 0)
+                abort();
         if (s && store_current(s))
                 test_current_version(a, s, store_current(s));
         if (s && a->used != 0 && a->used != a->offered)
@@ -284,8 +349,14 @@ static void tick_proxy_client(struct app *a)
 
 /* --- all applications --- */
 
-void apps_reset(void)
+void apps_reset(bool share_path)
 {
+        static const char *const addresses[] = {"192.0.2.1", "192.0.2.2", "192.0.2.3"};
+
+        for (unsigned role = 0; share_path && role < PROXY_ROLE; role++) {
+                role_paths[role] = "ssh/creds/team";
+                role_addresses[role] = addresses[role];
+        }
         memset(apps, 0, sizeof(apps));
         memset(programs, 0, sizeof(programs));
 }
@@ -318,6 +389,27 @@ void apps_tick(void)
                 else
                         tick_file(a);
         }
+}
+
+void app_remove(struct app *a)
+{
+        record_holds(a);
+        disconnect(a);
+        a->exists = false;
+}
+
+bool apps_run_command(void)
+{
+        for (const struct app *a = apps; a < apps + APPS; a++)
+                if (a->is_running)
+                        return true;
+        return false;
+}
+
+void apps_disconnect(void)
+{
+        app_foreach (a)
+                disconnect(a);
 }
 
 void apps_on_agent_exit(void)

@@ -8,12 +8,16 @@
 #include "common/mem.h"
 #include "tests/sim/world.h"
 
-#define APPS         8
+struct consumer;
+struct store_secret;
+
+#define APPS         10
 #define ROLES        4
 #define PROXY_ROLE   (ROLES - 1)
 #define APP_UID      1001
 #define TICK_S       5 /* The applications act this often. */
 #define KEEP_LIMIT_S 1200
+#define COMMAND_TIMEOUT_S 30
 #define LEASES       (array_len(world.lease) + 1) /* A lease is known by the number of its user, "u1" and so on; 0 is none. */
 
 #define app_foreach(a)                                                                                                 \
@@ -29,6 +33,14 @@ enum app_kind {
         EDITS,        /* The same, and it edits the file some seconds after its start. */
         CONSUMER,     /* It follows the rules for connection pools in docs/PROTOCOL.md. */
         PROXY_CLIENT, /* It reads a shared lease from the proxy periodically. */
+};
+
+/* How an application's command behaves. */
+enum command_mode {
+        SUCCEEDS,
+        FAILS,           /* The application keeps running. */
+        FAILS_AFTERWARDS, /* It restarts the application first. */
+        TIMES_OUT,       /* It restarts the application, and then hangs. */
 };
 
 struct receipt {
@@ -52,11 +64,13 @@ struct app {
         double lag_s;     /* The consumer's replica learns of a new user this late. */
         double job_end_s; /* Until then, the consumer runs a job on the lease `job`. */
         unsigned job;
+        enum command_mode mode;
 
         char name[8];         /* also that of its file */
         unsigned offered;     /* the lease that was last written to its file, or sent to it */
         unsigned used;        /* the lease with which it connects */
         unsigned starting;    /* the lease that the running command has read */
+        unsigned restarted;   /* the lease with which a command restarted it before it failed; 0: none */
         unsigned repeats;     /* Successful runs of the command that changed nothing. */
         unsigned interrupted; /* Runs that a stop of the agent interrupted since the last successful one. */
         bool is_moved;        /* The command has moved the last file away. */
@@ -67,17 +81,29 @@ struct app {
         double next_s;
         uint64_t version, used_version, job_version;
         bool is_connected, is_waiting;
+        enum command_mode run_mode;
+        bool is_running;
+        struct consumer *stream;
 };
 
 extern struct app apps[APPS];
-extern const char *const role_paths[ROLES];
+extern const char *role_paths[ROLES];
+extern const char *role_addresses[ROLES]; /* The parameter of a secret that shares its path with others; otherwise "". */
 extern const char *const block_names[ROLES];
 
-void apps_reset(void);
+void apps_reset(bool share_path); /* share_path: all roles but the proxy's are secrets of one role in Vault. */
 struct app *app_add(enum app_kind kind, unsigned role); /* NULL: there are too many. */
 void apps_tick(void);
+void apps_disconnect(void);
 void apps_on_agent_exit(void);
+bool apps_run_command(void);
+void app_remove(struct app *a);
+void app_set_mode(struct app *a, enum command_mode mode);
 void app_start_job(struct app *a, double seconds);
+
+unsigned role_of_request(const char *path, const char *address); /* ROLES if the request is not a mint. */
+unsigned role_of_lease(unsigned lease);
+const struct store_secret *role_secret(unsigned role); /* Borrowed from the running agent; NULL if it has none. */
 
 bool app_has_file(const struct app *a);
 bool app_has_action(const struct app *a);

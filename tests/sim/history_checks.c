@@ -8,6 +8,7 @@
 #include "agent/store/store.h"
 #include "tests/sim/history.h"
 #include "tests/sim/history_apps.h"
+#include "tests/sim/history_excuses.h"
 
 #define GRACE_S       30
 #define LATENCY_S     0.0049 /* Slightly less than a request takes to reach Vault. */
@@ -19,6 +20,9 @@
 #define TRACKED_MAX   4   /* Further replaced leases are left to expire (rule 3). */
 #define REPEATS_MAX   2   /* A reload renders an edited file again, and one restore shows that the edit recurs. */
 #define FOR_OTHER_MAX 2   /* The version that a consumer had used, and one replacement that it could not use. */
+#define EARLY_MAX     1   /* The last try before the replaced lease expires. */
+#define RECHECK_S     2   /* The old token is looked up within this time of the new one. */
+#define RECONNECT_S   15  /* So long the agent waits for a consumer that has closed its stream. */
 
 struct lease_facts {
         unsigned role;
@@ -33,23 +37,43 @@ struct lease_facts {
         bool is_abandoned;  /* Its output was closed, so it need not be renewed. */
         bool is_removed;    /* Its block was removed, so it is revoked even if it is in use. */
         bool was_near_closed; /* Some output was closed during its life. */
+        bool is_cached;       /* A cache has renewed it without the agent's knowledge. */
         bool has_ended;
 };
 
 struct token_facts {
         double end_s;
-        double needed_s;    /* when it was last the current token, or had a lease that was held */
-        double stranded_s;  /* when a login was first refused although it cannot be extended; 0: never */
-        bool is_asked_for;  /* An operator asked for its replacement. */
-        bool is_superseded; /* The identity has changed. */
-        bool is_refused;    /* Vault refused one of its renewals. */
+        double needed_s;      /* when it was last the current token, or had a lease that was held */
+        double stranded_s;    /* when a login was first refused although it cannot be extended; 0: never */
+        bool is_asked_for;    /* An operator asked for its replacement. */
+        bool is_superseded;   /* The identity has changed. */
+        bool is_refused;      /* Vault refused one of its renewals. */
+        bool may_be_replaced; /* A later login had a reason. */
+        bool is_given_up;     /* Vault refused it just before it accepted its successor. */
+        bool is_after_denial; /* It results from the one login after a saved token was denied, which counts as a relogin. */
+        bool was_looked_up, is_cached;
+        double accepted_s;       /* When its first lookup succeeded; 0: it did not. */
+        double lookup_refused_s; /* When its last lookup was refused; 0: it was not. */
 };
 
 struct role_facts {
         unsigned current;
         double asked_s, denied_s;
         double replacing_s; /* when a replaced lease was last held, or may have been in its grace period */
+        double refusable_s; /* when it was last recently denied, and acknowledged by nobody */
         double refused_s;   /* since when every user of the current version denies it; 0: they do not */
+};
+
+/* The failed runs of a slow command with one file, since the last start or reload. */
+struct restarts {
+        double first_s, last_s; /* When they ended; 0: there is none. */
+        unsigned early;
+};
+
+struct app_facts {
+        double broken_s;       /* since when the application has lacked a working user without an excuse */
+        unsigned replaced_for; /* Consecutive replacements of versions that this consumer denied and another used. */
+        struct restarts restarts;
 };
 
 static struct {
@@ -57,18 +81,16 @@ static struct {
         struct lease_facts lease[LEASES];
         struct token_facts token[array_len(world.token) + 1];
         struct role_facts role[ROLES];
-        unsigned current_token, refused_logins, ticks;
-        double may_expire_s, may_wait_s, may_degrade_s;
-        double started_s;
-        double ok_s;           /* when health was last ok, or had an excuse */
-        double broken_s[APPS]; /* since when the application has lacked a working user without an excuse */
-        unsigned replaced_for
-                [APPS]; /* Consecutive replacements of versions that this consumer denied and another used. */
+        struct app_facts app[APPS];
+        unsigned current_token, newest_token, relogin_token, ticks;
+        bool wants_relogin, has_saved_token, was_saved_token_denied;
+        double started_s, paused_s;
+        double ok_s; /* when health was last ok, or had an excuse */
         enum rule violated;
 } f;
 
 /* A history ends at its first violation. SIM_RULES=TEXT ignores those whose message, such as "truth: health is ok...", lacks TEXT. */
-__attribute__((format(printf, 2, 3))) static void violate(enum rule rule, const char *fmt, ...)
+void violate(enum rule rule, const char *fmt, ...)
 {
         static const char *const names[RULES] = {"evidence", "recovery", "truth", "cleanup"};
         const char *selected = getenv("SIM_RULES");
@@ -91,11 +113,6 @@ enum rule checks_violated_rule(void)
 }
 
 /* --- facts --- */
-
-static double later(double a_s, double b_s)
-{
-        return a_s > b_s ? a_s : b_s;
-}
 
 static const struct world_lease *at_vault(unsigned lease)
 {
@@ -155,7 +172,6 @@ static double last_held_s(unsigned lease)
 struct census {
         unsigned apps, open, in_block, consumers;
         unsigned receivers, acknowledging, denying, ever_denied, ever_acknowledged;
-        unsigned absent_acknowledging; /* The agent cannot know that a consumer has gone. */
 };
 
 static struct census census_of(unsigned role, unsigned lease)
@@ -167,7 +183,6 @@ static struct census census_of(unsigned role, unsigned lease)
 
                 c.ever_denied += r->was_denied;
                 c.ever_acknowledged += r->was_acknowledged;
-                c.absent_acknowledging += !a->exists && r->is_acknowledged;
                 if (!a->exists || a->role != role)
                         continue;
                 c.apps++;
@@ -181,12 +196,38 @@ static struct census census_of(unsigned role, unsigned lease)
         return c;
 }
 
+unsigned checks_current_token(void)
+{
+        return f.current_token;
+}
+
+bool checks_has_token(void)
+{
+        const struct world_token *t = f.current_token > 0 ? &world.token[f.current_token - 1] : NULL;
+
+        return t && !t->revoked && world.now_s < t->end_s - ROUNDING_S && !f.token[f.current_token].is_superseded;
+}
+
+bool checks_mint_is_needed(unsigned role)
+{
+        unsigned lease = f.role[role].current;
+
+        return census_of(role, lease).open > 0 && (!lives(lease) || is_asked_for(lease));
+}
+
+bool checks_renewal_is_due(unsigned lease)
+{
+        return is_current(lease) && lives(lease) && census_of(f.lease[lease].role, lease).open > 0 &&
+               !f.lease[lease].is_removed && !f.lease[lease].is_abandoned && !is_at_max_ttl(lease) &&
+               world.now_s > later(at_vault(lease)->renewed_s, f.lease[lease].served_s) + 0.7 * world.lease_s;
+}
+
 bool checks_login_is_needed(void)
 {
         const struct world_token *t = f.current_token > 0 ? &world.token[f.current_token - 1] : NULL;
         const struct token_facts *facts = &f.token[f.current_token];
 
-        return !t || t->revoked || t->end_s < world.now_s + world.token_s / 10 || token_is_at_max_ttl(t) ||
+        return !t || t->revoked || t->end_s < world.now_s + world.token_s / 10 + ROUNDING_S || token_is_at_max_ttl(t) ||
                facts->is_superseded || facts->is_refused;
 }
 
@@ -197,14 +238,17 @@ static void check_replacement(unsigned old, unsigned new)
 {
         const struct lease_facts *l = &f.lease[old];
         struct census c = census_of(l->role, old);
+        double last_part_s = world.lease_s / (l->role == PROXY_ROLE ? 3 : 10);
         bool has_other_reason = !lives(old) || is_asked_for(old) || l->is_removed || l->is_abandoned ||
                                 c.receivers == 0 || is_at_max_ttl(old) || token_is_at_max_ttl(token_of(old)) ||
-                                token_of(old) != token_of(new) || world.now_s < f.may_expire_s;
+                                (token_of(old) != token_of(new) && f.token[at_vault(old)->token].may_be_replaced) ||
+                                (expiry_s(old) < world.now_s + last_part_s + ROUNDING_S &&
+                                 is_excused(l->role == PROXY_ROLE ? MAY_DEGRADE : MAY_EXPIRE, l->role));
 
         if (!has_other_reason && c.ever_denied == 0)
                 violate(EVIDENCE, "u%u is replaced by u%u without a reason", old, new);
         app_foreach (a) {
-                unsigned *replacements = &f.replaced_for[a - apps];
+                unsigned *replacements = &f.app[a - apps].replaced_for;
 
                 if (a->role != l->role)
                         continue;
@@ -221,8 +265,7 @@ static void on_served(unsigned lease)
         struct lease_facts *l = &f.lease[lease];
         struct role_facts *role;
 
-        while (strcmp(role_paths[l->role], at_vault(lease)->path) != 0)
-                l->role++;
+        l->role = role_of_lease(lease);
         role = &f.role[l->role];
         l->served_s = at_vault(lease)->served_s;
         l->replaced_s = FOREVER_S;
@@ -238,12 +281,103 @@ static void on_served(unsigned lease)
 
 void checks_follow_vault(void)
 {
-        for (unsigned token = 1; token <= world.tokens; token++)
-                if (f.current_token == 0 || world.token[token - 1].served_s > world.token[f.current_token - 1].served_s)
-                        f.current_token = token;
         for (unsigned lease = 1; lease <= world.leases; lease++)
                 if (at_vault(lease)->served_s > f.lease[lease].served_s)
                         on_served(lease);
+}
+
+static void ask_for_tokens(unsigned except)
+{
+        for (unsigned token = 1; token <= world.tokens; token++)
+                f.token[token].is_asked_for |= token != except;
+}
+
+static void allow_replacement_by(unsigned token)
+{
+        for (unsigned other = 1; other <= world.tokens; other++)
+                f.token[other].may_be_replaced |= other != token;
+}
+
+/* A refusal is a reason to give a token up only if Vault accepts a new token at the same time (rule 7). */
+static void adopt(unsigned token)
+{
+        struct token_facts *old = &f.token[f.current_token], *new = &f.token[token];
+
+        if (token == f.current_token)
+                return;
+        if (new->accepted_s > 0 && old->lookup_refused_s > new->accepted_s - RECHECK_S) {
+                old->is_given_up = true;
+                allow_replacement_by(token);
+        }
+        if (new->is_after_denial)
+                ask_for_tokens(token);
+        f.has_saved_token = false;
+        f.current_token = token;
+}
+
+/* During a doubt, the agent may discard the new token. That becomes the current one only when it is used. */
+static void on_login(unsigned token)
+{
+        f.token[token].is_after_denial = f.was_saved_token_denied;
+        f.token[token].is_superseded = f.token[token].was_looked_up = false;
+        if (checks_login_is_needed() || f.wants_relogin || f.was_saved_token_denied)
+                allow_replacement_by(token);
+        if (f.current_token == 0 || (!world_refuses_all_tokens() && f.token[f.current_token].lookup_refused_s == 0))
+                adopt(token);
+}
+
+/* A failed relogin counts only once the token needs a login. */
+static void on_refused_login(void)
+{
+        struct token_facts *t = &f.token[f.current_token];
+
+        if (f.current_token > 0 && t->stranded_s == 0 && !f.wants_relogin && !f.was_saved_token_denied &&
+            token_is_at_max_ttl(&world.token[f.current_token - 1]))
+                t->stranded_s = world.now_s;
+}
+
+static void on_token_used(const struct world_response *r)
+{
+        struct token_facts *t = &f.token[r->token];
+        bool is_lookup = strcmp(r->path, LOOK_UP_TOKEN) == 0;
+        bool is_fetch = strncmp(r->path, "auth/", 5) != 0 && strncmp(r->path, "sys/", 4) != 0;
+        bool is_trial = strcmp(r->path, "auth/token/revoke-self") == 0 || (is_lookup && !t->was_looked_up);
+
+        if (is_fetch || (r->token == f.newest_token && !is_trial))
+                adopt(r->token);
+        if (is_lookup && !t->was_looked_up && r->status == 200)
+                t->accepted_s = world.now_s;
+        t->was_looked_up |= is_lookup;
+        if (is_lookup)
+                t->lookup_refused_s = r->status == 403 ? world.now_s : 0;
+        if (strcmp(r->path, RENEW_TOKEN) == 0 &&
+            (r->status == 400 || (r->status == 403 && !world_refuses_all_tokens())))
+                t->is_refused = true;
+        if (r->status == 403 && is_fetch)
+                f.was_saved_token_denied |= f.has_saved_token;
+        if (r->status == 403 && strcmp(r->path, REVOKE_LEASE) == 0)
+                f.lease[r->lease].may_expire = true;
+}
+
+static void on_response(const struct world_response *r)
+{
+        bool is_login = strcmp(r->path, LOG_IN) == 0;
+
+        if (is_login && r->status == 200) {
+                f.newest_token = r->token;
+                f.token[r->token].is_cached |= r->is_cached;
+                f.token[r->token].end_s = world.token[r->token - 1].end_s; /* A cache renews it too. */
+                on_login(r->token);
+                f.wants_relogin = f.was_saved_token_denied = false;
+        } else if (is_login && r->status == 400) {
+                on_refused_login();
+        } else if (r->token > 0) {
+                on_token_used(r);
+        }
+        if (r->is_cached && r->lease > 0)
+                f.lease[r->lease].is_cached = true;
+        checks_follow_vault();
+        excuses_on_response(r);
 }
 
 /* Nothing tells the agent when this receiver has stopped using the lease. */
@@ -270,6 +404,8 @@ static const char *objection_of(const struct app *a, unsigned lease)
                 return NULL;
         if (app_holds(a, lease))
                 return "holds it";
+        if (a->restarted == lease && !l->has_limit && !is_asked_for(lease))
+                return "was restarted with it by a command that then failed";
         if (a->kind == PROXY_CLIENT)
                 return is_asked_for(lease) ? NULL : "got it from the proxy";
         if (a->kind == CONSUMER && (a->receipt[lease].has_moved_on || is_rejected))
@@ -280,7 +416,8 @@ static const char *objection_of(const struct app *a, unsigned lease)
                                           : "may still use it";
         if (a->is_closed)
                 return NULL;
-        if (world.now_s < (a->kind == CONSUMER ? l->replaced_s : a->receipt[lease].held_s) + GRACE_S - 1)
+        if (world.now_s <
+            (a->kind == CONSUMER || is_forgotten ? l->replaced_s : a->receipt[lease].held_s) + GRACE_S - 1)
                 return "is within the grace period";
         return NULL;
 }
@@ -311,7 +448,7 @@ static void on_revoke(unsigned index)
 
 static void check_repeats(struct app *a)
 {
-        if (world.now_s < f.may_expire_s) /* A secret that was lost and has returned is rendered again. */
+        if (is_excused(MAY_EXPIRE, a->role)) /* A secret that was lost and has returned is rendered again. */
                 a->repeats = 0;
         if (a->kind != DELETES && a->repeats > REPEATS_MAX)
                 violate(EVIDENCE, "%s was restarted %u times with u%u", a->name, a->repeats + 1, a->used);
@@ -325,7 +462,8 @@ static bool is_renewable_for(const struct app *a, unsigned lease)
         const struct lease_facts *l = &f.lease[lease];
         unsigned token = at_vault(lease)->token;
 
-        if (l->is_abandoned || l->is_removed || f.token[token].is_superseded || expiry_s(lease) < f.may_expire_s ||
+        if (l->is_abandoned || l->is_removed || f.token[token].is_superseded ||
+            expiry_s(lease) < excused_until_s(MAY_EXPIRE, l->role) ||
             (a->kind == PROXY_CLIENT && (!is_current(lease) || l->is_rotated)))
                 return false;
         if (at_vault(lease)->end_s < token_of(lease)->end_s)
@@ -346,13 +484,13 @@ static void check_expiry(unsigned lease)
 /* A consumer must be able to use the current version, because an older one ends at keep_limit. */
 static void check_works(const struct app *a)
 {
-        unsigned lease = a->kind == CONSUMER ? a->offered : a->used;
+        unsigned lease = a->kind == CONSUMER ? a->offered : a->restarted > 0 ? a->restarted : a->used;
         bool is_unreported = lives(lease) && at_vault(lease)->is_bad_user && census_of(a->role, lease).consumers == 0;
         bool is_abandoned = a->interrupted > 1; /* The command may be what stops the agent, so it is not repeated. */
-        double *broken_s = &f.broken_s[a - apps];
+        double *broken_s = &f.app[a - apps].broken_s;
 
-        if (*broken_s == 0 || app_can_log_in(a, lease) || world.now_s < f.may_wait_s || a->is_closed || a->is_refused ||
-            is_unreported || is_abandoned)
+        if (*broken_s == 0 || app_can_log_in(a, lease) || is_excused(MAY_WAIT, a->role) || excuses_app(a) ||
+            a->is_closed || a->is_refused || is_unreported || is_abandoned)
                 *broken_s = world.now_s;
         else if (world.now_s > *broken_s + REPAIR_S + 4 * a->lag_s)
                 violate(RECOVERY, "%s has had no working user for %.0f s after the last failure; u%u %s", a->name,
@@ -371,17 +509,63 @@ static bool health_is_ok(void)
         return strcmp(status, "ok") == 0;
 }
 
-static void report_false_alarm(void)
+static bool may_be_denied(unsigned r)
+{
+        return world.now_s < f.role[r].refusable_s + TICK_S + 1;
+}
+
+static bool is_about(const char *reason, unsigned r)
+{
+        const struct store_secret *s = role_secret(r);
+        size_t len = s ? strlen(store_name(s)) : 0;
+
+        app_foreach (a)
+                if (a->role == r && strstr(reason, a->name))
+                        return true;
+        return s && strncmp(reason, store_name(s), len) == 0 && reason[len] == ':';
+}
+
+/* A failure of one role, a denied version and a missing file each justify only their own lines of the report. */
+static bool is_true_reason(const char *reason)
+{
+        for (unsigned r = 0; r < ROLES; r++)
+                if ((is_excused(MAY_DEGRADE, r) || (may_be_denied(r) && strstr(reason, "the server refuses"))) &&
+                    is_about(reason, r))
+                        return true;
+        app_foreach (a)
+                if (a->kind == DELETES && strstr(reason, a->name) && strstr(reason, "removed") && app_lacks_file(a))
+                        return true;
+        return false;
+}
+
+static bool is_all_excused(void)
+{
+        for (unsigned r = 0; r < ROLES; r++)
+                if (!is_excused(MAY_DEGRADE, r))
+                        return false;
+        return true;
+}
+
+static void check_alarm(void)
 {
         struct health h = {.tells_all = true};
-        const char *status, *reason;
+        const char *status, *reason = NULL;
         void *arg;
         const struct store_control *control = world_control(&arg);
         cleanup_json json_t *reasons = NULL;
 
         control->health(&h, &status, arg);
         reasons = health_reasons(&h);
-        reason = json_string_value(json_array_get(reasons, 0));
+        for (size_t i = 0; i < json_array_size(reasons) && !reason; i++)
+                if (!is_true_reason(json_string_value(json_array_get(reasons, i))))
+                        reason = json_string_value(json_array_get(reasons, i));
+        if (!reason && json_array_size(reasons) > 0)
+                f.ok_s = world.now_s;
+        if (world.now_s <= f.ok_s + NOTICE_S)
+                return;
+        if (excuses_overdue())
+                violate(RECOVERY, "%s has failed and is not tried again in time (%s)", excuses_overdue(),
+                        reason ? reason : "no reason");
         violate(TRUTH, "nothing is wrong, but health is %s (%s)", status, reason ? reason : "no reason");
 }
 
@@ -395,27 +579,25 @@ static void check_health_of_role(unsigned r, bool is_ok)
         if (c.denying > 0)
                 role->denied_s = world.now_s;
         if (c.acknowledging == 0 && world.now_s < role->denied_s + DENIAL_S)
-                checks_excuse(MAY_DEGRADE, NOTICE_S);
-        if (c.denying == 0 || c.denying < c.apps || c.absent_acknowledging > 0 || !is_ok)
+                role->refusable_s = world.now_s;
+        if (c.apps > 0 && !lives(lease) && !is_ok) /* check_works() limits this. */
+                excuse(MAY_DEGRADE, r, TICK_S + 1);
+        if (c.denying == 0 || c.denying < c.apps || !is_ok)
                 role->refused_s = 0;
         else if (role->refused_s == 0)
                 role->refused_s = world.now_s;
-        else if (world.now_s > role->refused_s + NOTICE_S)
+        else if (world.now_s > role->refused_s + RECONNECT_S + NOTICE_S)
                 violate(TRUTH, "health is ok, but every consumer denies u%u", lease);
         if (is_ok && lease > 0 && r != PROXY_ROLE && c.open > 0 && c.receivers > 0 && at_vault(lease)->revoked_s < 0 &&
-            !token_of(lease)->revoked && world.now_s > expiry_s(lease) + NOTICE_S)
+            !token_of(lease)->revoked && world.now_s > later(expiry_s(lease), f.paused_s) + NOTICE_S)
                 violate(TRUTH, "health is ok, but the current lease u%u has expired", lease);
 }
 
 static void check_health_of_login(bool is_ok)
 {
-        struct token_facts *t = &f.token[f.current_token];
-        bool is_refused = strcmp(world.secret_id, "right") != 0;
+        const struct token_facts *t = &f.token[f.current_token];
+        bool is_refused = strcmp(world.secret_id, "right") != 0 || world.refuses_logins;
 
-        if (world.refused_logins > f.refused_logins && f.current_token > 0 && t->stranded_s == 0 &&
-            token_is_at_max_ttl(&world.token[f.current_token - 1]))
-                t->stranded_s = world.now_s;
-        f.refused_logins = world.refused_logins;
         if (is_ok && is_refused && t->stranded_s > 0 &&
             world.now_s > t->stranded_s + 1) /* The response is on its way until then. */
                 violate(TRUTH, "health is ok, but the login was refused and token %u ends", f.current_token);
@@ -425,12 +607,13 @@ static void check_status(unsigned r)
 {
         const struct role_facts *role = &f.role[r];
         struct census c = census_of(r, role->current);
-        const struct store_secret *s = store_find(world_store(), c.in_block > 0 ? block_names[r] : role_paths[r]);
+        const struct store_secret *s = role_secret(r);
         void *arg;
         const struct store_control *control = world_control(&arg);
         cleanup_json json_t *status = s && c.open > 0 && lives(role->current) ? control->describe(s, arg) : NULL;
 
-        if (!status || world.now_s < role->denied_s + DENIAL_S + NOTICE_S || world.now_s < f.may_wait_s + RELEASE_S)
+        if (!status || world.now_s < role->denied_s + DENIAL_S + NOTICE_S ||
+            world.now_s < excused_until_s(MAY_WAIT, r) + RELEASE_S)
                 return;
         if (strcmp(json_str(status, "next_action"), "lose") == 0 && !is_at_max_ttl(role->current) &&
             at_vault(role->current)->token == f.current_token && !checks_login_is_needed())
@@ -440,22 +623,43 @@ static void check_status(unsigned r)
                         json_str(status, "state"));
 }
 
+/* A refusal is a doubt, and no evidence that a lease has ended. */
+static void check_served(unsigned r)
+{
+        unsigned lease = f.role[r].current;
+        const struct lease_facts *l = &f.lease[lease];
+        const struct store_secret *s = role_secret(r);
+        const struct token_facts *t;
+
+        if (!s || store_current(s) || !lives(lease) || l->is_removed || l->is_abandoned ||
+            census_of(r, lease).receivers == 0)
+                return;
+        t = &f.token[at_vault(lease)->token];
+        if (expiry_s(lease) > world.now_s + ROUNDING_S && !l->is_cached && !t->is_cached && !t->is_given_up)
+                violate(EVIDENCE, "u%u is valid, but is no longer served (%s)", lease, store_reason(s));
+}
+
 static void check_health(void)
 {
         bool is_ok = health_is_ok();
 
+        if (is_ok)
+                excuses_on_health_ok();
+        for (unsigned r = 0; r < PROXY_ROLE && !is_ok; r++)
+                check_served(r);
         check_health_of_login(is_ok);
         for (unsigned r = 0; r < ROLES; r++)
                 check_health_of_role(r, is_ok);
         app_foreach (a)
-                if (a->interrupted > 1 || (!is_ok && a->kind == DELETES && app_lacks_file(a)))
-                        checks_excuse(MAY_DEGRADE, NOTICE_S);
-        if (is_ok || world.now_s < f.may_degrade_s)
+                if (a->interrupted > 1)
+                        excuse(MAY_DEGRADE, a->role, TICK_S + 1);
+        if (is_ok || is_all_excused())
                 f.ok_s = world.now_s;
-        else if (world.now_s > f.ok_s + NOTICE_S)
-                report_false_alarm();
-        for (unsigned r = 0; r < PROXY_ROLE && f.ticks % 8 == 0 && world.now_s >= f.may_degrade_s; r++)
-                check_status(r);
+        else
+                check_alarm();
+        for (unsigned r = 0; r < PROXY_ROLE && f.ticks % 8 == 0; r++)
+                if (world.now_s > excused_until_s(MAY_DEGRADE, r) + NOTICE_S)
+                        check_status(r);
 }
 
 /* --- cleanup --- */
@@ -504,7 +708,7 @@ static void check_cleanup(unsigned lease)
                         at_vault(lease)->renewed_s - needed_s);
         l->may_expire |= !is_current(lease) && is_left_to_expire(lease);
         if (!f.may_revoke || l->may_expire || (l->was_near_closed && !l->must_go) || find_objector(lease) ||
-            world.now_s < f.may_wait_s || l->revocable_s == 0)
+            is_excused(MAY_WAIT, l->role) || l->revocable_s == 0)
                 l->revocable_s = world.now_s;
         else if (world.now_s > l->revocable_s + RELEASE_S + NOTICE_S)
                 violate(CLEANUP, "u%u of %s is not revoked, although there is evidence that nobody needs it", lease,
@@ -515,7 +719,7 @@ static void check_token_cleanup(unsigned token)
 {
         struct token_facts *t = &f.token[token];
 
-        if (token == f.current_token || t->end_s == 0)
+        if (token == f.current_token || t->needed_s == 0)
                 t->needed_s = world.now_s;
         app_foreach (a) /* The agent may not know yet that this lease has ended. */
                 if (a->offered > 0 && !a->is_closed && at_vault(a->offered)->token == token)
@@ -559,6 +763,8 @@ void checks_tick(void)
         for (unsigned token = 1; token <= world.tokens; token++)
                 check_token_cleanup(token);
         app_foreach (a) {
+                if (a->job != 0 && !is_current(a->job)) /* The agent may not know that this lease has ended. */
+                        f.role[a->role].replacing_s = world.now_s;
                 check_repeats(a);
                 check_works(a);
         }
@@ -572,16 +778,7 @@ void checks_reset(bool is_compat, bool may_revoke)
         f.is_compat = is_compat;
         f.may_revoke = may_revoke;
         world.on_revoke = on_revoke;
-}
-
-void checks_excuse(unsigned excuses, double seconds)
-{
-        if (excuses & MAY_EXPIRE)
-                f.may_expire_s = later(f.may_expire_s, world.now_s + seconds);
-        if (excuses & MAY_WAIT)
-                f.may_wait_s = later(f.may_wait_s, world.now_s + seconds);
-        if (excuses & MAY_DEGRADE)
-                f.may_degrade_s = later(f.may_degrade_s, world.now_s + seconds);
+        world.on_response = on_response;
 }
 
 #define lease_foreach(l, of_role)                                                                                      \
@@ -591,7 +788,22 @@ void checks_excuse(unsigned excuses, double seconds)
 void checks_on_start(void)
 {
         f.started_s = f.ok_s = world.now_s;
-        checks_excuse(MAY_EXPIRE | MAY_WAIT | MAY_DEGRADE, LATENCY_S);
+        f.has_saved_token = f.current_token > 0;
+        excuse(MAY_EXPIRE | MAY_WAIT | MAY_DEGRADE, ALL_ROLES, LATENCY_S);
+}
+
+void checks_on_config(void)
+{
+        for (unsigned i = 0; i < APPS; i++)
+                f.app[i].restarts = (struct restarts){0};
+        excuses_on_config();
+}
+
+/* The agent checks its deadlines after the step of the clock (rule 13). */
+void checks_on_pause(void)
+{
+        f.paused_s = world.now_s;
+        excuse(MAY_EXPIRE, ALL_ROLES, NOTICE_S);
 }
 
 void checks_on_deleted_destination(unsigned role)
@@ -611,29 +823,29 @@ void checks_on_rotate(unsigned role)
                 l->is_asked_for = l->is_rotated = true;
 }
 
-static void ask_for_tokens(unsigned except)
+void checks_on_relogin_request(void)
 {
-        for (unsigned token = 1; token <= world.tokens; token++)
-                f.token[token].is_asked_for |= token != except;
+        f.wants_relogin = true;
+        f.relogin_token = f.current_token;
 }
 
 void checks_on_relogin(bool has_succeeded)
 {
-        unsigned previous = f.current_token;
-
         checks_follow_vault();
-        f.refused_logins = world.refused_logins;
+        f.wants_relogin = false;
         if (!has_succeeded)
                 return;
+        adopt(f.newest_token);
         ask_for_tokens(f.current_token);
-        for (unsigned r = 0; r < PROXY_ROLE && previous != f.current_token; r++)
-                if (lives(f.role[r].current) && at_vault(f.role[r].current)->token == previous)
+        for (unsigned r = 0; r < PROXY_ROLE && f.relogin_token != f.current_token; r++)
+                if (lives(f.role[r].current) && at_vault(f.role[r].current)->token == f.relogin_token)
                         f.lease[f.role[r].current].must_go = true;
 }
 
 void checks_on_new_identity(void)
 {
         checks_follow_vault();
+        excuses_on_new_identity();
         ask_for_tokens(0);
         for (unsigned token = 1; token <= world.tokens; token++) {
                 f.token[token].is_superseded = true;
@@ -651,11 +863,42 @@ void checks_on_block_removed(unsigned role)
 void checks_on_closed(struct app *a)
 {
         checks_follow_vault();
+        a->receipt[a->offered].is_in_doubt |= app_has_action(a); /* To the agent, it will be the first file. */
         lease_foreach (l, a->role)
                 l->is_abandoned = a->receipt[l - f.lease].was_closed = true;
 }
 
-void checks_on_renewal_refused(void)
+void checks_on_new_file(const struct app *a)
 {
-        f.token[f.current_token].is_refused = true;
+        f.app[a - apps].restarts = (struct restarts){0};
+        excuses_on_new_file(a);
+}
+
+/* An action that is repeated rarely waits longer than it has been failing. */
+void checks_on_failing_restart(const struct app *a)
+{
+        struct restarts *r = &f.app[a - apps].restarts;
+        double failing_s = r->last_s - r->first_s;
+
+        if (r->last_s > 0 && world.now_s - r->last_s < failing_s && ++r->early > EARLY_MAX)
+                violate(EVIDENCE,
+                        "%s is restarted with u%u again after %.0f s, by a command that has failed for %.0f s", a->name,
+                        a->starting, world.now_s - r->last_s, failing_s);
+}
+
+void checks_on_command_end(const struct app *a, bool has_failed, bool has_timed_out)
+{
+        struct restarts *r = &f.app[a - apps].restarts;
+        bool is_slow = has_timed_out || (f.is_compat && !a->is_in_block);
+
+        excuses_on_command(a, has_failed, is_slow);
+        if (!has_failed || !is_slow || a->starting != a->offered) {
+                *r = (struct restarts){0};
+                if (a->starting != a->offered)
+                        excuses_on_new_file(a);
+                return;
+        }
+        r->last_s = world.now_s;
+        if (r->first_s == 0)
+                r->first_s = world.now_s;
 }

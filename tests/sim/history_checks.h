@@ -12,30 +12,40 @@ struct app;
 
 enum rule { EVIDENCE, RECOVERY, TRUTH, CLEANUP, RULES };
 
-/* What a failure outside the agent excuses. */
-enum excuse {
-        MAY_EXPIRE = 1 << 0,  /* A lease in use may expire, or be replaced early. */
-        MAY_WAIT = 1 << 1,    /* An application may lack a working user, and a revocation may be late. */
-        MAY_DEGRADE = 1 << 2, /* Health need not be ok. */
-};
+#define LOG_IN        "auth/approle/login"
+#define LOOK_UP_TOKEN "auth/token/lookup-self"
+#define RENEW_TOKEN   "auth/token/renew-self"
+#define LOOK_UP_LEASE "sys/leases/lookup"
+#define RENEW_LEASE   "sys/leases/renew"
+#define REVOKE_LEASE  "sys/leases/revoke"
+#define STATIC_PATH   "kv/a"
 
 void checks_reset(bool is_compat, bool may_revoke);
 void checks_tick(void);
+__attribute__((format(printf, 2, 3))) void violate(enum rule rule, const char *fmt, ...);
 enum rule checks_violated_rule(void); /* Valid if has_fault(). */
 
 void checks_follow_vault(void);           /* Takes note of what Vault has issued since the last call. */
 double checks_replaced_s(unsigned lease); /* When Vault issued the role's next lease; FOREVER_S if it has not. */
+unsigned checks_current_token(void);
+bool checks_has_token(void); /* The current token is valid, and belongs to the configured identity. */
 bool checks_login_is_needed(void);
+bool checks_mint_is_needed(unsigned role);  /* False if that is not certain. */
+bool checks_renewal_is_due(unsigned lease); /* It is a current lease, and past the time of its regular renewal. */
 
 /* The events of the history call these. */
-void checks_excuse(unsigned excuses, double seconds); /* from now on */
 void checks_on_start(void);
+void checks_on_config(void); /* at a start or a reload */
+void checks_on_pause(void);
 void checks_on_rotate(unsigned role);
 void checks_on_deleted_destination(unsigned role); /* at a start in compatibility mode */
+void checks_on_relogin_request(void);
 void checks_on_relogin(bool has_succeeded);
 void checks_on_new_identity(void);
 void checks_on_block_removed(unsigned role);
 void checks_on_closed(struct app *a);
-void checks_on_renewal_refused(void);
+void checks_on_new_file(const struct app *a);
+void checks_on_failing_restart(const struct app *a);
+void checks_on_command_end(const struct app *a, bool has_failed, bool has_timed_out);
 
 #endif

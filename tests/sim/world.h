@@ -35,6 +35,14 @@ struct world_lease {
         double served_s; /* when a read last returned it, from Vault or from the cache */
         bool is_bad_user, is_cached;
         char path[64];
+        char address[16]; /* The parameter "ip" of the request, which tells several secrets of one SSH role apart. */
+};
+
+struct world_response {
+        const char *path, *address; /* The address is as in struct world_lease. */
+        int status;                 /* -1: there is no response. */
+        unsigned token, lease;      /* What the request names or the response contains, counted from 1; 0: none. */
+        bool is_cached;
 };
 
 struct world_token {
@@ -84,6 +92,7 @@ struct world {
         struct world_lease lease[1024];
         unsigned leases;
         void (*on_revoke)(unsigned lease); /* one that lives is about to be; may be NULL */
+        void (*on_response)(const struct world_response *r); /* Called before the agent gets it; may be NULL. */
         /* A further secrets engine, which may be NULL. It returns the HTTP status and a new body, or 0 for another engine's path. */
         int (*engine)(const char *method, const char *path, const json_t *body, json_t **ret_body);
         struct world_token token[256];
@@ -125,6 +134,7 @@ unsigned world_asked(const char *path);
 bool world_lease_lives(const struct world_lease *l);
 unsigned world_live(void);      /* leases alive at Vault */
 void world_revoke_tokens(void); /* by hand */
+bool world_refuses_all_tokens(void);
 unsigned world_all_requests(void);
 /* The machine is paused: time passes for Vault but not on the boot clock, and then the wall clock steps forward. */
 void world_pause(double seconds);

@@ -103,6 +103,11 @@ void world_revoke_tokens(void)
                 world.token[i].revoked = true;
 }
 
+bool world_refuses_all_tokens(void)
+{
+        return world.refuses_tokens || world.lacks_policy;
+}
+
 /* now_s is the boot clock, so Vault's deadlines move closer instead. */
 void world_pause(double seconds)
 {
@@ -115,6 +120,7 @@ void world_pause(double seconds)
         for (struct world_lease *l = world.lease; l < world.lease + world.leases; l++) {
                 l->end_s -= seconds;
                 l->max_end_s -= seconds;
+                l->issued_s -= seconds;
         }
 }
 
@@ -294,14 +300,21 @@ static struct answer lease_answer(unsigned number)
                                                  "p")};
 }
 
-static struct answer mint(const char *path, unsigned token)
+static const char *address_of(const struct http_call *c)
 {
+        return json_str(c->body, "ip") ? json_str(c->body, "ip") : "";
+}
+
+static struct answer mint(const struct http_call *c)
+{
+        const char *path = c->path;
+        unsigned token = c->token;
         struct world_lease *l;
 
         for (unsigned number = world.leases; number > 0; number--) {
                 l = &world.lease[number - 1];
-                if (l->token == token && strcmp(l->path, path) == 0 && world_lease_lives(l) &&
-                    cache_serves(l->is_cached, world.lease_s, l->max_end_s, &l->end_s))
+                if (l->token == token && strcmp(l->path, path) == 0 && strcmp(l->address, address_of(c)) == 0 &&
+                    world_lease_lives(l) && cache_serves(l->is_cached, world.lease_s, l->max_end_s, &l->end_s))
                         return lease_answer(number);
         }
         assert_in_range(world.leases, 0, array_len(world.lease) - 1);
@@ -314,6 +327,7 @@ static struct answer mint(const char *path, unsigned token)
                                   .is_cached = world.has_cache && !world.leases_not_renewable};
         l->end_s = lease_end_s(l);
         snprintf(l->path, sizeof(l->path), "%s", path);
+        snprintf(l->address, sizeof(l->address), "%s", address_of(c));
         return lease_answer(++world.leases);
 }
 
@@ -448,9 +462,9 @@ static struct answer usual(struct http_call *c)
         if (strcmp(path, "auth/approle/role/child/secret-id") == 0)
                 return secret_id(path);
         if (strncmp(path, "database/", strlen("database/")) == 0)
-                return mint(path, c->token);
+                return mint(c);
         if (strncmp(path, "ssh/creds/", strlen("ssh/creds/")) == 0)
-                return mint(path, c->token);
+                return mint(c);
         if (strncmp(path, "transit/", strlen("transit/")) == 0)
                 return (struct answer){.status = 200,
                                        .body = json_pack("{s:s, s:I, s:{s:i, s:O}}", "lease_id", "", "lease_duration",
@@ -626,13 +640,37 @@ static void wait_for(struct http_call *c, uint64_t at_usec, loop_fn fn)
         loop_timer_at(c->timer, at_usec < c->deadline_usec ? at_usec : c->deadline_usec);
 }
 
+static unsigned number_in(const json_t *object, const char *key, const char *prefix)
+{
+        const char *text = json_str(object, key);
+
+        return text && strncmp(text, prefix, strlen(prefix)) == 0 ? (unsigned)atoi(text + strlen(prefix)) : 0;
+}
+
+static void report_response(const struct http_call *c, bool has_issued)
+{
+        unsigned token = number_in(json_object_get(c->answer.body, "auth"), "client_token", "t");
+        unsigned named = number_in(c->body, "lease_id", "lease/");
+        unsigned lease = named > 0 ? 0 : number_in(c->answer.body, "lease_id", "lease/");
+
+        world.on_response(&(struct world_response){.path = c->path,
+                                                   .address = address_of(c),
+                                                   .status = c->answer.status,
+                                                   .token = token > 0 ? token : c->token,
+                                                   .lease = named > 0 ? named : lease,
+                                                   .is_cached = (token > 0 || lease > 0) && !has_issued});
+}
+
 /* It is carried out now, whenever its answer comes. */
 static void on_arrival(void *arg)
 {
         struct http_call *c = arg;
         double back_s = world_at(c->path)->back_s;
+        unsigned issued = world.tokens + world.leases;
 
         c->answer = answer_of(c);
+        if (world.on_response && !(world.hashicorp && c->forwards)) /* The agent repeats that without the header. */
+                report_response(c, world.tokens + world.leases > issued);
         if (c->answer.status == 200 && !is_read(c->path) && !strstr(c->path, "/lookup") && !strstr(c->path, "/mounts/"))
                 snprintf(c->answer.index, sizeof(c->answer.index), "%u", ++world.index);
         if (c->client->node->hangs)
