@@ -20,6 +20,8 @@ static void time_is_written_as_rfc_3339(void **state)
         assert_string_equal(clock_rfc3339(0, buf), "1970-01-01T00:00:00Z");
         assert_string_equal(clock_rfc3339(UINT64_C(1795502972) * USEC_PER_SEC + 999999, buf), "2026-11-24T06:49:32Z");
         assert_string_equal(clock_rfc3339(USEC_NEVER, buf), "9999-12-31T23:59:59Z");
+        assert_string_equal(clock_rfc3339(UINT64_C(1795502972) * USEC_PER_SEC, buf), "2026-11-24T06:49:32Z");
+        assert_string_equal(clock_rfc3339(USEC_NEVER, buf), "9999-12-31T23:59:59Z");
         assert_ptr_equal(clock_rfc3339(0, buf), buf);
 }
 
