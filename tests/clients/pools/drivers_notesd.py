@@ -36,6 +36,7 @@ class Scenario(scenario.Scenario):
 
     def write_address(self, port: object) -> str:
         path: str = self.write_static_secrets({"dbinfo": {"host": self.host, "port": port, "database": self.database}})["dbinfo"]
+        self.written_port = port
         return path
 
     def start_agent(self, in_secret: str = "", more: str = "", grace: str = "10m") -> Self:
@@ -43,7 +44,7 @@ class Scenario(scenario.Scenario):
         return self
 
     def open(self, **settings: object) -> scenario.Pool:
-        if "port" in settings:
+        if settings.get("port", self.written_port) != self.written_port:
             self.write_address(settings["port"])
             self.publish("dbinfo")
         return super().open(http_port=free_port(), **settings)

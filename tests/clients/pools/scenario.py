@@ -9,6 +9,7 @@ import select
 import socket
 import socketserver
 import threading
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, TypeVar
@@ -234,6 +235,33 @@ def agent_without_keep(scenario: Scenario) -> Iterator[tuple[str, threading.Even
 
 
 @contextlib.contextmanager
+def database_relay(scenario: Scenario, admit: Callable[[], bool]) -> Iterator[dict[str, object]]:
+    """Yield the settings of a pool whose logins pass through admit(). The pools close before the relay does."""
+    with contextlib.ExitStack() as stack:
+        _, port = stack.enter_context(relay((scenario.host, scenario.port), admit))
+        path = "" if scenario.is_postgresql else stack.enter_context(relay(str(scenario.server.socket), admit))
+        stack.callback(scenario.close_pools)
+        yield {"port": port, "db_socket": path}
+
+
+class SlowLogins:
+    """Delays the logins of a database_relay(), and records when each arrived."""
+
+    def __init__(self, seconds: float) -> None:
+        self.seconds = seconds
+        self.arrivals: list[float] = []
+
+    def admit(self) -> bool:
+        self.arrivals.append(time.monotonic())
+        time.sleep(self.seconds)
+        return True
+
+    def have_overlapped(self, count: int) -> bool:
+        arrivals = sorted(self.arrivals)
+        return any(last - first < self.seconds for first, last in zip(arrivals, arrivals[count - 1:], strict=False))
+
+
+@contextlib.contextmanager
 def pool_behind_relay(scenario: Scenario) -> Iterator[tuple[Pool, Callable[[], None], threading.Event]]:
     """Yield a pool, a function that leaves its next login without a response, and an event that is set when that login hangs."""
     to_hang, hangs, finished = threading.Semaphore(0), threading.Event(), threading.Event()
@@ -245,9 +273,6 @@ def pool_behind_relay(scenario: Scenario) -> Iterator[tuple[Pool, Callable[[], N
         finished.wait()
         return False
 
-    with contextlib.ExitStack() as stack:
-        _, port = stack.enter_context(relay((scenario.host, scenario.port), admit))
-        path = "" if scenario.is_postgresql else stack.enter_context(relay(str(scenario.server.socket), admit))
-        stack.callback(scenario.close_pools)
+    with database_relay(scenario, admit) as address, contextlib.ExitStack() as stack:
         stack.callback(finished.set)
-        yield scenario.open(port=port, db_socket=path), to_hang.release, hangs
+        yield scenario.open(**address), to_hang.release, hangs

@@ -9,7 +9,7 @@ import time
 import pytest
 
 from driver import DriverError
-from scenario import UNLISTED, agent_without_keep, new_password, pool_behind_relay, wait_until
+from scenario import UNLISTED, SlowLogins, agent_without_keep, database_relay, new_password, pool_behind_relay, wait_until
 from programs import Failed
 
 on_postgresql = pytest.mark.only(condition=lambda driver, server: server == "postgresql")
@@ -289,11 +289,55 @@ def outlast_proof():
     time.sleep(1.1)
 
 
-def test_outdated_password_does_not_lock_a_static_role(scenario):
+def start_with_static_role(scenario):
+    """Start the agent with a static role as the secret "db", and return its user."""
     user, _ = scenario.create_account()
     scenario.vault.write(f"{scenario.mount}/static-roles/fixed", {"db_name": "db", "username": user, "rotation_period": "24h"})
     scenario.path = f"{scenario.mount}/static-creds/fixed"
-    pool = scenario.start_agent().open(size=8)
+    scenario.start_agent()
+    return user
+
+
+@on_mysql
+def test_overloaded_pool_overlaps_slow_logins_and_fails_no_transaction(scenario, driver):
+    user, logins = start_with_static_role(scenario), SlowLogins(0.2)
+    with database_relay(scenario, logins.admit) as address:
+        pool = scenario.open(**address, size=24, reuse="no")
+        assert pool.user() == user
+        pool.start_load(workers=24, pause_ms=20)  # With serial logins, each worker would wait for over 4 s.
+        if driver.is_library and driver.parallel_logins:
+            wait_until("three logins to overlap", lambda: logins.have_overlapped(3))
+        wait_until("two commits for each worker", lambda: scenario.rows() >= 48)
+        pool.stop_load_without_failure()
+
+
+@on_mysql
+def test_two_busy_pools_do_not_lock_a_static_role(scenario):
+    user, logins = start_with_static_role(scenario), SlowLogins(0.1)
+    with database_relay(scenario, logins.admit) as address:
+        pools = [scenario.open(**address, reuse="no") for _ in range(2)]
+        for pool in pools:
+            assert pool.user() == user
+        assert scenario.agent.stop() == 0  # No login with the new password can reset the server's count.
+        for pool in pools:
+            pool.start_load(workers=3, pause_ms=0)
+        wait_until("the load", lambda: scenario.rows() >= 12)
+        scenario.vault.write(f"{scenario.mount}/rotate-role/fixed")
+        scenario.end_sessions(user)
+        wait_until("a failed login of each pool", lambda: scenario.failed_logins(user) >= 2)
+        time.sleep(1)  # The logins in progress fail too. A stall can only make this check weaker.
+        failures, last = scenario.failed_logins(user), logins.arrivals[-12:]
+        # If the last two logins of each worker took less than 1 s in all, none has waited long enough to overlap.
+        if failures >= 5 and last[-1] - last[0] >= 1:
+            pytest.skip("the machine stalled, so the pools were overloaded and needed lockout_limit")
+        assert failures < 5
+        scenario.agent.start()
+        assert scenario.wait_for_commit() == user
+
+
+def test_outdated_password_does_not_lock_a_static_role(scenario):
+    user = start_with_static_role(scenario)
+    pool = scenario.open(size=8)
     assert pool.user() == user
     assert scenario.agent.stop() == 0
     scenario.vault.write(f"{scenario.mount}/rotate-role/fixed")

@@ -142,13 +142,24 @@ def test_hung_login_delays_only_unproven_passwords_and_only_for_a_second(monkeyp
 
 
 @pytest.mark.parametrize(("is_postgresql", "logins", "delay"), [(False, 1, 0), (False, 2, 1), (True, 20, 0)])
-def test_static_logins_run_in_parallel_only_on_postgresql(monkeypatch, is_postgresql, logins, delay):
+def test_static_logins_run_in_parallel_at_once_only_on_postgresql(monkeypatch, is_postgresql, logins, delay):
     def overlap(count):
         return count and sim.attempt(lambda credentials: overlap(count - 1))
 
     sim = Simulation(monkeypatch, is_postgresql=is_postgresql)
     sim.attempt()
     assert round(overlap(logins), 1) == delay
+
+
+@pytest.mark.parametrize(("waited", "since_proof", "lockout_limit", "logins"), [
+    pytest.param(1, 0, 0, 3, id="overloaded"), pytest.param(0.999, 0, 0, 1, id="busy"),
+    pytest.param(1, 1, 0, 1, id="old-proof"), pytest.param(1, 0, 5, 1, id="limit")])
+def test_three_proven_logins_overlap_after_waiting_a_second(monkeypatch, waited, since_proof, lockout_limit, logins):
+    sim = Simulation(monkeypatch, lockout_limit=lockout_limit)
+    sim.attempt()
+    sim.sleep(since_proof)
+    places = [sim.rotation.place_in_queue(_rotation.Session(), sim.rotation.working, sim.now - waited) for _ in range(20)]
+    assert places.count(0) == logins
 
 
 def lending_simulation(monkeypatch):

@@ -39,6 +39,8 @@ TEST_TIMEOUT = 30.0
 WRONG_PASSWORD_PAUSES = (10.0, 15.0, 60.0)
 PROOF_DURATION = 1.0
 TURN_DURATION = 1.0
+OVERLOAD_WAIT = 1.0
+OVERLOAD_TURNS = 3  # These logins all fail if the password has just changed, and accounts commonly lock at five failures.
 # A connect hook of the application raises these if it needs the pool's record, thread or event loop, which a test does not have.
 PROGRAM_ERRORS = (AttributeError, LookupError, RuntimeError, TypeError)
 
@@ -122,7 +124,7 @@ class Rotation:
     A thread acknowledges, rejects and keeps versions. Each test has a thread of its own, because a login can hang.
     """
 
-    is_postgresql = False  # PostgreSQL does not lock accounts, so only there can a password be proven.
+    is_postgresql = False  # PostgreSQL does not lock accounts.
 
     def __init__(self, name: str, client: Client | None, owner: object = None) -> None:
         """The threads end when owner is garbage collected. Without an owner, they end with the client."""
@@ -139,7 +141,7 @@ class Rotation:
         self.working: Version | None = None  # The newest version that has logged in, unless it has been refused since.
         self.fallback: Version | None = None  # The working version that was refused last.
         self.test: Callable[[Credentials], None] | None = None  # None until the pool tries to log in.
-        self.queue: dict[Session, float] = {}  # The login that has the turn, then those that wait, and when each loses its place.
+        self.queue: dict[Session, float] = {}  # The logins that have a turn, then those that wait, and when each loses its place.
         self.unreported: set[Version] = set()  # The lent versions whose grace period the agent may still cut short.
         self.wrong_passwords: dict[str, int] = {}  # By user, since the last successful login.
         self.messages: collections.deque[tuple[int, str]] = collections.deque()  # They are not yet logged.
@@ -297,7 +299,7 @@ class Rotation:
             self.log_messages()
 
     async def take_turn(self, stream: Stream, session: Session, choose: Callable[[], Version | None], sleep: Sleep) -> Version | None:
-        deadline = time.monotonic() + max(stream.client.timeout, MIN_REFUSED_WAIT)
+        waiting_since = time.monotonic()
         while True:
             with self.lock:  # A version counts as in use from the moment it is chosen.
                 if stream.stopped:
@@ -305,28 +307,30 @@ class Rotation:
                 self.refresh(stream)
                 if not (version := choose()):
                     return None
-                if not (place := self.place_in_queue(session, version)):
+                if not (place := self.place_in_queue(session, version, waiting_since)):
                     session.version, session.is_open, session.retired, session.started = version, True, False, time.monotonic()
                     self.sessions.add(session)
                     return version
-            if time.monotonic() >= deadline:
+            if time.monotonic() >= waiting_since + max(stream.client.timeout, MIN_REFUSED_WAIT):
                 raise Error(f"timed out waiting for other logins with secret {stream.name}; the database does not respond")
             await sleep(min(0.002 * place, POLL_INTERVAL))
 
-    def place_in_queue(self, session: Session, version: Version) -> int:
+    def place_in_queue(self, session: Session, version: Version, waiting_since: float) -> int:
         """Return the number of logins to wait for. Taking turns keeps an outdated password from locking the account."""
         now = time.monotonic()
-        if version.secret.grace_ms is not None or now < version.proven_until:
+        is_proven = now < version.proven_until
+        if version.secret.grace_ms is not None or (is_proven and self.is_postgresql):
             return 0
         self.queue[session] = now + TURN_DURATION  # A waiting login renews its place each time it polls.
         while now >= self.queue[first := next(iter(self.queue))]:
             del self.queue[first]
-        return list(self.queue).index(session)
+        turns = OVERLOAD_TURNS if is_proven and now >= waiting_since + OVERLOAD_WAIT else 1
+        return max(0, list(self.queue).index(session) + 1 - turns)
 
     def on_success(self, version: Version, started: float) -> None:
         version.refusal, version.untestable, version.failed_tests = None, False, 0
         # A login that began before the last refusal may have been accepted just before the password changed.
-        if self.is_postgresql and started > version.refused_at and not self.subscription.client.lockout_limit:
+        if started > version.refused_at and not self.subscription.client.lockout_limit:
             version.proven_until = time.monotonic() + PROOF_DURATION
         self.wrong_passwords.pop(version.user, None)
         for other in version, self.current:

@@ -68,6 +68,9 @@ func openSQL(client *leasekeeper.Client, settings map[string]string) (pool, erro
 	}
 	db.SetMaxOpenConns(number(settings["size"]))
 	db.SetMaxIdleConns(number(settings["size"]))
+	if settings["reuse"] == "no" {
+		db.SetMaxIdleConns(0)
+	}
 	return sqlPool{db}, nil
 }
 

@@ -38,6 +38,7 @@ class Pool:
 
     def __init__(self, settings):
         self.secret, self.size = settings["secret"], int(settings["size"])
+        self.reuses = settings.get("reuse") != "no"
         self.options = {"socket": settings["socket"], "consumer": settings["consumer"], "timeout": TIMEOUT}
         if "lockout_limit" in settings:
             self.options["lockout_limit"] = int(settings["lockout_limit"])
@@ -71,7 +72,7 @@ class SqlAlchemy(Pool):
         self.connect_lock = threading.Lock() if self.own_loops else contextlib.nullcontext()
         options = {"pool_size": self.size, "max_overflow": 0, "pool_timeout": TIMEOUT}
         create = create_async_engine if self.is_async else sqlalchemy.create_engine
-        self.engine = create(url, **({"poolclass": sqlalchemy.pool.NullPool} if self.own_loops else options))
+        self.engine = create(url, **({"poolclass": sqlalchemy.pool.NullPool} if self.own_loops or not self.reuses else options))
         leasekeeper.sqlalchemy.manage(self.engine, self.secret, client=self.client)
 
     @contextlib.contextmanager
@@ -139,7 +140,8 @@ class Django(Pool):
             "HOST": settings.get("db_socket", settings["host"]), "PORT": settings["port"],
             "USER": settings.get("url_user", ""), "PASSWORD": settings.get("url_password", ""),
             "LEASEKEEPER": {"secret": self.secret, **self.options},
-            **({"OPTIONS": {"pool": {"min_size": self.size, "timeout": TIMEOUT}}} if self.has_pool else {"CONN_MAX_AGE": None})}
+            **({"OPTIONS": {"pool": {"min_size": self.size, "timeout": TIMEOUT}}} if self.has_pool
+               else {"CONN_MAX_AGE": None if self.reuses else 0})}
         self.connections.settings[self.alias] = self.connections.configure_settings({"default": database})["default"]
         self.client = default_client(**self.options)  # The backend uses this client.
 

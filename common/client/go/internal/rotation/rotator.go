@@ -126,13 +126,19 @@ func (r *Rotator) Connect(ctx context.Context, login Login) (*Session, error) {
 
 // begin waits until there is a version to log in with, and for the login's turn. The deadline applies only to the former.
 func (r *Rotator) begin(ctx context.Context, deadline time.Time, isFallback bool) (*Session, error) {
+	var waitingSince time.Time // Waiting for a version is not a sign of overload, so it does not count.
 	for {
 		var session *Session
 		r.mu.Lock()
 		closed, changed, v := r.closed, r.changed, r.state.choose(isFallback)
 		isFinal, cause := r.state.failure()
 		now := time.Now()
-		turnEnds := r.state.blockedUntil(now, v)
+		if v == nil {
+			waitingSince = time.Time{}
+		} else if waitingSince.IsZero() {
+			waitingSince = now
+		}
+		turnEnds := r.state.blockedUntil(now, v, waitingSince)
 		if !closed && v != nil && turnEnds.IsZero() {
 			session = r.state.begin(now, v)
 		}

@@ -15,6 +15,9 @@ const (
 	keepInterval  = 15 * time.Second
 	proofDuration = time.Second
 	turnDuration  = time.Second
+	overloadWait  = time.Second
+	// These logins all fail if the password has just changed, and accounts commonly lock at five failures.
+	overloadTurns = 3
 )
 
 // retryDelays is the schedule for testing a version that has failed. The last delay repeats.
@@ -60,7 +63,7 @@ type request struct {
 type state struct {
 	log          *slog.Logger
 	lockoutLimit uint
-	isPostgreSQL bool // PostgreSQL does not lock accounts, so only there can a password be proven.
+	isPostgreSQL bool // PostgreSQL does not lock accounts.
 
 	current  *version // The last version that the agent sent.
 	working  *version // The newest version with which a login has succeeded.
@@ -161,16 +164,29 @@ func (s *state) failure() (isFinal bool, err error) {
 	return false, s.current.refusal
 }
 
-// blockedUntil returns the end of the turn that a login with v must wait for, or zero if the login may begin. Taking turns keeps
-// a burst of logins with an outdated password from locking the account.
-func (s *state) blockedUntil(now time.Time, v *version) time.Time {
-	if v == nil || v.leased || now.Before(v.provenUntil) {
+// blockedUntil returns the time that a login with v must wait for, or zero if the login may begin. Taking turns keeps a burst of
+// logins with an outdated password from locking the account.
+func (s *state) blockedUntil(now time.Time, v *version, waitingSince time.Time) time.Time {
+	if v == nil || v.leased || (s.isPostgreSQL && now.Before(v.provenUntil)) {
 		return time.Time{}
 	}
-	if i := len(s.turns) - 1; i >= 0 && now.Sub(s.turns[i].startedAt) < turnDuration {
-		return s.turns[i].startedAt.Add(turnDuration)
+	until := s.turnFreeAt(1)
+	// The working version's proof also admits the test of a new version, which overlapping logins would otherwise starve.
+	if s.working != nil && now.Before(s.working.provenUntil) && !until.IsZero() {
+		until = earliest(until, latest(waitingSince.Add(overloadWait), s.turnFreeAt(overloadTurns)))
+	}
+	if until.After(now) {
+		return until
 	}
 	return time.Time{}
+}
+
+// turnFreeAt returns when fewer than n logins will have a turn if none finishes, or zero if fewer than n are in progress.
+func (s *state) turnFreeAt(n int) time.Time {
+	if len(s.turns) < n {
+		return time.Time{}
+	}
+	return s.turns[len(s.turns)-n].startedAt.Add(turnDuration)
 }
 
 // begin registers a login with v.
@@ -197,7 +213,7 @@ func (s *state) finish(now time.Time, session *Session, err error) {
 	case err == nil:
 		s.succeed(v)
 		// A login that began before the last refusal may have been accepted just before the password changed.
-		if s.isPostgreSQL && session.startedAt.After(v.refusedAt) && s.lockoutLimit == 0 {
+		if session.startedAt.After(v.refusedAt) && s.lockoutLimit == 0 {
 			v.provenUntil = now.Add(proofDuration)
 		}
 	case isRefusal(err):
@@ -308,7 +324,7 @@ func (s *state) nextTest(now time.Time) (test *Session, wakeAt time.Time) {
 		if v == nil || v.testAt.IsZero() || s.isAbandoned(v) {
 			continue
 		}
-		if at := latest(v.testAt, s.blockedUntil(now, v)); at.After(now) {
+		if at := latest(v.testAt, s.blockedUntil(now, v, v.testAt)); at.After(now) {
 			wakeAt = earliest(wakeAt, at)
 			continue
 		}

@@ -359,29 +359,65 @@ func TestOnlyUnprovenPasswordsLogInOneAtATime(t *testing.T) {
 		s.connect()
 		test.prepare(s)
 		first := s.begin(s.now, s.working)
-		if s.blockedUntil(s.now, s.working).IsZero() == test.waits {
+		if s.blockedUntil(s.now, s.working, s.now).IsZero() == test.waits {
 			t.Errorf("%s: want waiting = %v", name, test.waits)
 		}
-		if s.finish(s.now, first, errors.New("unreachable")); !s.blockedUntil(s.now, s.working).IsZero() {
+		if s.finish(s.now, first, errors.New("unreachable")); !s.blockedUntil(s.now, s.working, s.now).IsZero() {
 			t.Errorf("%s: the turn was not given back", name)
 		}
 	}
 }
 
-func TestStaticLoginsRunInParallelOnlyOnPostgreSQL(t *testing.T) {
+func TestStaticLoginsRunInParallelAtOnceOnlyOnPostgreSQL(t *testing.T) {
 	for isPostgreSQL, want := range map[bool]int{false: 1, true: 20} {
 		s, _ := connected(t, false)
 		s.isPostgreSQL = isPostgreSQL
 		s.runUntil(1)
 		s.connect()
 		begun := 0
-		for ; begun < 20 && s.blockedUntil(s.now, s.working).IsZero(); begun++ {
+		for ; begun < 20 && s.blockedUntil(s.now, s.working, s.now).IsZero(); begun++ {
 			s.begin(s.now, s.working)
 		}
 		if begun != want {
 			t.Errorf("%d logins began, want %d", begun, want)
 		}
 	}
+}
+
+func TestThreeProvenLoginsOverlapAfterWaitingASecond(t *testing.T) {
+	for name, test := range map[string]struct {
+		waited, sinceProof time.Duration
+		lockoutLimit       uint
+		want               int
+	}{
+		"overloaded": {waited: time.Second, want: 3},
+		"busy":       {waited: time.Second - time.Millisecond, want: 1},
+		"old proof":  {waited: time.Second, sinceProof: time.Second, want: 1},
+		"limit":      {waited: time.Second, lockoutLimit: 5, want: 1},
+	} {
+		s, _ := connected(t, false)
+		s.lockoutLimit = test.lockoutLimit
+		s.runUntil(5)
+		s.connect()
+		s.now = s.now.Add(test.sinceProof)
+		begun := 0
+		for ; begun < 20 && s.blockedUntil(s.now, s.working, s.now.Add(-test.waited)).IsZero(); begun++ {
+			s.begin(s.now, s.working)
+		}
+		if begun != test.want {
+			t.Errorf("%s: %d logins began, want %d", name, begun, test.want)
+		}
+	}
+}
+
+func TestOverlappingLoginsDoNotStarveTheTestOfANewVersion(t *testing.T) {
+	s, _ := connected(t, false)
+	s.publish(2, false)
+	s.now = s.now.Add(900 * time.Millisecond)
+	s.begin(s.now, s.working)
+	s.connect()
+	s.runUntil(1)
+	s.expect("login 2", "1 login 2")
 }
 
 func TestHungLoginLosesItsTurnAfterASecond(t *testing.T) {
