@@ -23,21 +23,21 @@ static const struct lease *lease_at(const struct keeper *k, size_t i)
                                                                                                : NULL;
 }
 
-bool keeper_take_unconfirmed(struct keeper *k)
+void keeper_take_unconfirmed(struct keeper *k)
 {
         bool may_take = lease_at(k, 0) && k->state < KEEPER_SUPERSEDED;
         cleanup_json json_t *snapshot = may_take ? holds_take_unconfirmed(k->all->ctx.store, k->name) : NULL;
         const struct lease *lease;
 
         if (!snapshot || !k->life.config.keeps_overlap)
-                return false;
+                return;
         for (size_t i = 0; (lease = lease_at(k, i)); i++) {
                 cleanup_free char *key = snapshot_key(k->name, lease->number);
 
                 if (json_object_get(snapshot, key))
                         life_on_unconfirmed(&k->life, lease->number);
         }
-        return true;
+        keeper_sync(k); /* The output's record is about to forget the lease. */
 }
 
 /* It is unknown which secrets a closed template's file has, or which clients a closed listener or rule has cut off. */
@@ -52,16 +52,16 @@ static bool may_have_closed_reader(const struct keeper *k, const struct lease *l
                (!k->secret || store_read_by_output(k->secret, lease->number));
 }
 
-bool keeper_note_closed_outputs(struct keeper *k)
+void keeper_note_closed_outputs(struct keeper *k)
 {
         const struct lease *lease;
 
         if (config_is_whole(k->all->config) || !lease_at(k, 0) || k->origin == ORIGIN_PROXY)
-                return false;
+                return;
         for (size_t i = 0; (lease = lease_at(k, i)); i++)
                 if (may_have_closed_reader(k, lease))
                         life_on_closed(&k->life, lease->number);
-        return true;
+        keeper_sync(k);
 }
 
 /* The proxy releases its leases one by one, by its own rules. */

@@ -1,4 +1,4 @@
-/* agent/keeper/keeper_record.c: converts a keeper to the JSON of its state file, and parses such a file. */
+/* agent/keeper/keeper_record.c: decides when a keeper is saved, converts it to the JSON of its state file, and parses such a file. */
 #include "agent/keeper/keeper_record.h"
 
 #include <errno.h>
@@ -6,6 +6,7 @@
 
 #include "agent/login/auth.h"
 #include "agent/rules/token.h"
+#include "agent/state/state.h"
 #include "agent/store/rights.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -127,21 +128,96 @@ static void pack_version(const struct keeper *k, const struct store_version *v, 
         rights_free(rights);
 }
 
-json_t *keeper_record_pack(const struct keeper *k, const struct store_version *v, const struct mount *mount)
+/* A certificate from a file is not saved before Vault has vouched for it. */
+static const struct store_version *saved_content(const struct keeper *k)
+{
+        return k->secret && !keeper_trust(k)->is_from_file ? keeper_content(k) : NULL;
+}
+
+json_t *keeper_record_pack(const struct keeper *k)
 {
         json_t *replaced = json_array();
         json_t *top = json_pack("{s:i, s:I, s:I, s:s, s:o, s:o*, s:o*, s:o*}", "kind", (int)k->life.kind, "last_number",
                                 (json_int_t)k->life.last_number, "grace_usec", (json_int_t)k->life.config.grace_usec,
                                 "wish", life_why_text(life_open_wish(&k->life)), "replaced", replaced, "bucket",
-                                k->budget ? mint_budget_save(k->budget) : NULL, "mount", mount_save(mount), "readers",
-                                k->secret ? store_save_readers(k->secret) : NULL);
+                                k->budget ? mint_budget_save(k->budget) : NULL, "mount", mount_save(keeper_mount(k)),
+                                "readers", k->secret ? store_save_readers(k->secret) : NULL);
 
         json_object_set_new(top, "name", json_string(k->name));
         for (size_t i = 0; i < k->life.replaced_len; i++)
                 json_array_append_new(replaced, pack_lease(&k->life.replaced[i]));
-        if (k->secret && v)
-                pack_version(k, v, top);
+        if (saved_content(k))
+                pack_version(k, saved_content(k), top);
         return top;
+}
+
+static uint64_t mix(uint64_t digest, uint64_t fact)
+{
+        digest = (digest ^ fact) * UINT64_C(0x9e3779b97f4a7c15);
+        return digest ^ digest >> 32;
+}
+
+/* The number stands for the lease's ID and token, which never change. Evidence matters only if there is a lease. */
+static uint64_t mix_lease(uint64_t digest, const struct lease *l)
+{
+        const struct lease_evidence *e = &l->evidence;
+        int evidence =
+                e->is_requested | e->is_removed << 1 | e->has_unconfirmed_reader << 2 | e->has_closed_reader << 3;
+
+        digest = mix(mix(mix(digest, l->number), l->end_usec), l->late_usec);
+        digest = mix(digest, *l->id != '\0' ? (uint64_t)evidence : 0);
+        return mix(digest, (uint64_t)(l->acked | l->revoke_refused << 1 | l->has_default_issuer << 2));
+}
+
+/*
+ * This hashes the durable facts, whose change forces a save. The other members are saved only along with those:
+ *
+ * - The readers, the content's metadata, the permissions and the budget are too costly to hash. Whoever changes them in a way that
+ *   must survive a crash calls keeper_save().
+ * - A start checks each version and plans its renewal and replacement again, which restores `failing`, `movable` and those times.
+ * - A consumer repeats its reject, and a start repeats a plain read, so a pending one need not be saved.
+ * - The mount, the kind, the lifetimes and the grace period come from Vault or from the configuration.
+ */
+uint64_t keeper_record_digest(const struct keeper *k)
+{
+        const struct life *l = &k->life;
+        uint64_t digest = k->secret && (life_mints(l) || l->config.writes) ? life_open_wish(l) : LIFE_WHY_NONE;
+
+        for (size_t i = 0; i < l->replaced_len; i++)
+                digest = mix_lease(digest, &l->replaced[i]);
+        if (!saved_content(k))
+                return digest;
+        digest = mix_lease(mix(digest, *l->current.id == '\0' ? k->fetched_by : 1), &l->current);
+        return mix(digest, k->is_behind_chain ? l->current.replace_wall_usec : 0);
+}
+
+/* Versions that no lease is held of are of no interest any more, however they went. */
+static void forget_versions(const struct keeper *k)
+{
+        cleanup_free uint64_t *held = mem_array(k->life.replaced_len + 1, sizeof(*held));
+        size_t len = 0;
+
+        if (k->life.has_current)
+                held[len++] = k->life.current.number;
+        for (size_t i = 0; i < k->life.replaced_len; i++)
+                held[len++] = k->life.replaced[i].number;
+        store_keep_versions(k->secret, held, len);
+}
+
+void keeper_save(struct keeper *k)
+{
+        if (k->state >= KEEPER_SUPERSEDED)
+                return;
+        if (k->secret)
+                forget_versions(k);
+        (void)state_save_secret(k->all->ctx.state, k->name, keeper_record_pack(k)); /* The state reports a failure. */
+        k->saved_digest = keeper_record_digest(k);
+}
+
+void keeper_sync(struct keeper *k)
+{
+        if (keeper_record_digest(k) != k->saved_digest)
+                keeper_save(k);
 }
 
 static struct secret *text_of(const json_t *obj, const char *key)

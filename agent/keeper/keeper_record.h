@@ -4,8 +4,8 @@
 
 #include "agent/keeper/keeper.h"
 
-/* Return: new. v is the content of the current version; it and mount may be NULL. */
-json_t *keeper_record_pack(const struct keeper *k, const struct store_version *v, const struct mount *mount);
+json_t *keeper_record_pack(const struct keeper *k); /* Return: new. */
+uint64_t keeper_record_digest(const struct keeper *k);
 
 /* The content of a state file. Its strings and JSON values are borrowed from that, and are NULL if they are absent. */
 struct saved_secret {

@@ -64,7 +64,7 @@ void keepers_let_expire(struct keepers *all, const char *name, uint64_t version)
         if (!k)
                 return;
         life_on_closed(&k->life, version);
-        keeper_save(k);
+        keeper_sync(k);
 }
 
 uint64_t keepers_mint_wait_usec(const struct keepers *all, const char *name)
@@ -94,7 +94,7 @@ void keepers_discard(struct keepers *all, const struct lease_grant *grant)
         name = mem_printf("unwanted:%.16s", hex);
         k = keeper_new_leaving(all, name);
         life_discard(&k->life, keeper_now(), grant);
-        keeper_save(k);
+        keeper_sync(k);
         keeper_step(k);
 }
 

@@ -33,6 +33,7 @@
 #include "common/loop/loop.h"
 #include "common/loop/loop_signal.h"
 #include "common/mem.h"
+#include "tests/sim/world_saved.h"
 
 #define STACK_SIZE  ((size_t)1 << 20)
 #define FDS_MAX     256
@@ -430,6 +431,8 @@ int loop_run(struct loop *loop)
                         assert_in_range(++spin, 0, 100000);
                         continue;
                 }
+                if (loop->heap_len == 0 || loop->heap[0]->due_usec > clock_boottime_usec())
+                        world_check_saved();
                 if (!has_due_timer(loop)) {
                         world.now_s = until_s > world.now_s ? until_s : world.now_s;
                         switch_stacks(&of_agent, &of_test, test_stack, test_stack_size);

@@ -101,6 +101,7 @@ struct world {
         double rotation_s; /* when the static role is due, on the scale of now_s */
         unsigned logins, refused_logins, probes;
         unsigned index; /* of the newest write */
+        unsigned saves; /* State files of secrets that the agent has written. */
         bool exit_after_auth;
         int exit_code;
         bool running;

@@ -1,0 +1,161 @@
+/*
+ * tests/sim/world_saved.c: checks that every secret is saved whenever the agent is idle or sends a request for it.
+ * It compares whole records, so a new member must be saved at once unless it is listed here.
+ */
+#include "tests/sim/world_saved.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "agent/keeper/keeper_record.h"
+#include "agent/state/state.h"
+#include "common/mem.h"
+#include "tests/sim/world.h"
+
+#define SEEN_MAX    65536
+#define FEW_SECRETS 16
+
+/* keeper_record.c gives the reason why each of these may wait for another change. */
+static const char *const delayed_of_secret[] = {"readers",    "bucket",   "mount",      "kind",       "last_number",
+                                                "grace_usec", "ttl_usec", "lease_usec", "ttl_decides"};
+static const char *const delayed_of_lease[] = {"rejected",   "failing",           "movable",          "capped",
+                                               "renew_usec", "verify_every_usec", "replace_wall_usec"};
+static const char *const delayed_without_lease[] = {"revocation_requested", "removed", "first_usec"};
+
+static const struct keepers *all;
+static json_t *saved; /* By name: the last record that was saved, or the one with which the keeper began. */
+static uint64_t
+        seen[SEEN_MAX]; /* Hashes of keepers' memory that have passed the check, so that few need to be packed. */
+
+static void delete_members(json_t *object, const char *const *members, size_t len)
+{
+        for (size_t i = 0; i < len; i++)
+                json_object_del(object, members[i]);
+}
+
+static void strip_lease(json_t *lease)
+{
+        delete_members(lease, delayed_of_lease, array_len(delayed_of_lease));
+        if (lease && *json_str(lease, "id") == '\0')
+                delete_members(lease, delayed_without_lease, array_len(delayed_without_lease));
+}
+
+/* Steals record. Return: new. */
+static json_t *strip(json_t *record)
+{
+        json_t *lease;
+        size_t i;
+
+        delete_members(record, delayed_of_secret, array_len(delayed_of_secret));
+        strip_lease(json_object_get(record, "current"));
+        json_array_foreach (json_object_get(record, "replaced"), i, lease)
+                strip_lease(lease);
+        return record;
+}
+
+static uint64_t hash_words(uint64_t hash, const void *bytes, size_t len)
+{
+        for (size_t at = 0; at + sizeof(uint64_t) <= len; at += sizeof(uint64_t)) {
+                uint64_t word;
+
+                memcpy(&word, (const char *)bytes + at, sizeof(word));
+                hash = (hash ^ word) * UINT64_C(0x9e3779b97f4a7c15);
+                hash ^= hash >> 29;
+        }
+        return hash;
+}
+
+static void check(const struct keeper *k, const char *when)
+{
+        uint64_t hash = hash_words(hash_words(0, k, sizeof(*k)), k->life.replaced,
+                                   k->life.replaced_len * sizeof(*k->life.replaced));
+        json_t *last = json_object_get(saved, k->name);
+        cleanup_json json_t *now = NULL;
+
+        if (k->state >= KEEPER_SUPERSEDED || seen[hash % SEEN_MAX] == hash)
+                return;
+        seen[hash % SEEN_MAX] = hash;
+        now = strip(keeper_record_pack(k));
+        if (!k->secret || (!life_mints(&k->life) && !k->life.config.writes)) /* A start repeats a plain read anyway. */
+                json_object_set(now, "wish", json_object_get(last, "wish"));
+        if (!json_equal(now, last))
+                fail_msg("%s is not saved %s, at %.3f s:\n  saved:  %s\n  memory: %s", k->name, when, world.now_s,
+                         json_dumps(last, JSON_COMPACT), json_dumps(now, JSON_COMPACT));
+}
+
+/* Many secrets are checked less often, because the cost would grow with the square of their number. */
+void world_check_saved(void)
+{
+        static unsigned debt;
+
+        if (debt > FEW_SECRETS) {
+                debt -= FEW_SECRETS;
+                return;
+        }
+        debt = 0;
+        for (const struct keeper *k = all && all->phase != KEEPERS_STOPPED ? all->first : NULL; k; k = k->next, debt++)
+                check(k, "although the agent is idle");
+}
+
+/* What a start derives from a record, it derives again at the next start. */
+static struct keeper *begin(struct keeper *k)
+{
+        json_object_set_new_nocheck(saved, k->name, strip(keeper_record_pack(k)));
+        return k;
+}
+
+#define WRAP(type, name, ...)                                                                                          \
+        type __real_##name(__VA_ARGS__);                                                                               \
+        type __wrap_##name(__VA_ARGS__);                                                                               \
+        type __wrap_##name(__VA_ARGS__)
+
+WRAP(struct keepers *, keepers_new, const struct keepers_context *ctx)
+{
+        struct keepers *new = __real_keepers_new(ctx);
+
+        json_decref(saved);
+        saved = json_object();
+        all = new;
+        return new;
+}
+
+WRAP(struct keepers *, keepers_free, struct keepers *old)
+{
+        all = NULL;
+        return __real_keepers_free(old);
+}
+
+WRAP(struct keeper *, keeper_new, struct keepers *owner, const struct config_secret *cfg)
+{
+        return begin(__real_keeper_new(owner, cfg));
+}
+
+WRAP(struct keeper *, keeper_new_implicit, struct keepers *owner, struct config_secret *cfg)
+{
+        return begin(__real_keeper_new_implicit(owner, cfg));
+}
+
+WRAP(struct keeper *, keeper_new_leaving, struct keepers *owner, const char *key)
+{
+        return begin(__real_keeper_new_leaving(owner, key));
+}
+
+WRAP(int, state_save_secret, struct state *st, const char *name, json_t *content)
+{
+        world.saves++;
+        json_object_set_new_nocheck(saved, name, strip(json_deep_copy(content)));
+        return __real_state_save_secret(st, name, content);
+}
+
+WRAP(struct link_call *, vault_link_send, struct vault_link *link, enum link_class class, struct vault_request *request,
+     struct token *token, uint64_t timeout_usec, link_fn fn, void *arg)
+{
+        for (const struct keeper *k = all ? all->first : NULL; k; k = k->next)
+                if (k == arg)
+                        check(k, "before a request");
+        return __real_vault_link_send(link, class, request, token, timeout_usec, fn, arg);
+}
