@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "agent/rules/snapshot.h"
+#include "agent/rules/token.h"
 #include "agent/store/holds.h"
 #include "common/mem.h"
 #include "common/name_map.h"
@@ -75,6 +76,34 @@ void keeper_note_removal(struct keeper *k, struct instant now)
                 life_on_removed(&k->life, now);
         for (size_t i = 0; !config_is_whole(k->all->config) && (lease = lease_at(k, i)); i++)
                 life_on_closed(&k->life, lease->number);
+}
+
+void keeper_note_return(struct keeper *k)
+{
+        life_on_returned(&k->life);
+}
+
+void keeper_note_cut_off(struct keeper *k, uint64_t version)
+{
+        life_on_closed(&k->life, version);
+        keeper_sync(k);
+}
+
+void keeper_note_rotation(struct keeper *k, struct instant now)
+{
+        life_on_request(&k->life, now);
+}
+
+void keeper_note_parameters(struct keeper *k, struct instant now)
+{
+        if (config_is_whole(k->all->config))
+                life_on_request(&k->life, now);
+}
+
+void keeper_note_token(struct keeper *k, const struct token *t, struct instant now)
+{
+        if (t && t->is_requested && k->origin != ORIGIN_PROXY && k->life.current.claim.token != t)
+                life_on_request(&k->life, now);
 }
 
 static bool has_other_record(const struct keeper *k, const char *id, const struct lease *except)

@@ -61,10 +61,8 @@ void keepers_let_expire(struct keepers *all, const char *name, uint64_t version)
 {
         struct keeper *k = find(all, name);
 
-        if (!k)
-                return;
-        life_on_closed(&k->life, version);
-        keeper_sync(k);
+        if (k)
+                keeper_note_cut_off(k, version);
 }
 
 uint64_t keepers_mint_wait_usec(const struct keepers *all, const char *name)
