@@ -172,7 +172,7 @@ static uint64_t mix_lease(uint64_t digest, const struct lease *l)
 /*
  * This hashes the durable facts, whose change forces a save. The other members are saved only along with those:
  *
- * - The readers, the content's metadata, the permissions and the budget are too costly to hash. Whoever changes them in a way that
+ * - The readers, the permissions and the budget are too costly to hash. Whoever changes them in a way that
  *   must survive a crash calls keeper_save().
  * - A start checks each version and plans its renewal and replacement again, which restores `failing`, `movable` and those times.
  * - A consumer repeats its reject, and a start repeats a plain read, so a pending one need not be saved.
@@ -188,6 +188,8 @@ uint64_t keeper_record_digest(const struct keeper *k)
         if (!saved_content(k))
                 return digest;
         digest = mix_lease(mix(digest, *l->current.id == '\0' ? k->fetched_by : 1), &l->current);
+        /* New metadata is allocated before the old is freed, so it has another address. */
+        digest = mix(digest, (uintptr_t)saved_content(k)->envelope);
         return mix(digest, k->is_behind_chain ? l->current.replace_wall_usec : 0);
 }
 

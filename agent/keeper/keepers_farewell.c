@@ -37,24 +37,22 @@ static void take_back_queued(struct keepers *all)
         for (struct keeper *k = all->first; k; k = k->next)
                 if (k->request.call && k->life.in_flight == LIFE_MINT && vault_link_is_queued(k->request.call))
                         life_on_unsent(&k->life, now);
-        /* Once all draws are given back, because a secret that is leaving may share its budget with its successor. */
-        for (struct keeper *k = all->first; k; k = k->next) {
-                if (!k->request.call || k->life.in_flight != LIFE_WAIT)
-                        continue;
-                keeper_cancel(k);
-                if (k->life.in_flight_drew)
-                        keeper_save(k);
-        }
 }
 
 void keepers_drain(struct keepers *all, void (*wake)(void *arg), void *arg)
 {
-        take_back_queued(all);
+        take_back_queued(
+                all); /* This comes first, because a secret that is leaving may share its budget with its successor. */
         for (struct keeper *k = all->first; k; k = k->next) {
-                if (k->acks_timer && k->secret) {
+                bool is_taken_back = k->request.call && k->life.in_flight == LIFE_WAIT;
+                bool has_new_readers = k->acks_timer && k->secret;
+
+                if (is_taken_back)
+                        keeper_cancel(k);
+                if (has_new_readers)
                         store_close_reader_list(k->secret);
+                if (has_new_readers || (is_taken_back && k->life.in_flight_drew))
                         keeper_save(k);
-                }
         }
         vault_link_recheck(all->ctx.link); /* The last revocations must not fail because the probe had slowed down. */
         all->phase = KEEPERS_FINISHING;

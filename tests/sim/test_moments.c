@@ -584,7 +584,7 @@ static void readers_of_the_last_version_are_known_after_a_restart(void **state)
         }
         world_run_for(1);
         assert_true(file_says("x.json", "3"));
-        assert_false(file_says("state/secret-x.json", "[1700001000001,"));
+        assert_false(file_says("state/secret-x.json", "[1700001000000,"));
         assert_true(file_says("state/secret-x.json", "[1700001000002,"));
         assert_true(file_says("state/secret-x.json", "[1700001000003,"));
         (void)state;
