@@ -188,7 +188,10 @@ unsigned tokens_count(const struct tokens *all, enum token_role role)
         return count;
 }
 
-/* A saved candidate spares the next run a login. One from a file is simply read again. */
+/*
+ * A saved candidate spares the next run a login. One from a file is simply read again. If a cache has repeated a known token, the
+ * next run would take it for a new one and replace its leases.
+ */
 bool tokens_each_saved(const struct tokens *all, void (*fn)(const struct token *t, void *arg), void *arg)
 {
         bool has_current = false;
@@ -197,7 +200,7 @@ bool tokens_each_saved(const struct tokens *all, void (*fn)(const struct token *
                 if (e->role == TOKEN_REPLACED && !e->token->dead)
                         fn(e->token, arg);
         for (const struct entry *e = all->first; e && e->role < TOKEN_REPLACED; e = e->next) {
-                if (e->token->dead || (e->role == TOKEN_CANDIDATE && all->ctx.are_from_file))
+                if (e->token->dead || (e->role == TOKEN_CANDIDATE && (all->ctx.are_from_file || is_duplicate(all, e))))
                         continue;
                 fn(e->token, arg);
                 has_current = true;
