@@ -139,6 +139,11 @@ static void print_troubles(const json_t *status)
                         ctl_print("%s%s", prefix, error);
                 ctl_print_unrevoked(item, prefix);
         }
+        json_array_foreach (json_object_get(status, "leaving_secrets"), i, item) {
+                cleanup_free char *prefix = mem_printf("%s (removed): ", or_dash(json_str(item, "name")));
+
+                ctl_print_unrevoked(item, prefix);
+        }
         json_array_foreach (json_object_get(status, "warnings"), i, item) {
                 if (json_is_string(item))
                         ctl_print("! %s", json_string_value(item));
