@@ -20,7 +20,7 @@
 #define TRACKED_MAX   4   /* Further replaced leases are left to expire (rule 3). */
 #define REPEATS_MAX   2   /* A reload renders an edited file again, and one restore shows that the edit recurs. */
 #define FOR_OTHER_MAX 2   /* The version that a consumer had used, and one replacement that it could not use. */
-#define EARLY_MAX     1   /* The last try before the replaced lease expires. */
+#define EARLY_MAX     2   /* The last try before a replaced lease expires, and another if a renewal moves that time. */
 #define RECHECK_S     2   /* The old token is looked up within this time of the new one. */
 #define RECONNECT_S   15  /* So long the agent waits for a consumer that has closed its stream. */
 
@@ -58,6 +58,7 @@ struct token_facts {
 
 struct role_facts {
         unsigned current;
+        unsigned refused_headers; /* at asked_s. A request whose header is refused is sent twice. */
         double asked_s, denied_s;
         double replacing_s; /* when a replaced lease was last held, or may have been in its grace period */
         double refusable_s; /* when it was last recently denied, and acknowledged by nobody */
@@ -201,11 +202,13 @@ unsigned checks_current_token(void)
         return f.current_token;
 }
 
+/* The agent does not know of a cache's renewals, so it may take a cached token for expired. */
 bool checks_has_token(void)
 {
         const struct world_token *t = f.current_token > 0 ? &world.token[f.current_token - 1] : NULL;
+        const struct token_facts *facts = &f.token[f.current_token];
 
-        return t && !t->revoked && world.now_s < t->end_s - ROUNDING_S && !f.token[f.current_token].is_superseded;
+        return t && !t->revoked && world.now_s < t->end_s - ROUNDING_S && !facts->is_superseded && !facts->is_cached;
 }
 
 bool checks_mint_is_needed(unsigned role)
@@ -271,7 +274,8 @@ static void on_served(unsigned lease)
         l->replaced_s = FOREVER_S;
         l->has_limit = !f.is_compat || census_of(l->role, lease).in_block > 0;
         l->is_removed = false;
-        l->is_asked_for |= l->served_s < role->asked_s + LATENCY_S;
+        l->is_asked_for |=
+                l->served_s < role->asked_s + LATENCY_S * (world.refused_headers > role->refused_headers ? 2 : 1);
         if (role->current != 0 && role->current != lease) {
                 check_replacement(role->current, lease);
                 f.lease[role->current].replaced_s = role->replacing_s = l->served_s;
@@ -721,9 +725,15 @@ static void check_token_cleanup(unsigned token)
 
         if (token == f.current_token || t->needed_s == 0)
                 t->needed_s = world.now_s;
-        app_foreach (a) /* The agent may not know yet that this lease has ended. */
-                if (a->offered > 0 && !a->is_closed && at_vault(a->offered)->token == token)
-                        t->needed_s = world.now_s;
+        app_foreach (a) {
+                const unsigned leases[] = {a->offered, a->used, a->starting, a->job};
+
+                /* The agent may not know yet that such a lease has ended. */
+                for (size_t i = 0; i < array_len(leases); i++)
+                        if (leases[i] > 0 && at_vault(leases[i])->token == token &&
+                            (app_holds(a, leases[i]) || (i == 0 && !a->is_closed)))
+                                t->needed_s = world.now_s;
+        }
         if (world.token[token - 1].end_s > t->end_s && world.now_s > t->needed_s + RELEASE_S + TICK_S)
                 violate(CLEANUP, "token %u is renewed %.0f s after it was last needed", token,
                         world.now_s - t->needed_s);
@@ -806,18 +816,23 @@ void checks_on_pause(void)
         excuse(MAY_EXPIRE, ALL_ROLES, NOTICE_S);
 }
 
-void checks_on_deleted_destination(unsigned role)
+static void ask_for_lease(unsigned role)
 {
         checks_follow_vault();
         f.role[role].asked_s = world.now_s;
+        f.role[role].refused_headers = world.refused_headers;
+}
+
+void checks_on_deleted_destination(unsigned role)
+{
+        ask_for_lease(role);
         lease_foreach (l, role)
                 l->is_asked_for = true;
 }
 
 void checks_on_rotate(unsigned role)
 {
-        checks_follow_vault();
-        f.role[role].asked_s = world.now_s;
+        ask_for_lease(role);
         f.lease[f.role[role].current].must_go |= census_of(role, 0).open > 0; /* Otherwise the secret is unknown. */
         lease_foreach (l, role)
                 l->is_asked_for = l->is_rotated = true;

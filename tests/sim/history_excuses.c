@@ -175,6 +175,9 @@ static void on_renewal(const struct world_response *r)
         struct trouble *t = &e.renewal[r->lease];
         unsigned role = role_of_lease(r->lease);
 
+        if (r->status == 400 &&
+            checks_replaced_s(r->lease) == FOREVER_S) /* Only a lookup confirms that the lease is gone. */
+                excuses_on_revoked(role);
         /* A renewal counts as a lookup, so a failed one may hide that the lease has ended. */
         if (r->status != 200 && r->status != 400 && !world_lease_lives(&world.lease[r->lease - 1]))
                 excuse(MAY_WAIT | MAY_DEGRADE, role, RENEWAL_S + TICK_S);
@@ -388,7 +391,7 @@ void excuses_tick(struct excused_time *sum)
                         t->due_s = later(t->due_s, t->failed_s + NO_LOOKUP_S);
         }
         for_each_trouble(follow);
-        if (is_in_effect(&e.login) && checks_login_is_needed())
+        if (is_in_effect(&e.login) && (checks_login_is_needed() || !checks_has_token()))
                 excuse(MAY_DEGRADE | (checks_has_token() ? 0 : MAY_WAIT | MAY_EXPIRE), ALL_ROLES, TICK_S + 1);
         count_time(sum);
 }

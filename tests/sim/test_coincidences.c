@@ -1,0 +1,219 @@
+/* tests/sim/test_coincidences.c: faults that need several events at once. The generated histories found each of them. */
+#include "agent/config/config_flags.h"
+#include "agent/store/store.h"
+#include "common/clock.h"
+#include "common/sys/unixsock.h"
+#include "tests/sim/world.h"
+#include "tests/sim/world_outputs.h"
+#include "tests/sim/world_runner.h"
+
+#define LEASE_S   600
+#define RESTARTED TEMPLATE("out", USER, COMMAND("a"))
+#define POLLED    TEMPLATE("out", USER, "")
+#define IDLE      TEMPLATE("idle", KV, "")
+#define BLOCK     "secret \"db\" {\n path = \"" DB "\"\n mint_burst = 20\n allow { user = \"1\" }\n}\n"
+#define LISTENER  "listener \"unix\" { address = \"@/sock\" }\n"
+
+static int setup(void **state)
+{
+        int r = world_setup(state);
+
+        memset(programs, 0, sizeof(programs));
+        config_flags_set(&(struct config_flags){.compat = true});
+        world.lease_s = LEASE_S;
+        return r;
+}
+
+static const char *health(void)
+{
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+        const char *status;
+
+        control->health(NULL, &status, arg);
+        return status;
+}
+
+static void on_relogin(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec)
+{
+        (void)request;
+        (void)status;
+        (void)error;
+        (void)retry_after_usec;
+}
+
+static void relogin(void)
+{
+        static struct store_relogin request = {.done = on_relogin};
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+
+        control->relogin(&request, arg);
+}
+
+static void keep(uint64_t version)
+{
+        const struct peer peer = {.uid = 1, .gid = 1, .pidfd = -1};
+
+        assert_int_equal(store_keep(world_store(), store_find(world_store(), "db"), &peer, "consumer", version,
+                                    clock_boottime_usec()),
+                         0);
+}
+
+static void denied_lease_waits_for_its_consumer_after_a_restart(void **state)
+{
+        uint64_t first;
+
+        configure(LISTENER BLOCK);
+        world_acknowledge("db");
+        first = world_served("db")->number;
+        rotate("db");
+        keep(first);
+        world_reject(
+                "db"); /* The new user works a moment later, but the consumer cannot say so while it keeps the first. */
+        world.away = true;
+        (void)world_rotate("db");
+        world_run_for(1);
+        world_kill();
+        world.away = false;
+        world_start();
+        world_run_for(5);
+        assert_int_equal(world.leases, 3);
+        assert_true(world_lease_lives(&world.lease[1]));
+        world_run_for(15);
+        assert_false(world_lease_lives(&world.lease[1]));
+        (void)state;
+}
+
+static void rotation_spares_the_lease_of_a_reopened_template_until_it_has_another(void **state)
+{
+        configure(IDLE RESTARTED);
+        world_kill();
+        configure(IDLE TEMPLATE("out", USER, COMMAND("a") "perm = \"0600\"\n"));
+        world_at(DB)->status = 500;
+        configure(IDLE RESTARTED);
+        (void)world_rotate(DB);
+        world_run_for(200);
+        assert_true(first_lease_lives());
+        world_at(DB)->status = 0;
+        world_run_for(20);
+        assert_file("out", "u2");
+        assert_true(first_lease_lives());
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
+static void held_lease_is_checked_after_a_restart(void **state)
+{
+        configure(RESTARTED);
+        programs['a'].exit_code = 1;
+        rotate(DB);
+        world_kill();
+        world_pause(LEASE_S - 100);
+        world_start();
+        assert_first_lease_is_held();
+        (void)state;
+}
+
+static void renewal_at_max_ttl_does_not_hide_a_failing_replacement(void **state)
+{
+        world.max_s = 1.5 * LEASE_S;
+        configure(POLLED);
+        world_at(DB)->status = 400;
+        while (world_asked(DB) == 1)
+                world_run_for(1);
+        for (; world.now_s < world.lease[0].end_s; world_run_for(1))
+                assert_string_not_equal(health(), "ok");
+        (void)state;
+}
+
+/* The pause leaves 30 s after the outage, and the agent would otherwise take up to twice the outage's length. */
+static void pause_during_an_outage(double ttl_s)
+{
+        configure(POLLED);
+        world.away = true;
+        world_pause(ttl_s - 170);
+        world_run_for(130);
+        world.away = false;
+        world_run_for(100);
+        assert_true(first_lease_lives());
+}
+
+static void lease_is_renewed_at_once_after_a_pause_in_an_outage(void **state)
+{
+        world.lease_s = 3000;
+        world.token_s = 1e6;
+        pause_during_an_outage(world.lease_s);
+        (void)state;
+}
+
+static void token_is_renewed_at_once_after_a_pause_in_an_outage(void **state)
+{
+        world.lease_s = 1e6;
+        pause_during_an_outage(world.token_s);
+        (void)state;
+}
+
+static void token_is_looked_up_if_its_renewal_fails_after_a_pause(void **state)
+{
+        world.lease_s = 1e6;
+        configure(POLLED);
+        world_at("auth/token/renew-self")->status = 400;
+        world_at("auth/token/renew-self")->times = 1;
+        world_pause(world.token_s - 60);
+        world_run_for(100);
+        assert_int_equal(world_live(), 1);
+        (void)state;
+}
+
+static void rotation_is_saved_while_a_new_token_is_waiting_for_its_lease(void **state)
+{
+        world.token_s = world.token_max_s = 500;
+        configure(POLLED);
+        world_at(DB)->status = 400;
+        while (world.tokens == 1)
+                world_run_for(1);
+        world_run_for(2);
+        (void)world_rotate(DB);
+        world_kill();
+        world_at(DB)->status = 0;
+        world_start();
+        world_run_for(35);
+        assert_true(world.now_s < world.token[0].end_s);
+        assert_false(first_lease_lives());
+        (void)state;
+}
+
+static void token_that_a_cache_repeats_is_not_new_after_a_restart(void **state)
+{
+        world_use_cache(true);
+        configure(POLLED);
+        world_at("auth/token/lookup-self")->there_s = 5;
+        relogin();
+        world_run_for(1);
+        world_at("auth/token/lookup-self")->there_s = 0;
+        world_use_cache(false);
+        restart();
+        world_run_for(100);
+        assert_int_equal(world.leases, 1);
+        (void)state;
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+
+int main(void)
+{
+        const struct CMUnitTest tests[] = {
+                TEST(denied_lease_waits_for_its_consumer_after_a_restart),
+                TEST(rotation_spares_the_lease_of_a_reopened_template_until_it_has_another),
+                TEST(held_lease_is_checked_after_a_restart),
+                TEST(renewal_at_max_ttl_does_not_hide_a_failing_replacement),
+                TEST(lease_is_renewed_at_once_after_a_pause_in_an_outage),
+                TEST(token_is_renewed_at_once_after_a_pause_in_an_outage),
+                TEST(token_is_looked_up_if_its_renewal_fails_after_a_pause),
+                TEST(rotation_is_saved_while_a_new_token_is_waiting_for_its_lease),
+                TEST(token_that_a_cache_repeats_is_not_new_after_a_restart),
+        };
+
+        return cmocka_run_group_tests(tests, NULL, NULL);
+}
