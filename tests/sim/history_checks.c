@@ -693,7 +693,7 @@ static bool may_be_needed_by(const struct app *a, unsigned lease)
         if (!a->exists)
                 return false;
         if (a->kind != CONSUMER)
-                return a->receipt[lease].is_in_doubt;
+                return a->receipt[lease].is_in_doubt || (app_has_file(a) && app_holds(a, lease));
         /* A consumer's holds are not saved, so keep_limit begins again at a restart. */
         return (a->used == lease || a->job == lease) && world.now_s < later(l->replaced_s, f.started_s) + KEEP_LIMIT_S;
 }

@@ -99,6 +99,11 @@ static void fail(struct trouble *t, struct trouble next)
         excuse(t->excuses, t->role, TICK_S + 1);
 }
 
+static void ignore_health(struct trouble *t)
+{
+        t->ok_s = FOREVER_S;
+}
+
 static void succeed(struct trouble *t)
 {
         *t = (struct trouble){0};
@@ -142,8 +147,10 @@ static void on_login(const struct world_response *r)
 {
         double wait_s = e.login.failures == 0 ? FIRST_LOGIN_S : LOGIN_S;
 
-        if (r->is_cached)
+        if (r->is_cached) {
                 wait_s = later(e.login.wait_s, world.token_s / 4);
+                ignore_health(&e.token_renewal[r->token]); /* The cache has renewed the token. */
+        }
         if (r->status != 200 || r->is_cached || world_refuses_all_tokens())
                 fail(&e.login, (struct trouble){.name = "the login", .wait_s = wait_s});
         else
@@ -294,11 +301,6 @@ static void note_health_ok(struct trouble *t)
 void excuses_on_health_ok(void)
 {
         for_each_trouble(note_health_ok);
-}
-
-static void ignore_health(struct trouble *t)
-{
-        t->ok_s = FOREVER_S;
 }
 
 /* The agent may forget a failure at a start or a reload, and learns of it again at the next attempt. */
