@@ -489,7 +489,7 @@ static void many_new_consumers_are_saved_together(void **state)
                 cleanup_free char *before = world_read("state/secret-db.json"), *after = NULL;
 
                 acknowledge(member(i));
-                world_run_for(0.001);
+                world_run_for(0.5);
                 after = world_read("state/secret-db.json");
                 saves += strcmp(before, after) != 0;
         }
@@ -497,6 +497,20 @@ static void many_new_consumers_are_saved_together(void **state)
         world_run_for(1.1);
         saved = world_read("state/secret-db.json");
         assert_non_null(strstr(saved, member(2 * CROWD - 1)));
+}
+
+static void new_consumers_do_not_delay_a_revocation(void **state)
+{
+        (void)state;
+        start_with_crowd();
+        rotate();
+        for (unsigned i = 0; i < CROWD; i++)
+                acknowledge(member(i));
+        for (unsigned i = CROWD; i < CROWD + 3; i++) {
+                acknowledge(member(i));
+                world_run_for(0.5);
+        }
+        assert_false(first_lease_lives());
 }
 
 /* Two consumers join the crowd. The state does not have the name of the second one yet. Return: the version that they get. */
@@ -642,6 +656,7 @@ int main(void)
                                                 world_setup, world_teardown),
                 cmocka_unit_test_setup_teardown(shutdown_saves_the_acknowledgements_of_many_consumers, world_setup,
                                                 world_teardown),
+                cmocka_unit_test_setup_teardown(new_consumers_do_not_delay_a_revocation, world_setup, world_teardown),
                 cmocka_unit_test_setup_teardown(many_new_consumers_are_saved_together, world_setup, world_teardown),
                 cmocka_unit_test_setup_teardown(rule_3_unsaved_consumer_has_its_grace_period_after_two_crashes,
                                                 world_setup, world_teardown),
