@@ -22,6 +22,7 @@
 #define FOR_OTHER_MAX 2   /* The version that a consumer had used, and one replacement that it could not use. */
 #define EARLY_MAX     2   /* The last try before a replaced lease expires, and another if a renewal moves that time. */
 #define RECHECK_S     2   /* The old token is looked up within this time of the new one. */
+#define SILENCE_S     600 /* So long the agent waits for a consumer that may be polling. */
 #define RECONNECT_S   15  /* So long the agent waits for a consumer that has closed its stream. */
 
 struct lease_facts {
@@ -173,6 +174,7 @@ static double last_held_s(unsigned lease)
 struct census {
         unsigned apps, open, in_block, consumers;
         unsigned receivers, acknowledging, denying, ever_denied, ever_acknowledged;
+        unsigned saved_acknowledging; /* After a start, the agent cannot yet know that these consumers have gone. */
 };
 
 static struct census census_of(unsigned role, unsigned lease)
@@ -183,6 +185,7 @@ static struct census census_of(unsigned role, unsigned lease)
                 const struct receipt *r = &a->receipt[lease];
 
                 c.ever_denied += r->was_denied;
+                c.saved_acknowledging += !a->exists && r->is_acknowledged && world.now_s < f.started_s + SILENCE_S;
                 c.ever_acknowledged += r->was_acknowledged;
                 if (!a->exists || a->role != role)
                         continue;
@@ -242,7 +245,7 @@ static void check_replacement(unsigned old, unsigned new)
         const struct lease_facts *l = &f.lease[old];
         struct census c = census_of(l->role, old);
         double last_part_s = world.lease_s / (l->role == PROXY_ROLE ? 3 : 10);
-        bool has_other_reason = !lives(old) || is_asked_for(old) || l->is_removed || l->is_abandoned ||
+        bool has_other_reason = !lives(old) || is_asked_for(old) || l->is_removed || l->is_abandoned || l->is_cached ||
                                 c.receivers == 0 || is_at_max_ttl(old) || token_is_at_max_ttl(token_of(old)) ||
                                 (token_of(old) != token_of(new) && f.token[at_vault(old)->token].may_be_replaced) ||
                                 (expiry_s(old) < world.now_s + last_part_s + ROUNDING_S &&
@@ -472,6 +475,9 @@ static bool is_renewable_for(const struct app *a, unsigned lease)
                 return false;
         if (at_vault(lease)->end_s < token_of(lease)->end_s)
                 return !is_at_max_ttl(lease);
+        /* After a pause, a replaced token is checked only if a consumer has already asked to keep its lease. */
+        if (token != f.current_token && f.paused_s > l->replaced_s - RECHECK_S && f.paused_s < l->replaced_s + TICK_S)
+                return false;
         return !token_is_at_max_ttl(token_of(lease)) &&
                (token == f.current_token || (a->kind == CONSUMER && l->replaced_s < expiry_s(lease) - GRACE_S));
 }
@@ -586,14 +592,15 @@ static void check_health_of_role(unsigned r, bool is_ok)
                 role->refusable_s = world.now_s;
         if (c.apps > 0 && !lives(lease) && !is_ok) /* check_works() limits this. */
                 excuse(MAY_DEGRADE, r, TICK_S + 1);
-        if (c.denying == 0 || c.denying < c.apps || !is_ok)
+        if (c.denying == 0 || c.denying < c.apps || c.saved_acknowledging > 0 || !is_ok)
                 role->refused_s = 0;
         else if (role->refused_s == 0)
                 role->refused_s = world.now_s;
         else if (world.now_s > role->refused_s + RECONNECT_S + NOTICE_S)
                 violate(TRUTH, "health is ok, but every consumer denies u%u", lease);
         if (is_ok && lease > 0 && r != PROXY_ROLE && c.open > 0 && c.receivers > 0 && at_vault(lease)->revoked_s < 0 &&
-            !token_of(lease)->revoked && world.now_s > later(expiry_s(lease), f.paused_s) + NOTICE_S)
+            !token_of(lease)->revoked &&
+            world.now_s > later(expiry_s(lease), later(f.paused_s, f.started_s)) + NOTICE_S && !is_excused(MAY_WAIT, r))
                 violate(TRUTH, "health is ok, but the current lease u%u has expired", lease);
 }
 
@@ -712,7 +719,7 @@ static void check_cleanup(unsigned lease)
                         at_vault(lease)->renewed_s - needed_s);
         l->may_expire |= !is_current(lease) && is_left_to_expire(lease);
         if (!f.may_revoke || l->may_expire || (l->was_near_closed && !l->must_go) || find_objector(lease) ||
-            is_excused(MAY_WAIT, l->role) || l->revocable_s == 0)
+            !world.running || is_excused(MAY_WAIT, l->role) || l->revocable_s == 0)
                 l->revocable_s = world.now_s;
         else if (world.now_s > l->revocable_s + RELEASE_S + NOTICE_S)
                 violate(CLEANUP, "u%u of %s is not revoked, although there is evidence that nobody needs it", lease,
@@ -799,6 +806,8 @@ void checks_on_start(void)
 {
         f.started_s = f.ok_s = world.now_s;
         f.has_saved_token = f.current_token > 0;
+        for (unsigned lease = 1; lease <= world.leases; lease++) /* A restart starts the grace period again. */
+                f.lease[lease].revocable_s = 0;
         excuse(MAY_EXPIRE | MAY_WAIT | MAY_DEGRADE, ALL_ROLES, LATENCY_S);
 }
 

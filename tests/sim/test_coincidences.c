@@ -115,6 +115,18 @@ static void held_lease_is_checked_after_a_restart(void **state)
         (void)state;
 }
 
+static void lookup_that_finds_an_earlier_expiry_advances_the_renewal(void **state)
+{
+        configure(POLLED);
+        world_kill();
+        world_pause(LEASE_S / 2.0);
+        world_at("sys/leases/renew")->status = 403;
+        world_at("sys/leases/renew")->times = 1;
+        world_start();
+        assert_first_lease_is_held();
+        (void)state;
+}
+
 static void renewal_at_max_ttl_does_not_hide_a_failing_replacement(void **state)
 {
         world.max_s = 1.5 * LEASE_S;
@@ -207,6 +219,7 @@ int main(void)
                 TEST(denied_lease_waits_for_its_consumer_after_a_restart),
                 TEST(rotation_spares_the_lease_of_a_reopened_template_until_it_has_another),
                 TEST(held_lease_is_checked_after_a_restart),
+                TEST(lookup_that_finds_an_earlier_expiry_advances_the_renewal),
                 TEST(renewal_at_max_ttl_does_not_hide_a_failing_replacement),
                 TEST(lease_is_renewed_at_once_after_a_pause_in_an_outage),
                 TEST(token_is_renewed_at_once_after_a_pause_in_an_outage),
