@@ -211,6 +211,39 @@ static void token_that_a_cache_repeats_is_not_new_after_a_restart(void **state)
         (void)state;
 }
 
+static void lease_that_arrives_during_a_doubt_is_not_replaced(void **state)
+{
+        configure(IDLE POLLED);
+        world_at(DB)->back_s = 5;
+        (void)world_rotate(DB);
+        world_run_for(1);
+        world_at(DB)->back_s = 0;
+        world.refuses_tokens = world.refuses_logins = true;
+        (void)world_rotate("kv/a");
+        world_run_for(10);
+        world.refuses_tokens = world.refuses_logins = false;
+        world_run_for(200);
+        assert_file("out", "u2");
+        (void)state;
+}
+
+static void token_is_kept_if_its_refusal_turns_into_a_denial_during_a_login(void **state)
+{
+        configure(IDLE POLLED);
+        world_at("auth/approle/login")->back_s = 5;
+        world.refuses_tokens = world.lacks_policy = true;
+        (void)world_rotate("kv/a");
+        world_run_for(1);
+        assert_int_equal(world.tokens, 2);
+        world_run_for(3.5);
+        world.refuses_tokens = false;
+        world_run_for(10);
+        world.lacks_policy = false;
+        world_run_for(100);
+        assert_file("out", "u1");
+        (void)state;
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -226,6 +259,8 @@ int main(void)
                 TEST(token_is_looked_up_if_its_renewal_fails_after_a_pause),
                 TEST(rotation_is_saved_while_a_new_token_is_waiting_for_its_lease),
                 TEST(token_that_a_cache_repeats_is_not_new_after_a_restart),
+                TEST(lease_that_arrives_during_a_doubt_is_not_replaced),
+                TEST(token_is_kept_if_its_refusal_turns_into_a_denial_during_a_login),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
