@@ -142,8 +142,12 @@ static void on_written(struct app *a)
         a->receipt[a->offered].is_in_doubt |=
                 was_closed && app_has_action(a); /* To the agent, this is the first file. */
         a->is_moved = a->will_touch_file = false;
-        if (a->used == 0)
-                a->used = a->offered;
+        if (a->used != 0)
+                return;
+        a->used = a->offered;
+        app_foreach (other) /* A secret's hook also holds the first file of each template that uses the secret. */
+                if (other->role == a->role && other->is_in_block && app_has_action(other))
+                        other->receipt[lease].is_in_doubt = true;
 }
 
 /* The agent replaces a file by renaming. Intercepting that call shows every write. */

@@ -52,7 +52,7 @@ struct token_facts {
         bool may_be_replaced; /* A later login had a reason. */
         bool is_given_up;     /* Vault refused it just before it accepted its successor. */
         bool is_after_denial; /* It results from the one login after a saved token was denied, which counts as a relogin. */
-        bool was_looked_up, is_cached;
+        bool was_looked_up, is_cached, is_renewal_denied;
         double accepted_s;       /* When its first lookup succeeded; 0: it did not. */
         double lookup_refused_s; /* When its last lookup was refused; 0: it was not. */
 };
@@ -333,14 +333,27 @@ static void on_login(unsigned token)
                 adopt(token);
 }
 
-/* A failed relogin counts only once the token needs a login. */
+/* A failed relogin, or a login during a doubt, counts only once the token needs a login. */
 static void on_refused_login(void)
 {
         struct token_facts *t = &f.token[f.current_token];
 
-        if (f.current_token > 0 && t->stranded_s == 0 && !f.wants_relogin && !f.was_saved_token_denied &&
-            token_is_at_max_ttl(&world.token[f.current_token - 1]))
+        if (f.current_token > 0 && t->stranded_s == 0 && t->lookup_refused_s == 0 && !f.wants_relogin &&
+            !f.was_saved_token_denied && token_is_at_max_ttl(&world.token[f.current_token - 1]))
                 t->stranded_s = world.now_s;
+}
+
+/* A denied renewal is a reason to log in, unless the token's lookup shows that it belongs to a doubt (rule 6). */
+static void follow_token_renewal(struct token_facts *t, const struct world_response *r)
+{
+        if (strcmp(r->path, LOOK_UP_TOKEN) == 0) {
+                t->is_refused |= t->is_renewal_denied && r->status == 200;
+                t->is_renewal_denied = false;
+        } else if (strcmp(r->path, RENEW_TOKEN) == 0) {
+                t->is_renewal_denied = r->status == 403 && t->lookup_refused_s == 0;
+                t->is_refused |=
+                        r->status == 400 || (r->status == 403 && (!world_refuses_all_tokens() || t->accepted_s == 0));
+        }
 }
 
 static void on_token_used(const struct world_response *r)
@@ -357,9 +370,7 @@ static void on_token_used(const struct world_response *r)
         t->was_looked_up |= is_lookup;
         if (is_lookup)
                 t->lookup_refused_s = r->status == 403 ? world.now_s : 0;
-        if (strcmp(r->path, RENEW_TOKEN) == 0 &&
-            (r->status == 400 || (r->status == 403 && !world_refuses_all_tokens())))
-                t->is_refused = true;
+        follow_token_renewal(t, r);
         if (r->status == 403 && is_fetch)
                 f.was_saved_token_denied |= f.has_saved_token;
         if (r->status == 403 && strcmp(r->path, REVOKE_LEASE) == 0)
@@ -381,8 +392,8 @@ static void on_response(const struct world_response *r)
         } else if (r->token > 0) {
                 on_token_used(r);
         }
-        if (r->is_cached && r->lease > 0)
-                f.lease[r->lease].is_cached = true;
+        if (r->is_cached && r->lease > 0) /* The agent may take it for expired before its revocation is due. */
+                f.lease[r->lease].is_cached = f.lease[r->lease].may_expire = true;
         checks_follow_vault();
         excuses_on_response(r);
 }

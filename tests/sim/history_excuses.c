@@ -236,7 +236,7 @@ void excuses_on_response(const struct world_response *r)
                 fail(&e.outage, (struct trouble){.name = "the connection to Vault",
                                                  .excuses = MAY_EXPIRE | MAY_WAIT | MAY_DEGRADE,
                                                  .role = ALL_ROLES,
-                                                 .must_degrade = true,
+                                                 .must_degrade = e.outage.failures > 0,
                                                  .wait_s = PROBE_S});
                 return;
         }
