@@ -15,12 +15,13 @@ from stand import provision
 
 NEXT_TRY = r'next try by (\d{4}-\S+Z), or run \\?"leasekeeper reload\\?" to try now'
 
-# It prints its process ID once it handles SIGHUP, and exits at the end of its input.
+# It prints its process ID once it handles its signals, and exits at the end of its input.
 SERVER = """
 import os, signal, sys
 if sys.argv[1] == "fork" and os.fork():
     sys.exit()
-signal.signal(signal.SIGHUP, lambda *_: print("reloaded", flush=True))
+for number in (signal.SIGHUP, signal.SIGTERM):
+    signal.signal(number, lambda *_: print("reloaded", flush=True))
 print(os.getpid(), flush=True)
 sys.stdin.read()
 """
@@ -51,9 +52,10 @@ def ctl(agent, *words):
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize(("start", "is_signalled"), [("late", False), ("fork", True), ("early", True)])
-def test_retried_signal_spares_only_a_program_that_started_later(make_agent, start, is_signalled):
-    agent = make_agent('on_change {\n signal = "HUP"\n pid_file = "@/app.pid"\n }')
+@pytest.mark.parametrize(("start", "name", "is_signalled"),
+                         [("late", "HUP", False), ("late", "TERM", True), ("fork", "HUP", True), ("early", "HUP", True)])
+def test_retried_signal_spares_only_a_program_that_started_later(make_agent, start, name, is_signalled):
+    agent = make_agent(f'on_change {{\n signal = "{name}"\n pid_file = "@/app.pid"\n }}')
 
     def fail_first_attempt():
         agent.start().wait_log("No such file")
