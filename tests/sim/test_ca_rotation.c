@@ -450,6 +450,13 @@ static void rule_12_new_lease_ends_the_hold(void **state)
         (void)state;
 }
 
+static void rule_12_new_ca_of_the_same_mount_does_not_end_the_hold(void **state)
+{
+        hold_the_file(TEMPLATE("out", SERIAL CHAIN "{{ (secret `pki/cert/ca`).Data.certificate | sha256Hex }}", ""));
+        assert_true(world_asked("pki/cert/ca") > 1);
+        (void)state;
+}
+
 static void rule_12_hold_survives_a_restart_until_another_secret_changes(void **state)
 {
         hold_the_file(TEMPLATE("out", SERIAL "kv=" KV CHAIN, ""));
@@ -638,6 +645,7 @@ int main(void)
                 world_test(rule_10_one_shot_run_keeps_the_certificate_of_a_former_default_issuer),
                 world_test(rule_10_former_default_issuer_that_is_revoked_is_still_refused),
                 world_test(rule_12_new_lease_ends_the_hold),
+                world_test(rule_12_new_ca_of_the_same_mount_does_not_end_the_hold),
                 world_test(rule_12_hold_survives_a_restart_until_another_secret_changes),
                 world_test(rule_12_one_shot_run_with_a_held_file_fails),
                 world_test(rule_12_two_certificates_of_one_file_follow_the_chain_together),

@@ -225,6 +225,8 @@ static json_t *read_path(const char *path)
                 return list_issuers();
         if (strcmp(path, PKI_CHAIN) == 0)
                 return json_pack("{s:s, s:s, s:i}", "ca_chain", chain, "certificate", chain, "revocation_time", 0);
+        if (strcmp(path, "pki/cert/ca") == 0)
+                return json_pack("{s:s}", "certificate", chain);
         if (leaf > ISSUER_DIGITS) /* The record of a root. */
                 return json_pack("{s:i}", "revocation_time", (int)pki.issuer[leaf - ISSUER_DIGITS].is_revoked);
         if (leaf > 0 && leaf <= pki.leaves)
