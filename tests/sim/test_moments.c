@@ -139,15 +139,15 @@ static void token_past_its_max_ttl_is_replaced_at_once(void **state)
 }
 
 /* Somebody has renewed it with a small increment: the renewal that was planned would come after its end. */
-static void lease_that_was_shortened_is_replaced_in_time(void **state)
+static void lease_that_was_shortened_is_renewed_in_time(void **state)
 {
         world.lease_s = 3600;
         start_with("db", DB);
         world_run_to(10);
         world.lease[0].end_s = world.now_s + 1490;
-        world_run_to(1499);
-        assert_int_equal(world.leases, 2);
-        assert_true(world.lease[0].revoked_s > 0);
+        world_run_to(1600);
+        assert_int_equal(world.leases, 1);
+        assert_true(world_lease_lives(&world.lease[0]));
         (void)state;
 }
 
@@ -645,7 +645,7 @@ int main(void)
                 TEST(told_to_end_it_serves_nothing_beyond_its_end),
                 TEST(exit_after_auth_waits_for_a_mint_under_way),
                 TEST(token_past_its_max_ttl_is_replaced_at_once),
-                TEST(lease_that_was_shortened_is_replaced_in_time),
+                TEST(lease_that_was_shortened_is_renewed_in_time),
         };
 
         cmocka_set_test_filter(getenv("SIM_TEST"));
