@@ -253,6 +253,42 @@ static void rule_7_token_that_is_revoked_before_its_first_lookup_is_replaced(voi
         (void)state;
 }
 
+static bool is_ready(void)
+{
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+        cleanup_json json_t *status = control->status(arg);
+
+        return json_is_true(json_object_get(status, "ready"));
+}
+
+static void restart_with_slow_login(double login_s, double seconds)
+{
+        configure(SECRET(FILE_BLOCK("out")));
+        world_kill();
+        world_revoke_tokens();
+        world_at(LOGIN)->back_s = login_s;
+        world_start();
+        world_run_for(seconds);
+}
+
+static void rule_7_readiness_waits_for_the_login_that_decides_a_doubt(void **state)
+{
+        restart_with_slow_login(1, 0.9);
+        assert_false(is_ready());
+        world_run_for(0.5);
+        assert_true(is_ready());
+        assert_file("out", "u2");
+        (void)state;
+}
+
+static void rule_7_readiness_does_not_wait_for_a_login_that_hangs(void **state)
+{
+        restart_with_slow_login(50, 3);
+        assert_true(is_ready());
+        (void)state;
+}
+
 /* --- policies and gateways that forbid the lookup on purpose --- */
 
 static void rule_7_policy_without_lookups_is_no_doubt(void **state)
@@ -292,6 +328,23 @@ static void rule_7_gateway_that_refuses_the_lookup_does_not_stop_the_token(void 
         assert_string_equal(health(), "ok");
         assert_first_lease_is_held();
         assert_int_equal(world.logins, 1);
+        (void)state;
+}
+
+static void rule_7_token_is_used_although_a_gateway_refuses_its_lookup_and_renewal(void **state)
+{
+        *world_at(LOOKUP) = (struct world_path){.path = LOOKUP, .status = 403, .error = "permission denied"};
+        *world_at(RENEW) = (struct world_path){.path = RENEW, .status = 403, .error = "permission denied"};
+        world_at(DB)->denied_tokens = ALL_TOKENS;
+        configure(CONFIG);
+        for (world.content = 7; world.content < 9; world.content++) {
+                cleanup_free char *text = NULL;
+
+                world_run_for(60);
+                text = world_read("kv");
+                assert_non_null(strchr(text, (int)('0' + world.content)));
+                restart();
+        }
         (void)state;
 }
 
@@ -417,6 +470,9 @@ int main(void)
                 on_both(rule_7_policy_without_lookups_is_no_doubt),
                 world_test(rule_7_renewal_shows_that_only_the_lookup_was_taken_away),
                 world_test(rule_7_gateway_that_refuses_the_lookup_does_not_stop_the_token),
+                world_test(rule_7_token_is_used_although_a_gateway_refuses_its_lookup_and_renewal),
+                world_test(rule_7_readiness_waits_for_the_login_that_decides_a_doubt),
+                world_test(rule_7_readiness_does_not_wait_for_a_login_that_hangs),
                 world_test(rule_7_token_with_a_better_policy_replaces_the_leases),
                 world_test(rule_15_denied_lookups_resume_after_a_reload),
                 world_test(rule_15_denied_lookups_resume_by_themselves),
