@@ -416,7 +416,8 @@ static const char *objection_of(const struct app *a, unsigned lease)
 
         if (a->kind == PROXY_CLIENT && l->is_rotated)
                 return NULL;
-        if (a->kind == CONSUMER && is_rejected && !lives(a->job) && world.now_s < l->replaced_s + TICK_S)
+        if (a->kind == CONSUMER && is_rejected && !(lives(a->job) && app_holds(a, a->job)) &&
+            world.now_s < l->replaced_s + TICK_S)
                 return NULL; /* Only while an older lease is held does a consumer get the time to keep this one. */
         if (is_forgotten && is_asked_for(lease))
                 return NULL;

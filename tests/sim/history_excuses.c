@@ -14,7 +14,8 @@
 #define TOKEN_REPEAT_S  660 /* [6] after a second refusal */
 #define FIRST_LOGIN_S   60  /* [8] */
 #define LOGIN_S         900 /* [7, 8] */
-#define BAD_USER_S      900 /* [15] */
+#define FIRST_DENIAL_S  40  /* [15] It doubles with each version that nobody acknowledges. */
+#define DENIAL_MAX_S    900 /* [15] */
 #define LOOKUP_S        200 /* [15] a third of the TTL */
 #define NO_LOOKUP_S     540 /* [2, 4] Without lookups, a lease that Vault no longer knows is replaced before its expiry. */
 #define LOOKUP_PAUSE_S  900 /* [15] after a 403 */
@@ -43,6 +44,7 @@ static struct {
         };
         struct trouble renewal[LEASES], token_renewal[array_len(world.token) + 1];
         double until_s[MAY_DEGRADE + 1][ROLES + 1];
+        double denial_s[ROLES]; /* How long a denied version may be kept. */
         double lookup_denied_s, tick_s;
 } e;
 
@@ -135,10 +137,15 @@ static bool is_path(const struct world_response *r, const char *path)
 /* A whole fleet recovers together, so overdue renewals are spread over up to twice the outage's length. */
 static void end_outage(void)
 {
+        struct trouble *renewal = &e.token_renewal[checks_current_token()];
         double spread_s = 2 * (world.now_s - e.outage.since_s);
 
-        if (e.outage.name)
-                excuse(MAY_DEGRADE, ALL_ROLES, spread_s > RESUME_S ? RESUME_S : later(spread_s, PROBE_S));
+        if (!e.outage.name)
+                return;
+        excuse(MAY_DEGRADE, ALL_ROLES, spread_s > RESUME_S ? RESUME_S : later(spread_s, PROBE_S));
+        if (is_in_effect(renewal)) /* A token lives longer than a lease, so a refused renewal is spread further. */
+                renewal->due_s = later(renewal->due_s,
+                                       world.now_s + (spread_s < world.token_s / 2 ? spread_s : world.token_s / 2));
         succeed(&e.outage);
 }
 
@@ -160,6 +167,8 @@ static void on_login(const struct world_response *r)
 /* A response from a cache counts as a refused mint. Only its clients learn that a read through the proxy has failed. */
 static void on_mint(const struct world_response *r, unsigned role)
 {
+        double *denial_s = &e.denial_s[role];
+
         if (r->status != 200 || r->is_cached) {
                 fail(&e.mint[role], (struct trouble){.name = "a mint",
                                                      .excuses = MAY_WAIT | MAY_DEGRADE,
@@ -171,9 +180,10 @@ static void on_mint(const struct world_response *r, unsigned role)
         succeed(&e.mint[role]);
         succeed(&e.revoked[role]);
         succeed(&e.bad_user[role]);
+        *denial_s = *denial_s == 0 ? FIRST_DENIAL_S : *denial_s * 2 < DENIAL_MAX_S ? *denial_s * 2 : DENIAL_MAX_S;
         if (world.lease[r->lease - 1].is_bad_user)
                 fail(&e.bad_user[role],
-                     (struct trouble){.name = "a user", .excuses = MAY_WAIT, .role = role, .wait_s = BAD_USER_S});
+                     (struct trouble){.name = "a user", .excuses = MAY_WAIT, .role = role, .wait_s = *denial_s});
 }
 
 /* The first failure may be only the check of a saved lease, which does not make it stale. */
@@ -324,6 +334,7 @@ void excuses_on_revoked(unsigned role)
 void excuses_on_acknowledged(unsigned role)
 {
         ignore_health(&e.mint[role]);
+        e.denial_s[role] = 0;
 }
 
 /* --- time --- */

@@ -139,6 +139,23 @@ static void renewal_at_max_ttl_does_not_hide_a_failing_replacement(void **state)
         (void)state;
 }
 
+/* Vault reports whole seconds, so a lookup can move the known expiry slightly. */
+static void lookup_does_not_hide_a_failing_replacement(void **state)
+{
+        world.leases_not_renewable = true;
+        configure(SECRET("verify = \"2s\"\n" FILE_BLOCK("out")));
+        world_at(DB)->status = 400;
+        while (world_asked(DB) == 1)
+                world_run_for(1);
+        world_run_for(2);
+        for (unsigned i = 0; i < 20; i++) {
+                world.lease[0].end_s += 1;
+                world_run_for(2);
+                assert_string_not_equal(health(), "ok");
+        }
+        (void)state;
+}
+
 /* The pause leaves 30 s after the outage, and the agent would otherwise take up to twice the outage's length. */
 static void pause_during_an_outage(double ttl_s)
 {
@@ -254,6 +271,7 @@ int main(void)
                 TEST(held_lease_is_checked_after_a_restart),
                 TEST(lookup_that_finds_an_earlier_expiry_advances_the_renewal),
                 TEST(renewal_at_max_ttl_does_not_hide_a_failing_replacement),
+                TEST(lookup_does_not_hide_a_failing_replacement),
                 TEST(lease_is_renewed_at_once_after_a_pause_in_an_outage),
                 TEST(token_is_renewed_at_once_after_a_pause_in_an_outage),
                 TEST(token_is_looked_up_if_its_renewal_fails_after_a_pause),
