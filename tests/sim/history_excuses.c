@@ -373,8 +373,9 @@ static void forget_ended(void)
                 if (e.renewal[lease].name && !world_lease_lives(&world.lease[lease - 1]))
                         succeed(&e.renewal[lease]);
         for (unsigned token = 1; token <= world.tokens; token++) {
-                if (token != checks_current_token())
-                        e.token_renewal[token].excuses &= ~(unsigned)MAY_DEGRADE;
+                if (token == checks_current_token())
+                        continue;
+                e.token_renewal[token].excuses &= ~(unsigned)MAY_DEGRADE;
                 if (world.now_s > world.token[token - 1].end_s + TICK_S)
                         succeed(&e.token_renewal[token]);
         }
