@@ -255,10 +255,10 @@ static int run_trial(struct render *r, enum render_trial trial, uint64_t *ret_di
 
 /*
  * Version 2 does no harm if the output is the same as before, or the same as version 1 would give with the present values, or if
- * the template takes nothing from version 1, or fails on it both with and without the values. The trials need was_flat, which a
- * refused template loses at a restart.
+ * the template takes nothing from version 1, or fails on it both with and without the values and finds every field in version 2.
+ * The trials need was_flat, which a refused template loses at a restart.
  */
-static bool may_follow_kv_version(struct render *r, uint64_t digest)
+static bool may_follow_kv_version(struct render *r, uint64_t digest, const struct secret *output)
 {
         uint64_t on_kv1, on_empty;
         int err;
@@ -267,7 +267,7 @@ static bool may_follow_kv_version(struct render *r, uint64_t digest)
                 return true;
         err = run_trial(r, TRIAL_KV1, &on_kv1);
         if (err < 0)
-                return run_trial(r, TRIAL_KV1_EMPTY, &on_empty) < 0;
+                return !strstr(secret_bytes(output), "<no value>") && run_trial(r, TRIAL_KV1_EMPTY, &on_empty) < 0;
         if (err != 0 || r->kv1_text)
                 return false;
         return on_kv1 == digest ||
@@ -291,7 +291,7 @@ static int run(struct render *r, struct render_pass *ret_pass, struct secret **r
                 return err;
         if (err < 0)
                 return refuse_kv_version(r, ret_pass->upgraded, ret_error);
-        if (may_follow_kv_version(r, ret_pass->digest))
+        if (may_follow_kv_version(r, ret_pass->digest, *ret_output))
                 accept_kv_version(r);
         /* A refused template runs again too, because the last pass determines its dependencies. */
         render_pass_done(ret_pass);

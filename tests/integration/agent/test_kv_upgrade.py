@@ -75,7 +75,7 @@ def test_template_that_is_corrected_before_the_agent_sees_version_2_is_rendered(
 
     def configure(field, late_field, interval):
         # The last template fails on version 1 only because of the new value, and version 2 would empty its file.
-        texts = {"strict": (field, "true"), "late": (late_field, "true"),
+        texts = {"strict": (field, "true"), "late": (late_field, "true"), "half": (f"{field} {OLD}", "false"),
                  "decoder": ("{{ with .Data.encoded }}{{ base64Decode . }}{{ end }}", "false")}
         agent.configure(f'on_hup = "reload"\ntemplate_config {{ static_secret_render_interval = "{interval}" }}\n' + "".join(
             f'template {{ destination = "@/{name}"  error_on_missing_key = {is_strict}\n'
@@ -95,6 +95,6 @@ def test_template_that_is_corrected_before_the_agent_sees_version_2_is_rendered(
         agent.wait_log(MESSAGE)
         root.write(f"{tag}/data/app", {"data": {**values, "added": "third"}})
         wait_until("the file whose key was added later", lambda: agent.read("late") == "third")
-        assert agent.read("decoder") == "first"
+        assert (agent.read("decoder"), agent.read("half")) == ("first", "first first")
     finally:
         agent.stop()
