@@ -364,6 +364,19 @@ static void closed_template_keeps_its_lease(void **state)
         (void)state;
 }
 
+static void closed_template_loses_its_lease_only_to_a_rotation_that_names_it(void **state)
+{
+        configure(IDLE POLLED);
+        restart_with(IDLE CLOSED);
+        assert_int_equal(world_rotate(NULL), 202);
+        world_run_for(100);
+        assert_true(first_lease_lives());
+        assert_int_equal(world_rotate(DB), 202);
+        world_run_for(100);
+        assert_true(world.lease[0].revoked_s > 0);
+        (void)state;
+}
+
 static void misspelt_template_keeps_its_lease(void **state)
 {
         expect_no_revocation_after(IDLE "templat { destination = \"@/out\" }\n");
@@ -491,6 +504,7 @@ int main(void)
                 world_test(changed_path_revokes_a_lease_that_a_closed_template_had),
                 world_test(relogin_revokes_a_lease_that_was_being_issued),
                 world_test(closed_template_keeps_its_lease),
+                world_test(closed_template_loses_its_lease_only_to_a_rotation_that_names_it),
                 world_test(misspelt_template_keeps_its_lease),
                 world_test(closed_template_keeps_a_lease_that_it_shares),
                 world_test(stray_keys_of_vault_agent_close_nothing),
