@@ -180,16 +180,17 @@ static uint64_t mix_lease(uint64_t digest, const struct lease *l)
  */
 uint64_t keeper_record_digest(const struct keeper *k)
 {
+        const struct store_version *v = saved_content(k);
         const struct life *l = &k->life;
         uint64_t digest = k->secret && (life_mints(l) || l->config.writes) ? life_open_wish(l) : LIFE_WHY_NONE;
 
         for (size_t i = 0; i < l->replaced_len; i++)
                 digest = mix_lease(digest, &l->replaced[i]);
-        if (!saved_content(k))
+        if (!v)
                 return digest;
         digest = mix_lease(mix(digest, *l->current.id == '\0' ? k->fetched_by : 1), &l->current);
         /* New metadata is allocated before the old is freed, so it has another address. */
-        digest = mix(digest, (uintptr_t)saved_content(k)->envelope);
+        digest = mix(digest, (uintptr_t)v->envelope);
         return mix(digest, k->is_behind_chain ? l->current.replace_wall_usec : 0);
 }
 
