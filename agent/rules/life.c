@@ -73,7 +73,7 @@ bool life_mints(const struct life *l)
  */
 bool life_keeps(const struct life *l, const struct lease *lease)
 {
-        bool unwanted = l->has_current ? l->current.rejected && !l->current.acked : l->lost_unwanted;
+        bool unwanted = l->has_current ? l->current.rejected && !l->current.acked : l->lost_unwanted && !l->leaving;
 
         if (lease->held)
                 return true;

@@ -411,7 +411,8 @@ static const char *objection_of(const struct app *a, unsigned lease)
 {
         const struct lease_facts *l = &f.lease[lease];
         struct census c = census_of(l->role, lease);
-        bool is_rejected = c.ever_denied > 0 && c.ever_acknowledged == 0;
+        /* A lease that a cache has repeated may be a new version, which nobody has acknowledged. */
+        bool is_rejected = c.ever_denied > 0 && (c.ever_acknowledged == 0 || l->is_cached);
         bool is_forgotten = a->receipt[lease].was_closed && a->offered != lease;
 
         if (a->kind == PROXY_CLIENT && l->is_rotated)
@@ -792,7 +793,8 @@ void checks_tick(void)
         for (unsigned token = 1; token <= world.tokens; token++)
                 check_token_cleanup(token);
         app_foreach (a) {
-                if (a->job != 0 && !is_current(a->job)) /* The agent may not know that this lease has ended. */
+                /* The agent may not know that such a lease has ended. */
+                if ((a->job != 0 && !is_current(a->job)) || (app_holds(a, a->used) && !is_current(a->used)))
                         f.role[a->role].replacing_s = world.now_s;
                 check_repeats(a);
                 check_works(a);
@@ -853,8 +855,12 @@ void checks_on_deleted_destination(unsigned role)
 
 void checks_on_rotate(unsigned role)
 {
+        struct lease_facts *current;
+
         ask_for_lease(role);
-        f.lease[f.role[role].current].must_go |= census_of(role, 0).open > 0; /* Otherwise the secret is unknown. */
+        current = &f.lease[f.role[role].current];
+        /* A closed secret is unknown, and the proxy does not take a lease back that it has left to expire. */
+        current->must_go |= census_of(role, 0).open > 0 && !(role == PROXY_ROLE && current->is_abandoned);
         lease_foreach (l, role)
                 l->is_asked_for = l->is_rotated = true;
 }

@@ -236,6 +236,8 @@ static void follow_doubt(const struct world_response *r)
                                                 .wait_s = PROBE_S});
         else if (r->status == 200 && (is_lookup || is_path(r, RENEW_TOKEN)))
                 succeed(&e.doubt);
+        if (r->status == 200 && is_lookup && !checks_has_token()) /* The lookup may show a cache's renewal. */
+                ignore_health(&e.token_renewal[r->token]);
 }
 
 void excuses_on_response(const struct world_response *r)

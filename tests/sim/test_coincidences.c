@@ -261,6 +261,42 @@ static void token_is_kept_if_its_refusal_turns_into_a_denial_during_a_login(void
         (void)state;
 }
 
+static void removed_block_does_not_keep_a_lease_for_a_successor(void **state)
+{
+        configure(IDLE LISTENER BLOCK);
+        world_acknowledge("db");
+        rotate("db");
+        world_at(DB)->status = 500;
+        world.lease[1].revoked_s = world.now_s;
+        world_reject("db");
+        world_run_for(60);
+        assert_true(first_lease_lives()); /* It is the last one that worked. */
+        configure(IDLE);
+        world_run_for(60);
+        assert_false(first_lease_lives());
+        (void)state;
+}
+
+static void command_that_takes_over_also_holds_its_own_first_file(void **state)
+{
+        configure(IDLE BLOCK LISTENER RESTARTED);
+        programs['a'].exit_code = programs['b'].exit_code = 1;
+        rotate("db");
+        world_at("kv/late")->status = 500;
+        configure(IDLE BLOCK LISTENER TEMPLATE("other", USER "{{ (secret `kv/late`).Data.content }}", COMMAND("b")));
+        rotate("db");
+        world_at("kv/late")->status = 0;
+        world_run_for(60);
+        assert_file("other", "u30");
+        rotate("db");
+        world_run_for(100);
+        assert_true(world_lease_lives(&world.lease[2]));
+        programs['b'].exit_code = 0;
+        world_signal(SIGHUP);
+        assert_only_the_last_lease_remains();
+        (void)state;
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -279,6 +315,8 @@ int main(void)
                 TEST(token_that_a_cache_repeats_is_not_new_after_a_restart),
                 TEST(lease_that_arrives_during_a_doubt_is_not_replaced),
                 TEST(token_is_kept_if_its_refusal_turns_into_a_denial_during_a_login),
+                TEST(removed_block_does_not_keep_a_lease_for_a_successor),
+                TEST(command_that_takes_over_also_holds_its_own_first_file),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
