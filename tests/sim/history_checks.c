@@ -481,9 +481,10 @@ static bool is_renewable_for(const struct app *a, unsigned lease)
 {
         const struct lease_facts *l = &f.lease[lease];
         unsigned token = at_vault(lease)->token;
+        double unseen_s = l->is_cached ? world.lease_s : 0; /* The agent gives up at the expiry that it knows. */
 
         if (l->is_abandoned || l->is_removed || f.token[token].is_superseded ||
-            expiry_s(lease) < excused_until_s(MAY_EXPIRE, l->role) ||
+            expiry_s(lease) - unseen_s < excused_until_s(MAY_EXPIRE, l->role) ||
             (a->kind == PROXY_CLIENT && (!is_current(lease) || l->is_rotated)))
                 return false;
         if (at_vault(lease)->end_s < token_of(lease)->end_s)
@@ -936,7 +937,7 @@ void checks_on_command_end(const struct app *a, bool has_failed, bool has_timed_
         excuses_on_command(a, has_failed, is_slow);
         if (!has_failed || !is_slow || a->starting != a->offered) {
                 *r = (struct restarts){0};
-                if (a->starting != a->offered)
+                if (a->starting != a->offered && (a->starting > 0 || !app_lacks_file(a)))
                         excuses_on_new_file(a);
                 return;
         }

@@ -9,6 +9,7 @@
 #define RESUME_S        90  /* [4] an overdue renewal after an outage: half of the time until its last tenth */
 #define MINT_S          15  /* [4] */
 #define REFUSED_MINT_S  300 /* [4] */
+#define REFILL_S        60  /* [5] A mint without a response has used the budget. */
 #define RENEWAL_S       60  /* [4] a tenth of a lease's TTL */
 #define TOKEN_RENEWAL_S 330 /* [6] */
 #define TOKEN_REPEAT_S  660 /* [6] after a second refusal */
@@ -244,6 +245,8 @@ void excuses_on_response(const struct world_response *r)
 {
         unsigned role = role_of_request(r->path, r->address);
 
+        if (r->status < 0 && role < ROLES)
+                excuse(MAY_DEGRADE, role, REFILL_S + TICK_S);
         if (r->status < 0 || r->status == 503) {
                 fail(&e.outage, (struct trouble){.name = "the connection to Vault",
                                                  .excuses = MAY_EXPIRE | MAY_WAIT | MAY_DEGRADE,
@@ -321,9 +324,10 @@ void excuses_on_config(void)
         for_each_trouble(ignore_health);
 }
 
+/* The agent may still remember a refusal of these credentials, if the identity has changed back and forth. */
 void excuses_on_new_identity(void)
 {
-        succeed(&e.login);
+        e.login = (struct trouble){.failures = e.login.failures};
 }
 
 void excuses_on_revoked(unsigned role)
