@@ -387,6 +387,49 @@ static void rule_15_denied_lookups_resume_by_themselves(void **state)
         (void)state;
 }
 
+/* --- tokens that cannot be extended --- */
+
+static void use_batch_tokens(void)
+{
+        world.token_batch = true;
+        world.token_s = 3600;
+        world.lease_s = 3000;
+}
+
+static void rule_6_early_login_that_is_refused_is_retried(void **state)
+{
+        use_batch_tokens();
+        configure(SECRET(FILE_BLOCK("out")));
+        world_run_for(1810); /* The planned login follows after at least 2160 s. */
+        world.refuses_logins = true;
+        rotate("db");
+        assert_int_equal(world.refused_logins, 1);
+        assert_string_equal(health(), "degraded");
+        world.refuses_logins = false;
+        world_run_for(60);
+        assert_string_equal(health(), "ok");
+        (void)state;
+}
+
+/* The template names its secret only after the saved token has been announced. */
+static void rule_6_lease_of_a_replaced_token_is_replaced_after_a_restart(void **state)
+{
+        use_batch_tokens();
+        world_file("in", "");
+        configure(TEMPLATE("out", "{{ file `@/in` }}" USER, ""));
+        world_run_for(2000);
+        world_at(DB)->status = 500;
+        world_run_for(600);
+        assert_int_equal(world.logins, 2);
+        delete_file("in");
+        restart();
+        world_at(DB)->status = 0;
+        world_file("in", "");
+        world_run_for(90);
+        assert_file("out", "u2");
+        (void)state;
+}
+
 /* --- a paused machine --- */
 
 static void assert_survives_a_pause(void)
@@ -418,6 +461,33 @@ static void rule_13_pause_needs_no_lookups(void **state)
         world.hide_lookup = true;
         world_at(LEASE_LOOKUP)->denied_tokens = ALL_TOKENS;
         assert_survives_a_pause();
+        (void)state;
+}
+
+/* A restarted agent cannot know of the pause, so it repeats the checks that the outage left unanswered. */
+static void assert_survives_a_pause_and_a_restart_in_an_outage(void)
+{
+        configure(SECRET(FILE_BLOCK("out")));
+        world.away = true;
+        world_pause(400);
+        restart();
+        world_run_for(150);
+        world.away = false;
+        assert_first_lease_is_held();
+        assert_int_equal(world.logins, 1);
+}
+
+static void rule_13_saved_token_is_checked_after_the_outage(void **state)
+{
+        world.token_s = 600;
+        assert_survives_a_pause_and_a_restart_in_an_outage();
+        (void)state;
+}
+
+static void rule_13_saved_lease_is_checked_after_the_outage(void **state)
+{
+        world.lease_s = 600;
+        assert_survives_a_pause_and_a_restart_in_an_outage();
         (void)state;
 }
 
@@ -476,9 +546,13 @@ int main(void)
                 world_test(rule_7_token_with_a_better_policy_replaces_the_leases),
                 world_test(rule_15_denied_lookups_resume_after_a_reload),
                 world_test(rule_15_denied_lookups_resume_by_themselves),
+                world_test(rule_6_early_login_that_is_refused_is_retried),
+                world_test(rule_6_lease_of_a_replaced_token_is_replaced_after_a_restart),
                 world_test(rule_13_token_is_renewed_after_a_pause),
                 world_test(rule_13_lease_is_renewed_after_a_pause),
                 world_test(rule_13_pause_needs_no_lookups),
+                world_test(rule_13_saved_token_is_checked_after_the_outage),
+                world_test(rule_13_saved_lease_is_checked_after_the_outage),
                 world_test(rule_13_batch_token_is_replaced_in_time_after_a_pause),
                 world_test(rule_13_value_without_a_lease_is_fetched_only_if_it_is_due),
         };
