@@ -246,7 +246,8 @@ static void check_replacement(unsigned old, unsigned new)
         struct census c = census_of(l->role, old);
         double last_part_s = world.lease_s / (l->role == PROXY_ROLE ? 3 : 10);
         bool has_other_reason = !lives(old) || is_asked_for(old) || l->is_removed || l->is_abandoned || l->is_cached ||
-                                c.receivers == 0 || is_at_max_ttl(old) || token_is_at_max_ttl(token_of(old)) ||
+                                f.token[at_vault(old)->token].is_cached || c.receivers == 0 || is_at_max_ttl(old) ||
+                                token_is_at_max_ttl(token_of(old)) ||
                                 (token_of(old) != token_of(new) && f.token[at_vault(old)->token].may_be_replaced) ||
                                 (expiry_s(old) < world.now_s + last_part_s + ROUNDING_S &&
                                  is_excused(l->role == PROXY_ROLE ? MAY_DEGRADE : MAY_EXPIRE, l->role));
@@ -491,6 +492,9 @@ static bool is_renewable_for(const struct app *a, unsigned lease)
                 return !is_at_max_ttl(lease);
         /* After a pause, a replaced token is checked only if a consumer has already asked to keep its lease. */
         if (token != f.current_token && f.paused_s > l->replaced_s - RECHECK_S && f.paused_s < l->replaced_s + TICK_S)
+                return false;
+        /* A restart forgets that request, and the pause. */
+        if (token != f.current_token && f.paused_s < f.started_s && f.paused_s > world.now_s - world.token_s)
                 return false;
         return !token_is_at_max_ttl(token_of(lease)) &&
                (token == f.current_token || (a->kind == CONSUMER && l->replaced_s < expiry_s(lease) - GRACE_S));

@@ -106,6 +106,7 @@ static struct {
         const void *child_run;
         char child_env[TEMPLATES][TEXT_MAX];
         bool is_compat;
+        double failing_s; /* when a program was first made to fail; 0: never */
         bool has_other_role;
         double outage_end_s;
         struct {
@@ -637,6 +638,8 @@ static void step_program(void)
 
         programs[(int)name].takes_s = way->takes_s;
         programs[(int)name].exit_code = way->exit_code;
+        if (way->exit_code != 0 && h.failing_s == 0)
+                h.failing_s = world.now_s;
         note("program %c takes %u s and %s", name, way->takes_s, way->exit_code ? "fails" : "succeeds");
 }
 
@@ -671,9 +674,15 @@ static void step_damage(void)
 
         if (!has_file(&h.loaded, o) || h.output[o].serial == 0)
                 return;
-        for (unsigned a = 0; a < ACTIONS; a++)
-                if (h.output[o].action[a].run) /* The change would count as the program's own. */
-                        return;
+        /* The change would count as the program's own. A block's hooks also cover the templates that use its secret. */
+        for (unsigned other = 0; other < OUTPUTS; other++) {
+                bool covers =
+                        is_block(other) && !is_block(o) && h.loaded.output[o].names & 1U << h.loaded.output[other].path;
+
+                for (unsigned a = 0; a < ACTIONS && (other == o || covers); a++)
+                        if (h.output[other].action[a].run)
+                                return;
+        }
         note("%s is %s", file_names[o], overwrites ? "overwritten" : "deleted");
         remove_file(file_names[o]);
         if (overwrites)
@@ -734,6 +743,9 @@ static void end_failures(void)
         double settle_s = 900 + LEASE_S + (world.token_max_s < FOREVER_S ? world.token_max_s : 0) +
                           (world.max_s < FOREVER_S ? world.max_s : 0);
 
+        /* In compatibility mode, a command waits three times as long as it has been failing. */
+        if (h.is_compat && h.failing_s > 0)
+                settle_s = later(settle_s, 3 * (world.now_s - h.failing_s) + LEASE_S);
         note("all failures end");
         if (is_outage())
                 end_outage();
