@@ -44,6 +44,7 @@ json_t *json_integer(json_int_t number);
 int json_object_set_new(json_t *object, const char *key, json_t *value);
 int json_object_set_new_nocheck(json_t *object, const char *key, json_t *value);
 int json_object_update(json_t *object, json_t *other);
+int json_equal(const json_t *a, const json_t *b);
 json_t *json_copy(json_t *value);
 void json_decref(json_t *value);
 
