@@ -202,6 +202,9 @@ static void on_command_end(const struct program *p, const void *run)
                 if (a->is_moved)
                         remove_file(a->name);
         }
+        /* A command that succeeds is evidence, even if it found no file because the secret has no valid version. */
+        if (!has_failed && a->starting == 0 && a->offered > 0 && !world_lease_lives(&world.lease[a->offered - 1]))
+                a->used = a->offered;
         a->starting = 0;
 }
 
@@ -283,6 +286,8 @@ static void test_current_version(struct app *a, struct store_secret *s, const st
         }
         a->used = a->offered;
         a->used_version = a->version;
+        if (a->job == a->used) /* A cache may have returned the same lease as a new version. */
+                a->job_version = a->version;
         if (a->job == 0 || a->job == a->used)
                 acknowledge(a, s);
 }

@@ -278,8 +278,11 @@ static void on_served(unsigned lease)
         l->replaced_s = FOREVER_S;
         l->has_limit = !f.is_compat || census_of(l->role, lease).in_block > 0;
         l->is_removed = false;
-        l->is_asked_for |=
-                l->served_s < role->asked_s + LATENCY_S * (world.refused_headers > role->refused_headers ? 2 : 1);
+        /* The mint was in flight at the request. One that a denial caused may have begun in the same instant. */
+        l->is_asked_for |= l->served_s < role->asked_s + LATENCY_S * (world.refused_headers > role->refused_headers ||
+                                                                                      role->denied_s >= role->asked_s
+                                                                              ? 2
+                                                                              : 1);
         if (role->current != 0 && role->current != lease) {
                 check_replacement(role->current, lease);
                 f.lease[role->current].replaced_s = role->replacing_s = l->served_s;
