@@ -225,7 +225,7 @@ static void offer_upkeep(const struct lease *lease, struct plan *p, bool is_need
                 return;
         if (!lease->doubtful && lease->movable)
                 offer(p, LIFE_RENEW, LIFE_WHY_DUE, lease->number, lease->renew_usec);
-        else if (!lease->doubtful && is_needed && lease->extend_usec > 0)
+        else if (!lease->doubtful && (is_needed || lease->is_unsure) && lease->extend_usec > 0)
                 offer(p, LIFE_RENEW, LIFE_WHY_DUE, lease->number, lease->extend_usec);
         offer(p, lease_check_renews(lease) ? LIFE_RENEW : LIFE_LOOK_UP, LIFE_WHY_DUE, lease->number,
               lease_check_usec(lease));

@@ -464,6 +464,20 @@ static void rule_13_pause_needs_no_lookups(void **state)
         (void)state;
 }
 
+static void rule_13_lease_at_its_maximum_is_replaced_in_time_without_lookups(void **state)
+{
+        world.lease_s = 600;
+        world.max_s = 900;
+        world_at(LEASE_LOOKUP)->denied_tokens = ALL_TOKENS;
+        configure(SECRET(FILE_BLOCK("out")));
+        world_run_for(450);
+        assert_file("out", "u1");
+        world_pause(300);
+        world_run_for(140); /* The lease has 149 s left. */
+        assert_file("out", "u2");
+        (void)state;
+}
+
 /* A restarted agent cannot know of the pause, so it repeats the checks that the outage left unanswered. */
 static void assert_survives_a_pause_and_a_restart_in_an_outage(void)
 {
@@ -551,6 +565,7 @@ int main(void)
                 world_test(rule_13_token_is_renewed_after_a_pause),
                 world_test(rule_13_lease_is_renewed_after_a_pause),
                 world_test(rule_13_pause_needs_no_lookups),
+                world_test(rule_13_lease_at_its_maximum_is_replaced_in_time_without_lookups),
                 world_test(rule_13_saved_token_is_checked_after_the_outage),
                 world_test(rule_13_saved_lease_is_checked_after_the_outage),
                 world_test(rule_13_batch_token_is_replaced_in_time_after_a_pause),
