@@ -619,6 +619,10 @@ static void check_health_of_role(unsigned r, bool is_ok)
                 role->refused_s = world.now_s;
         else if (world.now_s > role->refused_s + RECONNECT_S + NOTICE_S)
                 violate(TRUTH, "health is ok, but every consumer denies u%u", lease);
+        /* A restarted agent does not know of a pause, and cannot learn the expiry while its renewals fail. */
+        if (lease > 0 && f.paused_s > at_vault(lease)->renewed_s && f.paused_s < f.started_s &&
+            world_at(RENEW_LEASE)->status != 0)
+                return;
         if (is_ok && lease > 0 && r != PROXY_ROLE && c.open > 0 && c.receivers > 0 && at_vault(lease)->revoked_s < 0 &&
             !token_of(lease)->revoked &&
             world.now_s > later(expiry_s(lease), later(f.paused_s, f.started_s)) + NOTICE_S && !is_excused(MAY_WAIT, r))
