@@ -134,13 +134,14 @@ bool app_lacks_file(const struct app *a)
 static void on_written(struct app *a)
 {
         bool was_closed = a->receipt[a->offered].was_closed;
+        bool was_lost = a->is_in_block && a->offered > 0 && !world_lease_lives(&world.lease[a->offered - 1]);
         unsigned lease = read_file(a);
 
         if (lease != a->offered)
                 checks_on_new_file(a);
         receive(a, lease);
-        a->receipt[a->offered].is_in_doubt |=
-                was_closed && app_has_action(a); /* To the agent, this is the first file. */
+        /* To the agent, this is the first file. */
+        a->receipt[a->offered].is_in_doubt |= (was_closed || was_lost) && app_has_action(a);
         a->is_moved = a->will_touch_file = false;
         if (a->used != 0)
                 return;
