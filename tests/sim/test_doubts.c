@@ -478,6 +478,19 @@ static void rule_13_lease_at_its_maximum_is_replaced_in_time_without_lookups(voi
         (void)state;
 }
 
+/* Vault rounds the remaining TTL down to 0. */
+static void rule_13_token_with_less_than_a_second_left_is_replaced(void **state)
+{
+        world.token_s = 600;
+        configure(SECRET(FILE_BLOCK("out")));
+        world_kill();
+        world_pause(world.token[0].end_s - world.now_s - 0.5);
+        world_start();
+        world_run_for(10);
+        assert_file("out", "u2");
+        (void)state;
+}
+
 /* A restarted agent cannot know of the pause, so it repeats the checks that the outage left unanswered. */
 static void assert_survives_a_pause_and_a_restart_in_an_outage(void)
 {
@@ -566,6 +579,7 @@ int main(void)
                 world_test(rule_13_lease_is_renewed_after_a_pause),
                 world_test(rule_13_pause_needs_no_lookups),
                 world_test(rule_13_lease_at_its_maximum_is_replaced_in_time_without_lookups),
+                world_test(rule_13_token_with_less_than_a_second_left_is_replaced),
                 world_test(rule_13_saved_token_is_checked_after_the_outage),
                 world_test(rule_13_saved_lease_is_checked_after_the_outage),
                 world_test(rule_13_batch_token_is_replaced_in_time_after_a_pause),
