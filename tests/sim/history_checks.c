@@ -909,6 +909,7 @@ void checks_on_new_identity(void)
 
 void checks_on_block_removed(unsigned role)
 {
+        excuses_on_block_removed(role);
         checks_follow_vault();
         lease_foreach (l, role)
                 l->is_removed = true;

@@ -46,7 +46,7 @@ static struct {
         struct trouble renewal[LEASES], token_renewal[array_len(world.token) + 1];
         double until_s[MAY_DEGRADE + 1][ROLES + 1];
         double denial_s[ROLES]; /* How long a denied version may be kept. */
-        double lookup_denied_s, tick_s;
+        double minted_s[ROLES], lookup_denied_s, tick_s;
 } e;
 
 /* --- excuses --- */
@@ -178,6 +178,7 @@ static void on_mint(const struct world_response *r, unsigned role)
                                                      .wait_s = r->status == 500 ? MINT_S : REFUSED_MINT_S});
                 return;
         }
+        e.minted_s[role] = world.now_s;
         succeed(&e.mint[role]);
         succeed(&e.revoked[role]);
         succeed(&e.bad_user[role]);
@@ -328,6 +329,12 @@ void excuses_on_config(void)
 void excuses_on_new_identity(void)
 {
         e.login = (struct trouble){.failures = e.login.failures};
+}
+
+/* The templates that used the block need a lease of their own, and the block may have emptied the budget (rule 5). */
+void excuses_on_block_removed(unsigned role)
+{
+        excuse(MAY_WAIT | MAY_DEGRADE, role, e.minted_s[role] + REFILL_S - world.now_s);
 }
 
 void excuses_on_revoked(unsigned role)
