@@ -411,6 +411,22 @@ static void rule_6_early_login_that_is_refused_is_retried(void **state)
         (void)state;
 }
 
+static void rule_8_undone_mistake_keeps_a_token_that_cannot_be_extended(void **state)
+{
+        use_batch_tokens();
+        configure(SECRET(FILE_BLOCK("out")));
+        world_file("role-id", "wrong");
+        configure(SECRET(FILE_BLOCK("out")));
+        world_run_for(10);
+        assert_int_equal(world.refused_logins, 1);
+        world_file("role-id", "role");
+        configure(SECRET(FILE_BLOCK("out")));
+        world_run_for(120);
+        assert_int_equal(world.logins, 1);
+        assert_string_equal(health(), "ok");
+        (void)state;
+}
+
 /* The template names its secret only after the saved token has been announced. */
 static void rule_6_lease_of_a_replaced_token_is_replaced_after_a_restart(void **state)
 {
@@ -574,6 +590,7 @@ int main(void)
                 world_test(rule_15_denied_lookups_resume_after_a_reload),
                 world_test(rule_15_denied_lookups_resume_by_themselves),
                 world_test(rule_6_early_login_that_is_refused_is_retried),
+                world_test(rule_8_undone_mistake_keeps_a_token_that_cannot_be_extended),
                 world_test(rule_6_lease_of_a_replaced_token_is_replaced_after_a_restart),
                 world_test(rule_13_token_is_renewed_after_a_pause),
                 world_test(rule_13_lease_is_renewed_after_a_pause),
