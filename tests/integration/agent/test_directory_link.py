@@ -73,7 +73,7 @@ def test_copy_of_the_parent_can_be_updated(scene, tmp_path, command):
         assert (tmp_path / "db/value").read_text() == str(site.value)
 
 
-def test_removed_dot_field_disappears_after_a_restart(scene):
+def test_restart_removes_a_dot_field_but_not_a_later_dot_file(scene):
     site = Site(scene)
     scene.model.kv["kv/app"] = {"value": "0", ".npmrc": "x"}
     scene.rotate("db")
@@ -82,6 +82,15 @@ def test_removed_dot_field_disappears_after_a_restart(scene):
     scene.model.kv["kv/app"] = {"value": "0"}
     scene.relaunch()
     wait_until("the dot file to be removed", lambda: os.listdir(site.parent / "db") == ["value"])
+
+    scene.wait_good()
+    (site.parent / "db").chmod(0o700)
+    (site.parent / "db/.of-a-hook").touch()
+    (site.parent / "db").chmod(0o500)
+    assert scene.agent.stop() == 0
+    scene.relaunch()
+    scene.wait_good()
+    assert sorted(os.listdir(site.parent / "db")) == [".of-a-hook", "value"]
 
 
 @pytest.mark.parametrize("on_stop", ["keep", "revoke"])
