@@ -318,9 +318,14 @@ static void rule_7_renewal_shows_that_only_the_lookup_was_taken_away(void **stat
         (void)state;
 }
 
-static void rule_7_gateway_that_refuses_the_lookup_does_not_stop_the_token(void **state)
+static void refuse_lookups(void)
 {
         *world_at(LOOKUP) = (struct world_path){.path = LOOKUP, .status = 403, .error = "permission denied"};
+}
+
+static void rule_7_gateway_that_refuses_the_lookup_does_not_stop_the_token(void **state)
+{
+        refuse_lookups();
         world_at(LEASE_LOOKUP)->denied_tokens = ALL_TOKENS;
         configure(CONFIG);
         assert_first_lease_is_held();
@@ -333,7 +338,7 @@ static void rule_7_gateway_that_refuses_the_lookup_does_not_stop_the_token(void 
 
 static void rule_7_token_is_used_although_a_gateway_refuses_its_lookup_and_renewal(void **state)
 {
-        *world_at(LOOKUP) = (struct world_path){.path = LOOKUP, .status = 403, .error = "permission denied"};
+        refuse_lookups();
         *world_at(RENEW) = (struct world_path){.path = RENEW, .status = 403, .error = "permission denied"};
         world_at(DB)->denied_tokens = ALL_TOKENS;
         configure(CONFIG);
@@ -345,6 +350,66 @@ static void rule_7_token_is_used_although_a_gateway_refuses_its_lookup_and_renew
                 assert_non_null(strchr(text, (int)('0' + world.content)));
                 restart();
         }
+        (void)state;
+}
+
+/* The second round begins after renewals have shown that the refused lookup is normal. */
+static void rule_7_renewal_finds_a_revoked_token_behind_a_gateway(void **state)
+{
+        refuse_lookups();
+        world.lease_s = world.max_s = 100 * world.token_s;
+        configure(SECRET(FILE_BLOCK("out")));
+        for (unsigned round = 0; round < 2; round++) {
+                unsigned renewals;
+
+                world_run_for(round * 2 * world.token_s);
+                renewals = world_asked(RENEW);
+                world_revoke_tokens();
+                while (world_asked(RENEW) == renewals)
+                        world_run_for(1);
+                world_run_for(5);
+                assert_int_equal(world.logins, 2 + round);
+                assert_file("out", round == 0 ? "u2" : "u3");
+                assert_string_equal(health(), "ok");
+        }
+        (void)state;
+}
+
+static void rule_7_passing_refusal_behind_a_gateway_keeps_the_lease(void **state)
+{
+        refuse_lookups();
+        configure(CONFIG);
+        world.refuses_tokens = true;
+        world_run_for(3);
+        assert_doubt_for(100);
+        world.refuses_tokens = false;
+        world_run_for(300); /* Only a renewal can end this doubt, and those are up to five minutes apart. */
+        assert_recovers_with_the_first_lease();
+        (void)state;
+}
+
+static void rule_7_batch_token_stays_in_use_if_a_gateway_begins_to_refuse_lookups(void **state)
+{
+        world.token_batch = true;
+        world.token_s = 7200;
+        world.lease_s = 60;
+        configure(SECRET(FILE_BLOCK("out")));
+        refuse_lookups();
+        restart();
+        world_run_for(600);
+        assert_true(first_lease_lives());
+        assert_file("out", "u1");
+        (void)state;
+}
+
+static void rule_7_batch_token_behind_a_gateway_is_healthy_after_a_restart(void **state)
+{
+        world.token_batch = true;
+        refuse_lookups();
+        configure(CONFIG);
+        restart();
+        assert_string_equal(health(), "ok");
+        assert_int_equal(world.logins, 1);
         (void)state;
 }
 
@@ -584,6 +649,10 @@ int main(void)
                 world_test(rule_7_renewal_shows_that_only_the_lookup_was_taken_away),
                 world_test(rule_7_gateway_that_refuses_the_lookup_does_not_stop_the_token),
                 world_test(rule_7_token_is_used_although_a_gateway_refuses_its_lookup_and_renewal),
+                on_both(rule_7_renewal_finds_a_revoked_token_behind_a_gateway),
+                world_test(rule_7_passing_refusal_behind_a_gateway_keeps_the_lease),
+                world_test(rule_7_batch_token_stays_in_use_if_a_gateway_begins_to_refuse_lookups),
+                world_test(rule_7_batch_token_behind_a_gateway_is_healthy_after_a_restart),
                 world_test(rule_7_readiness_waits_for_the_login_that_decides_a_doubt),
                 world_test(rule_7_readiness_does_not_wait_for_a_login_that_hangs),
                 world_test(rule_7_token_with_a_better_policy_replaces_the_leases),
