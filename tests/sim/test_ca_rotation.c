@@ -607,11 +607,17 @@ static void rule_12_one_shot_run_follows_a_new_root_at_once(void **state)
         (void)state;
 }
 
-static void rule_12_file_with_a_certificate_gets_a_new_root_at_once(void **state)
+static void rule_12_file_with_both_follows_a_new_root_without_a_mismatch(void **state)
 {
-        (void)rotate_the_root(TEMPLATE("out", SERIAL CHAIN, ""));
+        (void)rotate_the_root(FULL_FILE);
         assert_int_equal(chain_in_file(), pki.default_issuer);
-        assert_int_equal(leaf_in_file(), 1);
+        assert_int_equal(leaf_in_file(), 2);
+        pki.default_issuer = world_pki_add_root();
+        restart();
+        world_run_for(3600);
+        assert_int_equal(leaf_in_file(), 3);
+        assert_int_equal(programs['a'].runs, 3);
+        assert_int_equal(mismatches, 0);
         (void)state;
 }
 
@@ -657,7 +663,7 @@ int main(void)
                 world_test(rule_12_rotate_ends_the_delay_for_a_new_root),
                 world_test(rule_12_deleted_root_gets_no_delay_at_a_restart),
                 world_test(rule_12_one_shot_run_follows_a_new_root_at_once),
-                world_test(rule_12_file_with_a_certificate_gets_a_new_root_at_once),
+                world_test(rule_12_file_with_both_follows_a_new_root_without_a_mismatch),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
