@@ -77,4 +77,9 @@ void ctl_print_unrevoked(const json_t *secret, const char *prefix)
                 ctl_print("%sthe lease of version %" PRIu64 " is left to expire %s, because a program may still use it",
                           prefix, version_of(item), buf_text(&when));
         }
+        json_array_foreach (json_object_get(secret, "pending"), i, item)
+                ctl_print("%sthe lease of version %" PRIu64 " %s", prefix, version_of(item),
+                          json_flag(item, "held")
+                                  ? "is held until its output has been written and its actions have succeeded"
+                                  : "will be revoked after the grace period");
 }

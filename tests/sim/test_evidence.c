@@ -271,12 +271,35 @@ static char *withdraw_role(void)
         return mem_strdup(json_str(leaving, "name"));
 }
 
+static void assert_pending_lease(bool is_held)
+{
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+        cleanup_json json_t *status = control->status(arg);
+        const json_t *list = json_object_get(json_array_get(json_object_get(status, "leaving_secrets"), 0), "pending");
+
+        assert_int_equal(json_array_size(list), 1);
+        assert_int_equal(json_flag(json_array_get(list, 0), "held"), is_held);
+}
+
+static void status_shows_a_removed_secret_that_a_failing_command_holds(void **state)
+{
+        configure(TEMPLATE("out", USER, COMMAND("a")));
+        programs['a'].exit_code = 1;
+        configure(TEMPLATE("out", "static", COMMAND("a")));
+        restart();
+        world_run_for(60);
+        assert_pending_lease(true);
+        (void)state;
+}
+
 static void withdrawn_role_is_revoked_by_its_name_even_after_a_crash(void **state)
 {
         cleanup_free char *name = withdraw_role();
 
         assert_int_equal(world_rotate(name), 202);
         restart();
+        assert_pending_lease(false);
         world_run_for(20);
         assert_true(first_lease_lives());
         assert_only_the_last_lease_remains();
@@ -495,6 +518,7 @@ int main(void)
                 world_test(removed_template_has_its_leases_revoked),
                 world_test(path_that_follows_another_secret_is_no_request_of_an_operator),
                 world_test(withdrawn_role_is_revoked_by_its_name_even_after_a_crash),
+                world_test(status_shows_a_removed_secret_that_a_failing_command_holds),
                 world_test(withdrawn_role_is_revoked_by_rotating_everything),
                 world_test(withdrawn_role_is_revoked_by_relogin),
                 world_test(withdrawn_role_outlives_a_signal_and_the_rotation_of_another_secret),
