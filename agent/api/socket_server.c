@@ -202,7 +202,8 @@ static void on_operator_request(struct http_request *req, void *arg)
                         return;
                 }
         }
-        socket_reply_error(&call, 404, "the operators' socket serves no secrets; add a listener \"unix\" block");
+        socket_reply_error(&call, 404,
+                           "the operators' socket serves no secrets; use the socket of a listener \"unix\" block");
 }
 
 /* allowed_hosts keeps a web page from reading the port under a name of its own (DNS rebinding). */

@@ -42,7 +42,7 @@ static const struct phrase habits[] = {
         {"lose", "it expires then, and there is no replacement"},
         {"drop", "a replaced lease expires then"},
         {"wait for Vault", "Vault is not responding"},
-        {"wait for the mint budget", "the rate limit for new credentials from its path (mint_burst) has been reached"},
+        {"wait for the mint budget", "its rate limit for new credentials (mint_burst) has been reached"},
 };
 
 static const char *phrase_of(const struct phrase *phrases, size_t len, const char *word)

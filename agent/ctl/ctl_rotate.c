@@ -142,7 +142,7 @@ static char *awaited(const json_t *secret)
         if (next && strcmp(next, "wait for Vault") == 0)
                 return error && *error ? mem_printf("Vault (last error: %s)", error) : mem_strdup("Vault to respond");
         if (next && strcmp(next, "wait for the mint budget") == 0)
-                return mem_strdup("the rate limit of its path (mint_burst)");
+                return mem_strdup("its rate limit (mint_burst)");
         if (first && others > 0)
                 return mem_printf("the release of the previous version, held by %s and %zu more", first, others);
         if (first)
@@ -224,7 +224,7 @@ int ctl_rotate(const char *socket, const char *name, bool wait)
         print_names(json_object_get(body, "revoking"),
                     "being revoked; the next read through the proxy gets a new lease");
         print_names(json_object_get(body, "leaving"),
-                    "no longer in use; its leases will be revoked after the grace period");
+                    "no longer in use; its leases will be revoked after the grace period, once no output holds them");
         print_waiting(socket, waiting);
         rotating = json_object_get(body, "rotating");
         if (code != CTL_DONE || !wait)

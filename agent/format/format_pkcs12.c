@@ -47,7 +47,7 @@ static int build(struct json_text data, const struct format_settings *settings, 
 
 const struct format format_pkcs12 = {
         .name = "pkcs12",
-        .not_for_secrets = "is for certificates; use \"json\" or \"env\"",
+        .not_for_secrets = "is for certificates and trust bundles (format = \"ca-bundle\"); use \"json\" or \"env\"",
         .takes_password_file = true,
         .takes_alias = true,
         .build = build,

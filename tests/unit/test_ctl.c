@@ -252,7 +252,7 @@ static void rotate_names_what_has_to_wait(void **state)
         w->waiting = "tls";
         set_two(w, 7, "wait for the mint budget", NULL);
         begin(w, &r, rotate, NULL);
-        wait_for_text(w, &r, "tls: waiting for the rate limit of its path (mint_burst), until 20");
+        wait_for_text(w, &r, "tls: waiting for its rate limit (mint_burst), until 20");
         set_two(w, 8, "wait for the mint budget", NULL);
         finish(w, &r);
         assert_int_equal(r.code, CTL_FAILED);

@@ -78,7 +78,7 @@ def test_rotate_that_leaves_something_waiting_is_no_success(stand, agent):
     assert again.stderr == "leasekeeper: not all secrets are rotated yet: 2 must wait\n"
     until = r"until \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ \(\d+ s\); it will then be rotated automatically$"
     assert re.search(r"^db: waiting for the release of the previous version, held by \d+/slow, " + until, again.stdout, re.M)
-    assert re.search(r"^tls: waiting for the rate limit of its path \(mint_burst\), " + until, again.stdout, re.M)
+    assert re.search(r"^tls: waiting for its rate limit \(mint_burst\), " + until, again.stdout, re.M)
     assert re.search(r"^dbinfo: version \d+$", again.stdout, re.M)
     only_waiting = rotate(stand, "db")
     assert only_waiting.stderr == "leasekeeper: nothing can be rotated now\n" and re.search(until, only_waiting.stdout)

@@ -1,7 +1,7 @@
 # expect error 14: file "/run/x1": format "raw" needs field; add field = "..."
 # expect error 15: file "/run/x2": format "json" does not use field; remove it
 # expect error 16: file "/run/x3": format "json" does not use password_file; remove it
-# expect error 17: file "/run/x4": format "pkcs12" is for certificates; use "json" or "env"
+# expect error 17: file "/run/x4": format "pkcs12" is for certificates and trust bundles (format = "ca-bundle"); use "json" or "env"
 # expect error 18: file "/run/x5": format "pkcs12" needs password_file; add password_file = "..."
 # expect error 19: the path of password_file, "key", is relative
 # expect error 20: file "/run/x7": format "my.cnf" is for database credentials; use "pem" or "json"
