@@ -367,7 +367,9 @@ static void on_token_used(const struct world_response *r)
         struct token_facts *t = &f.token[r->token];
         bool is_lookup = strcmp(r->path, LOOK_UP_TOKEN) == 0;
         bool is_fetch = strncmp(r->path, "auth/", 5) != 0 && strncmp(r->path, "sys/", 4) != 0;
-        bool is_trial = strcmp(r->path, "auth/token/revoke-self") == 0 || (is_lookup && !t->was_looked_up);
+        bool is_trial = strcmp(r->path, "auth/token/revoke-self") == 0 || (is_lookup && !t->was_looked_up) ||
+                        (strcmp(r->path, RENEW_TOKEN) == 0 && t->accepted_s == 0 &&
+                         world.now_s < t->lookup_refused_s + RECHECK_S);
         bool has_verdict = r->status == 200 || r->status == 403;
 
         if (is_fetch || (r->token == f.newest_token && !is_trial))
