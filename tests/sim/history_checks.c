@@ -383,7 +383,8 @@ static void on_token_used(const struct world_response *r)
         if (is_lookup && has_verdict)
                 t->lookup_refused_s = r->status == 403 ? world.now_s : 0;
         follow_token_renewal(t, r);
-        if (r->status == 403 && (is_fetch || strstr(r->path, "/mounts/"))) /* The proxy's read begins with its mount. */
+        /* The proxy's read begins with its mount. */
+        if (r->status == 403 && (is_fetch || strstr(r->path, "/mounts/") || strcmp(r->path, RENEW_TOKEN) == 0))
                 f.was_saved_token_denied |= f.has_saved_token;
         if (r->status == 403 && strcmp(r->path, REVOKE_LEASE) == 0)
                 f.lease[r->lease].may_expire = true;

@@ -45,6 +45,7 @@ static struct {
                 };
                 struct trouble general[4 + 3 * ROLES + APPS];
         };
+        struct trouble other_login; /* That of the previous identity, until the present one tries to log in. */
         struct trouble renewal[LEASES], token_renewal[array_len(world.token) + 1];
         double until_s[MAY_DEGRADE + 1][ROLES + 1];
         double denial_s[ROLES]; /* How long a denied version may be kept. */
@@ -163,6 +164,7 @@ static void on_login(const struct world_response *r)
 {
         double wait_s = e.login.failures == 0 ? FIRST_LOGIN_S : LOGIN_S;
 
+        succeed(&e.other_login);
         if (r->is_cached) {
                 wait_s = later(e.login.wait_s, world.token_s / 4);
                 ignore_health(&e.token_renewal[r->token]); /* The cache has renewed the token. */
@@ -338,7 +340,11 @@ void excuses_on_config(void)
 /* The agent may still remember a refusal of these credentials, if the identity has changed back and forth. */
 void excuses_on_new_identity(void)
 {
-        e.login = (struct trouble){.failures = e.login.failures};
+        struct trouble left = e.login;
+
+        e.login = e.other_login;
+        e.login.failures = left.failures;
+        e.other_login = left;
 }
 
 /* The next secret with this path takes over the budget, which may be empty (rule 5). */
