@@ -378,44 +378,30 @@ static void replace_the_default_issuer_by_a_failing_one(void)
         world_at(PKI_ISSUE)->status = 400;
 }
 
-static void rule_10_program_starts_with_the_certificate_of_a_former_default_issuer(void **state)
+/* The issuer may have been replaced because its root has revoked it, and these two may get no later correction. */
+static void rule_10_program_waits_for_a_certificate_of_the_new_default_issuer(void **state)
 {
         programs['a'] = (struct program){.on_begin = note_variable};
         configure("env_template \"LEAF\" { contents = \"" SERIAL "\" }\nexec {\n" COMMAND("a") "}\n");
         replace_the_default_issuer_by_a_failing_one();
         leaf_in_variable = 0;
         restart();
-        assert_int_equal(leaf_in_variable, 1);
+        assert_int_equal(leaf_in_variable, 0);
         world_at(PKI_ISSUE)->status = 0;
         world_run_for(60);
         assert_int_equal(leaf_in_variable, 2);
         (void)state;
 }
 
-static void rule_10_one_shot_run_keeps_the_certificate_of_a_former_default_issuer(void **state)
+static void rule_10_one_shot_run_retries_until_the_new_default_issuer_signs(void **state)
 {
         configure(LEAF_FILE);
         world_kill();
-        replace_the_default_issuer_by_a_failing_one();
-        run_once();
-        run_once();
-        assert_file("out", "01");
-        assert_int_equal(programs['a'].runs, 1);
-        world_at(PKI_ISSUE)->status = 0;
-        world_at(PKI_ISSUE)->back_s = 3;
+        replace_the_default_issuer();
+        world_at(PKI_ISSUE)->status = 500;
+        world_at(PKI_ISSUE)->times = 1;
         run_once();
         assert_file("out", "02");
-        (void)state;
-}
-
-static void rule_10_former_default_issuer_that_is_revoked_is_still_refused(void **state)
-{
-        programs['a'] = (struct program){0};
-        configure("env_template \"LEAF\" { contents = \"" SERIAL "\" }\nexec {\n" COMMAND("a") "}\n");
-        replace_the_default_issuer_by_a_failing_one();
-        pki.issuer[1].is_revoked = true;
-        restart();
-        assert_int_equal(programs['a'].runs, 1);
         (void)state;
 }
 
@@ -647,9 +633,8 @@ int main(void)
                 world_test(rule_12_regular_replacement_reads_the_chain_at_once),
                 world_test(rule_12_restart_after_a_rotation_writes_no_mismatch),
                 world_test(rule_12_missing_file_of_a_pinned_role_is_written_during_an_outage),
-                world_test(rule_10_program_starts_with_the_certificate_of_a_former_default_issuer),
-                world_test(rule_10_one_shot_run_keeps_the_certificate_of_a_former_default_issuer),
-                world_test(rule_10_former_default_issuer_that_is_revoked_is_still_refused),
+                world_test(rule_10_program_waits_for_a_certificate_of_the_new_default_issuer),
+                world_test(rule_10_one_shot_run_retries_until_the_new_default_issuer_signs),
                 world_test(rule_12_new_lease_ends_the_hold),
                 world_test(rule_12_new_ca_of_the_same_mount_does_not_end_the_hold),
                 world_test(rule_12_hold_survives_a_restart_until_another_secret_changes),
