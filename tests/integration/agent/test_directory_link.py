@@ -64,6 +64,16 @@ def test_resolved_paths_follow_and_only_the_previous_set_stays(scene, settings):
 
 
 @pytest.mark.root
+def test_set_that_was_given_to_another_user_keeps_its_name(scene):
+    """The agent can no longer open that set."""
+    scene.agent.prefix = with_cap_chown(scene.agent.prefix)
+    site = Site(scene)
+    os.chown(site.parent / "db", 4242, -1)
+    cached = site.change()
+    assert (cached.parent.stat().st_uid, cached.read_text()) == (4242, "0")
+
+
+@pytest.mark.root
 @pytest.mark.parametrize("command", ['cp -a "$0/." "$1"', 'cp -rL "$0/." "$1"', 'tar -C "$0" -c . | tar -C "$1" -x'])
 def test_copy_of_the_parent_can_be_updated(scene, tmp_path, command):
     site = Site(scene)
