@@ -408,7 +408,10 @@ void apps_tick(void)
 void app_pass_holds_on(const struct app *a)
 {
         app_foreach (heir) {
-                if (!app_has_action(a) || !app_has_action(heir) || heir->role != a->role || heir->used == heir->offered)
+                /* Restoring a file also makes its command pending. */
+                bool is_pending = heir->used != heir->offered || heir->is_running || app_lacks_file(heir);
+
+                if (!app_has_action(a) || !app_has_action(heir) || heir->role != a->role || !is_pending)
                         continue;
                 for (unsigned lease = 1; lease <= world.leases; lease++)
                         heir->receipt[lease].is_in_doubt |=
