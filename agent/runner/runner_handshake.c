@@ -52,6 +52,8 @@ static int on_certificate_request(SSL *ssl, void *was_requested)
 /* algorithms: the signatures to offer, or NULL for all. Return: the server's certificate; NULL after setting `failure`. */
 static X509 *fetch(const struct runner_handshake *h, const char *algorithms)
 {
+        /* OpenSSL's macros cast away const. */
+        char *name = (char *)(uintptr_t)h->server_name, *offer = (char *)(uintptr_t)algorithms;
         SSL *ssl = SSL_new(SSL_CTX_new(TLS_client_method()));
         bool was_requested = false;
         int fd = connect_to(h);
@@ -59,8 +61,8 @@ static X509 *fetch(const struct runner_handshake *h, const char *algorithms)
 
         if (fd < 0)
                 return NULL;
-        if (ssl && SSL_set_fd(ssl, fd) && (!*h->server_name || SSL_set_tlsext_host_name(ssl, h->server_name)) &&
-            (!algorithms || SSL_set1_sigalgs_list(ssl, algorithms))) {
+        if (ssl && SSL_set_fd(ssl, fd) && (!*name || SSL_set_tlsext_host_name(ssl, name)) &&
+            (!offer || SSL_set1_sigalgs_list(ssl, offer))) {
                 SSL_set_cert_cb(ssl, on_certificate_request, &was_requested);
                 /* The server closes first, or it would log a reset connection. */
                 if (SSL_connect(ssl) == 1 && SSL_shutdown(ssl) >= 0)
