@@ -476,6 +476,70 @@ static void rule_6_early_login_that_is_refused_is_retried(void **state)
         (void)state;
 }
 
+/* Two refusals of logins that were not yet needed begin a wait of 15 minutes. */
+static void assert_last_login_precedes_the_expiry(bool is_repaired)
+{
+        double end_s = world.token[0].end_s;
+
+        world_run_for(70);
+        assert_int_equal(world.refused_logins, 2);
+        world.refuses_tokens = false;
+        world.refuses_logins = !is_repaired;
+        world_run_for(end_s - 10 - world.now_s);
+        assert_int_equal(world.logins, 1 + is_repaired);
+        world_run_for(600);
+        assert_int_equal(world.refused_logins, 2 + !is_repaired);
+}
+
+static void refuse_an_early_login(void)
+{
+        use_batch_tokens();
+        world.token_s = 720;
+        configure(SECRET(FILE_BLOCK("out")));
+        world_run_for(362);
+        world.refuses_logins = true;
+        rotate("db");
+}
+
+static void rule_8_refused_early_logins_leave_a_last_try(void **state)
+{
+        refuse_an_early_login();
+        assert_last_login_precedes_the_expiry(true);
+        (void)state;
+}
+
+static void rule_8_there_is_only_one_last_try(void **state)
+{
+        refuse_an_early_login();
+        assert_last_login_precedes_the_expiry(false);
+        (void)state;
+}
+
+static void rule_8_refused_trial_logins_leave_a_last_try(void **state)
+{
+        use_batch_tokens();
+        world.token_s = 300;
+        configure(CONFIG);
+        refuse_address(true);
+        assert_last_login_precedes_the_expiry(true);
+        (void)state;
+}
+
+/* Each renewal moves the token's last tenth. */
+static void rule_8_short_token_gets_no_series_of_last_tries(void **state)
+{
+        world.token_s = 100;
+        configure(CONFIG);
+        for (unsigned i = 0; i < 40; i++) {
+                refuse_address(true);
+                world_run_for(5);
+                refuse_address(false);
+                world_run_for(15);
+        }
+        assert_int_equal(world.refused_logins, 3);
+        (void)state;
+}
+
 static void rule_8_undone_mistake_keeps_a_token_that_cannot_be_extended(void **state)
 {
         use_batch_tokens();
@@ -659,6 +723,10 @@ int main(void)
                 world_test(rule_15_denied_lookups_resume_after_a_reload),
                 world_test(rule_15_denied_lookups_resume_by_themselves),
                 world_test(rule_6_early_login_that_is_refused_is_retried),
+                world_test(rule_8_refused_early_logins_leave_a_last_try),
+                world_test(rule_8_there_is_only_one_last_try),
+                world_test(rule_8_refused_trial_logins_leave_a_last_try),
+                world_test(rule_8_short_token_gets_no_series_of_last_tries),
                 world_test(rule_8_undone_mistake_keeps_a_token_that_cannot_be_extended),
                 world_test(rule_6_lease_of_a_replaced_token_is_replaced_after_a_restart),
                 world_test(rule_13_token_is_renewed_after_a_pause),

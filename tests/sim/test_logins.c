@@ -156,6 +156,21 @@ static void exit_on_err_ends_an_agent_whose_token_expires_after_a_refusal(void *
         (void)state;
 }
 
+static void exit_on_err_leaves_a_refused_token_that_has_no_lookups(void **state)
+{
+        world.hide_lookup = true;
+        start_with("exit_on_err = true");
+        world_run_to(10);
+        world.refuses_tokens = world.refuses_logins = true;
+        assert_int_equal(world_rotate("db"), 202);
+        world_run_for(6);
+        assert_int_equal(world.refused_logins, 1);
+        assert_true(world.running);
+        world_run_to(3602);
+        assert_false(world.running);
+        (void)state;
+}
+
 static const char *next_secret_id; /* is written as soon as the file was read; NULL: nothing */
 
 __typeof__(auth_file_read) __real_auth_file_read, __wrap_auth_file_read;
@@ -233,6 +248,7 @@ int main(void)
                 TEST(rule_7_403_soon_after_another_is_settled_ten_seconds_after_it),
                 TEST(exit_on_err_ends_an_agent_without_a_token),
                 TEST(exit_on_err_leaves_an_agent_with_a_token),
+                TEST(exit_on_err_leaves_a_refused_token_that_has_no_lookups),
                 TEST(exit_on_err_ends_an_agent_whose_token_expires_after_a_refusal),
                 TEST(a_file_that_is_filled_during_its_first_reading_is_read_again),
                 TEST(a_file_that_changes_during_its_first_reading_outlasts_the_refusal),
