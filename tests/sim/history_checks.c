@@ -248,11 +248,13 @@ static void check_replacement(unsigned old, unsigned new)
         const struct lease_facts *l = &f.lease[old];
         struct census c = census_of(l->role, old);
         double last_part_s = world.lease_s / (l->role == PROXY_ROLE ? 3 : 10);
+        /* A renewal that had been failing may succeed while the proxy's read is on its way. */
+        bool is_overtaken = l->role == PROXY_ROLE && world.now_s < at_vault(old)->renewed_s + 0.1;
         bool has_other_reason = !lives(old) || is_asked_for(old) || l->is_removed || l->is_abandoned || l->is_cached ||
                                 f.token[at_vault(old)->token].is_cached || c.receivers == 0 || is_at_max_ttl(old) ||
                                 token_is_at_max_ttl(token_of(old)) ||
                                 (token_of(old) != token_of(new) && f.token[at_vault(old)->token].may_be_replaced) ||
-                                (expiry_s(old) < world.now_s + last_part_s + ROUNDING_S &&
+                                ((expiry_s(old) < world.now_s + last_part_s + ROUNDING_S || is_overtaken) &&
                                  is_excused(l->role == PROXY_ROLE ? MAY_DEGRADE : MAY_EXPIRE, l->role));
 
         if (!has_other_reason && c.ever_denied == 0)
