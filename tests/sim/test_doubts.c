@@ -413,6 +413,35 @@ static void rule_7_batch_token_behind_a_gateway_is_healthy_after_a_restart(void 
         (void)state;
 }
 
+static void refuse_lookups_and_renewals(void)
+{
+        refuse_lookups();
+        *world_at(RENEW) = (struct world_path){.path = RENEW, .status = 403, .error = "permission denied"};
+}
+
+static void rule_7_gateway_that_refuses_both_costs_one_login_for_each_token(void **state)
+{
+        refuse_lookups_and_renewals();
+        configure(CONFIG);
+        world_run_for(world.token_s);
+        assert_int_equal(world.logins, 2);
+        assert_string_equal(health(), "ok");
+        (void)state;
+}
+
+static void rule_7_restart_behind_a_gateway_gets_new_policies(void **state)
+{
+        refuse_lookups_and_renewals();
+        world_at(DB)->denied_tokens = 1;
+        configure(SECRET(FILE_BLOCK("out")));
+        world_kill();
+        world.policy = "new";
+        world_start();
+        world_run_for(5);
+        assert_file("out", "u1");
+        (void)state;
+}
+
 static void rule_7_token_with_a_better_policy_replaces_the_leases(void **state)
 {
         configure(CONFIG);
@@ -717,6 +746,8 @@ int main(void)
                 world_test(rule_7_passing_refusal_behind_a_gateway_keeps_the_lease),
                 world_test(rule_7_batch_token_stays_in_use_if_a_gateway_begins_to_refuse_lookups),
                 world_test(rule_7_batch_token_behind_a_gateway_is_healthy_after_a_restart),
+                world_test(rule_7_gateway_that_refuses_both_costs_one_login_for_each_token),
+                world_test(rule_7_restart_behind_a_gateway_gets_new_policies),
                 world_test(rule_7_readiness_waits_for_the_login_that_decides_a_doubt),
                 world_test(rule_7_readiness_does_not_wait_for_a_login_that_hangs),
                 world_test(rule_7_token_with_a_better_policy_replaces_the_leases),

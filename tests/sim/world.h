@@ -75,6 +75,7 @@ struct world {
         bool sealed, away, hide_lookup;
         bool refuses_tokens;        /* Valid tokens get a bare 403, as outside token_bound_cidrs. */
         bool refuses_logins;        /* AppRole logins get a 400, as outside secret_id_bound_cidrs. */
+        const char *policy;         /* The name that logins report; NULL: none. */
         bool lacks_policy;          /* The tokens' only policy is missing, so it denies every path, even lookup-self. */
         const char *address;        /* of the configuration; NULL: node 1 alone */
         struct world_node node[4];  /* by number */

@@ -194,10 +194,10 @@ static struct answer token_answer(unsigned number)
         world.token[number - 1].served_s = world.now_s;
         snprintf(name, sizeof(name), "t%u", number);
         return (struct answer){.status = 200,
-                               .body = json_pack("{s:{s:s, s:s, s:I, s:b, s:s, s:i}}", "auth", "client_token", name,
-                                                 "accessor", name, "lease_duration", (json_int_t)world.token_s,
+                               .body = json_pack("{s:{s:s, s:s, s:I, s:b, s:s, s:i, s:[s*]}}", "auth", "client_token",
+                                                 name, "accessor", name, "lease_duration", (json_int_t)world.token_s,
                                                  "renewable", !world.token_batch, "token_type", token_type(),
-                                                 "num_uses", (int)world.token_uses)};
+                                                 "num_uses", (int)world.token_uses, "token_policies", world.policy)};
 }
 
 static struct answer issue_token(bool is_of_other_role)
