@@ -47,7 +47,8 @@ static void on_idle(struct target_group *g)
 
 static bool may_run(const struct target *t)
 {
-        return TAILQ_EMPTY(&t->group->queue) && !renders_of(t)->awaits_files;
+        return TAILQ_EMPTY(&t->group->queue) && !renders_of(t)->awaits_files &&
+               !((const struct render *)t)->wants_fresh;
 }
 
 static const struct target_kind kind = {.prefix = "template:",

@@ -43,6 +43,27 @@ static void deleted_destination_gets_a_new_lease(void **state)
         (void)state;
 }
 
+static void pending_command_waits_for_its_deleted_destination(void **state)
+{
+        unsigned runs;
+
+        programs['a'].exit_code = 1;
+        configure(TEMPLATE("out", USER, COMMAND("a")));
+        world_kill();
+        delete_file("out");
+        programs['a'].exit_code = 0;
+        runs = programs['a'].runs;
+        world_at(DB)->denied_tokens = 1;
+        world_at("auth/approle/login")->back_s = 3;
+        world_start();
+        world_run_for(2);
+        assert_int_equal(programs['a'].runs, runs);
+        world_run_for(2);
+        assert_file("out", "u2");
+        assert_int_equal(programs['a'].runs, runs + 1);
+        (void)state;
+}
+
 static void new_destination_shares_the_saved_lease(void **state)
 {
         configure(TEMPLATE("first", USER, ""));
@@ -94,6 +115,7 @@ int main(void)
 {
         const struct CMUnitTest tests[] = {
                 world_test(deleted_destination_gets_a_new_lease),
+                world_test(pending_command_waits_for_its_deleted_destination),
                 world_test(new_destination_shares_the_saved_lease),
                 world_test(destination_that_its_command_removed_keeps_its_lease),
                 world_test(destination_that_an_interrupted_command_removed_keeps_its_lease),
