@@ -24,16 +24,6 @@ static int setup(void **state)
         return r;
 }
 
-static const char *health(void)
-{
-        void *arg;
-        const struct store_control *control = world_control(&arg);
-        const char *status;
-
-        control->health(NULL, &status, arg);
-        return status;
-}
-
 static void on_relogin(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec)
 {
         (void)request;

@@ -21,16 +21,6 @@ static int on_vault(void **state)
         return r;
 }
 
-static const char *health(void)
-{
-        void *arg;
-        const struct store_control *control = world_control(&arg);
-        const char *status;
-
-        control->health(NULL, &status, arg);
-        return status;
-}
-
 static void refuse_address(bool is_refused)
 {
         world.refuses_tokens = world.refuses_logins = is_refused;

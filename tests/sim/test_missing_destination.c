@@ -64,6 +64,28 @@ static void pending_command_waits_for_its_deleted_destination(void **state)
         (void)state;
 }
 
+static void destination_that_cannot_be_rendered_holds_up_no_other_command(void **state)
+{
+        unsigned runs;
+
+        programs['a'].exit_code = 1;
+        configure(TEMPLATE("out", USER, COMMAND("a")) TEMPLATE("other", "text", COMMAND("a")));
+        world_kill();
+        delete_file("out");
+        programs['a'].exit_code = 0;
+        runs = programs['a'].runs;
+        world_at("kv/a")->denied_tokens = array_len(world.token);
+        configure(TEMPLATE("out", USER KV, COMMAND("a")) TEMPLATE("other", "text", COMMAND("a")));
+        world_run_for(600);
+        assert_int_equal(programs['a'].runs, runs + 1);
+        assert_string_not_equal(health(), "ok");
+        world_at("kv/a")->denied_tokens = 0;
+        world_run_for(600);
+        assert_int_equal(programs['a'].runs, runs + 2);
+        assert_string_equal(health(), "ok");
+        (void)state;
+}
+
 static void new_destination_shares_the_saved_lease(void **state)
 {
         configure(TEMPLATE("first", USER, ""));
@@ -116,6 +138,7 @@ int main(void)
         const struct CMUnitTest tests[] = {
                 world_test(deleted_destination_gets_a_new_lease),
                 world_test(pending_command_waits_for_its_deleted_destination),
+                world_test(destination_that_cannot_be_rendered_holds_up_no_other_command),
                 world_test(new_destination_shares_the_saved_lease),
                 world_test(destination_that_its_command_removed_keeps_its_lease),
                 world_test(destination_that_an_interrupted_command_removed_keeps_its_lease),

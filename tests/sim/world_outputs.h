@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "agent/store/store.h"
 #include "common/mem.h"
 #include "tests/sim/world.h"
 
@@ -60,6 +61,16 @@ static inline void rotate(const char *name)
         assert_int_equal(world_rotate(name), 202);
         world_run_for(5);
         assert_int_equal(world.leases, leases + 1);
+}
+
+static inline const char *health(void)
+{
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+        const char *status;
+
+        (void)control->health(NULL, &status, arg);
+        return status;
 }
 
 static inline bool first_lease_lives(void)
