@@ -264,7 +264,7 @@ static void restart_with_slow_login(double login_s, double seconds)
 
 static void rule_7_readiness_waits_for_the_login_that_decides_a_doubt(void **state)
 {
-        restart_with_slow_login(1, 0.9);
+        restart_with_slow_login(8, 7.9);
         assert_false(is_ready());
         world_run_for(0.5);
         assert_true(is_ready());
@@ -274,7 +274,7 @@ static void rule_7_readiness_waits_for_the_login_that_decides_a_doubt(void **sta
 
 static void rule_7_readiness_does_not_wait_for_a_login_that_hangs(void **state)
 {
-        restart_with_slow_login(50, 3);
+        restart_with_slow_login(50, 11);
         assert_true(is_ready());
         (void)state;
 }
