@@ -18,6 +18,8 @@ class Failure:
 
 
 EXPECTED: dict[str, Failure] = {
+    "test_operators.py::test_rotate_that_leaves_something_waiting_is_no_success":
+        Failure("^tls: waiting for the rate limit of its path", '`rotate` and `explain` therefore say "its rate limit"'),
     "test_outputs.py::test_a_directory_is_swapped_as_a_whole":
         Failure("assert 3 == 2", "Each change of a `directory` leaves a hidden directory of links in its parent"),
 }

@@ -21,14 +21,14 @@ PRODUCT = ("Makefile", "agent", "app", "common", "systemd")
 NOT_SHARED = (TREE.name, "pycache", "test-logs")  # in build/
 PYTEST = (sys.executable, "-B", "-m", "pytest", "-c", "tests/pytest.ini", "tests/integration", "tests/clients/python",
           "--ignore=tests/integration/cluster", "--ignore=tests/integration/compat", "--ignore=tests/integration/programs",
-          "-m", "quick")
+          "--ignore=tests/integration/previous", "-m", "quick")
 
 
-def name_our_tarball(readme: Path) -> None:
-    """A test compares the tarball's name in the README with the version of the programs."""
+def name_our_tarball(page: Path) -> None:
+    """A test compares the tarball's name in the manual with the version of the programs."""
     version = re.findall(r"^VERSION := (\S+)", Path(TOP, "Makefile").read_text(encoding="utf-8"), re.MULTILINE)[0]
-    text = re.sub(r"leasekeeper-[\d.]+-linux", f"leasekeeper-{version}-linux", readme.read_text(encoding="utf-8"))
-    readme.write_text(text, encoding="utf-8")
+    text = re.sub(r"leasekeeper-[\d.]+-linux", f"leasekeeper-{version}-linux", page.read_text(encoding="utf-8"))
+    page.write_text(text, encoding="utf-8")
 
 
 def prepare() -> None:
@@ -38,7 +38,7 @@ def prepare() -> None:
     for name in PRODUCT:
         (TREE / name).rename(TREE / "replaced" / name)
         (TREE / name).symlink_to(Path(TOP, name))
-    name_our_tarball(TREE / "README.md")
+    name_our_tarball(TREE / "docs/INSTALL.md")
     logs = Path(TOP, "build", "test-logs", "previous")
     logs.mkdir(parents=True, exist_ok=True)
     (TREE / "build").mkdir()
