@@ -186,6 +186,7 @@ def test_server_that_prefers_a_certificate_with_another_key_type(stand: Any, tmp
 
 @pytest.mark.root
 @pytest.mark.real_time("the child lives for 5 s")
+@pytest.mark.no_sanitizer("a sanitizer keeps its own copy of the environment")
 def test_the_child_has_no_secret_and_no_descriptor_and_ends_with_the_agent(stand: Any, serve: Serve) -> None:
     agent = start_agent(stand, SOME_PASSWORD="from-the-environment")
     helper, printed = helper_of(agent), Path(agent.out, "printed")
