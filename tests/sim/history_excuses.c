@@ -159,10 +159,22 @@ static void end_outage(void)
         succeed(&e.outage);
 }
 
+/* [8] After a refusal ahead of a mint, a token that the long wait would outlast keeps its second attempt for the planned login. */
+static double first_login_wait_s(void)
+{
+        const struct world_token *t = &world.token[checks_current_token()];
+        double left_s = t->end_s - world.now_s;
+
+        if (!world.refuses_logins || t->end_s <= t->max_end_s - 1 ||
+            left_s > FIRST_LOGIN_S + LOGIN_S + world.token_s / 10)
+                return FIRST_LOGIN_S;
+        return later(FIRST_LOGIN_S, 0.4 * left_s); /* From half of the token's TTL to 70 % of it. */
+}
+
 /* A login that is refused, repeats the token or yields a refused one matters only while a login is needed. */
 static void on_login(const struct world_response *r)
 {
-        double wait_s = e.login.failures == 0 ? FIRST_LOGIN_S : LOGIN_S;
+        double wait_s = e.login.failures == 0 ? first_login_wait_s() : LOGIN_S;
 
         succeed(&e.other_login);
         if (r->is_cached) {

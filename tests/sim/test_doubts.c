@@ -495,52 +495,70 @@ static void rule_6_early_login_that_is_refused_is_retried(void **state)
         (void)state;
 }
 
-/* Two refusals of logins that were not yet needed begin a wait of 15 minutes. */
-static void assert_last_login_precedes_the_expiry(bool is_repaired)
-{
-        double end_s = world.token[0].end_s;
-
-        world_run_for(70);
-        assert_int_equal(world.refused_logins, 2);
-        world.refuses_tokens = false;
-        world.refuses_logins = !is_repaired;
-        world_run_for(end_s - 10 - world.now_s);
-        assert_int_equal(world.logins, 1 + is_repaired);
-        world_run_for(600);
-        assert_int_equal(world.refused_logins, 2 + !is_repaired);
-}
-
 static void refuse_an_early_login(void)
 {
         use_batch_tokens();
         world.token_s = 720;
         configure(SECRET(FILE_BLOCK("out")));
-        world_run_for(362);
+        world_run_for(362); /* The planned login follows after 432 to 504 s. */
         world.refuses_logins = true;
         rotate("db");
 }
 
-static void rule_8_refused_early_logins_leave_a_last_try(void **state)
+static void rule_8_refused_early_login_leaves_the_second_attempt_to_the_planned_one(void **state)
 {
         refuse_an_early_login();
-        assert_last_login_precedes_the_expiry(true);
+        world_run_to(430);
+        assert_int_equal(world.refused_logins, 1);
+        world.refuses_logins = false;
+        world_run_to(510);
+        assert_int_equal(world.logins, 2);
+        assert_string_equal(health(), "ok");
         (void)state;
 }
 
-static void rule_8_there_is_only_one_last_try(void **state)
+/* Vault counts the refusals of all hosts that share a role, so two hosts with three attempts each would lock it. */
+static void rule_8_refused_credentials_get_two_attempts_before_the_token_expires(void **state)
 {
         refuse_an_early_login();
-        assert_last_login_precedes_the_expiry(false);
+        world_run_to(900);
+        assert_int_equal(world.refused_logins, 2);
         (void)state;
 }
 
-static void rule_8_refused_trial_logins_leave_a_last_try(void **state)
+static void refuse_two_trial_logins(void)
 {
         use_batch_tokens();
         world.token_s = 300;
         configure(CONFIG);
         refuse_address(true);
-        assert_last_login_precedes_the_expiry(true);
+        world_run_for(70);
+        assert_int_equal(world.refused_logins, 2);
+}
+
+static void rule_8_end_of_a_doubt_allows_a_last_try(void **state)
+{
+        refuse_two_trial_logins();
+        refuse_address(false);
+        world_run_to(290);
+        assert_int_equal(world.logins, 2);
+        (void)state;
+}
+
+static void rule_8_there_is_only_one_last_try(void **state)
+{
+        refuse_two_trial_logins();
+        world.refuses_tokens = false;
+        world_run_to(900);
+        assert_int_equal(world.refused_logins, 3);
+        (void)state;
+}
+
+static void rule_8_lasting_doubt_gets_no_last_try(void **state)
+{
+        refuse_two_trial_logins();
+        world_run_to(900);
+        assert_int_equal(world.refused_logins, 2);
         (void)state;
 }
 
@@ -744,9 +762,11 @@ int main(void)
                 world_test(rule_15_denied_lookups_resume_after_a_reload),
                 world_test(rule_15_denied_lookups_resume_by_themselves),
                 world_test(rule_6_early_login_that_is_refused_is_retried),
-                world_test(rule_8_refused_early_logins_leave_a_last_try),
+                world_test(rule_8_refused_early_login_leaves_the_second_attempt_to_the_planned_one),
+                world_test(rule_8_refused_credentials_get_two_attempts_before_the_token_expires),
+                world_test(rule_8_end_of_a_doubt_allows_a_last_try),
                 world_test(rule_8_there_is_only_one_last_try),
-                world_test(rule_8_refused_trial_logins_leave_a_last_try),
+                world_test(rule_8_lasting_doubt_gets_no_last_try),
                 world_test(rule_8_short_token_gets_no_series_of_last_tries),
                 world_test(rule_8_undone_mistake_keeps_a_token_that_cannot_be_extended),
                 world_test(rule_6_lease_of_a_replaced_token_is_replaced_after_a_restart),

@@ -291,10 +291,10 @@ static void token_is_renewed_past_max_ttl_if_that_is_raised_while_logins_fail(vo
         start(false);
         world.secret_id = "the first one is used up";
         world_run_to(3600);
-        assert_in_range(world.refused_logins, 1, 3);
+        assert_in_range(world.refused_logins, 1, 2);
         world.token[0].max_end_s = 1e9;
         world_run_to(20000);
-        assert_in_range(world.refused_logins, 1, 3);
+        assert_in_range(world.refused_logins, 1, 2);
         assert_int_equal(world.leases, 1);
         assert_true(is_healthy());
         (void)state;
