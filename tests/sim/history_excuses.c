@@ -159,22 +159,20 @@ static void end_outage(void)
         succeed(&e.outage);
 }
 
-/* [8] After a refusal ahead of a mint, a token that the long wait would outlast keeps its second attempt for the planned login. */
-static double first_login_wait_s(void)
+/* [8] After a refusal ahead of a mint, the second attempt is the planned login. */
+static double first_login_wait_s(const struct world_response *r)
 {
         const struct world_token *t = &world.token[checks_current_token()];
-        double left_s = t->end_s - world.now_s;
 
-        if (!world.refuses_logins || t->end_s <= t->max_end_s - 1 ||
-            left_s > FIRST_LOGIN_S + LOGIN_S + world.token_s / 10)
+        if (r->status / 100 != 4 || t->end_s <= t->max_end_s - 1)
                 return FIRST_LOGIN_S;
-        return later(FIRST_LOGIN_S, 0.4 * left_s); /* From half of the token's TTL to 70 % of it. */
+        return later(FIRST_LOGIN_S, 0.4 * (t->end_s - world.now_s)); /* From half of the token's TTL to 70 % of it. */
 }
 
 /* A login that is refused, repeats the token or yields a refused one matters only while a login is needed. */
 static void on_login(const struct world_response *r)
 {
-        double wait_s = e.login.failures == 0 ? first_login_wait_s() : LOGIN_S;
+        double wait_s = e.login.failures == 0 ? first_login_wait_s(r) : LOGIN_S;
 
         succeed(&e.other_login);
         if (r->is_cached) {

@@ -480,38 +480,36 @@ static void use_batch_tokens(void)
         world.lease_s = 3000;
 }
 
-static void rule_6_early_login_that_is_refused_is_retried(void **state)
+static void reach_the_second_half_of_a_batch_token(void)
 {
         use_batch_tokens();
         configure(SECRET(FILE_BLOCK("out")));
-        world_run_for(1810); /* The planned login follows after at least 2160 s. */
-        world.refuses_logins = true;
+        world_run_for(1810); /* The planned login follows after 2160 to 2520 s. */
+}
+
+static void rule_6_early_login_that_fails_is_retried(void **state)
+{
+        reach_the_second_half_of_a_batch_token();
+        world_at(LOGIN)->status = 500;
         rotate("db");
-        assert_int_equal(world.refused_logins, 1);
         assert_string_equal(health(), "degraded");
-        world.refuses_logins = false;
+        world_at(LOGIN)->status = 0;
         world_run_for(60);
+        assert_int_equal(world.logins, 2);
         assert_string_equal(health(), "ok");
         (void)state;
 }
 
-static void refuse_an_early_login(void)
-{
-        use_batch_tokens();
-        world.token_s = 720;
-        configure(SECRET(FILE_BLOCK("out")));
-        world_run_for(362); /* The planned login follows after 432 to 504 s. */
-        world.refuses_logins = true;
-        rotate("db");
-}
-
 static void rule_8_refused_early_login_leaves_the_second_attempt_to_the_planned_one(void **state)
 {
-        refuse_an_early_login();
-        world_run_to(430);
+        reach_the_second_half_of_a_batch_token();
+        world.refuses_logins = true;
+        rotate("db");
+        world_run_to(2150);
         assert_int_equal(world.refused_logins, 1);
+        assert_string_equal(health(), "degraded");
         world.refuses_logins = false;
-        world_run_to(510);
+        world_run_to(2530);
         assert_int_equal(world.logins, 2);
         assert_string_equal(health(), "ok");
         (void)state;
@@ -520,7 +518,25 @@ static void rule_8_refused_early_login_leaves_the_second_attempt_to_the_planned_
 /* Vault counts the refusals of all hosts that share a role, so two hosts with three attempts each would lock it. */
 static void rule_8_refused_credentials_get_two_attempts_before_the_token_expires(void **state)
 {
-        refuse_an_early_login();
+        use_batch_tokens();
+        world.token_s = 300;
+        configure(CONFIG);
+        world.refuses_logins = true;
+        world_run_to(900);
+        assert_int_equal(world.refused_logins, 2);
+        (void)state;
+}
+
+static void rule_8_repaired_policy_allows_no_last_try(void **state)
+{
+        use_batch_tokens();
+        world.token_s = 300;
+        configure(CONFIG);
+        world.refuses_logins = true;
+        world.lacks_policy = true;
+        world_run_for(70);
+        assert_int_equal(world.refused_logins, 2);
+        world.lacks_policy = false;
         world_run_to(900);
         assert_int_equal(world.refused_logins, 2);
         (void)state;
@@ -761,9 +777,10 @@ int main(void)
                 world_test(rule_7_token_with_a_better_policy_replaces_the_leases),
                 world_test(rule_15_denied_lookups_resume_after_a_reload),
                 world_test(rule_15_denied_lookups_resume_by_themselves),
-                world_test(rule_6_early_login_that_is_refused_is_retried),
+                world_test(rule_6_early_login_that_fails_is_retried),
                 world_test(rule_8_refused_early_login_leaves_the_second_attempt_to_the_planned_one),
                 world_test(rule_8_refused_credentials_get_two_attempts_before_the_token_expires),
+                world_test(rule_8_repaired_policy_allows_no_last_try),
                 world_test(rule_8_end_of_a_doubt_allows_a_last_try),
                 world_test(rule_8_there_is_only_one_last_try),
                 world_test(rule_8_lasting_doubt_gets_no_last_try),
