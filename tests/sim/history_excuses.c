@@ -222,6 +222,8 @@ static void on_renewal(const struct world_response *r)
         /* A renewal counts as a lookup, so a failed one may hide that the lease has ended. */
         if (r->status != 200 && r->status != 400 && !world_lease_lives(&world.lease[r->lease - 1]))
                 excuse(MAY_WAIT | MAY_DEGRADE, role, RENEWAL_S + TICK_S);
+        if (r->status == 200 && t->name) /* The failed renewals may have been the only reason for a mint. */
+                ignore_health(&e.mint[role]);
         if (r->status == 200)
                 succeed(t);
         else
