@@ -580,13 +580,26 @@ static void step_input(void)
         set_input(t, h.output[t].lacks_input);
 }
 
+static bool is_block_without_hooks(const struct setup *c, unsigned o)
+{
+        return is_block(o) && has_file(c, o) && c->output[o].action[0].kind == NO_ACTION &&
+               c->output[o].action[1].kind == NO_ACTION;
+}
+
 static void step_reload(void)
 {
+        const struct setup before = h.loaded;
+
         note("reload");
         for (unsigned n = draw(3); n > 0; n--)
                 edit_config();
         load_config();
         world_signal(SIGHUP);
+        /* A reload retries a failed write before it adds a block's first hook, which then waits for the next version. */
+        for (unsigned o = 0; o < OUTPUTS; o++)
+                for (unsigned a = 0; a < ACTIONS && is_block_without_hooks(&before, o) && has_file(&h.loaded, o); a++)
+                        if (h.loaded.output[o].action[a].kind == HOOK)
+                                h.output[o].action[a].applied = read_output(o);
 }
 
 /* The agent does not repeat an action that two stops have interrupted, because the action may be their cause. */
