@@ -542,6 +542,21 @@ static void rule_8_repaired_policy_allows_no_last_try(void **state)
         (void)state;
 }
 
+static void rule_8_invalid_secret_id_gets_no_last_try(void **state)
+{
+        use_batch_tokens();
+        world.token_s = 300;
+        configure(CONFIG);
+        world.secret_id = "another";
+        world.refuses_tokens = true;
+        world_run_for(70);
+        assert_int_equal(world.refused_logins, 2);
+        world.refuses_tokens = false;
+        world_run_to(900);
+        assert_int_equal(world.refused_logins, 2);
+        (void)state;
+}
+
 static void refuse_two_trial_logins(void)
 {
         use_batch_tokens();
@@ -556,6 +571,24 @@ static void rule_8_end_of_a_doubt_allows_a_last_try(void **state)
 {
         refuse_two_trial_logins();
         refuse_address(false);
+        world_run_to(290);
+        assert_int_equal(world.logins, 2);
+        (void)state;
+}
+
+/* This is how userpass refuses a wrong address. */
+static void rule_8_last_try_also_follows_a_403(void **state)
+{
+        use_batch_tokens();
+        world.token_s = 300;
+        configure(CONFIG);
+        world.refuses_tokens = true;
+        world_at(LOGIN)->status = 403;
+        world_run_for(70);
+        world.refuses_tokens = false;
+        world_at(LOGIN)->status = 0;
+        world_run_to(200);
+        assert_int_equal(world.logins, 1);
         world_run_to(290);
         assert_int_equal(world.logins, 2);
         (void)state;
@@ -781,7 +814,9 @@ int main(void)
                 world_test(rule_8_refused_early_login_leaves_the_second_attempt_to_the_planned_one),
                 world_test(rule_8_refused_credentials_get_two_attempts_before_the_token_expires),
                 world_test(rule_8_repaired_policy_allows_no_last_try),
+                world_test(rule_8_invalid_secret_id_gets_no_last_try),
                 world_test(rule_8_end_of_a_doubt_allows_a_last_try),
+                world_test(rule_8_last_try_also_follows_a_403),
                 world_test(rule_8_there_is_only_one_last_try),
                 world_test(rule_8_lasting_doubt_gets_no_last_try),
                 world_test(rule_8_short_token_gets_no_series_of_last_tries),
