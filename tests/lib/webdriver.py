@@ -58,8 +58,10 @@ class Browser:
         return [e[ELEMENT] for e in self._do("POST", "/elements", {"using": "css selector", "value": css})]
 
     def text(self, css):
-        """What a reader sees of each element; in one step, since the page may be replaced between two."""
-        return self.script(f"return Array.from(document.querySelectorAll({json.dumps(css)}), e => e.innerText)")
+        """Return each element's visible text. A navigation can begin at any time, so one script checks the page and reads it."""
+        script = f"""return document.readyState !== 'loading' &&
+                            {{texts: Array.from(document.querySelectorAll({json.dumps(css)}), e => e.innerText)}}"""
+        return wait_until("the page to be parsed", lambda: self.script(script))["texts"]
 
     def type(self, css, text):
         self._do("POST", f"/element/{self.find(css)[0]}/value", {"text": text})
