@@ -181,6 +181,7 @@ NIGHTLY = [
     suite("test-go", 20, "build deps", pytest("tests/clients/go", "--timeout=900"), uses="servers clients"),
     # clang finds its warnings before it optimizes, and nothing runs these programs.
     step("clang", "deps", f"{MAKE} CC=clang BUILD=build/clang-check OPT='-O0 -g0' FORTIFY=0 binaries"),
+    sim_seeds(),
     # The first two tiers run mostly on OpenBao, so this suite is also the one that runs every test on HashiCorp Vault.
     alone("sanitize-all", 60, "sanitize-build deps deps-vault", f"UNIT_FULL=1 {SANITIZE} unit",
           f"{VAULT} {SANITIZED} {integration('not slow')}", f"{VAULT} {SANITIZED} {compat('')}"),
@@ -205,7 +206,6 @@ NIGHTLY = [
     alone("terraform", 15, "build deps-vault", f"{VAULT} {pytest('tests/clients/terraform')}"),
     alone("programs", 15, "build deps",
           "tests/integration/programs/install.sh && " + pytest("tests/integration/programs", workers=CORES + 1)),
-    sim_seeds(),
     alone("fuzz", 45, "deps", "tests/verify/fuzz/run.sh"),
     alone("analyze", 90, "deps", "tests/verify/analyze/run.sh"),
     alone("proof", 30, "deps-build", "tests/verify/proof/run.sh"),
