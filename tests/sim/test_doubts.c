@@ -527,12 +527,12 @@ static void rule_8_refused_credentials_get_two_attempts_before_the_token_expires
         (void)state;
 }
 
-static void rule_8_repaired_policy_allows_no_last_try(void **state)
+static void rule_8_repaired_policy_allows_no_third_attempt(void **state)
 {
         use_batch_tokens();
         world.token_s = 300;
         configure(CONFIG);
-        world.refuses_logins = true;
+        world.secret_id = "another";
         world.lacks_policy = true;
         world_run_for(70);
         assert_int_equal(world.refused_logins, 2);
@@ -542,11 +542,16 @@ static void rule_8_repaired_policy_allows_no_last_try(void **state)
         (void)state;
 }
 
-static void rule_8_invalid_secret_id_gets_no_last_try(void **state)
+static void begin_short_batch_token(void)
 {
         use_batch_tokens();
-        world.token_s = 300;
+        world.token_s = 300; /* The planned login follows after 180 to 210 s. */
         configure(CONFIG);
+}
+
+static void rule_8_trials_with_an_invalid_secret_id_postpone_the_planned_login(void **state)
+{
+        begin_short_batch_token();
         world.secret_id = "another";
         world.refuses_tokens = true;
         world_run_for(70);
@@ -559,60 +564,100 @@ static void rule_8_invalid_secret_id_gets_no_last_try(void **state)
 
 static void refuse_two_trial_logins(void)
 {
-        use_batch_tokens();
-        world.token_s = 300;
-        configure(CONFIG);
+        begin_short_batch_token();
         refuse_address(true);
         world_run_for(70);
         assert_int_equal(world.refused_logins, 2);
 }
 
-static void rule_8_end_of_a_doubt_allows_a_last_try(void **state)
+static void assert_planned_login_succeeds(void)
+{
+        world_run_to(170);
+        assert_int_equal(world.logins, 1);
+        assert_string_equal(health(), "ok");
+        world_run_to(215);
+        assert_int_equal(world.logins, 2);
+}
+
+static void rule_8_trials_from_a_wrong_address_do_not_postpone_the_planned_login(void **state)
 {
         refuse_two_trial_logins();
         refuse_address(false);
-        world_run_to(290);
-        assert_int_equal(world.logins, 2);
+        assert_planned_login_succeeds();
         (void)state;
 }
 
 /* This is how userpass refuses a wrong address. */
-static void rule_8_last_try_also_follows_a_403(void **state)
+static void rule_8_trials_that_get_a_403_do_not_postpone_the_planned_login(void **state)
 {
-        use_batch_tokens();
-        world.token_s = 300;
-        configure(CONFIG);
+        begin_short_batch_token();
         world.refuses_tokens = true;
         world_at(LOGIN)->status = 403;
         world_run_for(70);
         world.refuses_tokens = false;
         world_at(LOGIN)->status = 0;
-        world_run_to(200);
-        assert_int_equal(world.logins, 1);
-        world_run_to(290);
+        assert_planned_login_succeeds();
+        (void)state;
+}
+
+static void rule_8_planned_login_survives_a_restart_after_the_trials(void **state)
+{
+        refuse_two_trial_logins();
+        refuse_address(false);
+        restart();
+        assert_planned_login_succeeds();
+        (void)state;
+}
+
+static void rule_8_planned_login_survives_a_start_from_a_wrong_address(void **state)
+{
+        begin_short_batch_token();
+        refuse_address(true);
+        restart();
+        world_run_for(70);
+        assert_int_equal(world.refused_logins, 2);
+        refuse_address(false);
+        assert_planned_login_succeeds();
+        (void)state;
+}
+
+static void rule_8_planned_login_keeps_its_retry_after_the_trials(void **state)
+{
+        refuse_two_trial_logins();
+        world.refuses_tokens = false;
+        restart();
+        world_run_to(215);
+        assert_int_equal(world.refused_logins, 3);
+        world.refuses_logins = false;
+        world_run_to(275);
         assert_int_equal(world.logins, 2);
         (void)state;
 }
 
-static void rule_8_there_is_only_one_last_try(void **state)
+static void rule_8_lasting_wrong_address_gets_the_planned_login_and_one_retry(void **state)
 {
         refuse_two_trial_logins();
-        world.refuses_tokens = false;
         world_run_to(900);
-        assert_int_equal(world.refused_logins, 3);
+        assert_int_equal(world.refused_logins, 2 + 2);
         (void)state;
 }
 
-static void rule_8_lasting_doubt_gets_no_last_try(void **state)
+static void rule_8_counted_refusal_is_not_forgotten_after_an_uncounted_one(void **state)
 {
-        refuse_two_trial_logins();
+        begin_short_batch_token();
+        world.secret_id = "another";
+        world.refuses_tokens = true;
+        world_run_for(30);
+        world.refuses_logins = true;
+        world_run_for(40);
+        refuse_address(false);
         world_run_to(900);
         assert_int_equal(world.refused_logins, 2);
         (void)state;
 }
 
-/* Each renewal moves the token's last tenth. */
-static void rule_8_short_token_gets_no_series_of_last_tries(void **state)
+/* Each renewal moves the token's planned login. */
+static void rule_8_short_token_gets_few_trials_from_a_changing_address(void **state)
 {
         world.token_s = 100;
         configure(CONFIG);
@@ -622,7 +667,8 @@ static void rule_8_short_token_gets_no_series_of_last_tries(void **state)
                 refuse_address(false);
                 world_run_for(15);
         }
-        assert_int_equal(world.refused_logins, 3);
+        assert_in_range(world.refused_logins, 2, 800 / 60);
+        assert_true(first_lease_lives());
         (void)state;
 }
 
@@ -813,13 +859,16 @@ int main(void)
                 world_test(rule_6_early_login_that_fails_is_retried),
                 world_test(rule_8_refused_early_login_leaves_the_second_attempt_to_the_planned_one),
                 world_test(rule_8_refused_credentials_get_two_attempts_before_the_token_expires),
-                world_test(rule_8_repaired_policy_allows_no_last_try),
-                world_test(rule_8_invalid_secret_id_gets_no_last_try),
-                world_test(rule_8_end_of_a_doubt_allows_a_last_try),
-                world_test(rule_8_last_try_also_follows_a_403),
-                world_test(rule_8_there_is_only_one_last_try),
-                world_test(rule_8_lasting_doubt_gets_no_last_try),
-                world_test(rule_8_short_token_gets_no_series_of_last_tries),
+                world_test(rule_8_repaired_policy_allows_no_third_attempt),
+                world_test(rule_8_trials_with_an_invalid_secret_id_postpone_the_planned_login),
+                world_test(rule_8_trials_from_a_wrong_address_do_not_postpone_the_planned_login),
+                world_test(rule_8_trials_that_get_a_403_do_not_postpone_the_planned_login),
+                world_test(rule_8_planned_login_survives_a_restart_after_the_trials),
+                world_test(rule_8_planned_login_survives_a_start_from_a_wrong_address),
+                world_test(rule_8_planned_login_keeps_its_retry_after_the_trials),
+                world_test(rule_8_lasting_wrong_address_gets_the_planned_login_and_one_retry),
+                world_test(rule_8_counted_refusal_is_not_forgotten_after_an_uncounted_one),
+                world_test(rule_8_short_token_gets_few_trials_from_a_changing_address),
                 world_test(rule_8_undone_mistake_keeps_a_token_that_cannot_be_extended),
                 world_test(rule_6_lease_of_a_replaced_token_is_replaced_after_a_restart),
                 world_test(rule_13_token_is_renewed_after_a_pause),
