@@ -542,136 +542,6 @@ static void rule_8_repaired_policy_allows_no_third_attempt(void **state)
         (void)state;
 }
 
-static void begin_short_batch_token(void)
-{
-        use_batch_tokens();
-        world.token_s = 300; /* The planned login follows after 180 to 210 s. */
-        configure(CONFIG);
-}
-
-static void rule_8_trials_with_an_invalid_secret_id_postpone_the_planned_login(void **state)
-{
-        begin_short_batch_token();
-        world.secret_id = "another";
-        world.refuses_tokens = true;
-        world_run_for(70);
-        assert_int_equal(world.refused_logins, 2);
-        world.refuses_tokens = false;
-        world_run_to(900);
-        assert_int_equal(world.refused_logins, 2);
-        (void)state;
-}
-
-static void refuse_two_trial_logins(void)
-{
-        begin_short_batch_token();
-        refuse_address(true);
-        world_run_for(70);
-        assert_int_equal(world.refused_logins, 2);
-}
-
-static void assert_planned_login_succeeds(void)
-{
-        world_run_to(170);
-        assert_int_equal(world.logins, 1);
-        assert_string_equal(health(), "ok");
-        world_run_to(215);
-        assert_int_equal(world.logins, 2);
-}
-
-static void rule_8_trials_from_a_wrong_address_do_not_postpone_the_planned_login(void **state)
-{
-        refuse_two_trial_logins();
-        refuse_address(false);
-        assert_planned_login_succeeds();
-        (void)state;
-}
-
-/* This is how userpass refuses a wrong address. */
-static void rule_8_trials_that_get_a_403_do_not_postpone_the_planned_login(void **state)
-{
-        begin_short_batch_token();
-        world.refuses_tokens = true;
-        world_at(LOGIN)->status = 403;
-        world_run_for(70);
-        world.refuses_tokens = false;
-        world_at(LOGIN)->status = 0;
-        assert_planned_login_succeeds();
-        (void)state;
-}
-
-static void rule_8_planned_login_survives_a_restart_after_the_trials(void **state)
-{
-        refuse_two_trial_logins();
-        refuse_address(false);
-        restart();
-        assert_planned_login_succeeds();
-        (void)state;
-}
-
-static void rule_8_planned_login_survives_a_start_from_a_wrong_address(void **state)
-{
-        begin_short_batch_token();
-        refuse_address(true);
-        restart();
-        world_run_for(70);
-        assert_int_equal(world.refused_logins, 2);
-        refuse_address(false);
-        assert_planned_login_succeeds();
-        (void)state;
-}
-
-static void rule_8_planned_login_keeps_its_retry_after_the_trials(void **state)
-{
-        refuse_two_trial_logins();
-        world.refuses_tokens = false;
-        restart();
-        world_run_to(215);
-        assert_int_equal(world.refused_logins, 3);
-        world.refuses_logins = false;
-        world_run_to(275);
-        assert_int_equal(world.logins, 2);
-        (void)state;
-}
-
-static void rule_8_lasting_wrong_address_gets_the_planned_login_and_one_retry(void **state)
-{
-        refuse_two_trial_logins();
-        world_run_to(900);
-        assert_int_equal(world.refused_logins, 2 + 2);
-        (void)state;
-}
-
-static void rule_8_counted_refusal_is_not_forgotten_after_an_uncounted_one(void **state)
-{
-        begin_short_batch_token();
-        world.secret_id = "another";
-        world.refuses_tokens = true;
-        world_run_for(30);
-        world.refuses_logins = true;
-        world_run_for(40);
-        refuse_address(false);
-        world_run_to(900);
-        assert_int_equal(world.refused_logins, 2);
-        (void)state;
-}
-
-/* Each renewal moves the token's planned login. */
-static void rule_8_short_token_gets_few_trials_from_a_changing_address(void **state)
-{
-        world.token_s = 100;
-        configure(CONFIG);
-        for (unsigned i = 0; i < 40; i++) {
-                refuse_address(true);
-                world_run_for(5);
-                refuse_address(false);
-                world_run_for(15);
-        }
-        assert_in_range(world.refused_logins, 2, 800 / 60);
-        assert_true(first_lease_lives());
-        (void)state;
-}
-
 static void rule_8_undone_mistake_keeps_a_token_that_cannot_be_extended(void **state)
 {
         use_batch_tokens();
@@ -685,6 +555,176 @@ static void rule_8_undone_mistake_keeps_a_token_that_cannot_be_extended(void **s
         world_run_for(120);
         assert_int_equal(world.logins, 1);
         assert_string_equal(health(), "ok");
+        (void)state;
+}
+
+static void begin_short_batch_token(bool hides_lookup)
+{
+        use_batch_tokens();
+        world.token_s = 300; /* The planned login follows after 180 to 210 s. */
+        world.hide_lookup = hides_lookup;
+        configure(CONFIG);
+}
+
+static void rule_8_end_of_a_doubt_allows_no_third_attempt(void **state)
+{
+        begin_short_batch_token(false);
+        world.secret_id = "another";
+        world.refuses_tokens = true;
+        world_run_for(70);
+        assert_int_equal(world.refused_logins, 2);
+        world.refuses_tokens = false;
+        world_run_to(900);
+        assert_int_equal(world.refused_logins, 2);
+        (void)state;
+}
+
+/* --- refused trials of a token whose lookups are normally denied --- */
+
+static void pass_through_a_wrong_address(void)
+{
+        refuse_address(true);
+        world_run_for(70);
+        refuse_address(false);
+        assert_int_equal(world.refused_logins, 1);
+}
+
+static void assert_planned_login_succeeds(void)
+{
+        world_run_to(170);
+        assert_int_equal(world.logins, 1);
+        assert_string_equal(health(), "ok");
+        world_run_to(215);
+        assert_int_equal(world.logins, 2);
+}
+
+static void assert_planned_login_is_retried(void)
+{
+        unsigned before = world.refused_logins;
+
+        world.refuses_logins = true;
+        world_run_to(215);
+        assert_int_equal(world.refused_logins, before + 1);
+        world.refuses_logins = false;
+        world_run_to(275);
+        assert_int_equal(world.logins, 2);
+}
+
+static void rule_8_trial_does_not_postpone_the_planned_login(void **state)
+{
+        begin_short_batch_token(true);
+        world.secret_id = "another";
+        world.refuses_tokens = true;
+        world_run_for(100);
+        world.secret_id = "right";
+        world.refuses_tokens = false;
+        assert_planned_login_succeeds();
+        (void)state;
+}
+
+static void rule_8_late_trial_does_not_postpone_the_planned_login(void **state)
+{
+        begin_short_batch_token(true);
+        world_run_to(165);
+        refuse_address(true);
+        world_run_to(175);
+        assert_int_equal(world.refused_logins, 1);
+        refuse_address(false);
+        world_run_to(215);
+        assert_int_equal(world.logins, 2);
+        (void)state;
+}
+
+static void rule_8_start_from_a_wrong_address_does_not_postpone_the_planned_login(void **state)
+{
+        begin_short_batch_token(true);
+        world_kill();
+        refuse_address(true);
+        world_start();
+        pass_through_a_wrong_address();
+        assert_planned_login_succeeds();
+        (void)state;
+}
+
+static void rule_8_trial_with_an_invalid_secret_id_adds_no_attempt(void **state)
+{
+        begin_short_batch_token(true);
+        world.secret_id = "another";
+        world.refuses_tokens = true;
+        world_run_to(900);
+        assert_int_equal(world.refused_logins, 2);
+        (void)state;
+}
+
+static void rule_8_trial_from_a_wrong_address_leaves_the_retry(void **state)
+{
+        begin_short_batch_token(true);
+        pass_through_a_wrong_address();
+        assert_planned_login_is_retried();
+        (void)state;
+}
+
+static void rule_8_trial_from_a_wrong_address_leaves_the_retry_after_a_restart(void **state)
+{
+        begin_short_batch_token(true);
+        pass_through_a_wrong_address();
+        restart();
+        world_run_for(35);
+        assert_string_equal(health(), "ok");
+        assert_planned_login_is_retried();
+        (void)state;
+}
+
+static void rule_8_trial_that_a_gateway_refuses_leaves_the_retry(void **state)
+{
+        begin_short_batch_token(true);
+        world.refuses_tokens = true;
+        world_at(LOGIN)->status = 403;
+        world_run_for(70);
+        world.refuses_tokens = false;
+        world_at(LOGIN)->status = 0;
+        assert_planned_login_is_retried();
+        (void)state;
+}
+
+static void rule_8_trial_is_repeated_when_vault_has_forgotten_the_last_one(void **state)
+{
+        world.hide_lookup = true;
+        configure(CONFIG);
+        world.secret_id = "another";
+        world_revoke_tokens();
+        world_run_for(900);
+        assert_int_equal(world.refused_logins, 1);
+        world.secret_id = "right";
+        world_run_for(120);
+        assert_file("out", "u2");
+        (void)state;
+}
+
+static void rule_8_new_secret_id_is_tried_at_once_after_a_trial(void **state)
+{
+        world.hide_lookup = true;
+        configure(CONFIG);
+        world.secret_id = "another";
+        world_revoke_tokens();
+        world_run_for(200);
+        world_file("secret-id", "another");
+        world_run_for(5);
+        assert_file("out", "u2");
+        (void)state;
+}
+
+static void rule_8_restarts_in_a_doubt_lock_no_account(void **state)
+{
+        world.hide_lookup = true;
+        configure(CONFIG);
+        world.secret_id = "another";
+        world.refuses_tokens = true;
+        for (unsigned i = 0; i < 12; i++) {
+                world_run_for(70);
+                restart();
+        }
+        assert_int_equal(world.refused_logins, 2);
         (void)state;
 }
 
@@ -860,16 +900,18 @@ int main(void)
                 world_test(rule_8_refused_early_login_leaves_the_second_attempt_to_the_planned_one),
                 world_test(rule_8_refused_credentials_get_two_attempts_before_the_token_expires),
                 world_test(rule_8_repaired_policy_allows_no_third_attempt),
-                world_test(rule_8_trials_with_an_invalid_secret_id_postpone_the_planned_login),
-                world_test(rule_8_trials_from_a_wrong_address_do_not_postpone_the_planned_login),
-                world_test(rule_8_trials_that_get_a_403_do_not_postpone_the_planned_login),
-                world_test(rule_8_planned_login_survives_a_restart_after_the_trials),
-                world_test(rule_8_planned_login_survives_a_start_from_a_wrong_address),
-                world_test(rule_8_planned_login_keeps_its_retry_after_the_trials),
-                world_test(rule_8_lasting_wrong_address_gets_the_planned_login_and_one_retry),
-                world_test(rule_8_counted_refusal_is_not_forgotten_after_an_uncounted_one),
-                world_test(rule_8_short_token_gets_few_trials_from_a_changing_address),
                 world_test(rule_8_undone_mistake_keeps_a_token_that_cannot_be_extended),
+                world_test(rule_8_end_of_a_doubt_allows_no_third_attempt),
+                world_test(rule_8_trial_does_not_postpone_the_planned_login),
+                world_test(rule_8_late_trial_does_not_postpone_the_planned_login),
+                world_test(rule_8_start_from_a_wrong_address_does_not_postpone_the_planned_login),
+                world_test(rule_8_trial_with_an_invalid_secret_id_adds_no_attempt),
+                world_test(rule_8_trial_from_a_wrong_address_leaves_the_retry),
+                world_test(rule_8_trial_from_a_wrong_address_leaves_the_retry_after_a_restart),
+                world_test(rule_8_trial_that_a_gateway_refuses_leaves_the_retry),
+                world_test(rule_8_trial_is_repeated_when_vault_has_forgotten_the_last_one),
+                world_test(rule_8_new_secret_id_is_tried_at_once_after_a_trial),
+                world_test(rule_8_restarts_in_a_doubt_lock_no_account),
                 world_test(rule_6_lease_of_a_replaced_token_is_replaced_after_a_restart),
                 world_test(rule_13_token_is_renewed_after_a_pause),
                 world_test(rule_13_lease_is_renewed_after_a_pause),

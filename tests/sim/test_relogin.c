@@ -180,6 +180,22 @@ static void restarts_do_not_cause_a_lockout(void **state)
         (void)state;
 }
 
+static void relogin_does_not_wait_for_the_next_trial_of_a_doubt(void **state)
+{
+        world.hide_lookup = true;
+        start(true);
+        world.refuses_logins = true;
+        world_revoke_tokens();
+        while (world.refused_logins == 0 && world.now_s < world.token_s)
+                world_run_for(1);
+        world_run_for(70);
+        assert_int_equal(world.refused_logins, 1);
+        world.refuses_logins = false;
+        assert_int_equal(relogin(), 200);
+        assert_true(is_healthy());
+        (void)state;
+}
+
 static void refused_relogin_does_not_end_a_one_shot_run(void **state)
 {
         start(false);
@@ -361,6 +377,7 @@ int main(void)
                 TEST(refused_relogin_leaves_the_agent_healthy_and_waits_for_new_credentials),
                 TEST(concurrent_relogins_share_one_login_that_survives_a_cancellation),
                 TEST(relogin_fails_during_an_outage),
+                TEST(relogin_does_not_wait_for_the_next_trial_of_a_doubt),
                 TEST(lowered_ttl_causes_no_login_even_across_restarts),
                 TEST(token_is_renewed_past_max_ttl_if_that_is_raised_while_logins_fail),
                 TEST(compatible_one_shot_run_retries_within_the_lockout_rules),
