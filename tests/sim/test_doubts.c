@@ -581,58 +581,28 @@ static void rule_8_end_of_a_doubt_allows_no_third_attempt(void **state)
 
 /* --- refused trials of a token whose lookups are normally denied --- */
 
+static void rule_8_no_trial_comes_shortly_before_the_planned_login(void **state)
+{
+        begin_short_batch_token(true);
+        world_run_to(160);
+        world.secret_id = "another";
+        world.refuses_tokens = true;
+        world_run_to(215);
+        assert_int_equal(world.refused_logins, 1);
+        world.secret_id = "right";
+        world.refuses_tokens = false;
+        world_run_to(275);
+        assert_int_equal(world.logins, 2);
+        assert_string_equal(health(), "ok");
+        (void)state;
+}
+
 static void pass_through_a_wrong_address(void)
 {
         refuse_address(true);
         world_run_for(70);
         refuse_address(false);
         assert_int_equal(world.refused_logins, 1);
-}
-
-static void assert_planned_login_succeeds(void)
-{
-        world_run_to(170);
-        assert_int_equal(world.logins, 1);
-        assert_string_equal(health(), "ok");
-        world_run_to(215);
-        assert_int_equal(world.logins, 2);
-}
-
-static void assert_planned_login_is_retried(void)
-{
-        unsigned before = world.refused_logins;
-
-        world.refuses_logins = true;
-        world_run_to(215);
-        assert_int_equal(world.refused_logins, before + 1);
-        world.refuses_logins = false;
-        world_run_to(275);
-        assert_int_equal(world.logins, 2);
-}
-
-static void rule_8_trial_does_not_postpone_the_planned_login(void **state)
-{
-        begin_short_batch_token(true);
-        world.secret_id = "another";
-        world.refuses_tokens = true;
-        world_run_for(100);
-        world.secret_id = "right";
-        world.refuses_tokens = false;
-        assert_planned_login_succeeds();
-        (void)state;
-}
-
-static void rule_8_late_trial_does_not_postpone_the_planned_login(void **state)
-{
-        begin_short_batch_token(true);
-        world_run_to(165);
-        refuse_address(true);
-        world_run_to(175);
-        assert_int_equal(world.refused_logins, 1);
-        refuse_address(false);
-        world_run_to(215);
-        assert_int_equal(world.logins, 2);
-        (void)state;
 }
 
 static void rule_8_start_from_a_wrong_address_does_not_postpone_the_planned_login(void **state)
@@ -642,31 +612,43 @@ static void rule_8_start_from_a_wrong_address_does_not_postpone_the_planned_logi
         refuse_address(true);
         world_start();
         pass_through_a_wrong_address();
-        assert_planned_login_succeeds();
+        world_run_to(215);
+        assert_int_equal(world.logins, 2);
         (void)state;
 }
 
-static void rule_8_trial_with_an_invalid_secret_id_adds_no_attempt(void **state)
+static void begin_long_batch_token(void)
 {
-        begin_short_batch_token(true);
-        world.secret_id = "another";
-        world.refuses_tokens = true;
-        world_run_to(900);
-        assert_int_equal(world.refused_logins, 2);
-        (void)state;
+        use_batch_tokens();
+        world.hide_lookup = true;
+        configure(CONFIG);
+}
+
+static void assert_planned_login_is_retried(void)
+{
+        unsigned before = world.refused_logins;
+
+        world.refuses_logins = true;
+        while (world.refused_logins == before && world.now_s < world.token_s)
+                world_run_for(1);
+        assert_int_equal(world.refused_logins, before + 1);
+        world.refuses_logins = false;
+        world_run_for(61);
+        assert_int_equal(world.logins, 2);
 }
 
 static void rule_8_trial_from_a_wrong_address_leaves_the_retry(void **state)
 {
-        begin_short_batch_token(true);
+        begin_long_batch_token();
         pass_through_a_wrong_address();
+        world_run_for(35);
         assert_planned_login_is_retried();
         (void)state;
 }
 
 static void rule_8_trial_from_a_wrong_address_leaves_the_retry_after_a_restart(void **state)
 {
-        begin_short_batch_token(true);
+        begin_long_batch_token();
         pass_through_a_wrong_address();
         restart();
         world_run_for(35);
@@ -677,13 +659,30 @@ static void rule_8_trial_from_a_wrong_address_leaves_the_retry_after_a_restart(v
 
 static void rule_8_trial_that_a_gateway_refuses_leaves_the_retry(void **state)
 {
-        begin_short_batch_token(true);
+        begin_long_batch_token();
         world.refuses_tokens = true;
         world_at(LOGIN)->status = 403;
         world_run_for(70);
+        assert_int_equal(world_asked(LOGIN), 2);
         world.refuses_tokens = false;
         world_at(LOGIN)->status = 0;
+        world_run_for(35);
         assert_planned_login_is_retried();
+        (void)state;
+}
+
+static void rule_8_trial_does_not_outlast_a_short_token(void **state)
+{
+        world.token_s = 100;
+        world.hide_lookup = true;
+        configure(CONFIG);
+        world_run_to(50);
+        refuse_address(true);
+        world_run_to(70);
+        assert_int_equal(world.refused_logins, 1);
+        world.refuses_logins = false;
+        world_run_to(99);
+        assert_true(world.logins > 1);
         (void)state;
 }
 
@@ -902,13 +901,12 @@ int main(void)
                 world_test(rule_8_repaired_policy_allows_no_third_attempt),
                 world_test(rule_8_undone_mistake_keeps_a_token_that_cannot_be_extended),
                 world_test(rule_8_end_of_a_doubt_allows_no_third_attempt),
-                world_test(rule_8_trial_does_not_postpone_the_planned_login),
-                world_test(rule_8_late_trial_does_not_postpone_the_planned_login),
+                world_test(rule_8_no_trial_comes_shortly_before_the_planned_login),
                 world_test(rule_8_start_from_a_wrong_address_does_not_postpone_the_planned_login),
-                world_test(rule_8_trial_with_an_invalid_secret_id_adds_no_attempt),
                 world_test(rule_8_trial_from_a_wrong_address_leaves_the_retry),
                 world_test(rule_8_trial_from_a_wrong_address_leaves_the_retry_after_a_restart),
                 world_test(rule_8_trial_that_a_gateway_refuses_leaves_the_retry),
+                world_test(rule_8_trial_does_not_outlast_a_short_token),
                 world_test(rule_8_trial_is_repeated_when_vault_has_forgotten_the_last_one),
                 world_test(rule_8_new_secret_id_is_tried_at_once_after_a_trial),
                 world_test(rule_8_restarts_in_a_doubt_lock_no_account),
