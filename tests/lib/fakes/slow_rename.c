@@ -1,0 +1,10 @@
+/* tests/lib/fakes/slow_rename.c: for LD_PRELOAD. Each renameat(2) takes 300 ms, as on a stalled file system. */
+#include <stdio.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+int renameat(int from_fd, const char *from, int to_fd, const char *to)
+{
+        usleep(300 * 1000);
+        return (int)syscall(SYS_renameat2, from_fd, from, to_fd, to, 0);
+}
