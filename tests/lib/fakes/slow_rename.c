@@ -3,8 +3,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-int renameat(int from_fd, const char *from, int to_fd, const char *to)
+int renameat(int oldfd, const char *old, int newfd, const char *new)
 {
         usleep(300 * 1000);
-        return (int)syscall(SYS_renameat2, from_fd, from, to_fd, to, 0);
+        return (int)syscall(SYS_renameat2, oldfd, old, newfd, new, 0);
 }
