@@ -57,8 +57,9 @@ def follow(words):
     return "".join(lines) + rest
 
 
-def folders():
-    return [d for place in ("/run", "/dev/shm") for d in os.listdir(place) if d.startswith("leasekeeper-demo.")]
+def folder_of(output):
+    """Return the directory of the demo that printed this output."""
+    return Path(re.search(r"^logs: +(.*/leasekeeper-demo\.[^/]+)/", output, re.M)[1])
 
 
 @pytest.mark.quick
@@ -77,13 +78,12 @@ def test_make_alone_links_the_programs(tmp_path):
 
 
 def test_a_demo_of_some_seconds_ends_by_itself_without_a_failed_request():
-    before = folders()
     run = subprocess.run(DEMO, capture_output=True, text=True, check=False, timeout=150,
                          env=environment(DEMO_SECONDS="30"))
     assert run.returncode == 0, run.stdout + run.stderr
     assert ", 0 failed" in run.stdout
     assert "db: version" in run.stdout
-    assert folders() == before
+    assert not folder_of(run.stdout).exists()
 
 
 @pytest.mark.quick
@@ -124,7 +124,6 @@ def test_another_users_demo_is_named():
 
 @pytest.mark.quick
 def test_the_commands_against_a_running_demo_and_ctrl_c(tmp_path):
-    before = folders()
     log = tmp_path / "demo.log"
     with open(log, "wb") as out:
         demo = deaf(*DEMO, out=out)
@@ -133,6 +132,7 @@ def test_the_commands_against_a_running_demo_and_ctrl_c(tmp_path):
             assert demo.poll() is None, log.read_text()
             return "Press Ctrl-C to stop" in log.read_text()
         wait_until("the demo to be up", up, 90)
+        assert folder_of(log.read_text()).is_dir()
         with a_newer_demo_of_another_clone():
             users = command("db-users")
         assert users.returncode == 0, users.stderr
@@ -160,5 +160,5 @@ def test_the_commands_against_a_running_demo_and_ctrl_c(tmp_path):
         code = demo.wait(60)
     assert code == 0, log.read_text()
     assert time.monotonic() - began < 30
-    assert folders() == before
+    assert not folder_of(log.read_text()).exists()
     assert command("db-users").returncode == 1
