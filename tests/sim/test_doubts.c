@@ -597,6 +597,44 @@ static void rule_8_no_trial_comes_shortly_before_the_planned_login(void **state)
         (void)state;
 }
 
+/* The first renewal is capped. The second follows after 550 to 600 s, and the planned login after 700 to 790 s. */
+static void begin_token_near_its_max_ttl(void)
+{
+        world.token_s = 600;
+        world.token_max_s = 940;
+        world.hide_lookup = true;
+        configure(CONFIG);
+        world_run_to(425);
+        assert_int_equal(world_asked(LOGIN), 1);
+}
+
+static void rule_8_denied_renewal_near_the_max_ttl_causes_a_trial(void **state)
+{
+        begin_token_near_its_max_ttl();
+        world.refuses_tokens = true;
+        world_run_to(605);
+        assert_true(world_asked(LOGIN) > 1);
+        (void)state;
+}
+
+static void rule_8_no_trial_follows_the_last_renewal_before_the_planned_login(void **state)
+{
+        begin_token_near_its_max_ttl();
+        world_run_to(605);
+        world.secret_id = "another";
+        world.refuses_tokens = true;
+        world_run_to(695);
+        assert_string_equal(health(), "degraded");
+        assert_int_equal(world.refused_logins, 0);
+        while (world.refused_logins == 0 && world.now_s < 800)
+                world_run_for(1);
+        world.secret_id = "right";
+        world.refuses_tokens = false;
+        world_run_for(61);
+        assert_int_equal(world.logins, 2);
+        (void)state;
+}
+
 static void pass_through_a_wrong_address(void)
 {
         refuse_address(true);
@@ -902,6 +940,8 @@ int main(void)
                 world_test(rule_8_undone_mistake_keeps_a_token_that_cannot_be_extended),
                 world_test(rule_8_end_of_a_doubt_allows_no_third_attempt),
                 world_test(rule_8_no_trial_comes_shortly_before_the_planned_login),
+                world_test(rule_8_denied_renewal_near_the_max_ttl_causes_a_trial),
+                world_test(rule_8_no_trial_follows_the_last_renewal_before_the_planned_login),
                 world_test(rule_8_start_from_a_wrong_address_does_not_postpone_the_planned_login),
                 world_test(rule_8_trial_from_a_wrong_address_leaves_the_retry),
                 world_test(rule_8_trial_from_a_wrong_address_leaves_the_retry_after_a_restart),
