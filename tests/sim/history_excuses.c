@@ -162,9 +162,9 @@ static void end_outage(void)
 /* [8] After a refusal ahead of a mint, the second attempt is the planned login. */
 static double first_login_wait_s(const struct world_response *r)
 {
-        const struct world_token *t = &world.token[checks_current_token()];
+        const struct world_token *t = checks_current_token() > 0 ? &world.token[checks_current_token() - 1] : NULL;
 
-        if (r->status / 100 != 4 || t->end_s <= t->max_end_s - 1)
+        if (!t || r->status / 100 != 4 || t->end_s <= t->max_end_s - 1)
                 return FIRST_LOGIN_S;
         return later(FIRST_LOGIN_S, 0.4 * (t->end_s - world.now_s)); /* From half of the token's TTL to 70 % of it. */
 }
