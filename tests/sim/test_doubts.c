@@ -597,6 +597,13 @@ static void rule_8_no_trial_comes_shortly_before_the_planned_login(void **state)
         (void)state;
 }
 
+static void run_to_a_refused_login(unsigned within_s)
+{
+        for (unsigned i = 0; i < within_s && world.refused_logins == 0; i++)
+                world_run_for(1);
+        assert_int_equal(world.refused_logins, 1);
+}
+
 /* The first renewal is capped. The second follows after 550 to 600 s, and the planned login after 700 to 790 s. */
 static void begin_token_near_its_max_ttl(void)
 {
@@ -626,12 +633,49 @@ static void rule_8_no_trial_follows_the_last_renewal_before_the_planned_login(vo
         world_run_to(695);
         assert_string_equal(health(), "degraded");
         assert_int_equal(world.refused_logins, 0);
-        while (world.refused_logins == 0 && world.now_s < 800)
-                world_run_for(1);
+        run_to_a_refused_login(100);
         world.secret_id = "right";
         world.refuses_tokens = false;
         world_run_for(61);
         assert_int_equal(world.logins, 2);
+        (void)state;
+}
+
+static void rule_8_login_at_a_denied_renewal_is_retried_after_a_minute(void **state)
+{
+        world.token_s = 120;
+        world.token_max_s = 188; /* The planned login follows the second renewal by less than a minute. */
+        world.hide_lookup = true;
+        configure(CONFIG);
+        world_run_to(90);
+        world.secret_id = "another";
+        world.refuses_tokens = true;
+        run_to_a_refused_login(35);
+        world_run_for(55);
+        assert_int_equal(world.refused_logins, 1);
+        world.secret_id = "right";
+        world_run_for(6);
+        assert_int_equal(world.logins, 2);
+        (void)state;
+}
+
+static void rule_8_doubt_between_refused_renewals_causes_no_trial(void **state)
+{
+        unsigned lookups;
+
+        world.token_s = 600;
+        world.hide_lookup = true;
+        configure(CONFIG);
+        world_at(RENEW)->status = 400;
+        world.secret_id = "another";
+        for (unsigned i = 0; i < 425 && world_asked(RENEW) == 0; i++)
+                world_run_for(1);
+        assert_int_equal(world_asked(RENEW), 1);
+        lookups = world_asked(LOOKUP);
+        world.refuses_tokens = true;
+        world_run_for(45); /* The retry of the renewal is due after 54 s at the earliest. */
+        assert_true(world_asked(LOOKUP) > lookups + 1); /* The token is in doubt. */
+        assert_int_equal(world.refused_logins, 0);
         (void)state;
 }
 
@@ -942,6 +986,8 @@ int main(void)
                 world_test(rule_8_no_trial_comes_shortly_before_the_planned_login),
                 world_test(rule_8_denied_renewal_near_the_max_ttl_causes_a_trial),
                 world_test(rule_8_no_trial_follows_the_last_renewal_before_the_planned_login),
+                world_test(rule_8_login_at_a_denied_renewal_is_retried_after_a_minute),
+                world_test(rule_8_doubt_between_refused_renewals_causes_no_trial),
                 world_test(rule_8_start_from_a_wrong_address_does_not_postpone_the_planned_login),
                 world_test(rule_8_trial_from_a_wrong_address_leaves_the_retry),
                 world_test(rule_8_trial_from_a_wrong_address_leaves_the_retry_after_a_restart),
