@@ -43,6 +43,7 @@ void config_read_decode(struct config_reader *r, const struct hcl_node *value, v
 static const struct config_key directory_keys[] = {
         COMMON_KEYS,
         {"decode_fields", CONFIG_KEY_BUILT, config_read_list, AT(decode_fields), NULL},
+        {"freeze_sets", CONFIG_KEY_BUILT, config_read_bool, AT(freeze_sets), NULL},
 };
 static const struct config_schema directory_schema = {directory_keys, array_len(directory_keys)};
 static const struct config_key file_keys[] = {

@@ -167,7 +167,8 @@ static int write_content(const struct place *p, const struct fs_file *files, siz
         r = check_memory(p, &FS_PLACE_NONE, ret_error);
         if (r < 0)
                 return r;
-        r = place_has_files(p, files, len) ? PLACE_SAME : fs_swap_directory(p->path, files, len, &p->owner);
+        r = place_has_files(p, files, len) ? PLACE_SAME
+                                           : fs_swap_directory_via(p->path, !p->freezes_sets, files, len, &p->owner);
         if (r == -EEXIST)
                 *ret_error = mem_strdup(PLACE_TAKEN_TEXT);
         return r;

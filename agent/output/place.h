@@ -19,6 +19,7 @@ struct place {
         struct fs_owner owner; /* of a directory: its files get the mode without the x bits */
         bool allow_disk;       /* else it must lie on a tmpfs or ramfs */
         bool in_place;         /* an existing file is overwritten, not replaced */
+        bool freezes_sets;     /* The previous set of a directory keeps its name and is not touched. */
         bool names_vary;       /* Any other file in the directory may be a removed field, so it counts as a difference. */
         bool owns_dot_files;   /* That includes files whose names begin with a dot, which are otherwise left to other programs. */
         bool keeps_mode;       /* If the content is the same, the mode may differ, and only its bits for others are removed. */
