@@ -9,8 +9,9 @@
 #include "common/mem.h"
 #include "common/secret.h"
 
-const struct format *const formats[] = {&format_json,       &format_env, &format_docker_env, &format_my_cnf,
-                                        &format_pg_service, &format_raw, &format_pem,        &format_pkcs12};
+const struct format *const formats[] = {&format_json,   &format_env,        &format_docker_env,
+                                        &format_my_cnf, &format_pg_service, &format_raw,
+                                        &format_pem,    &format_pkcs12,     &format_dotenv};
 const size_t formats_len = array_len(formats);
 
 static int build_json(struct json_text data, const struct format_settings *settings, struct formatted *ret,

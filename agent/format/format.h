@@ -42,6 +42,7 @@ struct format {
 };
 
 extern const struct format format_json, format_env, format_docker_env, format_my_cnf, format_pg_service, format_raw, format_pem, format_pkcs12;
+extern const struct format format_dotenv;
 extern const struct format format_pem_directory, format_fields; /* of the directory block of a certificate, and of a secret */
 extern const struct format format_truststore;                   /* "pkcs12" in a trust bundle. Its password is optional. */
 extern const struct format *const formats[];                    /* of file blocks */

@@ -50,3 +50,32 @@ const struct format format_env = {
         .not_for_certificates = "is for plain values; use \"pem\" or \"json\"",
         .build = build,
 };
+
+/* dotenv libraries disagree about every escape, so none is used. Some interpret a backslash or "${" even in single quotes. */
+static const char *add_unescaped(struct secret *out, const char *text, size_t len)
+{
+        const char *quote = strpbrk(text, "\"\\`$") ? "'" : "\"";
+
+        if (has_control(text, len))
+                return "a control character, which an environment file cannot hold; use format = \"json\"";
+        if (*quote == '\'' &&
+            (strpbrk(text, "'\n") || strstr(text, "${") || strstr(text, "\\\\") || text[len - 1] == '\\'))
+                return "characters that dotenv libraries read differently; use format = \"json\" or a directory";
+        (void)secret_append_str(out, quote);
+        (void)secret_append(out, text, len);
+        (void)secret_append_str(out, quote);
+        return NULL;
+}
+
+static int build_dotenv(struct json_text data, const struct format_settings *settings, struct formatted *ret,
+                        char **ret_error)
+{
+        (void)settings;
+        return env_lines_build(data, add_unescaped, ret, ret_error);
+}
+
+const struct format format_dotenv = {
+        .name = "dotenv",
+        .not_for_certificates = "is for plain values; use \"pem\" or \"json\"",
+        .build = build_dotenv,
+};
