@@ -179,7 +179,21 @@ static void add_warning(const char *where, const char *text, void *warnings)
 
 static void warn(void *self, json_t *warnings)
 {
-        render_warnings(((const struct renders *)self)->config, add_warning, warnings);
+        const struct renders *all = self;
+
+        render_warnings(all->config, add_warning, warnings);
+        for (size_t i = 0, n = 0; i < all->group->len && n < NAMED_MAX; i++) {
+                const struct render *r = render_at(all, i);
+                const char *name;
+                unsigned tries;
+
+                if (!render_fetch_error(r, &name, &tries) || !(r->cfg->is_variable || r->target.dependencies->next))
+                        continue;
+                json_array_append_new(
+                        warnings, json_sprintf("%s is waiting for %s, and gets no other new secret meanwhile",
+                                               r->cfg->is_variable ? "the exec program" : r->cfg->destination, name));
+                n++;
+        }
 }
 
 static bool lacks_a_file(const struct render *r)
