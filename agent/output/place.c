@@ -114,9 +114,9 @@ static int write_file(const struct place *p, const struct fs_file *file, struct 
                 if (r == 0 && should_stay)
                         place_warn_not_in_place(p->path);
         }
-        return !p->in_place && fs_forbids_rename(r) && fs_overwrite(p->path, file->bytes, file->len, &p->owner) == 0
-                       ? 0
-                       : r;
+        if (p->in_place || !fs_forbids_rename(r))
+                return r;
+        return fs_overwrite_via(p->path, FS_TAKE_BACK, file->bytes, file->len, &p->owner) == 0 ? 0 : r;
 }
 
 static bool is_counted(const struct place *p, const char *name)

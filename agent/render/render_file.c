@@ -143,7 +143,9 @@ static int write_as(const struct render_file *f, unsigned how, const void *bytes
 
         if (r == FS_NOT_OVERWRITTEN)
                 r = replace_as(f->path, how, bytes, len, *owner, &f->owner);
-        return !f->in_place && fs_forbids_rename(r) && fs_overwrite_via(f->path, how, bytes, len, owner) == 0 ? 0 : r;
+        if (f->in_place || !fs_forbids_rename(r))
+                return r;
+        return fs_overwrite_via(f->path, how | take_back, bytes, len, owner) == 0 ? 0 : r;
 }
 
 /* As in Vault Agent, the file is written even if it cannot be backed up. */
