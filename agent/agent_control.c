@@ -70,7 +70,7 @@ static void on_relogin(struct store_relogin *request, void *arg)
                                              .error = "the agent is shutting down"};
 
         if (a->phase == AGENT_RUNNING)
-                result = auth_relogin(a->auth, on_relogin_result, request);
+                result = auth_relogin(a->auth, request->is_forced, on_relogin_result, request);
         if (result.outcome != AUTH_RELOGIN_PENDING)
                 on_relogin_result(&result, request);
 }

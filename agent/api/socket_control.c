@@ -206,18 +206,20 @@ static void on_relogin_gone(struct http_request *req, void *arg)
         control->cancel_relogin(&r->request, control_arg);
 }
 
-/* POST /agent/v1/relogin. The response is sent when the login has succeeded or failed. */
+/* POST /agent/v1/relogin, with ?force=true. The response is sent when the login has succeeded or failed. */
 void socket_relogin(const struct socket_call *call)
 {
         void *arg;
         const struct store_control *control = control_of(call, &arg);
+        cleanup_free char *force = http_request_param(call->req, "force");
+        bool is_forced = force && strcmp(force, "true") == 0;
         struct relogin *r;
 
         if (!socket_admits_operator(call, "relogin"))
                 return;
-        log_info("uid %u requested a new login", (unsigned)call->peer->uid);
+        log_info("uid %u %s a new login", (unsigned)call->peer->uid, is_forced ? "forced" : "requested");
         r = mem_new(sizeof(*r));
-        *r = (struct relogin){.request.done = on_relogin_done, .call = *call};
+        *r = (struct relogin){.request = {.done = on_relogin_done, .is_forced = is_forced}, .call = *call};
         http_request_on_gone(call->req, on_relogin_gone, r);
         control->relogin(&r->request, arg);
 }

@@ -38,6 +38,7 @@ _leasekeeper() {
         exec:--) words=$(compgen -c -- "$cur") ;;
         :*) words='status explain get watch rotate reload relogin health exec -socket --help --version' ;;
         status:*) words='-json' ;;
+        relogin:*) words='-force' ;;
         explain:*) words="-user -pid $(_leasekeeper_secrets "${socket[@]}")" ;;
         get:get | watch:*) words=$(_leasekeeper_secrets "${socket[@]}") ;;
         rotate:*) words="-no-wait $(_leasekeeper_secrets "${socket[@]}")" ;;

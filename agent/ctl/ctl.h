@@ -72,7 +72,7 @@ int ctl_get(const char *socket, const char *name, const char *field);
 int ctl_watch(const char *socket, char *const *names, size_t names_len);
 int ctl_health(const char *socket);
 int ctl_reload(const char *socket);
-int ctl_relogin(const char *socket);
+int ctl_relogin(const char *socket, bool is_forced);
 int ctl_rotate(const char *socket, const char *name, bool wait); /* name NULL: all */
 int ctl_status(const char *socket, bool as_json);
 int ctl_explain(const char *socket, const char *user, const char *pid, const char *name); /* each may be NULL; not both user and pid */

@@ -24,7 +24,8 @@ static const char usage[] =
         "  rotate [-no-wait] [NAME]  rotate secrets now and wait for the new versions; exits with 1 if some\n"
         "                            rotations are delayed (operators)\n"
         "  reload                    reload the agent's configuration (operators)\n"
-        "  relogin                   log in to Vault again, so that a role's new policies take effect (operators)\n"
+        "  relogin [-force]          log in to Vault again, so that a role's new policies take effect; -force skips\n"
+        "                            the wait after a refused login, at the risk of a lockout (operators)\n"
         "  health                    print the agent's health; exits with 0 if every required secret can be served\n"
         "  exec [OPTION...] -- PROGRAM [ARGUMENT...]\n"
         "                            run PROGRAM with secrets in its environment, and restart it when they change\n"
@@ -124,9 +125,12 @@ static int run_reload(const char *socket, char *const *args)
 
 static int run_relogin(const char *socket, char *const *args)
 {
+        static const struct option options[] = {{"force", no_argument, NULL, 'f'}, {0}};
+        bool is_forced = ctl_take_option(&args, options, NULL) == 'f';
+
         if (*args)
-                return ctl_misuse("relogin takes no arguments, but got ", *args);
-        return find_agent(&socket) ? ctl_relogin(socket) : CTL_FAILED;
+                return ctl_misuse("relogin takes only -force, not ", *args);
+        return find_agent(&socket) ? ctl_relogin(socket, is_forced) : CTL_FAILED;
 }
 
 static int run_health(const char *socket, char *const *args)

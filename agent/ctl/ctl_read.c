@@ -216,10 +216,11 @@ int ctl_reload(const char *socket)
         return err;
 }
 
-int ctl_relogin(const char *socket)
+int ctl_relogin(const char *socket, bool is_forced)
 {
+        const char *path = is_forced ? "/agent/v1/relogin?force=true" : "/agent/v1/relogin";
         struct ctl_reply r;
-        int err = ctl_call(socket, "POST", "/agent/v1/relogin", &r), code = CTL_DONE;
+        int err = ctl_call(socket, "POST", path, &r), code = CTL_DONE;
 
         if (err == -ETIMEDOUT)
                 return ctl_fail(
@@ -232,6 +233,8 @@ int ctl_relogin(const char *socket)
                 code = ctl_refused(&r);
         if (r.status == 429 && r.retry_after)
                 ctl_note("the next login is possible in %s s", r.retry_after);
+        if (r.status == 429 && !is_forced)
+                ctl_note("if the cause has been fixed, \"leasekeeper relogin -force\" tries once now");
         ctl_reply_done(&r);
         return code;
 }

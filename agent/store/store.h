@@ -143,6 +143,7 @@ void store_load_readers(struct store_secret *s, const json_t *saved);
 struct store_relogin {
         /* Called once, possibly before relogin() returns. HTTP status 200, 409, 429, 502 or 503; error is NULL with 200. */
         void (*done)(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec);
+        bool is_forced; /* Log in even during the wait that prevents a lockout. */
 };
 
 enum store_rejection {

@@ -286,7 +286,7 @@ static bool auth_step(struct sim *s, double *ret_at_s)
                 life_on_token_gone(&s->life, now, s->session.token);
         else if (a.step == SESSION_LOG_IN)
                 send(s, &s->login_flight, SIM_LOGIN);
-        else if (a.step == SESSION_RENEW || a.step == SESSION_VERIFY)
+        else if (a.step == SESSION_RENEW || a.step == SESSION_VERIFY || a.step == SESSION_RECHECK)
                 send(s, &s->check_flight, a.step == SESSION_RENEW ? SIM_TOKEN_RENEW : SIM_TOKEN_LOOK_UP);
         return a.step != SESSION_WAIT;
 }

@@ -828,6 +828,77 @@ static void rule_6_lease_of_a_replaced_token_is_replaced_after_a_restart(void **
         (void)state;
 }
 
+/* --- "invalid token" that passes --- */
+
+static void lose_token_without_a_login(void)
+{
+        world.hashicorp = true;
+        configure(CONFIG);
+        world.secret_id = "spent";
+        world.token[0].revoked = true;
+        world_run_for(15);
+        assert_string_equal(health(), "failing");
+}
+
+static void rule_7_token_is_used_again_after_a_visit_to_another_cluster(void **state)
+{
+        world.hide_lookup = true;
+        lose_token_without_a_login();
+        world.token[0].revoked = false;
+        world_run_for(60);
+        assert_string_equal(health(), "ok");
+        restart();
+        world_run_for(2 * world.token_s);
+        assert_non_null(world_served("db"));
+        assert_int_equal(world.logins, 1);
+        (void)state;
+}
+
+static void rule_7_revoked_token_is_looked_up_rarely(void **state)
+{
+        unsigned lookups;
+
+        world.token_s = 86400;
+        lose_token_without_a_login();
+        lookups = world_asked(LOOKUP);
+        world_run_for(3600);
+        assert_in_range(world_asked(LOOKUP) - lookups, 1, 20);
+        lookups = world_asked(LOOKUP);
+        world_run_for(3600);
+        assert_int_equal(world_asked(LOOKUP) - lookups, 4);
+        assert_string_equal(health(), "failing");
+        world_file("secret-id", "spent");
+        world_run_for(5);
+        assert_revoked_token_is_replaced(15); /* The long wait does not apply to the next token. */
+        (void)state;
+}
+
+static void rule_8_short_visit_to_another_cluster_leaves_the_quick_retry(void **state)
+{
+        lose_token_without_a_login();
+        world.token[0].revoked = false;
+        world.secret_id = "right";
+        world_run_for(120);
+        world.secret_id = "another";
+        world_revoke_tokens();
+        world_run_for(15);
+        world.secret_id = "right";
+        world_run_for(60);
+        assert_string_equal(health(), "ok");
+        (void)state;
+}
+
+static void rule_8_changing_clusters_allow_no_third_attempt(void **state)
+{
+        lose_token_without_a_login();
+        for (unsigned i = 0; i < 20; i++) {
+                world.token[0].revoked = i % 2 == 1;
+                world_run_for(40);
+        }
+        assert_int_equal(world.refused_logins, 2);
+        (void)state;
+}
+
 /* --- a paused machine --- */
 
 static void assert_survives_a_pause(void)
@@ -997,6 +1068,10 @@ int main(void)
                 world_test(rule_8_new_secret_id_is_tried_at_once_after_a_trial),
                 world_test(rule_8_restarts_in_a_doubt_lock_no_account),
                 world_test(rule_6_lease_of_a_replaced_token_is_replaced_after_a_restart),
+                world_test(rule_7_token_is_used_again_after_a_visit_to_another_cluster),
+                world_test(rule_7_revoked_token_is_looked_up_rarely),
+                world_test(rule_8_short_visit_to_another_cluster_leaves_the_quick_retry),
+                world_test(rule_8_changing_clusters_allow_no_third_attempt),
                 world_test(rule_13_token_is_renewed_after_a_pause),
                 world_test(rule_13_lease_is_renewed_after_a_pause),
                 world_test(rule_13_pause_needs_no_lookups),

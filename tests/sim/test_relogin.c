@@ -275,6 +275,32 @@ static void concurrent_relogins_share_one_login_that_survives_a_cancellation(voi
         (void)state;
 }
 
+static int force_relogin(void)
+{
+        struct relogin r = {.request = {.done = on_done, .is_forced = true}};
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+
+        control->relogin(&r.request, arg);
+        world_run_for(2);
+        return r.status;
+}
+
+static void forced_relogin_tries_once_during_the_wait(void **state)
+{
+        world.secret_id = "another";
+        start(false);
+        world_run_for(70);
+        assert_int_equal(force_relogin(), 502);
+        world_run_for(800);
+        assert_int_equal(world.refused_logins, 3);
+        world.secret_id = "right";
+        assert_int_equal(relogin(), 429);
+        assert_int_equal(force_relogin(), 200);
+        assert_true(is_healthy());
+        (void)state;
+}
+
 static void relogin_fails_during_an_outage(void **state)
 {
         start(false);
@@ -376,6 +402,7 @@ int main(void)
                 TEST(relogin_retries_a_denied_secret_at_once),
                 TEST(refused_relogin_leaves_the_agent_healthy_and_waits_for_new_credentials),
                 TEST(concurrent_relogins_share_one_login_that_survives_a_cancellation),
+                TEST(forced_relogin_tries_once_during_the_wait),
                 TEST(relogin_fails_during_an_outage),
                 TEST(relogin_does_not_wait_for_the_next_trial_of_a_doubt),
                 TEST(lowered_ttl_causes_no_login_even_across_restarts),

@@ -207,7 +207,7 @@ static unsigned most_failed_binds(uint64_t ttl_usec, uint64_t relogin_usec)
                 enum session_step step;
 
                 if (now.boot_usec == relogin_usec)
-                        session_on_relogin_request(&s, now);
+                        session_on_relogin_request(&s, now, false);
                 session_on_vault_back(&s, now, USEC_PER_SEC);
                 step = session_next(&s, now).step;
                 session_begin(&s, now, step);
