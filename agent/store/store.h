@@ -60,6 +60,7 @@ enum store_loss { /* Why a secret has no version. Its files are removed, except 
 
 struct store_dependents { /* The outputs that use a secret; agent/output/dependency.c maintains them. */
         TAILQ_HEAD(dependency_list, dependency) list;
+        uint64_t reload_end_usec; /* CLOCK_BOOTTIME: until then, a server may be reading this certificate (batch.c) */
         unsigned required; /* how many of them the agent's readiness depends on */
         float renew_at;    /* the lowest that a template among them sets; 0: none does */
 };
@@ -188,6 +189,7 @@ struct store_control {
          * an expiry that a renewal can still move does not count.
          */
         uint64_t (*last_try)(const char *key, bool is_certain, void *arg);
+        bool (*is_issuing)(const struct store_secret *s); /* Its next version has been requested, or is about to be. */
         void (*reread)(struct store_secret *s, uint64_t at_usec); /* A template cannot use its content: read it by then, if free. */
         /* Requests what a template needs. Return: must the template wait? The store notifies it when that ends. */
         bool (*await)(struct store_secret *s, enum store_need need);
