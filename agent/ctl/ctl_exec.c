@@ -51,7 +51,9 @@ struct exec {
 
         bool stops_group;   /* The child leads a process group, which is stopped with it. */
         sigset_t forwarded; /* The signals that were passed on to this child. */
+        bool is_stopping;   /* We were told to stop, so no restart may follow. */
         struct leftovers leftovers;
+        struct exec_sockets sockets;
 
         enum { AGENT_SILENT, AGENT_UP, AGENT_DOWN } agent;
         uint64_t explain_usec; /* when to check why the program cannot start yet */
@@ -63,10 +65,15 @@ struct exec {
 static void start_child(struct exec *x)
 {
         cleanup_free const char **environment = exec_env_list(x->env, x->options->is_pristine ? NULL : environ);
-        int err = exec_child_start(x->options, environment, &x->mask_before, &x->pid, &x->stops_group);
         const char *name;
         uint64_t version;
+        int err;
 
+        if (exec_sockets_listen(x->options, &x->sockets) != CTL_DONE) {
+                x->code = CTL_FAILED;
+                return;
+        }
+        err = exec_child_start(x->options, &x->sockets, environment, &x->mask_before, &x->pid, &x->stops_group);
         if (err < 0) {
                 x->pid = 0;
                 (void)ctl_fail("%s cannot be run: %s", x->program, strerror(-err));
@@ -114,7 +121,7 @@ static void check_leftovers(struct exec *x, uint64_t now)
 /* Any other signal, such as SIGHUP, may ask for a reload, so it counts only if it has terminated the child. */
 static bool was_told_to_stop(const struct exec *x, int status)
 {
-        return x->restarts || sigismember(&x->forwarded, SIGTERM) || sigismember(&x->forwarded, SIGINT) ||
+        return x->restarts || x->is_stopping || sigismember(&x->forwarded, SIGINT) ||
                sigismember(&x->forwarded, SIGQUIT) ||
                (WIFSIGNALED(status) && sigismember(&x->forwarded, WTERMSIG(status)));
 }
@@ -148,16 +155,27 @@ static void reap(struct exec *x)
 
 /* --- signals --- */
 
+/* Programs often survive SIGINT and SIGQUIT, so those count only if the child is already exiting. */
+static bool is_stop_signal(const struct exec *x, int signo)
+{
+        return signo == SIGTERM || signo == x->options->restart_signo ||
+               (x->restarts && (signo == SIGINT || signo == SIGQUIT));
+}
+
 static void on_signal(struct exec *x, int signo, int code)
 {
-        bool is_told = (x->restarts && signo == SIGTERM) || exec_signal_reached_all(signo, code);
+        bool is_told = (x->restarts && signo == x->options->restart_signo) || exec_signal_reached_all(signo, code);
+        bool is_idle = !x->pid && x->leftovers.state == LEFTOVERS_NONE;
 
-        if (signo == SIGTERM || signo == SIGINT || signo == SIGQUIT)
+        if (is_idle && signo == SIGTERM ? exec_signal_ends(signo) : is_stop_signal(x, signo)) {
+                x->is_stopping = true;
                 x->restarts = false;
+                exec_sockets_close(&x->sockets); /* Nobody would serve what is queued from now on. */
+        }
         sigaddset(&x->forwarded, signo);
         if (x->pid && !is_told)
                 kill(x->pid, signo);
-        if (!x->pid && x->leftovers.state == LEFTOVERS_NONE && exec_signal_ends(signo))
+        if (is_idle && (x->is_stopping || exec_signal_ends(signo)))
                 x->code = 128 + signo;
         if (signo == SIGTSTP)
                 exec_stop_ourselves();
@@ -182,11 +200,13 @@ static void on_secret(struct exec *x, const struct lk_event *e)
         cleanup_free char *error = NULL;
 
         /*
-         * The child's lease is revoked one grace period after its replacement arrives. Leave most of that time for the child to exit.
+         * Without a hold, the child's lease is revoked one grace period after its replacement arrives, so do not wait long.
          * The shortest period seen counts, because a change of the TTL gives the old and the new lease different periods.
          */
         if (lk_grace_usec(x->lk) / 4 < x->wait_usec)
                 x->wait_usec = lk_grace_usec(x->lk) / 4;
+        if (strcmp(e->kind, "dynamic") == 0)
+                exec_env_set_leased(x->env, e->name);
         if (exec_env_take(x->env, e->name, e->version, e->data, e->data_len, &error) == 0)
                 return;
         if (!x->has_started) {
@@ -302,10 +322,44 @@ static void restart(struct exec *x, uint64_t now)
         reap(x); /* one that is done by now is not run again */
         if (x->pid == 0)
                 return;
+        if (x->is_stopping) {
+                ctl_note("secrets have changed, but %s was told to stop; not restarting it", x->program);
+                exec_env_told(x->env);
+                return;
+        }
         ctl_note("secrets have changed; restarting %s", x->program);
         x->restarts = true;
         x->kill_usec = now + x->options->kill_after_usec;
-        kill(x->pid, SIGTERM);
+        (void)exec_sockets_listen(x->options, &x->sockets);
+        kill(x->pid, x->options->restart_signo);
+}
+
+/*
+ * The next start's acknowledgement ends these holds. A restart that cannot begin holds nothing without -keep, because a leaked user
+ * would then outlive its rotation by keep_limit.
+ */
+static void hold_old_leases(struct exec *x)
+{
+        const char *name;
+        uint64_t version;
+
+        for (size_t i = 0; (name = exec_env_secret(x->env, i, &version)); i++) {
+                uint64_t old = exec_env_next_hold(x->env, i);
+
+                if (old)
+                        (void)lk_keep(x->lk, name, old);
+        }
+}
+
+/* The program has exited and the next cannot start yet, so nothing uses the old leases. */
+static void release_old_leases(struct exec *x)
+{
+        const char *name;
+        uint64_t version;
+
+        for (size_t i = 0; x->restarts && (name = exec_env_secret(x->env, i, &version)); i++)
+                (void)lk_ack(x->lk, name, version);
+        x->restarts = false;
 }
 
 /*
@@ -339,9 +393,12 @@ static void do_what_is_due(struct exec *x)
         if (x->leftovers.state != LEFTOVERS_NONE || x->code != GOES_ON)
                 return;
         if (x->pid == 0) {
-                if (exec_env_is_whole(x->env))
+                if (exec_env_is_whole(x->env)) {
                         start_child(x);
-                else if (now >= x->explain_usec)
+                        return;
+                }
+                release_old_leases(x);
+                if (now >= x->explain_usec)
                         explain_wait(x);
                 return;
         }
@@ -383,6 +440,8 @@ static void run(struct exec *x)
                 take_events(x);
                 if (x->code == GOES_ON)
                         do_what_is_due(x);
+                if (x->restarts)
+                        hold_old_leases(x);
         }
 }
 
@@ -433,8 +492,11 @@ static int run_program(const char *socket, const struct exec_options *options)
 
         if (err < 0)
                 x.code = ctl_fail("%s: %s", socket, strerror(-err));
+        else if (exec_sockets_open(options, &x.sockets) != CTL_DONE)
+                x.code = CTL_FAILED;
         else
                 run(&x);
+        exec_sockets_close(&x.sockets);
         lk_close(x.lk);
         json_decref(x.reasons);
         exec_env_free(x.env);

@@ -2,6 +2,7 @@
 #ifndef AGENT_CTL_CTL_EXEC_H
 #define AGENT_CTL_CTL_EXEC_H
 
+#include <netinet/in.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -14,20 +15,44 @@ struct secret;
 
 enum exec_on_change { EXEC_UNSET, EXEC_RESTART, EXEC_SIGNAL, EXEC_IGNORE };
 
-struct exec_want { /* one -env or -env-all */
+struct exec_want { /* one -env, -env-all or placeholder of -env-format */
         char *variable, *field; /* both NULL: all fields, named as format = "env" does */
         char *secret;
+        char *before; /* The literal text before a placeholder; NULL: not a placeholder */
+        bool is_url;  /* The value is percent-encoded. */
+};
+
+/* A placeholder's value is kept as a variable whose name starts with this character. The program does not get it. */
+#define EXEC_PLACEHOLDER '{'
+
+struct exec_format { /* one -env-format */
+        size_t first, end; /* Its placeholders in wants. The text before the first starts with "NAME=". */
+        const char *after; /* borrowed */
+};
+
+struct exec_address { /* one -listen */
+        const char *text; /* borrowed */
+        union {
+                struct sockaddr any;
+                struct sockaddr_in four;
+                struct sockaddr_in6 six;
+        };
 };
 
 struct exec_options {
         enum exec_on_change on_change;
         int signo; /* with EXEC_SIGNAL */
+        int restart_signo;
         uint64_t kill_after_usec;
         bool is_pristine;
         bool keeps; /* the program's versions are kept while it runs */
         bool spares_group; /* -no-kill-group */
         struct exec_want *wants;
         size_t wants_len;
+        struct exec_format *formats;
+        size_t formats_len;
+        struct exec_address *addresses;
+        size_t addresses_len;
         char *const *command; /* borrowed, NULL-terminated */
 };
 
@@ -43,25 +68,47 @@ struct exec_env *exec_env_new(const struct exec_options *o); /* new; borrows o *
 struct exec_env *exec_env_free(struct exec_env *env);        /* wipes; takes NULL; returns NULL */
 const char *exec_env_secret(const struct exec_env *env, size_t i, uint64_t *ret_version); /* each name once; NULL: no more */
 
-/* Another version of a secret. -EINVAL: it stays as it was; ret_error (new) says what does not fit, and no value is in it. */
+/*
+ * Another version of a secret. -EINVAL: it stays as it was; ret_error (new) says what does not fit, and no value is in it.
+ * A version that only conflicts with other secrets is tried again whenever one of them changes.
+ */
 int exec_env_take(struct exec_env *env, const char *secret, uint64_t version, const char *data, size_t data_len,
                   char **ret_error);
 void exec_env_lose(struct exec_env *env, const char *secret); /* its version has ended */
 bool exec_env_is_whole(const struct exec_env *env);           /* is each secret there, and none lost? */
 bool exec_env_has_news(const struct exec_env *env);           /* has a variable changed since exec_env_told()? */
 void exec_env_told(struct exec_env *env);
+void exec_env_set_leased(struct exec_env *env, const char *secret);
+uint64_t exec_env_next_hold(struct exec_env *env, size_t i); /* The replaced lease that the program has, once; or 0. */
 /*
  * New, NULL-terminated: the inherited entries (borrowed; NULL: none) without those that the service manager meant for us, and the
  * secrets' variables (borrowed until the next exec_env_take()), which replace inherited ones of the same name.
  */
 const char **exec_env_list(const struct exec_env *env, char *const *inherited);
 
+/* --- ctl_exec_listen.c --- */
+
+#define EXEC_FIRST_SOCKET 3
+
+struct exec_sockets {
+        size_t inherited; /* How many the service manager has passed. They already have their numbers. */
+        int *fds;         /* those of -listen */
+        size_t len;
+};
+
+bool exec_address_read(const char *text, struct exec_address *ret);
+/* Both return CTL_DONE, or CTL_FAILED after printing why. Connections are refused until exec_sockets_listen(). */
+int exec_sockets_open(const struct exec_options *o, struct exec_sockets *s);
+int exec_sockets_listen(const struct exec_options *o, const struct exec_sockets *s);
+void exec_sockets_close(struct exec_sockets *s);
+
 /* --- ctl_exec_child.c --- */
 
 /* Those that are passed on are blocked from now on, and read from *ret_fd. 0, -errno. */
 int exec_signals_open(int *ret_fd, sigset_t *ret_before);
 /* Starts it with the signal mask of before. The environment ends in NULL. 0, -errno of exec(). */
-int exec_child_start(const struct exec_options *o, const char *const *environment, const sigset_t *before, pid_t *ret_pid,
+int exec_child_start(const struct exec_options *o, const struct exec_sockets *sockets, const char *const *environment,
+                     const sigset_t *before, pid_t *ret_pid,
                      bool *ret_stops_group); /* true if the child leads a new process group, which is stopped with it */
 int exec_child_code(int status);                   /* as a shell has it: 128 + signal */
 bool exec_signal_ends(int signo);                  /* us, while there is no child; not what our caller ignored */

@@ -4,10 +4,15 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <spawn.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include "common/mem.h"
+#include "common/parse.h"
 
 /* A fault of our own, and what stops a job that reads or writes as the terminal's background, are ours. */
 static const int not_passed_on[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP, SIGSYS, SIGTTIN, SIGTTOU};
@@ -36,13 +41,80 @@ static bool has_terminal(void)
         return fd >= 0;
 }
 
+struct launch {
+        char *const *command, *const *environment;
+        const struct exec_sockets *sockets;
+        const sigset_t *mask;
+        bool has_group;
+        char pid_entry[sizeof("LISTEN_PID=") + U64_TEXT_LEN];
+        volatile int err;
+};
+
+/* This runs in our memory, so it must not allocate. No signal handler is installed. */
+__attribute__((noreturn, noinline, no_sanitize_address)) static void become_program(struct launch *l)
+{
+        bool is_ready = !l->has_group || setpgid(0, 0) == 0;
+
+        parse_u64_write((uint64_t)getpid(), l->pid_entry + strlen(l->pid_entry));
+        for (size_t i = 0; is_ready && i < l->sockets->len; i++)
+                is_ready = dup2(l->sockets->fds[i], EXEC_FIRST_SOCKET + (int)i) >= 0;
+        if (is_ready && sigprocmask(SIG_SETMASK, l->mask, NULL) == 0)
+                execvpe(l->command[0], l->command, l->environment);
+        l->err = errno;
+        _exit(errno == ENOENT ? 127 : 126);
+}
+
+/* posix_spawn() cannot put the child's process ID in its environment. Like it, vfork() does not copy our memory. */
+__attribute__((noinline)) static int launch(struct launch *l, pid_t *ret_pid)
+{
+        pid_t pid = vfork();
+
+        if (pid == 0)
+                become_program(l);
+        if (pid < 0)
+                return errno;
+        if (l->err)
+                waitpid(pid, NULL, 0);
+        *ret_pid = pid;
+        return l->err;
+}
+
+static bool describes_sockets(const char *entry)
+{
+        return strncmp(entry, "LISTEN_PID=", 11) == 0 || strncmp(entry, "LISTEN_PIDFDID=", 15) == 0 ||
+               strncmp(entry, "LISTEN_FDS=", 11) == 0 || strncmp(entry, "LISTEN_FDNAMES=", 15) == 0;
+}
+
+/* Return: 0 or errno, as posix_spawn(). */
+static int spawn_with_sockets(struct launch l, pid_t *ret_pid)
+{
+        const char *names = l.sockets->inherited ? getenv("LISTEN_FDNAMES") : NULL;
+        cleanup_free char *names_entry = names ? mem_printf("LISTEN_FDNAMES=%s", names) : NULL;
+        cleanup_free char *count_entry = mem_printf("LISTEN_FDS=%zu", l.sockets->inherited + l.sockets->len);
+        cleanup_free char **list = NULL;
+        size_t all = 0, len = 0;
+
+        while (l.environment[all])
+                all++;
+        list = mem_array(all + 4, sizeof(*list));
+        for (size_t i = 0; i < all; i++) {
+                if (!describes_sockets(l.environment[i]))
+                        list[len++] = l.environment[i];
+        }
+        list[len++] = l.pid_entry;
+        list[len++] = count_entry;
+        list[len] = names_entry;
+        l.environment = list;
+        return launch(&l, ret_pid);
+}
+
 /*
  * posix_spawn() shares our memory until exec(), so that no copy of it with the secrets in it is made. On a terminal the child stays
  * in our process group, for the terminal's keys reach the group that stands in its foreground. Elsewhere it gets one of its own: who
  * signals our whole group then reaches the child once, through us.
  */
-int exec_child_start(const struct exec_options *o, const char *const *environment, const sigset_t *before,
-                     pid_t *ret_pid, bool *ret_stops_group)
+int exec_child_start(const struct exec_options *o, const struct exec_sockets *sockets, const char *const *environment,
+                     const sigset_t *before, pid_t *ret_pid, bool *ret_stops_group)
 {
         const union { /* POSIX has no const there, and changes nothing */
                 const char *const *ours;
@@ -61,7 +133,12 @@ int exec_child_start(const struct exec_options *o, const char *const *environmen
                 (void)prctl(PR_SET_CHILD_SUBREAPER, 1UL, 0UL, 0UL, 0UL);
         err = posix_spawnattr_setflags(&attributes, flags);
         err = err ? err : posix_spawnattr_setsigmask(&attributes, before);
-        err = err ? err : posix_spawnp(ret_pid, o->command[0], NULL, &attributes, o->command, list.theirs);
+        if (err == 0 && (sockets->inherited || sockets->len))
+                err = spawn_with_sockets(
+                        (struct launch){o->command, list.theirs, sockets, before, has_group, "LISTEN_PID=", 0},
+                        ret_pid);
+        else if (err == 0)
+                err = posix_spawnp(ret_pid, o->command[0], NULL, &attributes, o->command, list.theirs);
         posix_spawnattr_destroy(&attributes);
         return -err;
 }

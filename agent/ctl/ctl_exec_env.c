@@ -3,24 +3,32 @@
 
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/json/env_text.h"
 #include "common/mem.h"
+#include "common/parse.h"
 #include "common/secret.h"
 
-#define BLOCK_MAX ((size_t)4 << 20) /* beyond what execve(2) takes */
+#define BLOCK_MAX ((size_t)4 << 20)                    /* beyond what execve(2) takes */
+#define ENTRY_MAX (32 * (size_t)sysconf(_SC_PAGESIZE)) /* the kernel's MAX_ARG_STRLEN */
+#define RESERVE   ((size_t)8 << 10) /* for the program's path, its interpreter and the LISTEN_ variables */
 
 struct giver { /* one secret */
         const char *name;
         struct secret *block; /* "NAME=value" strings, each with its NUL; NULL: none came yet */
         uint64_t version;
-        bool is_lost, is_news;
+        struct secret *offer; /* A later block that does not fit with the other secrets yet; NULL: none */
+        uint64_t offer_version;
+        uint64_t told_version; /* 0: none, or it needs no hold any more */
+        bool is_lost, is_news, is_leased;
 };
 
 struct exec_env {
         const struct exec_options *options;
         struct giver *givers;
         size_t len;
+        struct secret *formatted; /* the block of the -env-format variables */
 };
 
 static struct giver *find(const struct exec_env *env, const char *name)
@@ -46,10 +54,14 @@ struct exec_env *exec_env_new(const struct exec_options *o)
 
 struct exec_env *exec_env_free(struct exec_env *env)
 {
-        for (size_t i = 0; env && i < env->len; i++)
+        if (!env)
+                return NULL;
+        for (size_t i = 0; i < env->len; i++) {
                 secret_free(env->givers[i].block);
-        if (env)
-                mem_free(env->givers);
+                secret_free(env->givers[i].offer);
+        }
+        secret_free(env->formatted);
+        mem_free(env->givers);
         return mem_free(env);
 }
 
@@ -73,16 +85,21 @@ static const char *next_entry(const struct secret *block, const char *entry)
         return entry && entry < start + len ? entry : NULL;
 }
 
-/* entry: "NAME=", whatever follows */
-static bool has_variable(const struct secret *block, const char *entry)
+/* entry: "NAME", or "NAME=" and whatever follows. Return: borrowed; NULL: it is not set. */
+static const char *value_of(const struct secret *block, const char *entry)
 {
-        size_t len = strcspn(entry, "=") + 1;
+        size_t len = strcspn(entry, "=");
 
         for (const char *e = next_entry(block, NULL); e; e = next_entry(block, e)) {
-                if (strncmp(e, entry, len) == 0)
-                        return true;
+                if (strncmp(e, entry, len) == 0 && e[len] == '=')
+                        return e + len + 1;
         }
-        return false;
+        return NULL;
+}
+
+static bool has_variable(const struct secret *block, const char *entry)
+{
+        return value_of(block, entry) != NULL;
 }
 
 static int add_variable(struct secret *block, const char *name, struct json_text value, char **ret_error)
@@ -153,6 +170,115 @@ static int check_others(const struct exec_env *env, const struct giver *g, const
         return 0;
 }
 
+/* --- the whole environment --- */
+
+/* Only the unreserved characters of RFC 3986 stay, which is right in a user name, a password, a path and a query. */
+static bool append_value(struct secret *block, const char *value, bool is_url)
+{
+        static const char hex[] = "0123456789ABCDEF";
+        bool fits = true;
+
+        for (; value && *value && fits; value++) {
+                if (!is_url || *value == '~' || parse_is_name(value, 1))
+                        fits = secret_append(block, value, 1) == 0;
+                else
+                        fits = secret_append(block, "%", 1) == 0 &&
+                               secret_append(block, &hex[(unsigned char)*value >> 4], 1) == 0 &&
+                               secret_append(block, &hex[*value & 15], 1) == 0;
+        }
+        return fits;
+}
+
+/* A secret that has not arrived counts as empty. The program is not started without it. */
+static int add_format(const struct exec_env *env, const struct exec_format *f, char **ret_error)
+{
+        const struct exec_want *wants = env->options->wants;
+        const char *start = wants[f->first].before;
+        bool fits = true;
+
+        if (has_variable(env->formatted, start)) {
+                *ret_error = mem_printf("the variable %.*s would be set twice", (int)strcspn(start, "="), start);
+                return -EINVAL;
+        }
+        for (const struct exec_want *w = wants + f->first; w < wants + f->end && fits; w++)
+                fits = secret_append_str(env->formatted, w->before) == 0 &&
+                       append_value(env->formatted, value_of(find(env, w->secret)->block, w->variable), w->is_url);
+        if (fits && secret_append(env->formatted, f->after, strlen(f->after) + 1) == 0)
+                return 0;
+        *ret_error = mem_strdup("too long for the environment");
+        return -EINVAL;
+}
+
+/* As execve(2) counts: the arguments, the inherited variables and the pointers too. */
+static int check_size(const struct exec_env *env, char **ret_error)
+{
+        cleanup_free const char **list = exec_env_list(env, env->options->is_pristine ? NULL : environ);
+        size_t total = RESERVE, limit = (size_t)sysconf(_SC_ARG_MAX);
+
+        for (char *const *word = env->options->command; *word; word++)
+                total += strlen(*word) + 1 + sizeof(*word);
+        for (const char **e = list; *e; e++) {
+                if (strlen(*e) >= ENTRY_MAX) {
+                        *ret_error = mem_printf("the value of %.*s is too long for the environment",
+                                                (int)strcspn(*e, "="), *e);
+                        return -EINVAL;
+                }
+                total += strlen(*e) + 1 + sizeof(*e);
+        }
+        if (total <= limit)
+                return 0;
+        *ret_error = mem_printf("the environment would exceed the limit of %zu bytes", limit);
+        return -EINVAL;
+}
+
+/* Adopts one secret's offer, or with NULL all offers, if the resulting environment is valid. */
+static int try_offers(struct exec_env *env, const struct giver *only, char **ret_error)
+{
+        cleanup_free struct giver *givers = mem_array(env->len, sizeof(*givers));
+        cleanup_secret struct secret *formatted = secret_new(BLOCK_MAX);
+        const struct exec_env trial = {env->options, givers, env->len, formatted};
+        int err = 0;
+
+        for (size_t i = 0; i < env->len; i++) {
+                givers[i] = env->givers[i];
+                if (givers[i].offer && (!only || only == &env->givers[i]))
+                        givers[i].block = givers[i].offer;
+                else
+                        givers[i].offer = NULL;
+        }
+        for (size_t i = 0; i < env->len && err == 0; i++)
+                err = check_others(&trial, &givers[i], givers[i].offer, ret_error);
+        for (size_t i = 0; i < env->options->formats_len && err == 0; i++)
+                err = add_format(&trial, &env->options->formats[i], ret_error);
+        err = err ? err : check_others(&trial, NULL, formatted, ret_error);
+        err = err ? err : check_size(&trial, ret_error);
+        if (err < 0)
+                return err;
+        for (struct giver *g = env->givers; g < env->givers + env->len; g++) {
+                if (!givers[g - env->givers].offer)
+                        continue;
+                g->is_news = g->is_news || !g->block || !secret_equal(g->block, g->offer);
+                g->is_lost = false;
+                g->version = g->offer_version;
+                secret_replace(&g->block, g->offer);
+                g->offer = NULL;
+        }
+        secret_replace(&env->formatted, secret_ref(formatted));
+        return 0;
+}
+
+/* Offers may fit only together, as when two secrets swap a key. One that never fits must not block the others. */
+static bool adopt_more(struct exec_env *env)
+{
+        for (const struct giver *g = env->givers; g < env->givers + env->len; g++) {
+                cleanup_free char *together = NULL, *alone = NULL;
+
+                if (g->offer && (try_offers(env, NULL, &together) == 0 || try_offers(env, g, &alone) == 0))
+                        return true;
+        }
+        return false;
+}
+
 int exec_env_take(struct exec_env *env, const char *secret, uint64_t version, const char *data, size_t data_len,
                   char **ret_error)
 {
@@ -164,24 +290,39 @@ int exec_env_take(struct exec_env *env, const char *secret, uint64_t version, co
 
         (void)json_text_read(data, data_len, &object, unused, 0); /* the library has read it */
         err = fill_block(env, secret, object, block, ret_error);
-        err = err ? err : check_others(env, g, block, ret_error);
-        if (err < 0)
-                return err;
-        g->version = version;
-        g->is_lost = false;
-        if (!g->block || !secret_equal(g->block, block)) {
-                secret_replace(&g->block, block);
-                block = NULL;
-                g->is_news = true;
-        }
-        return 0;
+        secret_replace(&g->offer, err == 0 ? secret_ref(block) : NULL);
+        g->offer_version = version;
+        while (adopt_more(env))
+                continue;
+        return g->offer ? try_offers(env, g, ret_error) : err;
 }
 
 /* --- all of them --- */
 
 void exec_env_lose(struct exec_env *env, const char *secret)
 {
-        find(env, secret)->is_lost = true;
+        struct giver *g = find(env, secret);
+
+        g->is_lost = true;
+        g->offer = secret_free(g->offer);
+        if (g->told_version == g->version)
+                g->told_version = 0;
+}
+
+void exec_env_set_leased(struct exec_env *env, const char *secret)
+{
+        find(env, secret)->is_leased = true;
+}
+
+uint64_t exec_env_next_hold(struct exec_env *env, size_t i)
+{
+        struct giver *g = &env->givers[i];
+        uint64_t version = g->told_version;
+
+        if (!g->is_leased || !g->is_news)
+                return 0;
+        g->told_version = 0;
+        return version;
 }
 
 bool exec_env_is_whole(const struct exec_env *env)
@@ -204,8 +345,10 @@ bool exec_env_has_news(const struct exec_env *env)
 
 void exec_env_told(struct exec_env *env)
 {
-        for (size_t i = 0; i < env->len; i++)
+        for (size_t i = 0; i < env->len; i++) {
                 env->givers[i].is_news = false;
+                env->givers[i].told_version = env->givers[i].version;
+        }
 }
 
 static bool is_given(const struct exec_env *env, const char *entry)
@@ -214,7 +357,7 @@ static bool is_given(const struct exec_env *env, const char *entry)
                 if (has_variable(env->givers[i].block, entry))
                         return true;
         }
-        return false;
+        return has_variable(env->formatted, entry);
 }
 
 /* The service manager's words to us: the program must not speak in our name, nor answer for our watchdog. */
@@ -239,11 +382,13 @@ const char **exec_env_list(const struct exec_env *env, char *const *inherited)
                 if (!is_ours(*inherited) && !is_given(env, *inherited))
                         add_to(&list, &len, *inherited);
         }
-        for (size_t i = 0; i < env->len; i++) {
-                const struct secret *block = env->givers[i].block;
+        for (size_t i = 0; i <= env->len; i++) {
+                const struct secret *block = i < env->len ? env->givers[i].block : env->formatted;
 
-                for (const char *e = next_entry(block, NULL); e; e = next_entry(block, e))
-                        add_to(&list, &len, e);
+                for (const char *e = next_entry(block, NULL); e; e = next_entry(block, e)) {
+                        if (*e != EXEC_PLACEHOLDER)
+                                add_to(&list, &len, e);
+                }
         }
         add_to(&list, &len, NULL);
         return list;

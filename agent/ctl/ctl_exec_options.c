@@ -13,7 +13,7 @@
 
 #define KILL_AFTER_USEC (30 * USEC_PER_SEC)
 
-enum { ON_CHANGE = 1, KILL_AFTER, ENV, ENV_ALL, PRISTINE, KEEP, NO_KILL_GROUP };
+enum { ON_CHANGE = 1, KILL_AFTER, ENV, ENV_ALL, PRISTINE, KEEP, NO_KILL_GROUP, RESTART_SIGNAL, LISTEN, ENV_FORMAT };
 
 static const struct option options[] = {
         {"on-change", required_argument, NULL, ON_CHANGE},
@@ -23,6 +23,9 @@ static const struct option options[] = {
         {"pristine", no_argument, NULL, PRISTINE},
         {"keep", no_argument, NULL, KEEP},
         {"no-kill-group", no_argument, NULL, NO_KILL_GROUP},
+        {"restart-signal", required_argument, NULL, RESTART_SIGNAL},
+        {"listen", required_argument, NULL, LISTEN},
+        {"env-format", required_argument, NULL, ENV_FORMAT},
         {0},
 };
 
@@ -70,6 +73,58 @@ static int read_env(struct exec_options *o, const char *value, char **ret_error)
         return 0;
 }
 
+/* Only a brace before "NAME." or "NAME:" counts, so that JSON and ODBC strings need no escapes. */
+static const char *next_placeholder(const char *text)
+{
+        for (; (text = strchr(text, '{')); text++) {
+                size_t len = strcspn(text + 1, ".:");
+
+                if (text[1 + len] && parse_is_name(text + 1, len))
+                        break;
+        }
+        return text;
+}
+
+/* The encoding has no default, because most passwords would hide the wrong choice. */
+static int read_env_format(struct exec_options *o, const char *value, char **ret_error)
+{
+        cleanup_free char *variable = mem_strndup(value, strcspn(value, "="));
+        size_t first = o->wants_len;
+        const char *open;
+
+        if (!env_text_is_name(variable) || !next_placeholder(value))
+                return refuse(ret_error, mem_strdup("-env-format takes NAME=TEXT, with {SECRET.FIELD:url} or "
+                                                    "{SECRET.FIELD:raw} in TEXT"));
+        while ((open = next_placeholder(value))) {
+                const char *dot = open + strcspn(open, ".:"), *close = dot + strcspn(dot, "{}");
+                const char *suffix = close - dot > 5 ? close - 4 : "";
+                bool is_url = strncmp(suffix, ":url}", 5) == 0;
+
+                if (*dot != '.' || (!is_url && strncmp(suffix, ":raw}", 5) != 0))
+                        return refuse(ret_error,
+                                      mem_printf("-env-format takes {SECRET.FIELD:url} or {SECRET.FIELD:raw}, not %.*s",
+                                                 (int)(close - open + 1), open));
+                add_want(o, mem_printf("%c%s:%zu}", EXEC_PLACEHOLDER, variable, o->wants_len),
+                         mem_strndup(open + 1, (size_t)(dot - open - 1)),
+                         mem_strndup(dot + 1, (size_t)(suffix - dot - 1)));
+                o->wants[o->wants_len - 1].before = mem_strndup(value, (size_t)(open - value));
+                o->wants[o->wants_len - 1].is_url = is_url;
+                value = close + 1;
+        }
+        o->formats = mem_resize(o->formats, o->formats_len + 1, sizeof(*o->formats));
+        o->formats[o->formats_len++] = (struct exec_format){.first = first, .end = o->wants_len, .after = value};
+        return 0;
+}
+
+static int read_listen(struct exec_options *o, const char *value, char **ret_error)
+{
+        o->addresses = mem_resize(o->addresses, o->addresses_len + 1, sizeof(*o->addresses));
+        if (exec_address_read(value, &o->addresses[o->addresses_len++]))
+                return 0;
+        return refuse(ret_error,
+                      mem_printf("-listen takes IP:PORT, such as 0.0.0.0:8000 or [::1]:8000, not %s", value));
+}
+
 static int read_value(struct exec_options *o, int which, const char *value, char **ret_error)
 {
         switch (which) {
@@ -78,9 +133,14 @@ static int read_value(struct exec_options *o, int which, const char *value, char
                 if (parse_duration(value, &o->kill_after_usec) < 0)
                         return refuse(ret_error, mem_printf("-kill-after takes a duration such as 30s, not %s", value));
                 return 0;
+        case RESTART_SIGNAL:
+                o->restart_signo = parse_signal(value);
+                return o->restart_signo ? 0 : refuse(ret_error, mem_printf("unknown signal %s", value));
         case PRISTINE: o->is_pristine = true; return 0;
         case KEEP: o->keeps = true; return 0;
         case NO_KILL_GROUP: o->spares_group = true; return 0;
+        case LISTEN: return read_listen(o, value, ret_error);
+        case ENV_FORMAT: return read_env_format(o, value, ret_error);
         case ENV: return read_env(o, value, ret_error);
         default:
                 if (!parse_is_name(value, strlen(value)))
@@ -92,7 +152,7 @@ static int read_value(struct exec_options *o, int which, const char *value, char
 
 int exec_options_read(char *const *args, struct exec_options *ret, char **ret_error)
 {
-        *ret = (struct exec_options){.kill_after_usec = KILL_AFTER_USEC};
+        *ret = (struct exec_options){.kill_after_usec = KILL_AFTER_USEC, .restart_signo = SIGTERM};
         while (*args && strcmp(*args, "--") != 0) {
                 const char *value = NULL;
                 int option = ctl_take_option(&args, options, &value);
@@ -120,7 +180,10 @@ void exec_options_done(struct exec_options *o)
                 mem_free(o->wants[i].variable);
                 mem_free(o->wants[i].secret);
                 mem_free(o->wants[i].field);
+                mem_free(o->wants[i].before);
         }
         o->wants = mem_free(o->wants);
-        o->wants_len = 0;
+        o->formats = mem_free(o->formats);
+        o->addresses = mem_free(o->addresses);
+        o->wants_len = o->formats_len = o->addresses_len = 0;
 }

@@ -1,0 +1,91 @@
+/* agent/ctl/ctl_exec_listen.c: listening sockets that outlive the program, passed as sd_listen_fds(3) describes. */
+#include "agent/ctl/ctl_exec.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "agent/ctl/ctl.h"
+#include "common/mem.h"
+#include "common/parse.h"
+
+/* Host names are not accepted, because the static program has no resolver. */
+bool exec_address_read(const char *text, struct exec_address *ret)
+{
+        const char *colon = strrchr(text, ':');
+        cleanup_free char *host = NULL;
+        uint64_t port;
+
+        if (!colon || parse_u64(colon + 1, strlen(colon + 1), UINT16_MAX, &port) < 0 || port == 0)
+                return false;
+        ret->text = text;
+        if (*text == '[' && colon[-1] == ']') {
+                host = mem_strndup(text + 1, (size_t)(colon - text - 2));
+                ret->six = (struct sockaddr_in6){.sin6_family = AF_INET6, .sin6_port = htons((uint16_t)port)};
+                return inet_pton(AF_INET6, host, &ret->six.sin6_addr) == 1;
+        }
+        host = mem_strndup(text, (size_t)(colon - text));
+        ret->four = (struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
+        return inet_pton(AF_INET, host, &ret->four.sin_addr) == 1;
+}
+
+static uint64_t number_in(const char *variable)
+{
+        const char *text = getenv(variable);
+        uint64_t number;
+
+        return text && parse_u64(text, strlen(text), INT_MAX, &number) == 0 ? number : 0;
+}
+
+/* Return: a descriptor of at least lowest; -errno. */
+static int bind_address(const struct exec_address *a, int lowest)
+{
+        int fd = socket(a->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1, result;
+
+        if (fd < 0)
+                return -errno;
+        if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) < 0 ||
+            bind(fd, &a->any, a->any.sa_family == AF_INET ? sizeof(a->four) : sizeof(a->six)) < 0 ||
+            (result = fcntl(fd, F_DUPFD_CLOEXEC, lowest)) < 0)
+                result = -errno;
+        close(fd);
+        return result;
+}
+
+int exec_sockets_open(const struct exec_options *o, struct exec_sockets *s)
+{
+        s->inherited = number_in("LISTEN_PID") == (uint64_t)getpid() ? (size_t)number_in("LISTEN_FDS") : 0;
+        if (s->inherited && o->addresses_len)
+                return ctl_fail("-listen cannot be combined with socket activation");
+        for (; s->len < o->addresses_len; s->len++) {
+                /* It is above the program's numbers, so that no dup2() overwrites another socket. */
+                int fd = bind_address(&o->addresses[s->len], EXEC_FIRST_SOCKET + (int)o->addresses_len);
+
+                if (fd < 0)
+                        return ctl_fail("-listen %s: %s", o->addresses[s->len].text, strerror(-fd));
+                s->fds = mem_resize(s->fds, s->len + 1, sizeof(*s->fds));
+                s->fds[s->len] = fd;
+        }
+        return CTL_DONE;
+}
+
+/* This also undoes a program's shorter backlog or shutdown(), which apply to every copy of the socket. */
+int exec_sockets_listen(const struct exec_options *o, const struct exec_sockets *s)
+{
+        for (size_t i = 0; i < s->len; i++) {
+                if (listen(s->fds[i], INT_MAX) < 0)
+                        return ctl_fail("-listen %s: %s", o->addresses[i].text, strerror(errno));
+        }
+        return CTL_DONE;
+}
+
+void exec_sockets_close(struct exec_sockets *s)
+{
+        while (s->len)
+                close(s->fds[--s->len]);
+        s->fds = mem_free(s->fds);
+}
