@@ -35,6 +35,8 @@ _leasekeeper() {
         exec:-env-all | exec:--env-all) words=$(_leasekeeper_secrets "${socket[@]}") ;;
         exec:-on-change | exec:--on-change) words='restart ignore signal:HUP' ;;
         exec:-env | exec:--env | exec:-kill-after | exec:--kill-after) return ;;
+        exec:-env-format | exec:--env-format | exec:-listen | exec:--listen | exec:-restart-delay | exec:--restart-delay) return ;;
+        exec:-restart-signal | exec:--restart-signal) words='TERM INT QUIT WINCH HUP USR1 USR2' ;;
         exec:--) words=$(compgen -c -- "$cur") ;;
         :*) words='status explain get watch rotate reload relogin health exec -socket --help --version' ;;
         status:*) words='-json' ;;
@@ -42,7 +44,8 @@ _leasekeeper() {
         explain:*) words="-user -pid $(_leasekeeper_secrets "${socket[@]}")" ;;
         get:get | watch:*) words=$(_leasekeeper_secrets "${socket[@]}") ;;
         rotate:*) words="-no-wait $(_leasekeeper_secrets "${socket[@]}")" ;;
-        exec:*) words='-env -env-all -pristine -on-change -keep -kill-after -no-kill-group --' ;;
+        exec:*) words='-env -env-all -env-format -listen -pristine -on-change -keep -restart-delay -restart-signal
+                       -kill-after -no-kill-group --' ;;
         esac
         mapfile -t COMPREPLY < <(compgen -W "$words" -- "$cur")
 }

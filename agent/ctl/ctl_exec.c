@@ -19,11 +19,10 @@
 #include "common/sys/sdnotify.h"
 #include "common/secret.h"
 
-#define DEBOUNCE_USEC (2 * USEC_PER_SEC) /* what changes together leads to one restart */
-#define EXPLAIN_USEC  (5 * USEC_PER_SEC)
-#define RECHECK_USEC  (100 * USEC_PER_MSEC) /* No signal reports that a process group has become empty. */
-#define KILLED_USEC   (5 * USEC_PER_SEC)    /* How long a group may take to disappear after SIGKILL. */
-#define GOES_ON       (-1)
+#define EXPLAIN_USEC (5 * USEC_PER_SEC)
+#define RECHECK_USEC (100 * USEC_PER_MSEC) /* No signal reports that a process group has become empty. */
+#define KILLED_USEC  (5 * USEC_PER_SEC)    /* How long a group may take to disappear after SIGKILL. */
+#define GOES_ON      (-1)
 
 /* The processes that a stopped child has left in its group. They still use its secrets. */
 struct leftovers {
@@ -484,7 +483,7 @@ static int run_program(const char *socket, const struct exec_options *options)
                          .env = exec_env_new(options),
                          .signal_fd = -1,
                          .change_usec = USEC_NEVER,
-                         .wait_usec = DEBOUNCE_USEC,
+                         .wait_usec = options->restart_delay_usec,
                          .kill_usec = USEC_NEVER,
                          .explain_usec = clock_boottime_usec() + EXPLAIN_USEC,
                          .code = GOES_ON};

@@ -11,9 +11,22 @@
 #include "common/mem.h"
 #include "common/parse.h"
 
-#define KILL_AFTER_USEC (30 * USEC_PER_SEC)
+#define RESTART_DELAY_USEC (2 * USEC_PER_SEC)
+#define KILL_AFTER_USEC    (30 * USEC_PER_SEC)
 
-enum { ON_CHANGE = 1, KILL_AFTER, ENV, ENV_ALL, PRISTINE, KEEP, NO_KILL_GROUP, RESTART_SIGNAL, LISTEN, ENV_FORMAT };
+enum {
+        ON_CHANGE = 1,
+        KILL_AFTER,
+        ENV,
+        ENV_ALL,
+        PRISTINE,
+        KEEP,
+        NO_KILL_GROUP,
+        RESTART_SIGNAL,
+        RESTART_DELAY,
+        LISTEN,
+        ENV_FORMAT
+};
 
 static const struct option options[] = {
         {"on-change", required_argument, NULL, ON_CHANGE},
@@ -24,6 +37,7 @@ static const struct option options[] = {
         {"keep", no_argument, NULL, KEEP},
         {"no-kill-group", no_argument, NULL, NO_KILL_GROUP},
         {"restart-signal", required_argument, NULL, RESTART_SIGNAL},
+        {"restart-delay", required_argument, NULL, RESTART_DELAY},
         {"listen", required_argument, NULL, LISTEN},
         {"env-format", required_argument, NULL, ENV_FORMAT},
         {0},
@@ -133,6 +147,11 @@ static int read_value(struct exec_options *o, int which, const char *value, char
                 if (parse_duration(value, &o->kill_after_usec) < 0)
                         return refuse(ret_error, mem_printf("-kill-after takes a duration such as 30s, not %s", value));
                 return 0;
+        case RESTART_DELAY:
+                if (parse_duration(value, &o->restart_delay_usec) < 0)
+                        return refuse(ret_error,
+                                      mem_printf("-restart-delay takes a duration such as 2s or 0, not %s", value));
+                return 0;
         case RESTART_SIGNAL:
                 o->restart_signo = parse_signal(value);
                 return o->restart_signo ? 0 : refuse(ret_error, mem_printf("unknown signal %s", value));
@@ -152,7 +171,8 @@ static int read_value(struct exec_options *o, int which, const char *value, char
 
 int exec_options_read(char *const *args, struct exec_options *ret, char **ret_error)
 {
-        *ret = (struct exec_options){.kill_after_usec = KILL_AFTER_USEC, .restart_signo = SIGTERM};
+        *ret = (struct exec_options){
+                .kill_after_usec = KILL_AFTER_USEC, .restart_signo = SIGTERM, .restart_delay_usec = RESTART_DELAY_USEC};
         while (*args && strcmp(*args, "--") != 0) {
                 const char *value = NULL;
                 int option = ctl_take_option(&args, options, &value);

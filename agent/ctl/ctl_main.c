@@ -38,6 +38,8 @@ static const char usage[] =
         "    -on-change WHAT         restart (default), signal:NAME or ignore\n"
         "    -keep                   keep the secrets valid until PROGRAM exits, within their keep_limit;\n"
         "                            -on-change then defaults to ignore\n"
+        "    -restart-delay DURATION\n"
+        "                            how long changes are collected (default 2s); use 0 for a static role\n"
         "    -restart-signal NAME    the signal that stops PROGRAM for a restart (default TERM)\n"
         "    -kill-after DURATION    time between that signal and SIGKILL (default 30s)\n"
         "    -no-kill-group          do not stop or wait for the rest of PROGRAM's process group\n"
