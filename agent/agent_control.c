@@ -171,6 +171,7 @@ static json_t *on_status(void *arg)
         if (warning)
                 json_array_append_new(warnings, json_string(warning));
         warn_of_rate(a, warnings);
+        auth_warn(a->auth, warnings);
         keepers_warn(a->keepers, warnings);
         outputs_warn(a->outputs, warnings);
         json_object_set_new(j, "health", json_pack("{s:s, s:o}", "status", health, "reasons", health_reasons(&h)));

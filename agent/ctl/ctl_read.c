@@ -234,7 +234,7 @@ int ctl_relogin(const char *socket, bool is_forced)
         if (r.status == 429 && r.retry_after)
                 ctl_note("the next login is possible in %s s", r.retry_after);
         if (r.status == 429 && !is_forced)
-                ctl_note("if the cause has been fixed, \"leasekeeper relogin -force\" tries once now");
+                ctl_note("after you fix the cause, \"leasekeeper relogin -force\" tries at once");
         ctl_reply_done(&r);
         return code;
 }

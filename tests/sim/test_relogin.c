@@ -301,6 +301,55 @@ static void forced_relogin_tries_once_during_the_wait(void **state)
         (void)state;
 }
 
+static bool status_advises_force(void)
+{
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+        json_t *status = control->status(arg), *warning;
+        bool is_advised = false;
+        size_t i;
+
+        json_array_foreach (json_object_get(status, "warnings"), i, warning)
+                is_advised |= strstr(json_string_value(warning), "leasekeeper relogin -force") != NULL;
+        json_decref(status);
+        return is_advised;
+}
+
+static void status_advises_force_only_while_a_needed_login_waits(void **state)
+{
+        world.secret_id = "another";
+        start(false);
+        assert_true(status_advises_force());
+        start(false);
+        assert_true(status_advises_force());
+        world.secret_id = "right";
+        assert_int_equal(force_relogin(), 200);
+        assert_false(status_advises_force());
+        world.secret_id = "another";
+        assert_int_equal(relogin(), 502);
+        assert_false(status_advises_force());
+        (void)state;
+}
+
+static void repeated_relogins_and_reloads_send_no_login_during_the_wait(void **state)
+{
+        const struct store_control *control;
+        void *arg;
+
+        world.secret_id = "another";
+        start(false);
+        control = world_control(&arg);
+        for (unsigned i = 0; i < 7; i++) {
+                json_t *body = NULL;
+
+                assert_int_equal(control->reload(&body, arg), 200);
+                json_decref(body);
+                assert_int_equal(relogin(), 429);
+        }
+        assert_int_equal(world_asked(LOGIN), 1);
+        (void)state;
+}
+
 static void relogin_fails_during_an_outage(void **state)
 {
         start(false);
@@ -403,6 +452,8 @@ int main(void)
                 TEST(refused_relogin_leaves_the_agent_healthy_and_waits_for_new_credentials),
                 TEST(concurrent_relogins_share_one_login_that_survives_a_cancellation),
                 TEST(forced_relogin_tries_once_during_the_wait),
+                TEST(status_advises_force_only_while_a_needed_login_waits),
+                TEST(repeated_relogins_and_reloads_send_no_login_during_the_wait),
                 TEST(relogin_fails_during_an_outage),
                 TEST(relogin_does_not_wait_for_the_next_trial_of_a_doubt),
                 TEST(lowered_ttl_causes_no_login_even_across_restarts),

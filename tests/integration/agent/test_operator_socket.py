@@ -10,7 +10,7 @@ import uuid
 from pathlib import Path
 
 import pytest
-from daemons import Agent, base_env, bin_dir, token_file
+from daemons import Agent, Login, base_env, bin_dir, token_file
 from servers import Process, free_port, openssl, wait_until
 from stand import provision
 
@@ -158,6 +158,31 @@ def test_socket_serves_no_secret(host):
     assert agent.ask("POST", "relogin").status == 409  # A token file has no login.
 
 
+@pytest.mark.parametrize("has_listener", [False, True])
+def test_forced_relogin_ends_the_wait_before_the_first_login_in_compatibility_mode(host, has_listener):
+    mount = f"auth/{host.kv}"
+    host.vault.write(f"sys/{mount}", {"type": "userpass"})
+    login = Login(f'method "userpass" {{ mount_path = "{mount}"  config {{ username = "app"  password_file_path = "@/pw" }} }}',
+                  lambda: {"pw": "the-password"})
+    agent = Agent(host.scratch, host.bao.address, host.bao.ca_file, mode="agent", login=login)
+    text = template("out", host.value("a"))
+    if has_listener:
+        text += f'api_proxy {{ use_auto_auth_token = true }}\nlistener "unix" {{ address = "{agent.socket}"  tls_disable = true }}'
+    else:
+        agent.socket = str(agent.state / "operator.sock")
+    agent.configure(text).launch().wait_log("leasekeeper relogin -force")
+    assert ctl(agent, "relogin", "-force").returncode == 1
+    agent.wait_log("next try in 900")
+    assert "leasekeeper relogin -force" in ctl(agent, "status").stdout
+
+    host.vault.write(f"{mount}/users/app", {"password": "the-password", "token_policies": host.kv})
+    plain = ctl(agent, "relogin")
+    assert plain.returncode == 1 and "leasekeeper relogin -force" in plain.stderr
+    assert ctl(agent, "relogin", "-force").returncode == 0
+    wait_until("the template", (agent.dir / "out").exists)
+    assert "relogin" not in ctl(agent, "status").stdout
+
+
 def test_agent_runs_without_the_socket(host):
     agent = host.agent()
     assert agent.run("-exit-after-auth") == 0 and "operators' socket" not in agent.log()
@@ -265,8 +290,8 @@ def test_nobody_is_an_operator_on_a_listener_for_consumers(host, more):
     # The agent has no other listener, so it opens the operators' socket.
     assert ctl(agent, "status").returncode == 0 and "hidden" in agent.ask("GET", "metrics").text
     agent.socket = shared
-    for command in ("status", "explain", "rotate", "reload", "relogin"):
-        done = ctl(agent, command)
+    for command in ("status", "explain", "rotate", "reload", "relogin", "relogin -force"):
+        done = ctl(agent, *command.split())
         assert done.returncode == 1 and 'permission denied; this listener\'s role is "consumers_only"' in done.stderr
     assert "hidden" not in agent.ask("GET", "metrics").text
     assert ctl(agent, "health").returncode == 0 and "first-a" in ctl(agent, "get", "a").stdout
