@@ -159,6 +159,49 @@ static void one_shot_run_without_lockout_gives_up_after_four_refusals(void **sta
         (void)state;
 }
 
+/* No response shows that the next attempt is harmless, so every kind of refusal has the same schedule (LEASES.md, rule 8). */
+static void assert_slow_schedule(int status, const char *error)
+{
+        struct world_path *login = world_at("auth/approle/login");
+
+        login->status = status;
+        login->error = error;
+        start();
+        world_run_to(59);
+        assert_int_equal(login->asked, 1);
+        world_run_to(959);
+        assert_int_equal(login->asked, 2);
+        login->status = 0;
+        world_run_to(965);
+        assert_non_null(world_served("db"));
+}
+
+static void refusal_that_a_gateway_turns_into_403_is_not_retried_sooner(void **state)
+{
+        assert_slow_schedule(403, "permission denied");
+        (void)state;
+}
+
+static void refusal_with_the_text_of_a_gateway_is_not_retried_sooner(void **state)
+{
+        assert_slow_schedule(400, "invalid role or secret ID");
+        (void)state;
+}
+
+/* The role may return before the new secret IDs of the hosts that share it. */
+static void unknown_role_is_not_retried_sooner(void **state)
+{
+        assert_slow_schedule(400, "invalid role ID");
+        (void)state;
+}
+
+/* Each attempt spends a use of the secret ID. */
+static void wrong_source_address_is_not_retried_sooner(void **state)
+{
+        assert_slow_schedule(400, "source address \"127.0.0.2\" unauthorized by CIDR restrictions on the role");
+        (void)state;
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup, world_teardown)
@@ -172,6 +215,10 @@ int main(void)
                 TEST(only_node_is_used_again_soon_after_its_promotion),
                 TEST(method_without_lockout_retries_after_1_s_doubling_to_60_s),
                 TEST(method_with_lockout_waits_60_s_and_then_900_s),
+                TEST(refusal_that_a_gateway_turns_into_403_is_not_retried_sooner),
+                TEST(refusal_with_the_text_of_a_gateway_is_not_retried_sooner),
+                TEST(unknown_role_is_not_retried_sooner),
+                TEST(wrong_source_address_is_not_retried_sooner),
                 TEST(one_shot_run_without_lockout_gives_up_after_four_refusals),
         };
 

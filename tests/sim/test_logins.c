@@ -127,6 +127,26 @@ static void exit_on_err_ends_an_agent_without_a_token(void **state)
         (void)state;
 }
 
+/* A gateway may report a wrong secret ID as 403, and a supervisor restarts the agent after each exit. */
+static void restarts_with_exit_on_err_do_not_repeat_a_refused_login(void **state)
+{
+        world_at(LOGIN)->status = 403;
+        for (unsigned i = 0; i < 7; i++) {
+                start_with("exit_on_err = true");
+                world_run_for(5);
+                assert_false(world.running);
+                assert_int_equal(world.exit_code, 1);
+        }
+        assert_int_equal(world_asked(LOGIN), 1);
+        world_at(LOGIN)->status = 0;
+        world.secret_id = "another";
+        world_file("secret-id", "another");
+        start_with("exit_on_err = true");
+        world_run_for(1);
+        assert_non_null(world_served("db"));
+        (void)state;
+}
+
 /* It has a token and its leases: the next login, before that ends, may fail. */
 static void exit_on_err_leaves_an_agent_with_a_token(void **state)
 {
@@ -247,6 +267,7 @@ int main(void)
                 TEST(files_that_broke_cost_no_login),
                 TEST(rule_7_403_soon_after_another_is_settled_ten_seconds_after_it),
                 TEST(exit_on_err_ends_an_agent_without_a_token),
+                TEST(restarts_with_exit_on_err_do_not_repeat_a_refused_login),
                 TEST(exit_on_err_leaves_an_agent_with_a_token),
                 TEST(exit_on_err_leaves_a_refused_token_that_has_no_lookups),
                 TEST(exit_on_err_ends_an_agent_whose_token_expires_after_a_refusal),
