@@ -29,6 +29,8 @@ struct ctl_reply {
 };
 
 int ctl_call(const char *socket, const char *method, const char *path, struct ctl_reply *ret_reply);
+/* Posts JSON that contains no secret, waits briefly for the response, and ignores its status. Return: 0, -errno. */
+int ctl_notify(const char *socket, const char *path, const char *json);
 void ctl_reply_done(struct ctl_reply *r);
 /* type and data are borrowed; false ends the stream. Return: 0: fn ended it, else as ctl_call(), -EPIPE: the agent did. */
 typedef bool (*ctl_event_fn)(const char *type, const char *data, size_t len, void *arg);

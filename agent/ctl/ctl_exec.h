@@ -22,7 +22,10 @@ struct exec_want { /* one -env, -env-all or placeholder of -env-format */
         bool is_url;  /* The value is percent-encoded. */
 };
 
-/* A placeholder's value is kept as a variable whose name starts with this character. The program does not get it. */
+/*
+ * A placeholder's value is kept as a variable that the program does not get. Its name is this character, a unique number, a colon
+ * and the NAME of -env-format.
+ */
 #define EXEC_PLACEHOLDER '{'
 
 struct exec_format { /* one -env-format */
@@ -86,6 +89,22 @@ uint64_t exec_env_next_hold(struct exec_env *env, size_t i); /* The replaced lea
  * secrets' variables (borrowed until the next exec_env_take()), which replace inherited ones of the same name.
  */
 const char **exec_env_list(const struct exec_env *env, char *const *inherited);
+
+/* --- ctl_exec_watch.c --- */
+
+struct exec_watch;
+
+/* Borrows the arguments; *ret is new. It does not wait for the agent. Return: 0, -errno. */
+int exec_watch_open(const char *socket, const struct exec_options *o, struct exec_env *env, struct exec_watch **ret);
+struct exec_watch *exec_watch_free(struct exec_watch *w); /* Call it after the program has exited. Takes and returns NULL. */
+int exec_watch_fd(const struct exec_watch *w);
+/* Puts new versions into the environment. Return: CTL_DONE, or CTL_FAILED after printing why the first start is impossible. */
+int exec_watch_read(struct exec_watch *w);
+uint64_t exec_watch_delay_usec(const struct exec_watch *w); /* -restart-delay, limited by the grace periods */
+void exec_watch_started(struct exec_watch *w);  /* A new process has the current versions, so acknowledge them. */
+void exec_watch_draining(struct exec_watch *w); /* The old process is exiting, so hold its replaced leases. */
+void exec_watch_waiting(struct exec_watch *w);  /* No process runs or can start, so end those holds and print the cause. */
+uint64_t exec_watch_due_usec(const struct exec_watch *w); /* When to call exec_watch_waiting() again. */
 
 /* --- ctl_exec_listen.c --- */
 

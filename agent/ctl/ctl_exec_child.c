@@ -108,6 +108,21 @@ static int spawn_with_sockets(struct launch l, pid_t *ret_pid)
         return launch(&l, ret_pid);
 }
 
+static int spawn(const struct launch *l, pid_t *ret_pid)
+{
+        short flags = (short)(POSIX_SPAWN_SETSIGMASK | (l->has_group ? POSIX_SPAWN_SETPGROUP : 0));
+        posix_spawnattr_t attributes;
+        int err = posix_spawnattr_init(&attributes);
+
+        if (err)
+                return err;
+        err = posix_spawnattr_setflags(&attributes, flags);
+        err = err ? err : posix_spawnattr_setsigmask(&attributes, l->mask);
+        err = err ? err : posix_spawnp(ret_pid, l->command[0], NULL, &attributes, l->command, l->environment);
+        posix_spawnattr_destroy(&attributes);
+        return err;
+}
+
 /*
  * posix_spawn() shares our memory until exec(), so that no copy of it with the secrets in it is made. On a terminal the child stays
  * in our process group, for the terminal's keys reach the group that stands in its foreground. Elsewhere it gets one of its own: who
@@ -121,26 +136,18 @@ int exec_child_start(const struct exec_options *o, const struct exec_sockets *so
                 char *const *theirs;
         } list = {environment};
         bool has_group = !has_terminal();
-        short flags = (short)(POSIX_SPAWN_SETSIGMASK | (has_group ? POSIX_SPAWN_SETPGROUP : 0));
-        posix_spawnattr_t attributes;
-        int err = posix_spawnattr_init(&attributes);
+        struct launch l = {.command = o->command,
+                           .environment = list.theirs,
+                           .sockets = sockets,
+                           .mask = before,
+                           .has_group = has_group,
+                           .pid_entry = "LISTEN_PID="};
 
-        if (err)
-                return -err;
         *ret_stops_group = has_group && !o->spares_group;
         /* A zombie counts as a member of its group, and process 1 of a container may never reap it. */
         if (*ret_stops_group)
                 (void)prctl(PR_SET_CHILD_SUBREAPER, 1UL, 0UL, 0UL, 0UL);
-        err = posix_spawnattr_setflags(&attributes, flags);
-        err = err ? err : posix_spawnattr_setsigmask(&attributes, before);
-        if (err == 0 && (sockets->inherited || sockets->len))
-                err = spawn_with_sockets(
-                        (struct launch){o->command, list.theirs, sockets, before, has_group, "LISTEN_PID=", 0},
-                        ret_pid);
-        else if (err == 0)
-                err = posix_spawnp(ret_pid, o->command[0], NULL, &attributes, o->command, list.theirs);
-        posix_spawnattr_destroy(&attributes);
-        return -err;
+        return -(sockets->inherited || sockets->len ? spawn_with_sockets(l, ret_pid) : spawn(&l, ret_pid));
 }
 
 int exec_child_code(int status)

@@ -2,6 +2,7 @@
 #include "agent/ctl/ctl_exec.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -12,7 +13,8 @@
 
 #define BLOCK_MAX ((size_t)4 << 20)                    /* beyond what execve(2) takes */
 #define ENTRY_MAX (32 * (size_t)sysconf(_SC_PAGESIZE)) /* the kernel's MAX_ARG_STRLEN */
-#define RESERVE   ((size_t)8 << 10) /* for the program's path, its interpreter and the LISTEN_ variables */
+#define TOTAL_MAX ((size_t)6 << 20)                    /* the kernel's limit with any stack size */
+#define RESERVE   ((size_t)512)                        /* for a script's interpreter, LISTEN_PID and LISTEN_FDS */
 
 struct giver { /* one secret */
         const char *name;
@@ -20,7 +22,7 @@ struct giver { /* one secret */
         uint64_t version;
         struct secret *offer; /* A later block that does not fit with the other secrets yet; NULL: none */
         uint64_t offer_version;
-        uint64_t told_version; /* 0: none, or it needs no hold any more */
+        uint64_t told_version; /* The program's version; 0 if it needs no hold. */
         bool is_lost, is_news, is_leased;
 };
 
@@ -29,6 +31,7 @@ struct exec_env {
         struct giver *givers;
         size_t len;
         struct secret *formatted; /* the block of the -env-format variables */
+        bool is_final;            /* No further process will start, so the size no longer matters. */
 };
 
 static struct giver *find(const struct exec_env *env, const char *name)
@@ -112,7 +115,8 @@ static int add_variable(struct secret *block, const char *name, struct json_text
                 *ret_error = mem_printf("the variable %s would be set twice", name);
         else if (len && memchr(secret_bytes(text), '\0', len))
                 *ret_error = mem_printf(
-                        "the value of %s contains a NUL character, which an environment variable cannot hold", name);
+                        "the value of %s contains a NUL character, which an environment variable cannot hold",
+                        *name == EXEC_PLACEHOLDER ? name + strcspn(name, ":") + 1 : name);
         else if (secret_append_str(block, start) < 0 || (len && secret_append(block, secret_bytes(text), len) < 0) ||
                  secret_append(block, "", 1) < 0)
                 *ret_error = mem_strdup("too long for the environment");
@@ -209,12 +213,29 @@ static int add_format(const struct exec_env *env, const struct exec_format *f, c
         return -EINVAL;
 }
 
+/* Return: an upper bound on what starting the program adds. The kernel stores its path, and a script's path twice. */
+static size_t launch_size(const struct exec_options *o)
+{
+        const char *path = getenv("PATH"), *names = o->is_pristine ? getenv("LISTEN_FDNAMES") : NULL;
+        size_t longest = 0;
+
+        for (; path && *path; path += strspn(path, ":")) {
+                size_t len = strcspn(path, ":");
+
+                longest = len > longest ? len : longest;
+                path += len;
+        }
+        return RESERVE + 2 * (longest + strlen(o->command[0])) + (names ? strlen(names) : 0);
+}
+
 /* As execve(2) counts: the arguments, the inherited variables and the pointers too. */
 static int check_size(const struct exec_env *env, char **ret_error)
 {
         cleanup_free const char **list = exec_env_list(env, env->options->is_pristine ? NULL : environ);
-        size_t total = RESERVE, limit = (size_t)sysconf(_SC_ARG_MAX);
+        size_t total = launch_size(env->options), limit = (size_t)sysconf(_SC_ARG_MAX);
 
+        if (limit > TOTAL_MAX)
+                limit = TOTAL_MAX;
         for (char *const *word = env->options->command; *word; word++)
                 total += strlen(*word) + 1 + sizeof(*word);
         for (const char **e = list; *e; e++) {
@@ -236,7 +257,8 @@ static int try_offers(struct exec_env *env, const struct giver *only, char **ret
 {
         cleanup_free struct giver *givers = mem_array(env->len, sizeof(*givers));
         cleanup_secret struct secret *formatted = secret_new(BLOCK_MAX);
-        const struct exec_env trial = {env->options, givers, env->len, formatted};
+        const struct exec_env trial = {
+                .options = env->options, .givers = givers, .len = env->len, .formatted = formatted};
         int err = 0;
 
         for (size_t i = 0; i < env->len; i++) {
@@ -251,7 +273,8 @@ static int try_offers(struct exec_env *env, const struct giver *only, char **ret
         for (size_t i = 0; i < env->options->formats_len && err == 0; i++)
                 err = add_format(&trial, &env->options->formats[i], ret_error);
         err = err ? err : check_others(&trial, NULL, formatted, ret_error);
-        err = err ? err : check_size(&trial, ret_error);
+        if (err == 0 && !env->is_final)
+                err = check_size(&trial, ret_error);
         if (err < 0)
                 return err;
         for (struct giver *g = env->givers; g < env->givers + env->len; g++) {
@@ -260,6 +283,8 @@ static int try_offers(struct exec_env *env, const struct giver *only, char **ret
                 g->is_news = g->is_news || !g->block || !secret_equal(g->block, g->offer);
                 g->is_lost = false;
                 g->version = g->offer_version;
+                if (!g->is_news)
+                        g->told_version = g->version;
                 secret_replace(&g->block, g->offer);
                 g->offer = NULL;
         }
@@ -345,6 +370,7 @@ bool exec_env_has_news(const struct exec_env *env)
 
 void exec_env_told(struct exec_env *env)
 {
+        env->is_final = env->options->on_change != EXEC_RESTART;
         for (size_t i = 0; i < env->len; i++) {
                 env->givers[i].is_news = false;
                 env->givers[i].told_version = env->givers[i].version;

@@ -41,14 +41,33 @@ static uint64_t number_in(const char *variable)
         return text && parse_u64(text, strlen(text), INT_MAX, &number) == 0 ? number : 0;
 }
 
-/* Return: a descriptor of at least lowest; -errno. */
-static int bind_address(const struct exec_address *a, int lowest)
+static bool has_ipv4_port(const struct exec_options *o, in_port_t port)
+{
+        for (size_t i = 0; i < o->addresses_len; i++) {
+                if (o->addresses[i].any.sa_family == AF_INET && o->addresses[i].four.sin_port == port)
+                        return true;
+        }
+        return false;
+}
+
+/* [::] also accepts IPv4, whatever the system's default is, unless that would collide with another -listen. */
+static int set_ipv6_only(const struct exec_options *o, const struct exec_address *a, int fd)
+{
+        int is_only = has_ipv4_port(o, a->six.sin6_port);
+
+        return setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &is_only, sizeof(is_only));
+}
+
+/* Return: a descriptor above those that the program gets, so that no dup2() overwrites another socket; -errno. */
+static int bind_address(const struct exec_options *o, const struct exec_address *a)
 {
         int fd = socket(a->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1, result;
+        int lowest = EXEC_FIRST_SOCKET + (int)o->addresses_len;
 
         if (fd < 0)
                 return -errno;
         if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) < 0 ||
+            (a->any.sa_family == AF_INET6 && set_ipv6_only(o, a, fd) < 0) ||
             bind(fd, &a->any, a->any.sa_family == AF_INET ? sizeof(a->four) : sizeof(a->six)) < 0 ||
             (result = fcntl(fd, F_DUPFD_CLOEXEC, lowest)) < 0)
                 result = -errno;
@@ -60,10 +79,10 @@ int exec_sockets_open(const struct exec_options *o, struct exec_sockets *s)
 {
         s->inherited = number_in("LISTEN_PID") == (uint64_t)getpid() ? (size_t)number_in("LISTEN_FDS") : 0;
         if (s->inherited && o->addresses_len)
-                return ctl_fail("-listen cannot be combined with socket activation");
+                return ctl_fail(
+                        "-listen cannot be combined with socket activation; add the address to the socket unit");
         for (; s->len < o->addresses_len; s->len++) {
-                /* It is above the program's numbers, so that no dup2() overwrites another socket. */
-                int fd = bind_address(&o->addresses[s->len], EXEC_FIRST_SOCKET + (int)o->addresses_len);
+                int fd = bind_address(o, &o->addresses[s->len]);
 
                 if (fd < 0)
                         return ctl_fail("-listen %s: %s", o->addresses[s->len].text, strerror(-fd));

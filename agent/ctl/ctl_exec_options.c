@@ -13,6 +13,7 @@
 
 #define RESTART_DELAY_USEC (2 * USEC_PER_SEC)
 #define KILL_AFTER_USEC    (30 * USEC_PER_SEC)
+#define ENCODING_LEN       5 /* of ":url}" and ":raw}" */
 
 enum {
         ON_CHANGE = 1,
@@ -99,35 +100,68 @@ static const char *next_placeholder(const char *text)
         return text;
 }
 
+static int refuse_placeholder(const char *text, size_t len, char **ret_error)
+{
+        return refuse(ret_error, mem_printf("-env-format takes {SECRET.FIELD:url} or {SECRET.FIELD:raw}, not %.*s",
+                                            (int)len, text));
+}
+
 /* The encoding has no default, because most passwords would hide the wrong choice. */
+static bool is_encoding(const char *text)
+{
+        return strncmp(text, ":url}", ENCODING_LEN) == 0 || strncmp(text, ":raw}", ENCODING_LEN) == 0;
+}
+
+/* The end of a placeholder in literal text means that its start is mistyped. */
+static int check_literal(const char *text, const char *end, char **ret_error)
+{
+        for (const char *c = text; c < end; c++) {
+                if (*c == '{')
+                        text = c;
+                if (is_encoding(c))
+                        return refuse_placeholder(text, (size_t)(c - text) + ENCODING_LEN, ret_error);
+        }
+        return 0;
+}
+
+/* Takes the literal text at *pos and the placeholder at open, and moves *pos past both. */
+static int read_placeholder(struct exec_options *o, const char *variable, const char **pos, const char *open,
+                            char **ret_error)
+{
+        const char *dot = open + strcspn(open, ".:"), *close = dot + strcspn(dot, "{}");
+        const char *end = *close == '}' ? close + 1 : close, *encoding;
+
+        if (check_literal(*pos, open, ret_error) < 0)
+                return -EINVAL;
+        if (*dot != '.' || end - (dot + 1) <= ENCODING_LEN || !is_encoding(end - ENCODING_LEN))
+                return refuse_placeholder(open, (size_t)(end - open), ret_error);
+        encoding = end - ENCODING_LEN;
+        add_want(o, mem_printf("%c%zu:%s", EXEC_PLACEHOLDER, o->wants_len, variable),
+                 mem_strndup(open + 1, (size_t)(dot - open - 1)), mem_strndup(dot + 1, (size_t)(encoding - dot - 1)));
+        o->wants[o->wants_len - 1].before = mem_strndup(*pos, (size_t)(open - *pos));
+        o->wants[o->wants_len - 1].is_url = strncmp(encoding, ":url}", ENCODING_LEN) == 0;
+        *pos = end;
+        return 0;
+}
+
 static int read_env_format(struct exec_options *o, const char *value, char **ret_error)
 {
         cleanup_free char *variable = mem_strndup(value, strcspn(value, "="));
         size_t first = o->wants_len;
         const char *open;
 
-        if (!env_text_is_name(variable) || !next_placeholder(value))
+        if (!strchr(value, '=') || !next_placeholder(value))
                 return refuse(ret_error, mem_strdup("-env-format takes NAME=TEXT, with {SECRET.FIELD:url} or "
                                                     "{SECRET.FIELD:raw} in TEXT"));
+        if (!env_text_is_name(variable))
+                return refuse(ret_error, mem_printf("\"%s\" is not a valid variable name", variable));
         while ((open = next_placeholder(value))) {
-                const char *dot = open + strcspn(open, ".:"), *close = dot + strcspn(dot, "{}");
-                const char *suffix = close - dot > 5 ? close - 4 : "";
-                bool is_url = strncmp(suffix, ":url}", 5) == 0;
-
-                if (*dot != '.' || (!is_url && strncmp(suffix, ":raw}", 5) != 0))
-                        return refuse(ret_error,
-                                      mem_printf("-env-format takes {SECRET.FIELD:url} or {SECRET.FIELD:raw}, not %.*s",
-                                                 (int)(close - open + 1), open));
-                add_want(o, mem_printf("%c%s:%zu}", EXEC_PLACEHOLDER, variable, o->wants_len),
-                         mem_strndup(open + 1, (size_t)(dot - open - 1)),
-                         mem_strndup(dot + 1, (size_t)(suffix - dot - 1)));
-                o->wants[o->wants_len - 1].before = mem_strndup(value, (size_t)(open - value));
-                o->wants[o->wants_len - 1].is_url = is_url;
-                value = close + 1;
+                if (read_placeholder(o, variable, &value, open, ret_error) < 0)
+                        return -EINVAL;
         }
         o->formats = mem_resize(o->formats, o->formats_len + 1, sizeof(*o->formats));
         o->formats[o->formats_len++] = (struct exec_format){.first = first, .end = o->wants_len, .after = value};
-        return 0;
+        return check_literal(value, value + strlen(value), ret_error);
 }
 
 static int read_listen(struct exec_options *o, const char *value, char **ret_error)
@@ -187,7 +221,7 @@ int exec_options_read(char *const *args, struct exec_options *ret, char **ret_er
         if (!args[0] || !args[1])
                 return refuse(ret_error, mem_strdup("exec requires -- followed by a program"));
         if (ret->wants_len == 0)
-                return refuse(ret_error, mem_strdup("exec requires at least one -env or -env-all"));
+                return refuse(ret_error, mem_strdup("exec requires at least one -env, -env-all or -env-format"));
         if (ret->on_change == EXEC_UNSET)
                 ret->on_change = ret->keeps ? EXEC_IGNORE : EXEC_RESTART;
         ret->command = args + 1;

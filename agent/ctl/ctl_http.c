@@ -13,6 +13,7 @@
 #include "common/secret.h"
 
 #define CALL_TIMEOUT_S   20
+#define NOTIFY_TIMEOUT_S 1
 #define STREAM_TIMEOUT_S 45 /* the agent says something every 15 s */
 #define CONNECT_TRIES    50
 #define CONNECT_PAUSE_MS 100
@@ -115,6 +116,20 @@ int ctl_call(const char *socket, const char *method, const char *path, struct ct
                 err = read_head(&c, CALL_TIMEOUT_S);
         if (err == 0)
                 err = read_reply(&c, ret_reply);
+        lk_conn_close(&c);
+        return err;
+}
+
+int ctl_notify(const char *socket, const char *path, const char *json)
+{
+        cleanup_free char *text = mem_printf("POST %s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n"
+                                             "Content-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s",
+                                             path, strlen(json), json);
+        struct lk_conn c = LK_CONN_CLOSED;
+        int err = lk_conn_open(&c, socket, text, strlen(text));
+
+        if (err == 0)
+                err = read_head(&c, NOTIFY_TIMEOUT_S);
         lk_conn_close(&c);
         return err;
 }

@@ -87,7 +87,7 @@ static void options_are_read(void **state)
 static void wrong_options_are_named(void **state)
 {
         (void)state;
-        assert_refused("exec requires at least one -env or -env-all", "--", "ls");
+        assert_refused("exec requires at least one -env, -env-all or -env-format", "--", "ls");
         assert_refused("exec requires -- followed by a program", "-env-all", "db");
         assert_refused("exec requires -- followed by a program", "-env-all", "db", "--");
         assert_refused("exec has no option ls; put -- before the program", "-env-all", "db", "ls");
@@ -221,6 +221,171 @@ static void the_secrets_variables_replace_inherited_ones(void **state)
         exec_options_done(&o);
 }
 
+static void malformed_restart_options_and_addresses_are_refused(void **state)
+{
+        static const char *const addresses[] = {
+                "",       "80",    ":80",  "localhost:80", "127.0.0.1",    "127.0.0.1:0", "127.0.0.1:65536",
+                "::1:80", "[]:80", "[:80", "[::1]",        "/run/app.sock"};
+
+        (void)state;
+        assert_refused("unknown signal NONE", "-restart-signal", "NONE");
+        assert_refused("-restart-delay takes a duration such as 2s or 0, not -1s", "-restart-delay", "-1s");
+        for (size_t i = 0; i < array_len(addresses); i++) {
+                cleanup_free char *text =
+                        mem_printf("-listen takes IP:PORT, such as 0.0.0.0:8000 or [::1]:8000, not %s", addresses[i]);
+
+                assert_refused(text, "-listen", addresses[i]);
+        }
+}
+
+static void malformed_placeholders_are_refused(void **state)
+{
+        static const char usage[] =
+                "-env-format takes NAME=TEXT, with {SECRET.FIELD:url} or {SECRET.FIELD:raw} in TEXT";
+        static const char *const wrong[] = {"{db.x}",   "{db.x:URL}",  "{db.x:url",     "{db:url}",  "{db.:url}",
+                                            "{.x:url}", "{ db.x:url}", "{kv/db.x:raw}", "db.x:url}", "{db."};
+
+        (void)state;
+        assert_refused(usage, "-env-format", "A=text");
+        assert_refused(usage, "-env-format", "{db.x:url}");
+        assert_refused("\"1A\" is not a valid variable name", "-env-format", "1A={db.x:url}");
+        for (size_t i = 0; i < array_len(wrong); i++) {
+                cleanup_free char *last = mem_printf("A={a.b:url}%s", wrong[i]);
+                cleanup_free char *inner = mem_printf("%s{a.b:url}", last);
+                cleanup_free char *text =
+                        mem_printf("-env-format takes {SECRET.FIELD:url} or {SECRET.FIELD:raw}, not %s", wrong[i]);
+
+                assert_refused(text, "-env-format", last);
+                assert_refused(text, "-env-format", inner);
+        }
+}
+
+/* --- the environment as a whole --- */
+
+static struct exec_env *env_of(struct exec_options *o, const char *const *args)
+{
+        char *error = NULL;
+
+        assert_int_equal(read_words(args, o, &error), 0);
+        return exec_env_new(o);
+}
+
+#define ENV_OF(o, ...) env_of(o, (const char *const[]){__VA_ARGS__, "--", "ls", NULL})
+
+static void assert_variables(const struct exec_env *env, const char *expected)
+{
+        cleanup_free const char **list = exec_env_list(env, NULL);
+        struct buf lines = BUF_INIT;
+
+        for (size_t i = 0; list[i]; i++)
+                buf_printf(&lines, "%s\n", list[i]);
+        assert_string_equal(buf_text(&lines), expected);
+        buf_done(&lines);
+}
+
+static void format_encodes_values_and_leaves_other_braces(void **state)
+{
+        struct exec_options o;
+        struct exec_env *env = ENV_OF(&o, "-env-format", "U=x://{a.p:url}@h:{b.x.y:url}/?a=b", "-env-format",
+                                      "J={\"p\":\"{a.p:raw}\"};Driver={ODBC Driver 8.0}");
+
+        (void)state;
+        take(env, "a", "{\"p\":\"aZ9-._~ @:/%+\\u00e4\"}", NULL);
+        assert_false(exec_env_is_whole(env));
+        take(env, "b", "{\"x.y\":5432}", NULL);
+        assert_variables(env, "U=x://aZ9-._~%20%40%3A%2F%25%2B%C3%A4@h:5432/?a=b\n"
+                              "J={\"p\":\"aZ9-._~ @:/%+\xc3\xa4\"};Driver={ODBC Driver 8.0}\n");
+        exec_env_free(env);
+        exec_options_done(&o);
+}
+
+static void format_keeps_its_value_while_a_version_is_unusable(void **state)
+{
+        struct exec_options o;
+        struct exec_env *env = ENV_OF(&o, "-env-format", "U={a.p:raw}", "-env-all", "b");
+
+        (void)state;
+        take(env, "a", "{\"p\":\"1\"}", NULL);
+        take(env, "a", "{}", "there is no field p");
+        take(env, "a", "{\"p\":\"\\u0000\"}",
+             "the value of U contains a NUL character, which an environment variable cannot hold");
+        take(env, "b", "{\"u\":\"2\"}", "the variable U would also be set by b");
+        assert_variables(env, "U=1\n");
+        take(env, "a", "{\"p\":\"{a.p:url}\"}", NULL);
+        assert_variables(env, "U={a.p:url}\n");
+        exec_env_free(env);
+        exec_options_done(&o);
+        env = ENV_OF(&o, "-env-format", "U={a.p:raw}", "-env-format", "U={a.p:url}");
+        take(env, "a", "{\"p\":\"1\"}", "the variable U would be set twice");
+        exec_env_free(env);
+        exec_options_done(&o);
+}
+
+static void conflicting_version_is_used_once_it_fits_unless_it_was_lost(void **state)
+{
+        struct exec_options o;
+        struct exec_env *env = ENV_OF(&o, "-env-all", "a", "-env-all", "b");
+
+        (void)state;
+        take(env, "a", "{\"x\":1}", NULL);
+        take(env, "b", "{\"y\":1}", NULL);
+        take(env, "a", "{\"y\":2}", "the variable Y would also be set by b");
+        take(env, "b", "{\"y\":3}", NULL);
+        assert_variables(env, "X=1\nY=3\n");
+        take(env, "b", "{\"x\":4}", NULL);
+        assert_variables(env, "Y=2\nX=4\n");
+        take(env, "a", "{\"x\":5}", "the variable X would also be set by b");
+        exec_env_lose(env, "a");
+        take(env, "b", "{}", NULL);
+        assert_false(exec_env_is_whole(env));
+        exec_env_free(env);
+        exec_options_done(&o);
+}
+
+/* A program that is signalled reads the new version itself, so the kernel's limit does not concern it. */
+static void size_of_a_variable_counts_only_if_a_process_will_start(void **state)
+{
+        static const char refusal[] = "the value of U is too long for the environment";
+        static const char *const actions[] = {"restart", "signal:HUP", "ignore"};
+        /* This fits until it is percent-encoded. */
+        cleanup_free char *large = mem_printf("{\"p\":\"%*s\"}", 11 * getpagesize(), "");
+
+        (void)state;
+        for (size_t i = 0; i < array_len(actions); i++) {
+                struct exec_options o;
+                struct exec_env *env = ENV_OF(&o, "-on-change", actions[i], "-env-format", "U={a.p:url}");
+
+                take(env, "a", large, refusal);
+                take(env, "a", "{\"p\":1}", NULL);
+                exec_env_told(env);
+                take(env, "a", large, o.on_change == EXEC_RESTART ? refusal : NULL);
+                assert_int_equal(exec_env_has_news(env), o.on_change != EXEC_RESTART);
+                exec_env_free(env);
+                exec_options_done(&o);
+        }
+}
+
+static void lease_that_was_lost_is_held_only_if_it_came_back(void **state)
+{
+        struct exec_options o;
+        struct exec_env *env = ENV_OF(&o, "-env-all", "a");
+
+        (void)state;
+        exec_env_set_leased(env, "a");
+        take(env, "a", "{\"x\":1}", NULL);
+        exec_env_told(env);
+        exec_env_lose(env, "a");
+        take(env, "a", "{\"x\":2}", NULL);
+        assert_int_equal(exec_env_next_hold(env, 0), 0);
+        exec_env_told(env);
+        exec_env_lose(env, "a");
+        take(env, "a", "{\"x\":2}", NULL);
+        take(env, "a", "{\"x\":3}", NULL);
+        assert_int_equal(exec_env_next_hold(env, 0), 1);
+        exec_env_free(env);
+        exec_options_done(&o);
+}
+
 /* --- the command's clock --- */
 
 /* The command runs in a child process. Its clock is in shared memory and moves only when the test moves it. */
@@ -322,6 +487,9 @@ static int run_words(struct world *w, const char *arg)
 
         (void)arg;
         is_command = true;
+        /* A shell that runs the tests in the background ignores these, and then no script can trap them. */
+        signal(SIGINT, SIG_DFL);
+        signal(SIGQUIT, SIG_DFL);
         for (size_t i = 0; words[i]; i++)
                 args[i] = mem_strdup(words[i]);
         return ctl_exec(w->path, args);
@@ -401,8 +569,8 @@ static void without_its_right_or_its_field_nothing_is_started(void **state)
         assert_exec(w, CTL_FAILED, "", "leasekeeper: db: there is no field port; the program was not started\n", "-env",
                     "A=db.port", "--", "echo", "x");
         assert_exec(w, CTL_MISUSE, "",
-                    "leasekeeper: exec requires at least one -env or -env-all; see leasekeeper --help\n", "--", "echo",
-                    "x");
+                    "leasekeeper: exec requires at least one -env, -env-all or -env-format; see leasekeeper --help\n",
+                    "--", "echo", "x");
 }
 
 static void agent_and_secret_are_waited_for(void **state)
@@ -747,6 +915,162 @@ static void a_stop_during_a_restart_starts_nothing_anew(void **state)
         run_done(&r);
 }
 
+/* --- restarts --- */
+
+/* Reports the signals that may stop it, but exits only on SIGUSR2. */
+static const char drains[] = "for s in TERM INT QUIT WINCH; do trap \"echo $s\" $s; done; trap 'exit 7' USR2; "
+                             "echo \"user $U\"; while :; do sleep 0.05; done";
+
+/* Return: the version that the program has. */
+static uint64_t begin_drains(struct world *w, struct run *r, const char *option)
+{
+        add_db(w);
+        BEGIN(w, r, option, "-env", "U=db.username", "--", "sh", "-c", drains);
+        wait_for_text(w, r, "user u1\n");
+        wait_for_acks(w, 1);
+        return store_last_number(store_find(w->store, "db"));
+}
+
+static void finish_drains(struct world *w, struct run *r, const char *output)
+{
+        wait_for_text(w, r, output);
+        kill(r->pid, SIGUSR2);
+        finish(w, r);
+        assert_int_equal(r->code, 7);
+        assert_string_equal(buf_text(&r->text[0]), output);
+        run_done(r);
+}
+
+static void rotate_db(struct world *w)
+{
+        world_publish(w, "db", "{\"username\":\"u2\"}", 60);
+}
+
+static bool is_held(struct world *w, uint64_t version)
+{
+        return store_kept_until(store_find(w->store, "db"), version) != 0;
+}
+
+static void wait_for_hold(struct world *w, uint64_t version, bool expected)
+{
+        for (uint64_t end = give_up_time(); is_held(w, version) != expected; world_turn(w))
+                assert_false(has_given_up(end));
+}
+
+static void restart_delay_is_limited_by_the_grace_period(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+
+        begin_drains(w, &r, "-restart-delay=1h");
+        w->secrets[0].grace_usec = 30 * USEC_PER_SEC;
+        publish_short_lease(w, "{\"username\":\"u2\"}");
+        assert_int_equal(wait_for_timer(w), USEC_PER_SEC / 4);
+        finish_drains(w, &r, "user u1\n");
+}
+
+static void old_lease_is_held_only_during_the_drain(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+        uint64_t old = begin_drains(w, &r, "-restart-delay=3s");
+
+        rotate_db(w);
+        assert_int_equal(wait_for_timer(w), 3 * USEC_PER_SEC);
+        assert_false(is_held(w, old));
+        expire_timer(w);
+        wait_for_text(w, &r, "TERM\n");
+        wait_for_hold(w, old, true);
+        kill(r.pid, SIGUSR2);
+        wait_for_hold(w, old, false);
+        finish_drains(w, &r, "user u1\nTERM\nuser u2\n");
+}
+
+static void hold_ends_although_the_next_start_must_wait(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+        uint64_t old = begin_drains(w, &r, "-restart-delay=0");
+
+        rotate_db(w);
+        wait_for_text(w, &r, "TERM\n");
+        wait_for_hold(w, old, true);
+        store_lose(w->store, store_find(w->store, "db"), LOSS_ENDED, "the lease has ended");
+        wait_for_note(w, &r, "waiting for the next version");
+        kill(r.pid, SIGUSR2);
+        wait_for_hold(w, old, false);
+        world_publish(w, "db", "{\"username\":\"u3\"}", 60);
+        finish_drains(w, &r, "user u1\nTERM\nuser u3\n");
+}
+
+static void stop_during_a_drain(struct world *w, int signo, const char *output)
+{
+        struct run r;
+        uint64_t old = begin_drains(w, &r, "-restart-delay=0");
+
+        rotate_db(w);
+        wait_for_text(w, &r, "TERM\n");
+        wait_for_hold(w, old, true);
+        kill(r.pid, signo);
+        wait_for_note(w, &r, "not restarting it");
+        assert_true(is_held(w, old));
+        finish_drains(w, &r, output);
+        wait_for_hold(w, old, false);
+}
+
+static void sigterm_during_a_drain_is_final_and_the_exit_ends_the_hold(void **state)
+{
+        stop_during_a_drain(*state, SIGTERM, "user u1\nTERM\n");
+}
+
+static void sigint_during_a_drain_is_final(void **state)
+{
+        stop_during_a_drain(*state, SIGINT, "user u1\nTERM\nINT\n");
+}
+
+static void stop_before_a_rotation(struct world *w, int signo, const char *output)
+{
+        struct run r;
+        uint64_t old = begin_drains(w, &r, "-restart-signal=WINCH");
+
+        kill(r.pid, signo);
+        wait_for_text(w, &r, output);
+        rotate_db(w);
+        expire_timer(w);
+        wait_for_note(w, &r, "not restarting it");
+        assert_no_timer(w);
+        assert_false(is_held(w, old));
+        finish_drains(w, &r, output);
+}
+
+static void sigterm_before_a_rotation_is_final(void **state)
+{
+        stop_before_a_rotation(*state, SIGTERM, "user u1\nTERM\n");
+}
+
+static void forwarded_restart_signal_is_final(void **state)
+{
+        stop_before_a_rotation(*state, SIGWINCH, "user u1\nWINCH\n");
+}
+
+/* A JVM prints its threads on SIGQUIT, and an interactive program cancels a command on SIGINT. */
+static void program_that_survives_sigint_and_sigquit_gets_the_restart_signal(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+
+        begin_drains(w, &r, "-restart-signal=SIGWINCH");
+        kill(r.pid, SIGINT);
+        wait_for_text(w, &r, "INT\n");
+        kill(r.pid, SIGQUIT);
+        wait_for_text(w, &r, "QUIT\n");
+        rotate_db(w);
+        expire_timer(w);
+        wait_for_text(w, &r, "WINCH\n");
+        kill(r.pid, SIGUSR2);
+        finish_drains(w, &r, "user u1\nINT\nQUIT\nWINCH\nuser u2\n");
+}
+
 /* --- the program's process group --- */
 
 /* A start script. Its worker reports SIGTERM but ignores it, and its first line has the worker's process ID. */
@@ -926,6 +1250,13 @@ int main(void)
                 cmocka_unit_test(what_does_not_fit_an_environment_is_refused),
                 cmocka_unit_test(only_another_content_is_news),
                 cmocka_unit_test(the_secrets_variables_replace_inherited_ones),
+                cmocka_unit_test(malformed_restart_options_and_addresses_are_refused),
+                cmocka_unit_test(malformed_placeholders_are_refused),
+                cmocka_unit_test(format_encodes_values_and_leaves_other_braces),
+                cmocka_unit_test(format_keeps_its_value_while_a_version_is_unusable),
+                cmocka_unit_test(conflicting_version_is_used_once_it_fits_unless_it_was_lost),
+                cmocka_unit_test(size_of_a_variable_counts_only_if_a_process_will_start),
+                cmocka_unit_test(lease_that_was_lost_is_held_only_if_it_came_back),
                 on_a_world(the_exit_code_is_the_programs),
                 on_a_world(without_its_right_or_its_field_nothing_is_started),
                 on_a_world(agent_and_secret_are_waited_for),
@@ -943,6 +1274,14 @@ int main(void)
                 on_a_world(a_program_that_does_not_end_is_killed),
                 on_a_world(a_signalled_program_acknowledges_nothing),
                 on_a_world(a_stop_during_a_restart_starts_nothing_anew),
+                on_a_world(restart_delay_is_limited_by_the_grace_period),
+                on_a_world(old_lease_is_held_only_during_the_drain),
+                on_a_world(hold_ends_although_the_next_start_must_wait),
+                on_a_world(sigterm_during_a_drain_is_final_and_the_exit_ends_the_hold),
+                on_a_world(sigint_during_a_drain_is_final),
+                on_a_world(sigterm_before_a_rotation_is_final),
+                on_a_world(forwarded_restart_signal_is_final),
+                on_a_world(program_that_survives_sigint_and_sigquit_gets_the_restart_signal),
                 on_a_world(stop_reaches_the_group_after_the_master_has_exited),
                 on_a_world(restart_and_acknowledgement_wait_for_an_empty_group),
                 on_a_world(signal_that_terminates_the_program_stops_its_group),
