@@ -177,23 +177,46 @@ static void add_warning(const char *where, const char *text, void *warnings)
         json_array_append_new(warnings, json_string(text));
 }
 
+/* A valid certificate that does not match its chain is missing too, but any other new secret ends that wait. */
+static const char *failed_secret_of(const struct render *r)
+{
+        unsigned tries;
+
+        for (const struct dependency *d = r->target.dependencies; d; d = d->next)
+                if (d->is_missing && dependency_error(d, &tries) && !store_current(d->secret))
+                        return store_name(d->secret);
+        return NULL;
+}
+
+/* Health names only the failing secret, although the output's other secrets can now expire too. */
+static void warn_of_missing_secrets(const struct renders *all, json_t *warnings)
+{
+        bool has_named_program = false;
+        size_t n = 0;
+
+        for (size_t i = 0; i < all->group->len; i++) {
+                const struct render *r = render_at(all, i);
+                const char *name = failed_secret_of(r);
+
+                if (!name || (r->cfg->is_variable && has_named_program))
+                        continue;
+                has_named_program |= r->cfg->is_variable;
+                if (++n <= NAMED_MAX)
+                        json_array_append_new(
+                                warnings,
+                                json_sprintf("%s is waiting for %s, and gets no other new secret meanwhile",
+                                             r->cfg->is_variable ? "the exec program" : r->cfg->destination, name));
+        }
+        if (n > NAMED_MAX)
+                add_warning(NULL, "more templates are waiting for a secret; see leasekeeper_template_up", warnings);
+}
+
 static void warn(void *self, json_t *warnings)
 {
         const struct renders *all = self;
 
         render_warnings(all->config, add_warning, warnings);
-        for (size_t i = 0, n = 0; i < all->group->len && n < NAMED_MAX; i++) {
-                const struct render *r = render_at(all, i);
-                const char *name;
-                unsigned tries;
-
-                if (!render_fetch_error(r, &name, &tries) || !(r->cfg->is_variable || r->target.dependencies->next))
-                        continue;
-                json_array_append_new(
-                        warnings, json_sprintf("%s is waiting for %s, and gets no other new secret meanwhile",
-                                               r->cfg->is_variable ? "the exec program" : r->cfg->destination, name));
-                n++;
-        }
+        warn_of_missing_secrets(all, warnings);
 }
 
 static bool lacks_a_file(const struct render *r)

@@ -216,6 +216,27 @@ static void failing_read_delays_the_boot_by_a_minute(void **state)
         assert_released_at(60);
 }
 
+static void denied_read_delays_the_boot_by_a_minute(void **state)
+{
+        (void)state;
+        world.sealed = false;
+        world_at("database/creds/notes")->status = 403;
+        boot(TEMPLATE);
+        assert_released_at(60);
+}
+
+static void longer_value_waits_for_a_late_database(void **state)
+{
+        (void)state;
+        world.sealed = false;
+        world_at("database/creds/notes")->status = 500;
+        boot(TEMPLATE "ready_after = \"5m\"");
+        run_to(65);
+        world_at("database/creds/notes")->status = 0;
+        run_to(100);
+        assert_ready_with_new_file();
+}
+
 static void empty_file_delays_the_boot_by_five_minutes(void **state)
 {
         (void)state;
@@ -417,6 +438,8 @@ int main(void)
                 TEST(hanging_vault_delays_the_boot_by_a_minute),
                 TEST(refused_login_delays_the_boot_by_a_minute),
                 TEST(failing_read_delays_the_boot_by_a_minute),
+                TEST(denied_read_delays_the_boot_by_a_minute),
+                TEST(longer_value_waits_for_a_late_database),
                 TEST(empty_file_delays_the_boot_by_five_minutes),
                 TEST(missing_credential_delays_the_boot_by_five_minutes),
                 TEST(empty_credential_delays_the_boot_by_five_minutes),

@@ -607,6 +607,103 @@ static void rule_12_file_with_both_follows_a_new_root_without_a_mismatch(void **
         (void)state;
 }
 
+static void rule_12_status_names_a_certificate_during_the_delay(void **state)
+{
+        (void)rotate_the_root(WITH_TRUST);
+        assert_int_equal(count_warnings("is from the previous root until 2"), 1);
+        assert_int_equal(count_warnings(PKI_ISSUE), 1);
+        assert_string_equal(health(), "ok");
+        restart();
+        assert_int_equal(count_warnings(PKI_ISSUE), 1);
+        world_run_for(600);
+        assert_file("out", "02");
+        assert_int_equal(count_warnings(PKI_ISSUE), 0);
+        (void)state;
+}
+
+static void rule_12_status_advises_no_rotation_while_one_is_failing(void **state)
+{
+        hold_the_file(FULL_FILE);
+        assert_int_equal(count_warnings("leasekeeper rotate"), 0);
+        assert_int_equal(count_warnings("gets no other new secret"), 0);
+        assert_string_equal(health(), "degraded");
+        (void)state;
+}
+
+static void replace_and_delete_the_root(const char *config)
+{
+        pki.default_issuer = world_pki_add_root();
+        configure(config);
+        pki.issuer[pki.default_issuer].is_deleted = true;
+        pki.default_issuer = world_pki_add_root();
+        world_run_for(10);
+}
+
+/* Peers still trust the deleted root, and may not have read the new one. */
+static void rule_12_deleted_root_keeps_the_delay_of_a_running_agent(void **state)
+{
+        replace_and_delete_the_root(WITH_TRUST INTERVAL("5s"));
+        assert_replacement_at(world.now_s + 595);
+        (void)state;
+}
+
+static void rule_12_template_that_only_reads_the_chain_avoids_the_delay(void **state)
+{
+        replace_and_delete_the_root(TEMPLATE("out", SERIAL "{{ with secret `" PKI_CHAIN "` }}{{ end }}", "")
+                                            TEMPLATE("trust", CHAIN, "") INTERVAL("5s"));
+        assert_file("out", "02");
+        (void)state;
+}
+
+/* --- a file with a lease, and either the mount's chain or the certificate's own --- */
+
+static void rule_12_new_root_arrives_with_a_lease_while_issuing_fails(void **state)
+{
+        pki.default_issuer = world_pki_add_root();
+        configure(TEMPLATE("out", SERIAL CHAIN USER, ""));
+        pki.default_issuer = world_pki_add_root();
+        world_at(PKI_ISSUE)->status = 400;
+        world_run_for(REFRESH_S);
+        rotate(DB);
+        assert_int_equal(leaf_in_file(), 1);
+        assert_int_equal(chain_in_file(), pki.default_issuer);
+        (void)state;
+}
+
+static void rule_12_new_lease_is_written_while_issuing_hangs(void **state)
+{
+        cleanup_free char *user = NULL;
+
+        configure(TEMPLATE("out", SERIAL CHAIN "user=" USER, "") TEMPLATE("user", "user=" USER, "") INTERVAL("5s"));
+        replace_the_default_issuer();
+        world_at(PKI_ISSUE)->back_s = 100;
+        world_run_for(10);
+        assert_int_equal(world_asked(PKI_ISSUE), 2);
+        rotate(DB);
+        user = world_read("user");
+        assert_file_has(user);
+        assert_int_equal(leaf_in_file(), 1);
+        (void)state;
+}
+
+static void rule_12_own_chain_matches_while_issuing_fails_or_is_slow(void **state)
+{
+        configure(TEMPLATE("out", SERIAL "{{ range (" ISSUE ").Data.ca_chain }}{{ . }}{{ end }}" USER "kv=" KV,
+                           COMMAND("a")));
+        replace_the_default_issuer_by_a_failing_one();
+        world.content = 7;
+        world_run_for(REFRESH_S);
+        assert_file_has("kv=7");
+        assert_int_equal(chain_in_file(), 1);
+        world_at(PKI_ISSUE)->status = 0;
+        world_at(PKI_ISSUE)->back_s = 4;
+        rotate(NULL);
+        world_run_for(10);
+        assert_int_equal(chain_in_file(), 2);
+        assert_int_equal(mismatches, 0);
+        (void)state;
+}
+
 #define world_test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -649,6 +746,13 @@ int main(void)
                 world_test(rule_12_deleted_root_gets_no_delay_at_a_restart),
                 world_test(rule_12_one_shot_run_follows_a_new_root_at_once),
                 world_test(rule_12_file_with_both_follows_a_new_root_without_a_mismatch),
+                world_test(rule_12_status_names_a_certificate_during_the_delay),
+                world_test(rule_12_status_advises_no_rotation_while_one_is_failing),
+                world_test(rule_12_deleted_root_keeps_the_delay_of_a_running_agent),
+                world_test(rule_12_template_that_only_reads_the_chain_avoids_the_delay),
+                world_test(rule_12_new_root_arrives_with_a_lease_while_issuing_fails),
+                world_test(rule_12_new_lease_is_written_while_issuing_hangs),
+                world_test(rule_12_own_chain_matches_while_issuing_fails_or_is_slow),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

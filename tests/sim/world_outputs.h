@@ -73,6 +73,20 @@ static inline const char *health(void)
         return status;
 }
 
+/* Return: the number of warnings in the status that contain the text. */
+static inline unsigned count_warnings(const char *text)
+{
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+        json_t *status = control->status(arg), *warnings = json_object_get(status, "warnings");
+        unsigned count = 0;
+
+        for (size_t i = 0; i < json_array_size(warnings); i++)
+                count += strstr(json_string_value(json_array_get(warnings, i)), text) != NULL;
+        json_decref(status);
+        return count;
+}
+
 static inline bool first_lease_lives(void)
 {
         return world_lease_lives(&world.lease[0]);
