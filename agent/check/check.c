@@ -186,7 +186,7 @@ int check_live(const struct config *config, const struct config_findings *findin
         check_changes(&c, findings);
         if (pid_file)
                 check_writable(check_row_new(&c.report, "%s", pid_file), pid_file,
-                               &(struct fs_owner){(uid_t)-1, (gid_t)-1, 0}, 0);
+                               &(struct fs_owner){(uid_t)-1, (gid_t)-1, 0}, CHECK_LEAVES_MODE);
         for (size_t i = 0; i < config->proxies_len; i++)
                 check_vault_proxy(c.vault, &config->proxies[i],
                                   check_row_new(&c.report, "proxy \"%s\"", config->proxies[i].name));

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "agent/config/config_read.h"
@@ -34,6 +35,20 @@ static int may_create(const char *path, bool creates_parents)
         return r;
 }
 
+/*
+ * fs_overwrite_via() makes a read-only file writable if the agent owns it, or can take it back from the configured user.
+ * access(2) reports a lack of permission before a read-only mount, so the mount is checked separately.
+ */
+static bool may_make_writable(const char *path, const struct stat *st, const struct fs_owner *owner)
+{
+        bool may_own =
+                st->st_uid == geteuid() || (st->st_uid == owner->uid && st->st_nlink == 1 && place_has_cap_chown());
+        struct statvfs fs;
+
+        return may_own && (st->st_mode & (S_IRUSR | S_IWUSR)) && may_access(path, W_OK) == -EACCES &&
+               statvfs(path, &fs) == 0 && !(fs.f_flag & ST_RDONLY);
+}
+
 /* A file that cannot be replaced is overwritten, if fs_overwrite() trusts its owner. */
 static int may_write(const char *path, const struct fs_owner *owner, unsigned flags)
 {
@@ -48,7 +63,7 @@ static int may_write(const char *path, const struct fs_owner *owner, unsigned fl
         if (S_ISDIR(st.st_mode))
                 return -EISDIR;
         if (S_ISREG(st.st_mode) && (st.st_uid == 0 || st.st_uid == self || st.st_uid == owner->uid) &&
-            may_access(path, W_OK) == 0)
+            (may_access(path, W_OK) == 0 || (!(flags & CHECK_LEAVES_MODE) && may_make_writable(path, &st, owner))))
                 return 0;
         if (may_access(path, W_OK) == -EROFS && !S_ISLNK(st.st_mode))
                 return -EROFS;

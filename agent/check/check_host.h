@@ -7,7 +7,7 @@
 
 struct config_hooks;
 
-enum { CHECK_CREATES_PARENTS = 1, CHECK_IS_DIRECTORY = 2 };
+enum { CHECK_CREATES_PARENTS = 1, CHECK_IS_DIRECTORY = 2, CHECK_LEAVES_MODE = 4 };
 
 void check_writable(struct check_row *row, const char *path, const struct fs_owner *owner, unsigned flags);
 /* Reports how a file would change if it were replaced. */

@@ -96,7 +96,7 @@ struct config_output {
         bool is_directory, allow_disk;
         bool in_place; /* the file is overwritten instead of being replaced */
         bool restore;  /* default true */
-        bool freeze_sets;
+        bool freeze_sets; /* A replaced set of a directory never shows newer files. */
         bool has_perms; /* The mode is configured, not a default. */
         char *where;
 };

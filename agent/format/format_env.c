@@ -1,9 +1,11 @@
-/* agent/format/format_env.c: a secret's data as lines KEY="value", which sh and systemd read alike. */
+/* agent/format/format_env.c: a secret's data as lines KEY="value": "env" for sh and systemd, and "dotenv" for dotenv libraries. */
 #include "agent/format/env_lines.h"
 
 #include <string.h>
 
 #include "common/secret.h"
+
+#define CONTROL_TEXT "a control character, which an environment file cannot hold; use format = \"json\""
 
 /* systemd passes over a value with any other control character. */
 static bool has_control(const char *text, size_t len)
@@ -23,7 +25,7 @@ static bool has_control(const char *text, size_t len)
 static const char *add_quoted(struct secret *out, const char *text, size_t len)
 {
         if (has_control(text, len))
-                return "a control character, which an environment file cannot hold; use format = \"json\"";
+                return CONTROL_TEXT;
         (void)secret_append(out, "\"", 1);
         while (*text) {
                 size_t plain = strcspn(text, "\"\\`$");
@@ -57,7 +59,7 @@ static const char *add_unescaped(struct secret *out, const char *text, size_t le
         const char *quote = strpbrk(text, "\"\\`$") ? "'" : "\"";
 
         if (has_control(text, len))
-                return "a control character, which an environment file cannot hold; use format = \"json\"";
+                return CONTROL_TEXT;
         if (*quote == '\'' &&
             (strpbrk(text, "'\n") || strstr(text, "${") || strstr(text, "\\\\") || text[len - 1] == '\\'))
                 return "characters that dotenv libraries read differently; use format = \"json\" or a directory";

@@ -171,10 +171,12 @@ static int write_content(const struct place *p, const struct fs_file *files, siz
                                            : fs_swap_directory_via(p->path, !p->freezes_sets, files, len, &p->owner);
         if (r == -EEXIST)
                 *ret_error = mem_strdup(PLACE_TAKEN_TEXT);
+        else if (r == -ENOSPC || r == -EDQUOT)
+                *ret_error = mem_printf("%s; a directory needs room for three sets of its files", fs_strerror(r));
         return r;
 }
 
-static bool has_cap_chown(void)
+bool place_has_cap_chown(void)
 {
         struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
         struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {0};
@@ -184,7 +186,7 @@ static bool has_cap_chown(void)
 
 char *place_explain_owner(const struct fs_owner *owner)
 {
-        if (geteuid() == 0 || has_cap_chown())
+        if (geteuid() == 0 || place_has_cap_chown())
                 return NULL;
         if (owner->uid != (uid_t)-1 && owner->uid != geteuid())
                 return mem_printf(

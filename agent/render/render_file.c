@@ -137,8 +137,8 @@ static int replace_as(const char *path, unsigned how, const void *bytes, size_t 
 static int write_as(const struct render_file *f, unsigned how, const void *bytes, size_t len,
                     const struct fs_owner *owner)
 {
-        unsigned take_back =
-                f->owner.uid != (uid_t)-1 ? FS_TAKE_BACK : 0; /* Otherwise owner is only that of the old file. */
+        /* Only a configured user's file is taken back. Without one, `owner` merely repeats the old file's. */
+        unsigned take_back = f->owner.uid != (uid_t)-1 ? FS_TAKE_BACK : 0;
         int r = f->in_place ? fs_overwrite_via(f->path, how | take_back, bytes, len, owner) : FS_NOT_OVERWRITTEN;
 
         if (r == FS_NOT_OVERWRITTEN)
