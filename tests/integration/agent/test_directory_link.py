@@ -63,6 +63,34 @@ def test_resolved_paths_follow_and_only_the_previous_set_stays(scene, settings):
     site.remove_block()
 
 
+@pytest.mark.quick
+@pytest.mark.parametrize("settings", ["", pytest.param('user = "4242"', marks=pytest.mark.root)], ids=["own", "CAP_CHOWN"])
+def test_frozen_set_keeps_its_name_and_its_files(scene, settings):
+    if settings:
+        scene.agent.prefix = with_cap_chown(scene.agent.prefix)
+    site = Site(scene, settings=f"freeze_sets = true  {settings}")
+    for value in (1, 2):
+        cached = site.change()
+        assert cached.read_text() == str(value - 1)
+        assert set(site.parent.iterdir()) == {site.file.parent, site.file.parent.resolve(), cached.parent}
+    site.remove_block()
+
+
+def test_reloaded_freeze_sets_applies_from_the_next_change(scene):
+    def reload(old, new):
+        current = site.file.resolve()
+        assert scene.agent.edit(f"freeze_sets = {old}", f"freeze_sets = {new}").ask("POST", "reload").status == 200
+        assert site.file.resolve() == current
+
+    site = Site(scene, settings="freeze_sets = false")
+    alias = site.change()
+    reload("false", "true")
+    assert site.change().read_text() == "1"
+    assert not alias.parent.exists()
+    reload("true", "false")
+    assert site.change().read_text() == "3"
+
+
 @pytest.mark.root
 def test_set_that_was_given_to_another_user_keeps_its_name(scene):
     """The agent can no longer open that set."""
@@ -128,7 +156,7 @@ def test_full_disk_keeps_the_old_set(scene, limit):
                 (parent / f"filler{number}").write_bytes(bytes(4096))
         names = set(os.listdir(parent))
         site.change_in_vault()
-        scene.wait_log("No space left on device")
+        scene.wait_log("No space left on device; a directory needs room for three sets")
         assert (site.file.read_text(), cached.read_text()) == ("1", "1")
         assert set(os.listdir(parent)) == names
         for filler in parent.glob("filler*"):
