@@ -1,18 +1,24 @@
 """leasekeeper exec on a real agent: programs that live through rotations, signals, process 1, and where the secrets are."""
 
+import fcntl
 import os
 import pty
 import re
 import select
 import signal
+import socket
+import struct
 import subprocess
+import termios
 import time
+import urllib.parse
 
+import provision
 import pytest
 from daemons import base_env, bin_dir
 from lease_support import status_of
 from oracle import SANITIZED
-from servers import Process, wait_until, write_private
+from servers import Process, free_port, wait_until, write_private
 from stand import TOP
 from secret_search import memory, what_is_left
 
@@ -218,6 +224,9 @@ class Terminal:
     def press(self, key):
         os.write(self._fd, key)
 
+    def resize(self):
+        fcntl.ioctl(self._fd, termios.TIOCSWINSZ, struct.pack("4H", 50, 100, 0, 0))
+
     def end(self):
         """Return: its exit code."""
         code = os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
@@ -258,3 +267,200 @@ def test_a_shell_stops_and_continues_both(shell):
     terminal.press(CTRL_BACKSLASH)
     terminal.read_until(b"code %d" % (128 + signal.SIGQUIT))
     assert terminal.end() == 0
+
+
+def test_resizing_the_terminal_is_not_a_stop(shell):
+    shell.stand.agent.stop()
+    terminal = Terminal(shell, "leasekeeper", "exec", "-restart-signal", "WINCH", "-env-all", "db", "--", "true")
+    terminal.read_until(b"waiting for the agent")
+    terminal.resize()
+    wait_until("SIGWINCH to be read", lambda: has_taken_its_signals(terminal.pid))
+    os.kill(terminal.pid, signal.SIGTERM)
+    assert terminal.end() == 128 + signal.SIGTERM
+
+
+# --- sockets ---
+
+# Responds to each connection with its descriptor and user. It closes its sockets on SIGQUIT, and exits on SIGUSR2 or SIGTERM.
+SERVER = """
+import os, select, signal, socket
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGQUIT, signal.SIGUSR2])
+assert os.environ["LISTEN_PID"] == str(os.getpid())
+listeners = [socket.socket(fileno=3 + i) for i in range(int(os.environ["LISTEN_FDS"]))]
+for listener in listeners:
+    listener.listen(1)
+print("started", flush=True)
+while not signal.sigtimedwait([signal.SIGQUIT], 0):
+    for listener in select.select(listeners, [], [], 0.05)[0]:
+        with listener.accept()[0] as client:
+            client.sendall(f"{listener.fileno()} {os.environ['USERNAME']}".encode())
+for listener in listeners:
+    listener.close()
+print("draining", flush=True)
+signal.sigwait([signal.SIGUSR2])
+"""
+# Runs a command as a socket unit does. The first argument is the port.
+SOCKET_UNIT = """
+import os, socket, sys
+listener = socket.create_server(("127.0.0.1", int(sys.argv[1])))
+assert listener.fileno() == 3
+listener.set_inheritable(True)
+os.execvpe(sys.argv[2], sys.argv[2:], {**os.environ, "LISTEN_PID": str(os.getpid()), "LISTEN_FDS": "1", "LISTEN_FDNAMES": "web"})
+"""
+
+
+def socket_unit(shell, port):
+    shell.write("unit.py", SOCKET_UNIT)
+    return f"python3 unit.py {port}"
+
+
+def start_server(shell, options, before=""):
+    shell.write("server.py", SERVER)
+    return shell.start(f"{before} leasekeeper exec {options} -restart-signal QUIT -restart-delay 0 -kill-after 10m -env-all db "
+                       "-- python3 server.py")
+
+
+def connect(port, host="127.0.0.1"):
+    return socket.create_connection((host, port), timeout=60)
+
+
+def response(client):
+    with client:
+        return client.recv(100).decode()
+
+
+def begin_drain(shell, process):
+    """Rotate the user, and return the new one when the server has stopped accepting."""
+    wait_for_line(process, "started")
+    old = shell.stand.users()
+    shell.operate("leasekeeper rotate db")
+    wait_for_line(process, "draining")
+    (new,) = shell.stand.users() - old
+    return new
+
+
+def outcome(shell, command, prefix=None):
+    process = shell.start(command, prefix)
+    return process.popen.wait(60), process.log_text()
+
+
+@pytest.mark.smoke
+def test_listen_holds_connections_for_the_next_process(shell):
+    port = free_port()
+    process = start_server(shell, f"-listen 127.0.0.1:{port} -listen '[::1]:{port}'")
+    new = begin_drain(shell, process)
+    clients = [connect(port, host) for host in ("127.0.0.1", "::1") * 10]  # These exceed the server's own backlog.
+    process.send(signal.SIGUSR2)
+    assert [response(client) for client in clients] == [f"3 {new}", f"4 {new}"] * 10
+
+
+def test_socket_unit_holds_connections_for_the_next_process(shell):
+    port = free_port()
+    process = start_server(shell, "", socket_unit(shell, port))
+    new = begin_drain(shell, process)
+    client = connect(port)
+    process.send(signal.SIGUSR2)
+    assert response(client) == f"3 {new}"
+
+
+def test_listen_refuses_connections_before_the_start_and_after_a_stop(shell):
+    port = free_port()
+    shell.stand.agent.stop()
+    process = start_server(shell, f"-listen 127.0.0.1:{port}")
+    wait_for_line(process, "waiting for the agent")
+    pytest.raises(ConnectionRefusedError, connect, port)
+    shell.stand.agent.start()
+    wait_for_line(process, "started")
+    assert response(connect(port))
+    process.send(signal.SIGQUIT)
+    wait_for_line(process, "draining")
+    pytest.raises(ConnectionRefusedError, connect, port)
+    assert process.stop(signal.SIGUSR2) == 0
+    assert outcome(shell, f"leasekeeper exec -listen 127.0.0.1:{port} -env-all db -- true") == (0, ""), "despite TIME_WAIT"
+
+
+def test_socket_errors_prevent_the_start(shell):
+    port = free_port()
+    command = f"leasekeeper exec -env-all db -listen 127.0.0.1:{port}"
+    busy = (1, f"leasekeeper: -listen 127.0.0.1:{port}: Address already in use\n")
+    with socket.create_server(("127.0.0.1", port)):
+        assert outcome(shell, f"{command} -- echo started") == busy
+    assert outcome(shell, f"{command} -listen 127.0.0.1:{port} -- echo started") == busy
+    assert outcome(shell, f"{socket_unit(shell, free_port())} {command} -- echo started") == (
+        1, "leasekeeper: -listen cannot be combined with socket activation; add the address to the socket unit\n")
+    assert outcome(shell, f"{command} -- /no/such") == (127, "leasekeeper: /no/such cannot be run: No such file or directory\n")
+    assert outcome(shell, f"{command} -- /etc/passwd")[0] == 126
+    assert outcome(shell, f"{command} -- echo started") == (0, "started\n")
+
+
+@pytest.mark.root
+def test_ipv6_wildcard_accepts_ipv4_unless_that_has_its_own_socket(shell):
+    shell.write("only.py", "import socket\nprint(socket.socket(fileno=3).getsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY))")
+    prefix = ["unshare", "--net", *shell.stand.ids.prefix(shell.stand.ids.app)]
+    for port, is_only in ((8000, 1), (8001, 0)):
+        command = f"leasekeeper exec -env-all db -listen '[::]:8000' -listen 0.0.0.0:{port} -- python3 only.py"
+        assert outcome(shell, command, prefix) == (0, f"{is_only}\n")
+
+
+def test_program_inherits_descriptors_and_only_the_right_socket_variables(shell):
+    shell.write("show.sh", 'echo "$((LISTEN_PID == $$)) $LISTEN_FDS $LISTEN_FDNAMES $LOGNAME" >&4')
+    foreign, unit = "env LISTEN_PID=1 LISTEN_FDS=2 LISTEN_FDNAMES=a:b", socket_unit(shell, free_port())
+    for before, options, shown in ((foreign, "", "0 2 a:b notes"), (foreign, "-pristine", "0   "), (unit, "-pristine", "1 1 web "),
+                                   (foreign, f"-listen 127.0.0.1:{free_port()}", "1 1  notes")):
+        assert outcome(shell, f"{before} leasekeeper exec {options} -env-all db -- sh show.sh 4>&1") == (0, shown + "\n")
+
+
+# --- restarts ---
+
+def write_dbinfo(shell, data):
+    provision.write_dbinfo(shell.stand.vault, shell.stand.names, data)
+    shell.operate("leasekeeper rotate dbinfo")
+
+
+@pytest.mark.quick
+def test_formatted_url_reaches_only_the_program(shell):
+    password = "p@ss:w/rd?#%41 +&'\"\\\u00e4-0f3c9a71d2"
+    encoded = urllib.parse.quote(password, safe="").encode()
+    write_dbinfo(shell, {"password": password})
+    process = shell.start("env URL=inherited leasekeeper exec -restart-delay 0 -env-format 'URL=x://u:{dbinfo.password:url}@db' "
+                          f'-- sh -c "{SERVICE}"')
+    wait_for_line(process, "started")
+    child = int(read_proc(process.pid, f"task/{process.pid}/children"))
+    assert [entry for entry in read_proc(child, "environ").split(b"\0") if b"URL=" in entry] == [b"URL=x://u:%s@db" % encoded]
+    assert encoded not in read_proc(process.pid, "cmdline") + read_proc(child, "cmdline")
+    write_dbinfo(shell, {"password": "next"})
+    wait_for_line(process, "started", 2)
+    if shell.stand.ids.enforced:
+        assert not what_is_left(process.pid, {"password": password.encode(), "encoded": encoded})
+    assert password[-10:] not in process.log_text()
+
+
+def test_oversized_environment_does_not_stop_the_program(shell):
+    # The kernel's limit is a quarter of the stack size.
+    command = f'prlimit --stack={1 << 20} leasekeeper exec -env-all dbinfo -- sh -c "{SERVICE}"'
+    refusal = "leasekeeper: dbinfo: the environment would exceed the limit of 262144 bytes"
+    process = shell.start(command)
+    wait_for_line(process, "started")
+    write_dbinfo(shell, dict.fromkeys("abc", "x" * 87_380))
+    wait_for_line(process, refusal)
+    assert outcome(shell, command) == (1, refusal + "; the program was not started\n")
+    assert not lines(process, "term")
+    write_dbinfo(shell, dict.fromkeys("abc", "x" * 86_000))
+    wait_for_line(process, "started", 2)
+
+
+def test_stop_during_a_drain_is_final_and_frees_the_old_user(shell):
+    shell.write("drains.sh", "trap 'echo draining' TERM; trap 'exit 7' USR2; echo started; for i in $(seq 3000); do sleep 0.1; done")
+    process = shell.start("leasekeeper exec -kill-after 10m -env-all db -- sh drains.sh")
+    new = begin_drain(shell, process)
+    try:
+        wait_until("the hold",
+                   lambda: any(each["holder"].startswith("keep:") for each in status_of(shell.stand.agent, "db")["holders"]))
+        process.send(signal.SIGTERM)
+        wait_for_line(process, "not restarting it")
+        assert len(shell.stand.users()) == 2
+    finally:
+        code = process.stop(signal.SIGUSR2)
+    assert (code, len(lines(process, "started"))) == (7, 1)
+    # Without an acknowledgement, the old user would last for the hold and the grace period, which are six minutes.
+    wait_until("the old user to be dropped", lambda: shell.stand.users() == {new})
