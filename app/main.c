@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "app/service/config.h"
-#include "app/http/csrf.h"
 #include "app/db/db_latency.h"
 #include "app/http/exchange.h"
 #include "app/http/hosts.h"
@@ -42,7 +41,6 @@ struct app {
         struct metrics *metrics;
         struct http_stats *stats;
         struct tls *tls;
-        struct csrf *csrf;
         struct rotation *rotation;
         struct notes *notes;
         struct hosts *hosts;
@@ -187,7 +185,6 @@ static void set_up(struct app *a)
         a->tls = tls_new();
         if (a->config.client_ca_secret)
                 tls_require_clients(a->tls);
-        a->csrf = csrf_new();
         a->rotation = rotation_new(a->loop, &a->config, a->tls, a->metrics);
         a->notes = notes_new(a->loop, rotation_db(a->rotation), a->metrics, &notes_config);
         a->hosts = hosts_new(a->config.allowed_hosts, a->config.allowed_hosts_len, a->tls);
@@ -196,7 +193,6 @@ static void set_up(struct app *a)
                 .notes = a->notes,
                 .rotation = a->rotation,
                 .metrics = a->metrics,
-                .csrf = a->csrf,
                 .stats = a->stats,
                 .tls = a->tls,
                 .hosts = a->hosts,
@@ -223,7 +219,6 @@ static void tear_down(struct app *a)
         hosts_free(a->hosts);
         notes_free(a->notes);
         rotation_free(a->rotation);
-        csrf_free(a->csrf);
         tls_free(a->tls);
         http_stats_free(a->stats);
         metrics_free(a->metrics);

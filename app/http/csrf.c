@@ -1,7 +1,11 @@
-/* app/http/csrf.c: the token that ties a form to the cookie of the browser it was shown in: HMAC-SHA256 of the cookie. */
+/*
+ * app/http/csrf.c: the token that ties a form to the cookie of the browser it was shown in.
+ *
+ * The token is the SHA-256 hash of the cookie, so every instance can check it. Another site can read neither of them. A key would
+ * add nothing, because there are no accounts and anybody can fetch a valid pair.
+ */
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
-#include <openssl/hmac.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -10,16 +14,10 @@
 #include "common/encoding.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/secret.h"
 
-#define KEY_LEN     32
 #define COOKIE_HTTP "notesd_form"
 /* The prefix makes browsers refuse the cookie from any other host and from plain HTTP (RFC 6265bis, 4.1.3.2). */
 #define COOKIE_TLS "__Host-notesd_form"
-
-struct csrf {
-        unsigned char key[KEY_LEN];
-};
 
 static void random_bytes(unsigned char *bytes, size_t len)
 {
@@ -28,22 +26,6 @@ static void random_bytes(unsigned char *bytes, size_t len)
                 log_error("cannot get random bytes from the kernel; exiting");
                 exit(1);
         }
-}
-
-/* The key is of this process alone: forms of an earlier one have to be sent again, and say so. */
-struct csrf *csrf_new(void)
-{
-        struct csrf *c = mem_new(sizeof(*c));
-
-        random_bytes(c->key, sizeof(c->key));
-        return c;
-}
-
-struct csrf *csrf_free(struct csrf *c)
-{
-        if (c)
-                secret_wipe(c, sizeof(*c));
-        return mem_free(c);
 }
 
 void csrf_random_id(char ret_id[CSRF_ID_LEN + 1])
@@ -87,23 +69,21 @@ char *csrf_set_cookie(const char *id, bool is_tls)
         return mem_printf(COOKIE_HTTP "=%s; Path=/; HttpOnly; SameSite=Strict", id);
 }
 
-void csrf_token(const struct csrf *c, const char *id, char ret_token[CSRF_TOKEN_LEN + 1])
+void csrf_token(const char *id, char ret_token[CSRF_TOKEN_LEN + 1])
 {
-        unsigned char mac[EVP_MAX_MD_SIZE];
-        unsigned mac_len = 0;
+        unsigned char hash[CSRF_TOKEN_LEN / 2];
 
-        if (!HMAC(EVP_sha256(), c->key, sizeof(c->key), (const unsigned char *)id, strlen(id), mac, &mac_len) ||
-            mac_len != CSRF_TOKEN_LEN / 2) {
-                log_error("OpenSSL has no HMAC-SHA256; exiting");
+        if (!EVP_Digest(id, strlen(id), hash, NULL, EVP_sha256(), NULL)) {
+                log_error("OpenSSL has no SHA-256; exiting");
                 exit(1);
         }
-        hex_write(mac, mac_len, ret_token);
+        hex_write(hash, sizeof(hash), ret_token);
 }
 
-bool csrf_check(const struct csrf *c, const char *id, const char *token, size_t len)
+bool csrf_check(const char *id, const char *token, size_t len)
 {
         char wanted[CSRF_TOKEN_LEN + 1];
 
-        csrf_token(c, id, wanted);
+        csrf_token(id, wanted);
         return len == CSRF_TOKEN_LEN && CRYPTO_memcmp(wanted, token, len) == 0;
 }

@@ -87,14 +87,20 @@ bool exchange_is_tls(const struct exchange *x)
 }
 
 /* Browsers say so, by Fetch Metadata or by the Origin of what is no plain reading (Fetch 3.2); other clients say neither. */
-bool exchange_is_foreign(const struct exchange *x)
+const char *exchange_origin_error(const struct exchange *x)
 {
         const char *site = http_request_header(x->req, "Sec-Fetch-Site"),
                    *origin = http_request_header(x->req, "Origin");
 
-        if (site && strcmp(site, "same-origin") != 0 && strcmp(site, "none") != 0)
-                return true;
-        return origin && !hosts_is_own_origin(origin, http_request_host(x->req), exchange_is_tls(x));
+        /* A page cannot set this header, and it stays true if a proxy replaces Host. */
+        if (site && strcmp(site, "same-origin") == 0)
+                return NULL;
+        if (site && strcmp(site, "none") != 0)
+                return "The request came from a page of another site; nothing was written.";
+        if (origin && !hosts_is_own_origin(origin, http_request_host(x->req), exchange_is_tls(x)))
+                return "The Origin header does not match the Host header; nothing was written. Either the request came "
+                       "from a page of another site, or a reverse proxy must be set to pass Host on unchanged.";
+        return NULL;
 }
 
 void exchange_wait(struct exchange *x, struct notes_call *call)

@@ -7,7 +7,6 @@
 
 #include "app/http/http_stats.h"
 
-struct csrf;
 struct exchange;
 struct http_request;
 struct hosts;
@@ -24,7 +23,6 @@ struct services { /* what the routes work with; all borrowed */
         struct notes *notes;
         struct rotation *rotation;
         struct metrics *metrics;
-        struct csrf *csrf;
         struct http_stats *stats;
         struct tls *tls;
         const struct hosts *hosts;
@@ -42,7 +40,8 @@ struct exchange *exchange_new(const struct services *services, struct http_reque
 struct http_request *exchange_request(const struct exchange *x); /* borrowed until the answer */
 const struct services *exchange_services(const struct exchange *x);
 bool exchange_is_tls(const struct exchange *x);
-bool exchange_is_foreign(const struct exchange *x); /* a browser says that another site made it send this */
+/* Return: NULL, or a static message for the user if the browser's headers show that another site may have sent the request. */
+const char *exchange_origin_error(const struct exchange *x);
 void exchange_wait(struct exchange *x, struct notes_call *call); /* NULL: it has called back. Gets what is left of the time */
 void exchange_hang(struct exchange *x, void *data, void (*free_data)(void *data)); /* once: freed with the exchange */
 void *exchange_data(const struct exchange *x); /* what was hung on it; NULL */

@@ -109,7 +109,10 @@ static void on_request(struct http_request *req, void *arg)
                 route->get(x);
         else if (route->post && method == HTTP_POST)
                 route->post(x);
-        else
+        else if (route->route == ROUTE_READYZ && method == HTTP_OPTIONS) { /* HAProxy checks with OPTIONS by default. */
+                exchange_header(x, "Allow", allowed(route));
+                route->get(x);
+        } else
                 exchange_not_allowed(x, allowed(route));
 }
 

@@ -8,6 +8,7 @@
 #include "app/service/rotation.h"
 #include "common/buf.h"
 #include "common/clock.h"
+#include "common/http/http_server.h"
 #include "common/json/json.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
@@ -184,6 +185,10 @@ static void reply_ready(struct exchange *x, const char *database)
 
         rotation_status(exchange_services(x)->rotation, &s);
         ready = s.usable && !database;
+        if (ready && http_method_of(http_request_method(exchange_request(x))) == HTTP_OPTIONS) {
+                exchange_reply(x, 204, NULL, NULL, 0);
+                return;
+        }
         status = !ready ? "not ready" : s.write_problem[0] ? "read-only" : "ready";
         state = database ? "unavailable" : s.write_problem[0] ? "read-only" : "ok";
         for (size_t i = 0; i < s.secrets_len; i++)

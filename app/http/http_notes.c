@@ -160,6 +160,7 @@ static bool is_json_type(const char *type)
 {
         static const char json[] = "application/json", charset[] = "charset=";
         size_t len = sizeof(json) - 1;
+        const char *value;
 
         if (!type || strncasecmp(type, json, len) != 0)
                 return false;
@@ -170,10 +171,14 @@ static bool is_json_type(const char *type)
                 return false;
         type++;
         type += strspn(type, " \t");
+        if (*type == '\0') /* A parameter may be empty (RFC 9110, 5.6.6). */
+                return true;
         if (strncasecmp(type, charset, sizeof(charset) - 1) != 0)
                 return false;
         type += sizeof(charset) - 1;
-        return strcasecmp(type, "utf-8") == 0 || strcasecmp(type, "\"utf-8\"") == 0;
+        value = *type == '"' ? "\"utf-8\"" : "utf-8";
+        len = strlen(value);
+        return strncasecmp(type, value, len) == 0 && type[len + strspn(type + len, "; \t")] == '\0';
 }
 
 /* Head first, then the JSON, then what it says. Return: 0, or the status with *ret_fault (new). */
@@ -239,11 +244,12 @@ void http_notes_add(struct exchange *x)
 {
         cleanup_json json_t *body = NULL;
         cleanup_free char *fault = NULL;
+        const char *origin_error = exchange_origin_error(x);
         const json_t *text;
         int status;
 
-        if (exchange_is_foreign(x)) {
-                exchange_problem(x, 403, NULL, "The request came from a page of another site; nothing was written.");
+        if (origin_error) {
+                exchange_problem(x, 403, NULL, origin_error);
                 return;
         }
         status = read_add(x, &body, &fault);

@@ -85,7 +85,7 @@ static void send_page(struct exchange *x, const struct notes_result *r, const ch
         };
 
         csrf_random_id(fresh_key);
-        csrf_token(exchange_services(x)->csrf, p->id, token);
+        csrf_token(p->id, token);
         rotation_status(exchange_services(x)->rotation, &rotation);
         page_html(&out, &view);
         if (p->is_new_id) {
@@ -255,19 +255,17 @@ static void on_add(const struct notes_result *r, void *arg)
 
 static void take_form(struct exchange *x, struct form *f)
 {
-        bool is_ours = false;
         struct page *p = begin(x);
-        const char *fault;
+        const char *fault = exchange_origin_error(x);
 
-        if (!p->is_new_id && f->token && !exchange_is_foreign(x))
-                is_ours = csrf_check(exchange_services(x)->csrf, p->id, f->token, f->token_len);
+        if (!fault && (p->is_new_id || !f->token || !csrf_check(p->id, f->token, f->token_len)))
+                fault = "This form has expired, or your browser blocks cookies; nothing was written. Your text is "
+                        "still here: press \"Add task\" again.";
         p->typed = f->text;
         p->typed_len = f->text_len;
         f->text = NULL;
-        if (!is_ours) {
-                set_fault(p, 403,
-                          "This form has expired, or your browser blocks cookies; nothing was written. Your text is "
-                          "still here: press \"Add task\" again.");
+        if (fault) {
+                set_fault(p, 403, fault);
                 show(x);
                 return;
         }

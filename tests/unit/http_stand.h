@@ -200,7 +200,6 @@ static inline int stand_set_up(enum http_transport transport)
         stand.services = (struct services){
                 .loop = stand.loop,
                 .metrics = stand.metrics,
-                .csrf = csrf_new(),
                 .stats = http_stats_new(stand.metrics),
                 .hosts = hosts_new((char *[]){(char[]){"localhost"}}, 1, NULL),
         };
@@ -241,7 +240,6 @@ static inline int stand_tear_down(void **state)
         front_free(stand.front);
         hosts_free((struct hosts *)(uintptr_t)stand.services.hosts);
         loop_timer_free(stand.call.timer);
-        csrf_free(stand.services.csrf);
         tls_free(stand.services.tls);
         http_stats_free(stand.services.stats);
         metrics_free(stand.metrics);

@@ -23,6 +23,19 @@ static void alive_needs_nothing(void **state)
         assert_asked("");
 }
 
+static void options_reports_readiness(void **state)
+{
+        (void)state;
+        stand.outcome = NOTE_UNAVAILABLE;
+        assert_int_equal(ask("OPTIONS /readyz", "", NULL), 503);
+        assert_int_equal(ask("OPTIONS /healthz", "", NULL), 204);
+        stand.outcome = NOTE_OK;
+        assert_int_equal(ask("OPTIONS /readyz", "", NULL), 204);
+        assert_header("Allow", "GET, HEAD, OPTIONS");
+        stand.rotation.has_db = stand.rotation.usable = false;
+        assert_int_equal(ask("OPTIONS /readyz", "", NULL), 503);
+}
+
 static void ready_asks_the_database(void **state)
 {
         (void)state;
@@ -182,6 +195,7 @@ int main(void)
 {
         const struct CMUnitTest tests[] = {
                 STAND_TEST(alive_needs_nothing),
+                STAND_TEST(options_reports_readiness),
                 STAND_TEST(ready_asks_the_database),
                 STAND_TEST(a_database_that_can_only_be_read_is_named_and_we_are_in_use),
                 STAND_TEST(a_database_that_is_silent_is_not_waited_for),

@@ -289,10 +289,14 @@ static void text_is_counted_in_characters(void **state)
 
 static void other_types_are_refused(void **state)
 {
-        static const char *const right[] = {"application/json", "Application/JSON; charset=UTF-8",
-                                            "application/json;charset=\"utf-8\""};
-        static const char *const wrong[] = {"text/plain", "application/jsonp", "application/json; charset=latin1",
-                                            "application/x-www-form-urlencoded", "application/json, text/plain"};
+        static const char *const right[] = {"application/json", "application/json;", "application/json; charset=utf-8;",
+                                            "Application/JSON; charset=UTF-8", "application/json;charset=\"utf-8\""};
+        static const char *const wrong[] = {"text/plain",
+                                            "application/json; charset=utf-88",
+                                            "application/jsonp",
+                                            "application/json; charset=latin1",
+                                            "application/x-www-form-urlencoded",
+                                            "application/json, text/plain"};
 
         (void)state;
         stand.outcome = NOTE_CREATED;

@@ -182,6 +182,22 @@ static void a_form_needs_its_cookie_and_its_token(void **state)
         assert_asked("list 20 0;"); /* the page's notes: nothing was added */
 }
 
+static void same_origin_is_believed_if_a_proxy_replaced_the_host(void **state)
+{
+        (void)state;
+        open_page();
+        strcat(cookie, "Origin: https://notes.example\r\n");
+        assert_int_equal(send_form("text=x"), 403);
+        assert_body_has("The Origin header does not match the Host header");
+        assert_int_equal(ask("POST /notes", FORM "Sec-Fetch-Site: same-origin\r\n", "text=x&csrf=x"), 403);
+        assert_body_has("blocks cookies");
+        strcat(cookie, "Sec-Fetch-Site: same-origin\r\n");
+        stand.outcome = NOTE_CREATED;
+        assert_int_equal(send_form("text=x"), 303);
+        token[0] ^= 1;
+        assert_int_equal(send_form("text=x"), 403);
+}
+
 static void a_form_from_another_site_is_refused(void **state)
 {
         (void)state;
@@ -402,6 +418,7 @@ int main(void)
                 STAND_TEST(a_form_that_is_sent_twice_adds_one_task),
                 STAND_TEST(another_text_in_an_old_form_is_another_task),
                 STAND_TEST(a_form_needs_its_cookie_and_its_token),
+                STAND_TEST(same_origin_is_believed_if_a_proxy_replaced_the_host),
                 STAND_TEST(a_form_from_another_site_is_refused),
                 STAND_TEST(a_cookie_may_stand_in_a_line_of_its_own),
                 STAND_TEST(the_refused_page_comes_with_a_form_that_works),

@@ -2,7 +2,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "app/http/csrf.h"
 #include "app/http/exchange.h"
 #include "app/http/hosts.h"
 #include "app/http/http_front.h"
@@ -125,7 +124,6 @@ static void start(void)
         log_setup("fuzz", LOG_LEVEL_ERROR, false);
         app.services = (struct services){.loop = loop_new(),
                                          .metrics = metrics,
-                                         .csrf = csrf_new(),
                                          .stats = http_stats_new(metrics),
                                          .hosts = hosts_new((char *[]){(char[]){"localhost"}}, 1, NULL)};
         app.front = front_new(&app.services, 64);
