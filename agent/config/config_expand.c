@@ -17,12 +17,14 @@
 #include "common/parse.h"
 #include "common/utf8.h"
 
-#define NAME_CHARS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_"
+#define NAME_CHARS     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_"
+#define VALUES_MAX_MIB 16
 
 struct expansion {
         struct config_reader *reader;
         struct hcl_file *owner;
-        bool in_secret; /* A secret or certificate block is being expanded. */
+        size_t values_len; /* The total length of the values that were inserted. */
+        bool in_secret;    /* A secret or certificate block is being expanded. */
         bool has_failed;
 };
 
@@ -78,9 +80,15 @@ static const char *add_host(bool is_short, struct buf *out)
         return NULL;
 }
 
+static bool is_over_limit(const struct expansion *x)
+{
+        return x->values_len > (size_t)VALUES_MAX_MIB << 20;
+}
+
 /* Appends the value of ${name} to out. Return: false if that is not a variable. */
 static bool add_variable(struct expansion *x, const struct hcl_node *at, const char *name, struct buf *out)
 {
+        size_t old_len = out->len;
         const char *wrong;
 
         if (strncmp(name, "env.", strlen("env.")) == 0 && is_env_name(name + strlen("env.")))
@@ -91,6 +99,14 @@ static bool add_variable(struct expansion *x, const struct hcl_node *at, const c
                 return false;
         if (wrong) {
                 config_error(x->reader, at, "${%.100s} %s", name, wrong);
+                x->has_failed = true;
+        }
+        x->values_len += out->len - old_len;
+        if (is_over_limit(x)) {
+                config_error(x->reader, at,
+                             "${%.100s} makes the variables expand to more than %d MiB in total; use fewer or shorter "
+                             "values",
+                             name, VALUES_MAX_MIB);
                 x->has_failed = true;
         }
         return true;
@@ -114,7 +130,7 @@ static void expand_text(struct expansion *x, const struct hcl_node *at, bool is_
         cleanup_buf struct buf out = BUF_INIT;
         const char *rest = *text;
 
-        for (const char *open; (open = strstr(rest, "${"));) {
+        for (const char *open; !is_over_limit(x) && (open = strstr(rest, "${"));) {
                 size_t len = strcspn(open + 2, "${}");
                 cleanup_free char *name = open[2 + len] == '}' ? mem_strndup(open + 2, len) : NULL;
 

@@ -74,6 +74,20 @@ static void strings_and_labels_are_replaced(void **state)
               "{\"secret\": [{\"one\": [{\"path\": \"two\"}]}]}", NULL);
 }
 
+static void values_are_limited_in_total(void **state)
+{
+        cleanup_free char *mebibyte = mem_printf("%*s", 1 << 20, "");
+        cleanup_buf struct buf text = BUF_INIT;
+
+        (void)state;
+        setenv("A", mebibyte, 1);
+        for (int i = 0; i < 8; i++)
+                buf_str(&text, "a = \"${env.A}${env.A}\"\n");
+        buf_str(&text, "b = \"${env.b_2}${env.A}\"\nc = \"${env.A}\"");
+        check(buf_text(&text), NULL, "f:9: ${env.b_2} makes the variables expand to more than 16 MiB");
+        check("a = \"${env.b_2}\"", "a = \"two\"", NULL);
+}
+
 static void keys_are_not_replaced(void **state)
 {
         (void)state;
@@ -172,6 +186,7 @@ int main(void)
 {
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test_setup(strings_and_labels_are_replaced, set_up),
+                cmocka_unit_test_setup(values_are_limited_in_total, set_up),
                 cmocka_unit_test_setup(keys_are_not_replaced, set_up),
                 cmocka_unit_test_setup(value_is_neither_parsed_nor_expanded, set_up),
                 cmocka_unit_test_setup(other_text_stays, set_up),
