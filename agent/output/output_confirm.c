@@ -1,5 +1,6 @@
 /* agent/output/output_confirm.c: confirm blocks. It checks that servers present the current certificate, and only reports the result. */
 #include <inttypes.h>
+#include <string.h>
 
 #include "agent/config/config.h"
 #include "agent/output/target.h"
@@ -70,6 +71,20 @@ static char *describe_failure(const struct check *c)
                           *name ? " for " : "", name, c->error);
 }
 
+/* Returns further advice for a failure that the confirm block itself may cause, or "". */
+static const char *configuration_hint(const struct check *c)
+{
+        const char *name = c->config->server_name;
+
+        if (strstr(c->error, "TLS handshake"))
+                return ". If the port expects STARTTLS, the PROXY protocol or a database's protocol, remove the "
+                       "confirm "
+                       "block; MySQL and MariaDB block a host after repeated failures";
+        if (strstr(c->error, "another certificate") && (!*name || strcmp(name, c->config->host) == 0))
+                return ". If the server has several certificates, set server_name to a name that selects this one";
+        return "";
+}
+
 static void on_success(struct check *c, uint64_t now)
 {
         if (c->state != CHECK_CONFIRMED)
@@ -91,7 +106,8 @@ static void on_failure(struct check *c, uint64_t now)
         if (c->state != CHECK_FAILING && c->due_usec >= deadline) {
                 cleanup_free char *text = describe_failure(c);
 
-                log_error("%s: %s; check the server and the hook that reloads it", c->secret->name, text);
+                log_error("%s: %s; check the server and the hook that reloads it%s", c->secret->name, text,
+                          configuration_hint(c));
                 c->state = CHECK_FAILING;
         }
         c->due_usec = now + usec_min(usec_max((now - c->timeout_usec) / 2, RETRY_MIN_USEC), RETRY_MAX_USEC);

@@ -248,3 +248,14 @@ def test_check_names_each_mistake(stand: Any) -> None:
     agent.config.tls_extra = 'confirm { address = "web:5" }\nconfirm { address = "web:5"  server_name = "b" }'
     agent.write_config()
     assert run_leasekeeperd(agent, "-check")[0] == 0
+
+
+def test_log_suggests_what_to_change_in_the_block(stand: Any, serve: Serve) -> None:
+    agent = start_agent(stand)
+    stale = serve(Tls(agent))
+    before = version_of(stand, "tls")
+    assert agent.ask("POST", "/agent/v1/rotate/tls").status == 202
+    wait_for_other_version(stand, before, "tls")
+    confirm(agent, stale.replace("127.0.0.1", "localhost"), keys='server_name = "localhost"')
+    confirm(agent, serve(lambda connection: connection.sendall(b"a greeting in plain text")))
+    wait_until("both hints", lambda: all(hint in agent.process.log_text() for hint in ("set server_name", "MariaDB block a host")))
