@@ -1,5 +1,6 @@
 #!/bin/sh
 # apt-install.sh PACKAGE...: installs the Debian packages that are missing. Without root, it prints the command instead.
+# It never removes a package.
 set -eu
 
 installed=$(dpkg-query -W -f=' ${Package}=${db:Status-Status} ' "$@" 2>/dev/null || true)
@@ -18,8 +19,26 @@ if ! command -v dpkg-query >/dev/null || ! command -v apt-get >/dev/null; then
         exit 1
 fi
 
-install="apt-get install -y --no-install-recommends$missing"
+# Exits with advice if apt would have to remove a package.
+refuse_conflicts() {
+        # shellcheck disable=SC2086  # a list of words
+        conflicts=$(apt-get install --simulate --no-auto-remove --no-install-recommends $missing 2>/dev/null |
+                awk '$1 == "Remv" || $1 == "Purg" { printf " %s", $2 }')
+        [ -n "$conflicts" ] || return 0
+        echo "deps: the missing packages were not installed, because apt would remove:$conflicts"
+        case "$missing /$conflicts" in
+        *mariadb-server*/*mysql*server*)
+                echo "deps: To run the demo on a temporary instance of the installed MySQL, run: make demo DB=/usr/sbin/mysqld" ;;
+        *mariadb-server*/*mysql*client*)
+                echo "deps: To run the demo on MySQL from conda-forge, which needs micromamba, run: make demo DB=mysql" ;;
+        esac
+        echo "deps: To try Leasekeeper in containers, run: make up. Run other targets in a container or a virtual machine."
+        exit 1
+} >&2
+
+install="apt-get install -y --no-remove --no-install-recommends$missing"
 if [ "$(id -u)" -ne 0 ]; then
+        refuse_conflicts
         echo "deps: these packages are missing; please run: sudo $install" >&2
         exit 1
 fi
@@ -33,5 +52,5 @@ flock 9
 if ! $install >/dev/null 2>&1; then
         apt-get update -qq
         # dpkg names the cause of a failure on the standard output.
-        output=$($install) || { printf '%s\n' "$output" | tail -n 30 >&2; exit 1; }
+        output=$($install) || { refuse_conflicts; printf '%s\n' "$output" | tail -n 30 >&2; exit 1; }
 fi

@@ -14,6 +14,7 @@ import http.client
 import json
 import os
 import re
+import shutil
 import signal
 import socket
 import ssl
@@ -315,6 +316,8 @@ def running_demo():
 
 
 def db_users(record):
+    if not shutil.which(record["client_program"]):
+        raise Failed("the database's client program is missing; install mysql or mariadb, and start the demo again")
     sql = ("SELECT u.User, u.Host, COUNT(p.ID) AS Sessions FROM mysql.user u LEFT JOIN information_schema.PROCESSLIST p"
            " ON p.USER = u.User WHERE u.User NOT RLIKE '^(mariadb|mysql)[.]' GROUP BY u.User, u.Host ORDER BY u.User")
     return subprocess.run([record["client_program"], f"--defaults-file={record['client_config']}", "--table", "-e", sql],

@@ -519,7 +519,7 @@ class MySql(Database):
     @property
     def client_program(self):
         own = mysqld_program().parents[1] / "bin" / "mysql"
-        return str(own) if own.exists() else "mariadb"
+        return str(own) if own.exists() else shutil.which("mysql") or "mariadb"
 
     def _command(self):
         program = mysqld_program()

@@ -85,11 +85,11 @@ def tree(tmp_path):
     return tmp_path
 
 
-def choose(tree, **env):
-    """Return the server that `make demo` would get, and what the user is told."""
-    result = run("tests/lib/deps.sh", "demo", "choose", cwd=tree, PATH=str(tree / "bin"), **env)
+def choose(tree, target="demo", **env):
+    """Return the server that the make target would get, and what the user is told."""
+    result = run("tests/lib/deps.sh", target, "choose", cwd=tree, PATH=str(tree / "bin"), **env)
     assert result.returncode == 0, result.stderr
-    link = tree / "build/demo-server"
+    link = tree / f"build/{target}-server"
     return str(link.readlink().relative_to(tree)) if link.exists() else None, result.stdout
 
 
@@ -111,6 +111,36 @@ def test_the_demo_takes_the_wheel_last_and_says_so(tree):
     (tree / "bin/vault").unlink()
     (tree / "bin/vault").symlink_to(bao_program())
     assert choose(tree)[0] == "bin/vault"
+
+
+def test_make_test_takes_the_pinned_vault_or_announces_the_wheel(tree):
+    (tree / "tests/lib/unpack-postgresql.sh").symlink_to("/bin/true")
+    for name in ("nginx", "stunnel4", "clients", "python"):
+        (tree / "build" / name).mkdir()
+    for name in ("clients", "python"):
+        shutil.copy(tree / "tests/requirements.txt", tree / f"tests/requirements-{name}.txt")
+        shutil.copy(tree / "build/openbao/.pin", tree / "build" / name)
+    (tree / "bin/vault").symlink_to(bao_program())
+    assert choose(tree, "test", VAULT="openbao") == choose(tree, "test", BAO=bao_program()) == (None, "")
+    assert choose(tree, "test")[0] == "build/bao"
+    script(tree / "bin/micromamba", "exit 1")
+    server, told = choose(tree, "test")
+    assert server == "build/bao" and "a third party publishes" in told
+
+    shutil.rmtree(tree / "build/openbao")
+    script(tree / "bin/micromamba", f"mkdir -p build/vault/bin && ln -s {bao_program()} build/vault/bin/vault")
+    assert choose(tree, "test")[0] == "build/vault/bin/vault"
+    assert not (tree / "build/openbao").exists()
+
+
+def test_unreadable_directory_in_path_is_passed_over(tmp_path):
+    (tmp_path / "closed").mkdir(mode=0)
+    script(tmp_path / "vault", "echo Vault v2.0.1")
+    shutil.copy(os.path.join(TOP, "compose/local/programs.py"), tmp_path)
+    unprivileged = ["/usr/bin/setpriv", "--bounding-set=-all", "--inh-caps=-all"] if os.geteuid() == 0 else []
+    result = run(*unprivileged, sys.executable, "-B", tmp_path / "programs.py", "installed", PATH=f"{tmp_path}/closed:{tmp_path}")
+    (tmp_path / "closed").rmdir()
+    assert (result.stdout, result.stderr) == (f"{tmp_path}/vault\n", "")
 
 
 @pytest.mark.root
