@@ -5,6 +5,7 @@ import dataclasses
 import itertools
 import os
 import re
+import runpy
 import signal
 import subprocess
 import sys
@@ -96,19 +97,26 @@ def test_nightly_script_also_runs_the_suites_of_later_tiers_by_name():
     assert run.names_of(["nightly", "mutants", "valgrind"]) == ["mutants", "valgrind"]
 
 
-def test_nightly_simulation_prints_new_seeds_that_repeat_it(tmp_path, capfd, monkeypatch):
+def test_only_a_release_plays_new_seeds(monkeypatch):
     monkeypatch.setenv("SIM_SEED", "")
     monkeypatch.setenv("SIM_SEEDS", "")
-    suite = run.sim_seeds()
+    first, second = (runpy.run_path(run.__file__) for _ in range(2))
+    assert first["NIGHTLY"] == second["NIGHTLY"] and first["RELEASE"] != second["RELEASE"]
+
+
+def test_release_simulation_prints_new_seeds_that_repeat_it(tmp_path, capfd, monkeypatch):
+    monkeypatch.setenv("SIM_SEED", "")
+    monkeypatch.setenv("SIM_SEEDS", "")
+    suite = run.new_sim_seeds()
     _, lines = run_suites(tmp_path, capfd, [dataclasses.replace(suite, command="true", needs=(), uses=())])
     printed = re.search(r"SIM_SEED=(\d+) SIM_SEEDS=(\d+)$", lines[0])
     first, last = map(int, printed.groups())
     assert first > 1_000_000 and last == first + 2999 and printed[0] in suite.command
-    assert len({run.sim_seeds().command for _ in range(3)}) > 1
+    assert len({run.new_sim_seeds().command for _ in range(3)}) > 1
     monkeypatch.setenv("SIM_SEED", str(first))
-    assert run.sim_seeds() == suite
+    assert run.new_sim_seeds() == suite
     monkeypatch.setenv("SIM_SEEDS", str(first + 1))
-    assert f"SIM_SEED={first} SIM_SEEDS={first + 1} " in run.sim_seeds().command
+    assert f"SIM_SEED={first} SIM_SEEDS={first + 1} " in run.new_sim_seeds().command
 
 
 def test_ci_runs_each_integration_test_once_and_vault_runs_each_marked_test_once():
