@@ -114,12 +114,10 @@ def test_the_demo_takes_the_wheel_last_and_says_so(tree):
 
 
 def test_make_test_takes_the_pinned_vault_or_announces_the_wheel(tree):
-    (tree / "tests/lib/unpack-postgresql.sh").symlink_to("/bin/true")
-    for name in ("nginx", "stunnel4", "clients", "python"):
+    for name in ("nginx", "stunnel4", "clients"):
         (tree / "build" / name).mkdir()
-    for name in ("clients", "python"):
-        shutil.copy(tree / "tests/requirements.txt", tree / f"tests/requirements-{name}.txt")
-        shutil.copy(tree / "build/openbao/.pin", tree / "build" / name)
+    shutil.copy(tree / "tests/requirements.txt", tree / "tests/requirements-clients.txt")
+    shutil.copy(tree / "build/openbao/.pin", tree / "build/clients")
     (tree / "bin/vault").symlink_to(bao_program())
     assert choose(tree, "test", VAULT="openbao") == choose(tree, "test", BAO=bao_program()) == (None, "")
     assert choose(tree, "test")[0] == "build/bao"
