@@ -126,7 +126,7 @@ def test_ci_runs_each_integration_test_once_and_vault_runs_each_marked_test_once
         return [expression for expression, options in found if "--collect-only" not in options]
 
     ci, night = selections(["quick", *run.names_of(["ci"])]), selections(["combinations"])
-    markers = ("quick", "slow", "nightly", "smoke", "fault", "no_sanitizer", "vault")
+    markers = ("quick", "slow", "nightly", "smoke", "fault", "no_sanitizer", "vault", "openbao")
     for values in itertools.product((False, True), repeat=len(markers)):
         has = dict(zip(markers, values, strict=True))
         # Marker expressions are also Python expressions.
