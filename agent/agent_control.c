@@ -248,7 +248,6 @@ void agent_control_set(struct agent *a)
                 .trouble = keepers_trouble,
                 .leases = keepers_leases,
                 .last_try = on_last_try,
-                .is_issuing = keepers_is_issuing,
                 .reread = keepers_reread,
                 .await = keepers_await,
                 .await_match = keepers_await_match,

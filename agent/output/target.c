@@ -243,6 +243,7 @@ void target_set_actions(struct target *t, char *const *command, const struct con
                 holds_note_unconfirmed(t->group->all->ctx.store, unclaimed, NULL);
                 handover_add(t->group->all, t, unclaimed, true);
         }
+        batch_on_actions(t);
         for (const struct dependency *d = t->dependencies; d; d = d->next)
                 is_failing = is_failing || (d->is_asked && dependency_error(d, &tries));
         alerts_set(t, hooks, is_failing);
@@ -374,6 +375,7 @@ struct targets *targets_new(const struct output_context *ctx)
         all->records = records_open(ctx->config->state_dir);
         all->alerts = alert_queue_new(all);
         actions_init(all);
+        batches_init(all);
         handover_begin(all);
         store_subscribe(ctx->store, dependencies_on_store, all);
         return all;
@@ -383,6 +385,7 @@ struct targets *targets_free(struct targets *all)
 {
         store_unsubscribe(all->ctx.store, dependencies_on_store, all);
         actions_done(all);
+        batches_done(all);
         alert_queue_free(all->alerts);
         json_decref(all->orphans);
         records_free(all->records);

@@ -197,6 +197,30 @@ void store_set_kind(struct store_secret *s, enum secret_kind kind)
         s->kind = kind;
 }
 
+void store_set_reloads(struct store *st, const struct store_reloads *reloads)
+{
+        st->reloads = reloads;
+}
+
+void store_set_issuing(struct store_secret *s, bool is_issuing)
+{
+        if (s->is_issuing == is_issuing)
+                return;
+        s->is_issuing = is_issuing;
+        if (s->store->reloads && s->kind == KIND_CERTIFICATE)
+                s->store->reloads->on_issuing(s);
+}
+
+bool store_is_issuing(const struct store_secret *s)
+{
+        return s->is_issuing;
+}
+
+uint64_t store_reload_end_usec(struct store_secret *s)
+{
+        return s->store->reloads && s->kind == KIND_CERTIFICATE ? s->store->reloads->end_usec(s) : 0;
+}
+
 void store_set_mount(struct store_secret *s, const char *path, const char *type, unsigned kv_version)
 {
         struct store *st = s->store;

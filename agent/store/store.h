@@ -60,7 +60,6 @@ enum store_loss { /* Why a secret has no version. Its files are removed, except 
 
 struct store_dependents { /* The outputs that use a secret; agent/output/dependency.c maintains them. */
         TAILQ_HEAD(dependency_list, dependency) list;
-        uint64_t reload_end_usec; /* CLOCK_BOOTTIME: until then, a server may be reading this certificate (batch.c) */
         unsigned required; /* how many of them the agent's readiness depends on */
         float renew_at;    /* the lowest that a template among them sets; 0: none does */
 };
@@ -94,6 +93,8 @@ struct store_secret *store_add(struct store *st, const struct config_secret *cfg
 /* Tells STORE_RIGHTS. */
 void store_set_config(struct store *st, struct store_secret *s, const struct config_secret *cfg);
 void store_set_kind(struct store_secret *s, enum secret_kind kind);
+void store_set_issuing(struct store_secret *s, bool is_issuing); /* Its next version has been requested. */
+uint64_t store_reload_end_usec(struct store_secret *s);          /* As store_reloads.end_usec; 0 without outputs. */
 /* What is mounted above its path, as Vault has told; both texts are copied. */
 void store_set_mount(struct store_secret *s, const char *path, const char *type, unsigned kv_version);
 /* borrowed; NULL: not known of this path */
@@ -189,7 +190,6 @@ struct store_control {
          * an expiry that a renewal can still move does not count.
          */
         uint64_t (*last_try)(const char *key, bool is_certain, void *arg);
-        bool (*is_issuing)(const struct store_secret *s); /* Its next version has been requested, or is about to be. */
         void (*reread)(struct store_secret *s, uint64_t at_usec); /* A template cannot use its content: read it by then, if free. */
         /* Requests what a template needs. Return: must the template wait? The store notifies it when that ends. */
         bool (*await)(struct store_secret *s, enum store_need need);
@@ -207,6 +207,13 @@ const struct store_control *store_control(const struct store *st, void **ret_arg
 typedef void (*store_fn)(struct store_secret *s, enum store_change change, void *arg);
 void store_subscribe(struct store *st, store_fn fn, void *arg); /* told in the order of subscribing */
 void store_unsubscribe(struct store *st, store_fn fn, void *arg);
+
+struct store_reloads { /* Connects the keepers of certificates with the actions that they share (agent/rules/reload.h). */
+        void (*on_issuing)(struct store_secret *s);   /* store_is_issuing() has changed. */
+        uint64_t (*end_usec)(struct store_secret *s); /* CLOCK_BOOTTIME: until then, a server may be reading the certificate. */
+};
+void store_set_reloads(struct store *st, const struct store_reloads *reloads); /* Borrows reloads, which may be NULL. */
+bool store_is_issuing(const struct store_secret *s);
 
 struct store_secret *store_find(const struct store *st, const char *name); /* borrowed; NULL */
 struct store_secret *store_nth(const struct store *st, size_t n); /* by name, from 0, without a search; NULL */

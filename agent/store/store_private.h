@@ -19,6 +19,7 @@ struct store_secret {
         enum secret_kind kind;
         enum store_loss loss : 8;
         bool removed;
+        bool is_issuing;
 };
 
 typedef int (*compare_fn)(const struct store_secret *a, const struct store_secret *b);
@@ -46,6 +47,7 @@ struct store {
         size_t subscribers_len;
         struct store_control control;
         void *control_arg;
+        const struct store_reloads *reloads;
 };
 
 #endif

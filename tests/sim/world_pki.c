@@ -130,12 +130,12 @@ static json_t *issue(void)
         assert_in_range(n, 1, array_len(pki.leaf) - 1);
         pki.leaf[n].issuer = issuer;
         mem_free(leaf_pem[n]);
-        leaf_pem[n] = certify(LEAF_KEY, issuer, n / 10 * 16 + n % 10, CERTIFICATE_TTL_S);
+        leaf_pem[n] = certify(LEAF_KEY, issuer, n / 10 * 16 + n % 10, pki.leaf_ttl_s);
         PEM_write_bio_PrivateKey(bio, key_of(LEAF_KEY), NULL, NULL, 0, NULL, NULL);
         key = text_of(bio);
         return json_pack("{s:s, s:s, s:[s], s:s, s:o, s:I}", "certificate", leaf_pem[n], "issuing_ca",
                          issuer_pem[issuer], "ca_chain", issuer_pem[issuer], "private_key", key, "serial_number",
-                         json_sprintf("%02u", n), "expiration", wall_s() + CERTIFICATE_TTL_S);
+                         json_sprintf("%02u", n), "expiration", wall_s() + pki.leaf_ttl_s);
 }
 
 static json_t *list_issuers(void)
@@ -247,7 +247,8 @@ static json_t *read_path(const char *path)
 
 static int answer(const char *method, const char *path, const json_t *body, json_t **ret_body)
 {
-        bool is_issue = strcmp(path, PKI_ISSUE) == 0, is_write = is_issue || strcmp(path, SSH_SIGN) == 0;
+        bool is_issue = strncmp(path, PKI_ISSUE, strlen(PKI_ISSUE)) == 0;
+        bool is_write = is_issue || strcmp(path, SSH_SIGN) == 0;
         json_t *data;
 
         (void)body;
@@ -266,7 +267,7 @@ static int answer(const char *method, const char *path, const json_t *body, json
 
 void world_pki_mount(void)
 {
-        pki = (struct world_pki){0};
+        pki = (struct world_pki){.leaf_ttl_s = CERTIFICATE_TTL_S};
         pki.default_issuer = world_pki_add_issuer(10 * CERTIFICATE_TTL_S);
         world.engine = answer;
 }

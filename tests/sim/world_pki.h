@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#define PKI_ISSUE   "pki/issue/web"
+#define PKI_ISSUE   "pki/issue/web" /* Any suffix names another role. */
 #define PKI_LIST    "pki/issuers/?list=true"
 #define PKI_CHAIN   "pki/cert/ca_chain"
 #define SSH_SIGN    "ssh-ca/sign/user"
@@ -23,6 +23,7 @@ struct world_pki {
         unsigned issuers, default_issuer, leaves;
         unsigned role_issuer; /* The role's issuer_ref; 0 means the default issuer. */
         unsigned ssh_ca;      /* Any other number is another key. */
+        unsigned leaf_ttl_s;  /* Of new X.509 certificates. */
         unsigned signed_keys; /* The serial number of SSH certificate N is "N", with two digits. */
 };
 

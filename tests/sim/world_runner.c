@@ -2,6 +2,7 @@
 #include "tests/sim/world_runner.h"
 
 #include <signal.h>
+#include <string.h>
 
 #include "agent/runner/runner.h"
 #include "common/clock.h"
@@ -20,6 +21,15 @@ struct runner_run {
 };
 
 static struct loop *loop;
+
+static const char *name_of(const struct runner_command *c)
+{
+        if (c->handshake.host)
+                return c->handshake.host;
+        if (c->argv)
+                return c->argv[0];
+        return c->unit ? c->unit : strrchr(c->pid_file, '/') + 1;
+}
 
 static void on_over(void *arg)
 {
@@ -48,7 +58,7 @@ struct runner_run *__wrap_runner_run(struct runner *r, const struct runner_comma
 struct runner_run *__wrap_runner_run(struct runner *r, const struct runner_command *c, runner_fn on_end, void *arg)
 {
         struct runner_run *run = mem_new(sizeof(*run));
-        const char *name = c->handshake.host ? c->handshake.host : c->argv[0];
+        const char *name = name_of(c);
 
         (void)r;
         *run = (struct runner_run){

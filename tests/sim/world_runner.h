@@ -19,6 +19,6 @@ struct program {
         bool times_out;         /* A run that starts now lasts until its timeout, whatever takes_s and exit_code say. */
 };
 
-extern struct program programs['z' + 1]; /* by the first letter of its name */
+extern struct program programs['z' + 1]; /* By the first letter of the name of the program, unit or PID file. */
 
 #endif

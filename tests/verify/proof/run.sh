@@ -63,12 +63,12 @@ trust)
                 tests/verify/proof/rules.c agent/rules/trust.c agent/rules/lease.c common/backoff.c
         ;;
 delivery)
-        reach_all="agent/rules/delivery.c agent/rules/snapshot.c"
+        reach_all="agent/rules/delivery.c agent/rules/reload.c agent/rules/snapshot.c"
         # Paths are kept apart only where strings are moved or freed. Elsewhere that would cost time and show no more.
         prove delivery "agent/rules, delivery" -eva-domains octagon -eva-min-loop-unroll 4 \
                 -eva-split-return-function continue_action:full,delivery_set_actions:full \
                 -eva-slevel-function usec_add:2,use_new_actions:500,delivery_set_actions:500,continue_action:50 \
-                tests/verify/proof/delivery.c agent/rules/delivery.c agent/rules/snapshot.c common/backoff.c
+                tests/verify/proof/delivery.c agent/rules/delivery.c agent/rules/reload.c agent/rules/snapshot.c common/backoff.c
         ;;
 "")
         systemd/apt-install.sh frama-c-base gcc
