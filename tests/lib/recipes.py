@@ -20,3 +20,10 @@ def blocks(heading, language):
 
 def block(heading, language):
     return blocks(heading, language)[0]
+
+
+def section(title):
+    """Return the code blocks under a heading of any level, up to the next heading."""
+    page = read(os.path.join(TOP, "docs", "RECIPES.md"))
+    text = re.search(rf"^##+ {re.escape(title)}\n(.*?)(?=^##+ |\Z)", page, re.M | re.S)[1]
+    return re.findall(r"^```\w+\n(.*?)^```$", text, re.M | re.S)

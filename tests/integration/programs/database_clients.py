@@ -13,10 +13,16 @@ from pathlib import Path
 
 from daemons import Agent, ask, bin_dir
 from manual import replace_all
+from recipes import section
 from servers import free_port
-from tls_servers import section
 
 MYSQL_USER = "SELECT SUBSTRING_INDEX(CURRENT_USER(), '@', 1) AS name"
+
+
+def is_listening(port):
+    with contextlib.suppress(ConnectionError), socket.create_connection(("127.0.0.1", port)):
+        return True
+    return False
 
 
 class Client:
@@ -26,9 +32,14 @@ class Client:
     """
 
     def __init__(self, programs, pool, hcl):
-        self.programs, self.pool, self.ids, self.port = programs, pool, programs.stand.ids, free_port()
+        self.programs, self.pool, self.ids, self.port = programs, pool, programs.ids, free_port()
         self.home = programs.directory("home", self.ids.app)
-        privileged = pool.agent
+        self.start_agent(hcl)
+        self.process = self.launch()
+        self.process.wait_for("the program to listen", lambda: is_listening(self.port), 180)
+
+    def start_agent(self, hcl):
+        pool, privileged = self.pool, self.pool.agent
         self.agent = pool.agent = Agent(privileged.scratch, privileged.address, privileged.ca_file, login=privileged.login,
                                         user=self.ids.agent, groups=[self.ids.app_group])
         hcl = re.sub(r'group = "[\w-]+"', f'group = "{self.ids.app_group}"', self.adapt(hcl))
@@ -44,12 +55,13 @@ class Client:
               mint_burst = 100
               {hcl}
             }}""").start()
-        self.process = self.launch()
-        self.process.wait_for("the program to listen", self.is_listening)
+
+    def replacements(self):
+        return {"/run/leasekeeper/out": self.agent.out, "db.example": self.pool.host, "notes": self.pool.database,
+                "5432" if self.pool.is_postgresql else "3306": self.pool.port}
 
     def adapt(self, text):
-        return replace_all(text, {"/run/leasekeeper/out": self.agent.out, "db.example": self.pool.host, "notes": self.pool.database,
-                                  "5432" if self.pool.is_postgresql else "3306": self.pool.port})
+        return replace_all(text, self.replacements())
 
     def write(self, name, text):
         path = self.home / name
@@ -59,10 +71,11 @@ class Client:
         self.ids.give(path, self.ids.app, 0o644)
         return path
 
-    def is_listening(self):
-        with contextlib.suppress(ConnectionError), socket.create_connection(("127.0.0.1", self.port)):
-            return True
-        return False
+    def start_command(self, name, command, directory, **env):
+        """Start a shell command of the manual, with `directory` first in PATH."""
+        client = self.agent.scratch.program(os.path.join(bin_dir(), "leasekeeper"), self.ids.app)
+        env |= {"PATH": f"{directory}:{os.path.dirname(client)}:/usr/bin:/bin", "LEASEKEEPER_SOCKET": self.agent.socket}
+        return self.programs.start(name, ["sh", "-c", f"cd {self.home} && exec {command}"], self.ids.app, env=env)
 
     def get(self, path):
         response = ask(http.client.HTTPConnection("127.0.0.1", self.port, timeout=30), "GET", path)
@@ -214,10 +227,7 @@ class Exporter(Client):
         flags = (f"--web.listen-address=127.0.0.1:{self.port} --no-collect.slave_status "
                  "--no-collect.info_schema.innodb_cmp --no-collect.info_schema.innodb_cmpmem")
         command = self.adapt(command).replace("prometheus-mysqld-exporter", f"prometheus-mysqld-exporter {flags}")
-        client = self.agent.scratch.program(os.path.join(bin_dir(), "leasekeeper"), self.ids.app)
-        path = f"{os.path.dirname(client)}:{self.programs.prefix('mysqld_exporter')}/usr/bin:/usr/bin:/bin"
-        return self.programs.start("mysqld_exporter", ["sh", "-c", f"exec {command}"], self.ids.app,
-                                   env={"PATH": path, "LEASEKEEPER_SOCKET": self.agent.socket})
+        return self.start_command("mysqld_exporter", command, self.programs.prefix("mysqld_exporter") / "usr/bin")
 
     def request(self):
         log = Path(self.pool.server.general_log)

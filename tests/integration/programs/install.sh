@@ -1,6 +1,8 @@
 #!/bin/sh
 # Installs the programs of the table in docs/RECIPES.md under build/programs. Debian's packages would start services, so they are
 # unpacked, and only the libraries that they need are installed.
+#
+# "install.sh restarts" installs only what the benchmark of that name needs.
 set -eu
 cd "$(dirname "$0")/../../.."
 # The programs run under user IDs of their own, which must be able to read the files.
@@ -57,12 +59,31 @@ from_npm() {
         echo "$*" >"build/programs/$name/.pin"
 }
 
+# from_maven NAME: builds the application apps/NAME in build/programs/NAME.
+from_maven() {
+        source=tests/integration/programs/apps/$1
+        pin="$1 $(cat "$source/pom.xml" "$source"/src/* | cksum)"
+        ! is_pinned "$1" "$pin" || return 0
+        command -v javac >/dev/null || systemd/apt-install.sh default-jdk-headless
+        command -v mvn >/dev/null || systemd/apt-install.sh maven
+        MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC ${MAVEN_OPTS:-}" mvn --batch-mode --quiet -f "$source/pom.xml" \
+                -Dmaven.repo.local="$PWD/build/java/repository" -Doutput="$PWD/build/programs/$1" package ||
+                die "Maven could not build $source"
+        echo "$pin" >"build/programs/$1/.pin"
+}
+
 command -v node >/dev/null || systemd/apt-install.sh nodejs
 
-# Certificates. tests/lib/deps.sh provides nginx, MariaDB and Java.
-systemd/apt-install.sh libapr1 libaprutil1 liblua5.3-0 libopentracing-c-wrapper0
-from_debian apache apache2-bin
+# Servers that leasekeeper exec restarts. The packages of gunicorn and Puma have no service.
+systemd/apt-install.sh gunicorn python3-psycopg2 puma ruby-pg liblua5.3-0 libopentracing-c-wrapper0
 from_debian haproxy haproxy
+from_npm node_drivers pg@8.23.1 mysql2@3.27.0
+from_maven spring
+[ "${1:-}" != restarts ] || exit 0
+
+# Certificates. tests/lib/deps.sh provides nginx, MariaDB and Java.
+systemd/apt-install.sh libapr1 libaprutil1 socat strace
+from_debian apache apache2-bin
 from_debian caddy caddy
 from_debian node_exporter prometheus-node-exporter
 from_debian tomcat tomcat10-common libtomcat10-java
@@ -74,4 +95,3 @@ systemd/apt-install.sh libacl1 libapparmor1 libargon2-1 libsodium23 libxml2 tzda
 from_debian php php8.2-fpm php8.2-common php8.2-mysql php8.2-opcache
 from_debian wordpress wordpress
 from_debian mysqld_exporter prometheus-mysqld-exporter
-from_npm node_drivers pg@8.23.1 mysql2@3.27.0

@@ -1,6 +1,7 @@
 """Reads the table of programs in docs/RECIPES.md, and records which of its rows have a test."""
 
 import dataclasses
+import os
 import re
 from pathlib import Path
 
@@ -10,6 +11,9 @@ from servers import TOP
 
 HEADER = "| program | output | hook | trap |\n|---|---|---|---|\n"
 TESTED: set[str] = set()
+# A program that never renews its watch of a `directory` follows two rotations, and misses the third.
+ROTATIONS = int(os.environ.get("PROGRAMS_ROTATIONS", "4"))
+CERTIFICATES = int(os.environ.get("PROGRAMS_CERTIFICATES", "10"))
 
 
 @dataclasses.dataclass(frozen=True)

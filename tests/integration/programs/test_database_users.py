@@ -4,7 +4,7 @@ import itertools
 import time
 
 from database_clients import Exporter, NodeMysql2, NodePg, Pdo, WordPress
-from program_table import for_rows
+from program_table import ROTATIONS, for_rows
 from servers import wait_until
 from traffic import Traffic
 
@@ -34,17 +34,17 @@ def rotate(client, traffic):
 
 
 @for_rows("PHP", "WordPress")
-def test_php_follows_two_rotations(programs, row, mysql_pool):
+def test_php_follows_rotations(programs, row, mysql_pool):
     # PHP caches the target of a link for 120 s, so a short grace period shows the same fault as the default.
     client = {"PHP": Pdo, "WordPress": WordPress}[row.program](programs, mysql_pool, f'grace = "8s"\n{row.hcl}')
     with Traffic(client.request) as traffic:
-        for _ in range(2):
+        for _ in range(ROTATIONS):
             assert rotate(client, traffic), "a connection outlived its user"
     traffic.assert_no_failure()
 
 
 @for_rows("Node.js with pg", "Node.js with mysql2")
-def test_node_follows_two_rotations(request, programs, row):
+def test_node_follows_rotations(request, programs, row):
     """The grace period is the default, because the recipe's delay must fit into it."""
     kind, fixture = (NodePg, "pg_pool") if row.program.endswith("pg") else (NodeMysql2, "mysql_pool")
     client = kind(programs, request.getfixturevalue(fixture), row.hcl)
@@ -53,7 +53,8 @@ def test_node_follows_two_rotations(request, programs, row):
         # The agent deletes the file while it has no valid user. The program must survive that.
         client.login_file.unlink()
         client.process.wait_for("the program to miss the file", lambda: "ENOENT" in client.process.log_text())
-        assert rotate(client, traffic), "a connection outlived its user"
+        for _ in range(ROTATIONS - 1):
+            assert rotate(client, traffic), "a connection outlived its user"
     traffic.assert_no_failure()
 
 
@@ -79,13 +80,13 @@ def test_exporter_misses_scrapes_only_while_it_restarts(programs, row, mysql_poo
         return user
 
     with Traffic(scrape, threads=1) as traffic:
-        for _ in range(2):
+        for _ in range(ROTATIONS):
             rotate(client, traffic)
     traffic.assert_no_failure()
     answered = [(when, user) for when, user in scrapes if user]
     gaps = [end - start for (start, old), (end, new) in itertools.pairwise(answered) if old != new]
     print(f"the restarts took {gaps} s")
-    assert len(gaps) == 2
+    assert len(gaps) == ROTATIONS
     assert max(gaps) < LONGEST_GAP_SECONDS
     runs = [user for user, _ in itertools.groupby(user for _, user in scrapes) if user]
-    assert len(runs) == 3, f"a scrape failed without a restart: {runs}"
+    assert len(runs) == ROTATIONS + 1, f"a scrape failed without a restart: {runs}"

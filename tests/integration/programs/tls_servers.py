@@ -13,8 +13,10 @@ from pathlib import Path
 
 import pymysql
 
+from jvm import JAVA_OPTIONS
 from manual import replace_all
-from servers import TOP, MariaDb, free_port
+from recipes import section
+from servers import TOP, MariaDb, free_port, wait_until
 
 NAME = "notes.localhost"
 THREADS = 2
@@ -24,22 +26,17 @@ def fingerprint(der):
     return hashlib.sha256(der).hexdigest()
 
 
-def section(title):
-    """Return the code blocks under a heading of any level."""
-    page = Path(TOP, "docs/RECIPES.md").read_text(encoding="utf-8")
-    text = re.search(rf"^##+ {re.escape(title)}\n(.*?)(?=^##+ |\Z)", page, re.M | re.S)[1]
-    return re.findall(r"^```\w+\n(.*?)^```$", text, re.M | re.S)
-
-
 class Server:
     """A program and its agent. A subclass has launch(), which starts the program.
 
     Neither runs as root. The program shares the agent's user only if the hook is a signal, and otherwise reads by its group.
+    `hosts` has the host name of each certificate block. The first block is "tls", and the others put their name into the row's paths.
     """
 
     has_plain_tls = True
 
-    def __init__(self, programs, row):
+    def __init__(self, programs, row, certificates=1):
+        self.hosts = {"tls": NAME} | {f"site{number}": f"site{number}.{NAME}" for number in range(1, certificates)}
         self.programs, self.row, self.stand, self.ids = programs, row, programs.stand, programs.stand.ids
         self.agent, self.port, self.process = self.stand.provision().make_agent(), free_port(), None
         self.uid = self.agent.uid if "signal" in row.hcl else self.ids.app
@@ -53,12 +50,14 @@ class Server:
     def prepare(self):
         """Write the files that the agent needs, and add to `replacements`."""
 
-    def adapt(self, text):
+    def adapt(self, text, name="tls"):
+        if name != "tls":
+            text = text.replace("/run/leasekeeper/out/", f"/run/leasekeeper/out/{name}-")
         text = re.sub(r'group = "\w+"', f'group = "{self.group}"', replace_all(text, self.replacements))
         return re.sub(r'pid_file = "[^"]+"', f'pid_file = "{self.pid_file}"', text)
 
-    def recipe(self, index=0):
-        return self.adapt(section(self.row.program)[index])
+    def recipe(self, index=0, name="tls"):
+        return self.adapt(section(self.row.program)[index], name)
 
     def write(self, name, text, mode=0o644):
         path = self.home / name
@@ -70,29 +69,64 @@ class Server:
         self.process = self.programs.start(self.row.program, command, self.uid, env={"HOME": str(self.home), **env})
 
     def start_agent(self, hcl):
+        names, vault = self.stand.names, self.stand.pair.bao.vault()
+        role = f"{names.pki_mount}/roles/notes"
+        vault.write(role, vault.read(role)["data"] | {"allow_subdomains": True})
         self.agent.config.tls_extra = "mint_burst = 100\n" + self.adapt(hcl)
+        self.agent.config.secrets = "".join(f"""
+            certificate "{name}" {{
+              path = "{names.sign_path}"
+              common_name = "{host}"
+              mint_burst = 100
+              allow {{ user = "{self.ids.app}" }}
+              {self.adapt(hcl, name)}
+            }}""" for name, host in self.hosts.items() if name != "tls")
         self.agent.start()
 
     def start(self, hcl):
         self.start_agent(hcl)
         self.launch()
-        self.process.wait_for("the first response", self.is_serving)
+        self.process.wait_for("the first response", self.is_serving, 180)
 
-    def is_serving(self):
+    def current(self, name="tls"):
+        """Return the fingerprint of the agent's certificate."""
+        return fingerprint(ssl.PEM_cert_to_DER_cert(self.stand.secret(name)["data"]["certificate"]))
+
+    def rotate(self):
+        """Replace all certificates at once, and return the new fingerprint of the first."""
+        old = self.agent.versions()
+        assert self.agent.ask("POST", "rotate" if len(self.hosts) > 1 else "rotate/tls").status == 202
+        wait_until("new certificates",
+                   lambda: all(new > old[name] for name, new in self.agent.versions().items() if name in self.hosts))
+        return self.current()
+
+    def wait_for_certificates(self):
+        for name, host in self.hosts.items():
+            self.process.wait_for(f"the new {name}", lambda name=name, host=host: self.is_serving(host) == self.current(name))
+
+    def wait_for_health(self, status):
+        """Return the text of the health response."""
+        def response():
+            answer = self.agent.ask("GET", "health")
+            return answer.json()["status"] == status and answer.text
+
+        return self.agent.process.wait_for(f"health to be {status}", response)
+
+    def is_serving(self, host=NAME):
         with contextlib.suppress(OSError, http.client.HTTPException, AssertionError):
-            return self.request()
+            return self.request(host)
         return False
 
-    def request(self):
+    def request(self, host=NAME):
         """Send a request on a new connection that trusts only the root CA, and return the fingerprint of the server's certificate."""
         with (socket.create_connection(("127.0.0.1", self.port), timeout=30) as plain,
-              self.context.wrap_socket(plain, server_hostname=NAME) as tls):
+              self.context.wrap_socket(plain, server_hostname=host) as tls):
             certificate = tls.getpeercert(binary_form=True)
             self.converse(tls)
         return fingerprint(certificate)
 
     def converse(self, tls):
-        tls.sendall(f"GET / HTTP/1.1\r\nHost: {NAME}:{self.port}\r\nConnection: close\r\n\r\n".encode())
+        tls.sendall(f"GET / HTTP/1.1\r\nHost: {tls.server_hostname}:{self.port}\r\nConnection: close\r\n\r\n".encode())
         with http.client.HTTPResponse(tls) as response:
             response.begin()
             assert response.status == 200, response.status
@@ -101,21 +135,13 @@ class Server:
 
 class Nginx(Server):
     def launch(self):
-        temporary = "".join(f"{kind}_temp_path {self.home}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-        config = self.write("nginx.conf", f"""
-            daemon off;
-            pid {self.pid_file};
-            events {{ }}
-            http {{
-                access_log off;
-                {temporary}
-                server {{
-                    listen 127.0.0.1:{self.port} ssl;
-                    {self.recipe(1)}
-                    return 200 hello;
-                }}
-            }}""")
-        self.run(self.stand.scratch.program(f"{TOP}/build/nginx/usr/sbin/nginx", self.uid), "-e", "stderr", "-c", config)
+        self.process = self.programs.start_nginx(self.home, self.uid, "".join(f"""
+            server {{
+                listen 127.0.0.1:{self.port} ssl;
+                server_name {host};
+                {self.recipe(1, name)}
+                return 200 hello;
+            }}""" for name, host in self.hosts.items()))
 
 
 class Apache(Server):
@@ -124,6 +150,8 @@ class Apache(Server):
         modules = "\n".join(f"LoadModule {name}_module {prefix}/usr/lib/apache2/modules/mod_{name}.so"
                             for name in ("mpm_event", "authz_core", "dir", "ssl"))
         self.write("index.html", "hello")
+        sites = "".join(f"<VirtualHost *>\nServerName {host}\n{self.recipe(0, name)}</VirtualHost>\n"
+                        for name, host in self.hosts.items())
         config = self.write("apache2.conf", f"""
             {modules}
             ServerName {NAME}
@@ -132,26 +160,35 @@ class Apache(Server):
             DefaultRuntimeDir {self.home}
             DocumentRoot {self.home}
             ErrorLog {self.home}/error.log
-            <VirtualHost *>
-                {self.recipe()}
-            </VirtualHost>
+            {sites}
             """)
         self.run(prefix / "usr/sbin/apache2", "-d", self.home, "-f", config, "-DFOREGROUND")
 
 
 class HaProxy(Server):
+    """Unless the hook is a signal, the master process runs as root and the worker as another user, as in Debian's package."""
+
+    def prepare(self):
+        self.replacements |= {"/run/haproxy/": f"{self.home}/", "/etc/leasekeeper": self.home,
+                              "user leasekeeper": f"uid {self.agent.uid}"}
+        self.write("haproxy-set-cert.sh", self.adapt(Path(TOP, "docs/examples/haproxy-set-cert.sh").read_text()))
+
     def launch(self):
-        assert "bind :8443 " in self.recipe()
-        bind = self.recipe().replace(":8443", f"127.0.0.1:{self.port}")
+        is_root = self.uid != self.agent.uid
+        (crt,) = re.findall(r"bind :8443 ssl (crt \S+)", section("HAProxy")[0])
+        others = " ".join(self.adapt(crt, name) for name in self.hosts if name != "tls")
+        recipe = self.recipe().replace(":8443", f"127.0.0.1:{self.port}").rstrip()
+        confinement = f"uid {self.uid}\ngid {self.uid}\nchroot {self.home}" if is_root else ""
         config = self.write("haproxy.cfg", f"""
             global
                 maxconn 100
-            frontend notes
+                {confinement}
+            {recipe} {others}
                 mode http
                 timeout client 30s
-                {bind}
                 http-request return content-type text/plain string hello\n""")
-        self.run(self.programs.prefix("haproxy") / "usr/sbin/haproxy", "-W", "-f", config, "-p", self.pid_file)
+        command = [self.programs.prefix("haproxy") / "usr/sbin/haproxy", "-W", "-f", config, "-p", self.pid_file]
+        self.process = self.programs.start("HAProxy", command, None if is_root else self.uid)
 
 
 class Caddy(Server):
@@ -241,7 +278,7 @@ class MariaDbServer(Server):
             self.programs.processes.append(self.process)
         self.database.sql(self.recipe(1) + "CREATE USER client@'127.0.0.1' REQUIRE SSL;")
 
-    def request(self):
+    def request(self, host=NAME):
         with pymysql.connect(host="127.0.0.1", port=self.port, user="client", ssl=self.context) as connection:
             assert connection.cursor().execute("SELECT 1") == 1
             return fingerprint(connection._sock.getpeercert(binary_form=True))
@@ -287,6 +324,14 @@ class Tomcat(Server):
                  "-cp", f"{tomcat}/bin/bootstrap.jar:{tomcat}/bin/tomcat-juli.jar", "org.apache.catalina.startup.Bootstrap", "start")
 
 
+class SpringBoot(Server):
+    def launch(self):
+        self.run("java", *JAVA_OPTIONS, "-XX:-UsePerfData", f"-Djava.io.tmpdir={self.home}",
+                 "-jar", self.programs.prefix("spring") / "app.jar", "--server.address=127.0.0.1", f"--server.port={self.port}",
+                 f"--spring.config.location={self.write('application.properties', self.recipe())}",
+                 "--spring.autoconfigure.exclude=org.springframework.boot.autoconfigure.jdbc.DataSourceAutoConfiguration")
+
+
 class NodeJs(Server):
     def launch(self):
         script = self.recipe()
@@ -309,4 +354,4 @@ class DirectoryWatcher(Server):
 
 
 SERVERS = {"nginx": Nginx, "Apache": Apache, "HAProxy": HaProxy, "Caddy": Caddy, "Traefik": Traefik, "node_exporter": NodeExporter,
-           "Valkey": Valkey, "MariaDB": MariaDbServer, "Tomcat": Tomcat, "Node.js": NodeJs}
+           "Valkey": Valkey, "MariaDB": MariaDbServer, "Tomcat": Tomcat, "Spring Boot": SpringBoot, "Node.js": NodeJs}

@@ -1,0 +1,52 @@
+"""The manual's recipe for HAProxy works at boot, with Debian's unit, and in the sandbox of the agent's unit."""
+
+import contextlib
+
+import pytest
+
+from box import INSTALL, derive_image, wait_until
+from load import Handshakes
+from manual import code_of
+from recipes import section
+from servers import free_port
+
+
+@pytest.fixture
+def image(image):
+    """Debian's configuration of HAProxy opens no port."""
+    return derive_image(image, f"apt-get update -qq; {INSTALL} haproxy socat")
+
+
+def test_haproxy_gets_certificates_after_a_reboot(own_box, debs):
+    d, box, port = own_box, own_box.box, free_port()
+    box.install([debs.agent])
+    d.provision()
+    d.configure()
+    config, drop_in, _ = section("HAProxy")
+    assert "bind :8443 " in config
+    box.put("/etc/haproxy/haproxy.cfg", box.sh("cat /etc/haproxy/haproxy.cfg") + "\nglobal\n    maxconn 100\n"
+            + config.replace(":8443", f"127.0.0.1:{port}"))
+    box.drop_in("haproxy.service", drop_in)
+    box.sh("cp /usr/share/doc/leasekeeper/examples/haproxy-set-cert.sh /etc/leasekeeper")
+    output = code_of("docs/RECIPES.md", 'file "/run/leasekeeper/out/haproxy.pem"')
+    hook = code_of("docs/RECIPES.md", 'on_change { exec = ["sh", "/etc/leasekeeper/haproxy')
+    box.put("/etc/leasekeeper/agent.hcl", d.agent_config().partition('secret "db"')[0] + f"""
+        certificate "tls" {{
+          path        = "{d.stand.names.sign_path}"
+          common_name = "localhost"
+          {output}
+          {hook}
+        }}\n""", "0640", "root:leasekeeper")
+    box.sh("systemctl enable leasekeeperd haproxy")
+    box.reboot()
+
+    def serial():
+        with contextlib.suppress(ConnectionError):
+            return Handshakes(port, d.stand.pair.root_ca).serial()
+
+    first = wait_until("HAProxy to serve", serial)
+    wait_until("the hook to succeed", lambda: box.try_sh("leasekeeper health").stdout.strip() == "ok")
+    assert box.sh("stat -c '%U %a' /run/haproxy/leasekeeper.sock").strip() == "leasekeeper 600"
+    box.sh("leasekeeper rotate tls")
+    wait_until("the new certificate", lambda: serial() not in (None, first))
+    assert box.sh("systemctl show --value -p NRestarts haproxy").strip() == "0"
