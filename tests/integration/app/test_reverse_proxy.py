@@ -88,6 +88,7 @@ def test_own_form_works_on_any_instance_and_other_sites_are_refused(stand, secon
     form = browser.script("return document.forms[0].outerHTML")
     for site, target in (("127.0.0.1", "default"), ("localhost", "default"), ("localhost", "recipe")):
         browser.open(f"http://{site}:{ports['plain']}/blank")
-        browser.script(f"document.body.innerHTML = {json.dumps(form)}; document.forms[0].action = 'http://localhost:{ports[target]}/notes'")
+        browser.script(f"document.body.innerHTML = {json.dumps(form)}")
+        browser.script(f"document.forms[0].action = 'http://localhost:{ports[target]}/notes'")
         assert "another site" in submit(browser, "foreign")
     assert sorted(stand.table()) == ["first", "recipe", "restarted", "rotated"]

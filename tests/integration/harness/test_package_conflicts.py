@@ -28,7 +28,8 @@ MYSQL = ["mysql-server-core", "mysql-client-core", "libmysqlclient-dev"]
 
 @pytest.fixture
 def prepare_demo(tmp_path):
-    for directory in ("bin", "etc/apt/apt.conf.d", "etc/apt/sources.list.d", "etc/apt/preferences.d", "var/lib/apt/lists", "var/cache/apt"):
+    for directory in ("bin", "etc/apt/apt.conf.d", "etc/apt/sources.list.d", "etc/apt/preferences.d",
+                      "var/lib/apt/lists", "var/cache/apt"):
         (tmp_path / directory).mkdir(parents=True)
     (tmp_path / "apt.conf").write_text(f'Dir "{tmp_path}/"; Dir::State::status "{tmp_path}/status";')
     (tmp_path / "changes").touch()
