@@ -168,7 +168,7 @@ static int write_content(const struct place *p, const struct fs_file *files, siz
         if (r < 0)
                 return r;
         r = place_has_files(p, files, len) ? PLACE_SAME
-                                           : fs_swap_directory_via(p->path, !p->freezes_sets, files, len, &p->owner);
+                                           : fs_swap_directory(p->path, !p->freezes_sets, files, len, &p->owner);
         if (r == -EEXIST)
                 *ret_error = mem_strdup(PLACE_TAKEN_TEXT);
         else if (r == -ENOSPC || r == -EDQUOT)
