@@ -138,6 +138,34 @@ static void env_refuses_control_characters_and_clashes(void **state)
         assert_refused(&format_env, &none, "{\"a-b\":\"1\",\"a_b\":\"2\"}", "two keys map to the variable A_B");
 }
 
+/* Programs parse these lines themselves. */
+static void env_always_has_double_quotes(void **state)
+{
+        (void)state;
+        assert_built(&format_env, "{\"p\":\"pa$s`\\\\\"}", "P=\"pa\\$s\\`\\\\\"\n");
+}
+
+static void dotenv_chooses_quotes_that_need_no_escape(void **state)
+{
+        (void)state;
+        assert_built(&format_dotenv, "{\"a\":\"\",\"b\":\"it's\\n#\",\"c\":3}", "A=\"\"\nB=\"it's\n#\"\nC=\"3\"\n");
+        assert_built(&format_dotenv, "{\"a\":\"$x\",\"b\":\"`\",\"c\":\"\\\\n\",\"d\":[\"x\"]}",
+                     "A='$x'\nB='`'\nC='\\n'\nD='[\"x\"]'\n");
+}
+
+static void dotenv_refuses_what_its_readers_disagree_about(void **state)
+{
+        static const char *const values[] = {"${A}", "a\\\\", "\\\\\\\\a", "'$",  "'\\\"",
+                                             "'`",   "\\\\'", "$\\n",      "\\r", "\\u0000$"};
+
+        (void)state;
+        for (size_t i = 0; i < array_len(values); i++) {
+                cleanup_free char *data = mem_printf("{\"user\":\"u\",\"password\":\"%s\"}", values[i]);
+
+                assert_refused(&format_dotenv, &none, data, "the value of PASSWORD contains");
+        }
+}
+
 /* As docker's reader has it: whatever stands behind the first "=" of a line. */
 static void docker_env_has_no_quotes(void **state)
 {
@@ -200,6 +228,8 @@ static void raw_decodes_base64(void **state)
                 size_t len;
         } cases[] = {{"", "", 0},
                      {"AA==", "\0", 1},
+                     {"YQ== \\t", "a", 1},
+                     {"YWJj \\r\\nZA==\\t\\n ", "abcd", 4},
                      {"AP8=", "\0\xff", 2},
                      {"+/8A", "\xfb\xff\0", 3},
                      {"YW\\nJj\\r\\nZA=\\n=\\n", "abcd", 4},
@@ -221,7 +251,8 @@ static void invalid_base64_is_refused_without_showing_it(void **state)
 {
         static const char *const values[] = {"\"YQ\"",       "\"YQ=\"",   "\"Y===\"", "\"YQ===\"",      "\"YQ=Q\"",
                                              "\"YQ==YQ==\"", "\"YQ ==\"", "\"-_8A\"", "\"YWI\\u0000\"", "\"YW\\u00e4\"",
-                                             "1234",         "true",      "[]"};
+                                             "1234",         "true",      "[]",       "\" YQ==\"",      "\"YQ= \"",
+                                             "\"some text\""};
         const struct format_settings settings = {.field = "f", .is_base64 = true};
 
         (void)state;
@@ -334,6 +365,9 @@ int main(void)
                 cmocka_unit_test(env_names_are_upper_case_and_legal),
                 cmocka_unit_test(env_values_survive_the_shell),
                 cmocka_unit_test(env_refuses_control_characters_and_clashes),
+                cmocka_unit_test(env_always_has_double_quotes),
+                cmocka_unit_test(dotenv_chooses_quotes_that_need_no_escape),
+                cmocka_unit_test(dotenv_refuses_what_its_readers_disagree_about),
                 cmocka_unit_test(docker_env_has_no_quotes),
                 cmocka_unit_test(docker_env_refuses_line_ends_by_name),
                 cmocka_unit_test(option_files_survive_the_client),

@@ -98,6 +98,24 @@ def test_values_are_read_back_as_they_are(wall):
         assert run("jq", "-j", ".lines", wall.path("odd.json")) == LINES
 
 
+@pytest.mark.quick
+def test_dotenv_keeps_the_old_file_while_a_value_would_be_misread(wall):
+    def password():
+        return run(f"{TOP}/build/clients/bin/python", "-c",
+                   "import dotenv, sys; print(end=dotenv.dotenv_values(sys.argv[1])['PASSWORD'])", wall.path("app.env"))
+
+    wall.put("app", {"password": "pa$sword1"})
+    wall.add("app", f"{wall.mount}/data/app", ("app.env", 'format = "dotenv"'))
+    wall.agent.start()
+    wall.put("app", {"password": "pa${sword2}"})
+    wall.agent.wait_log("the value of PASSWORD contains")
+    assert (password(), wall.agent.status()["health"]["status"]) == ("pa$sword1", "degraded")
+    assert "sword2" not in wall.agent.log()
+    wall.put("app", {"password": "it's #3"})
+    wait_until("the recovery", lambda: wall.agent.status()["health"]["status"] == "ok")
+    assert password() == "it's #3"
+
+
 def load_environment_file(path):
     """Return: the variables as systemd's own reader of EnvironmentFile= has them."""
     libraries = glob.glob("/usr/lib/*/systemd/libsystemd-shared-*.so") + glob.glob("/usr/lib/systemd/libsystemd-shared-*.so")
