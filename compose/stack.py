@@ -67,7 +67,7 @@ def output(*words):
 
 def check_engine():
     if not shutil.which("docker"):
-        raise Failed("Docker is not installed; on Debian: sudo apt-get install docker.io docker-compose")
+        raise Failed("Docker is not installed; on Debian: sudo apt-get install --no-remove docker.io docker-compose")
     code, _, said = output("docker", "version", "--format", "{{.Server.Version}}")
     if code == 0:
         return
@@ -87,7 +87,7 @@ def compose_program():
     code, version, _ = output("docker-compose", "version", "--short")
     if code == 0 and tuple(int(n) for n in re.findall(r"\d+", version)[:2]) >= (1, 29):
         return ["docker-compose"]
-    raise Failed("Docker Compose (1.29 or 2) is missing; on Debian: sudo apt-get install docker-compose")
+    raise Failed("Docker Compose (1.29 or 2) is missing; on Debian: sudo apt-get install --no-remove docker-compose")
 
 
 def compose_command() -> str:
@@ -221,7 +221,7 @@ def base_image():
     if os.geteuid() != 0:
         raise Failed("debootstrap needs root: sudo make base-image")
     if not shutil.which("debootstrap"):
-        raise Failed("debootstrap is missing: sudo apt-get install debootstrap")
+        raise Failed("debootstrap is missing: sudo apt-get install --no-remove debootstrap")
     root = tempfile.mkdtemp(prefix="leasekeeper-base.")
     try:
         # As in Debian's own images, dpkg does not sync each file, and apt fetches no translations.
