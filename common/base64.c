@@ -44,11 +44,18 @@ struct secret *base64_decode(const struct secret *text)
 {
         struct secret *bytes = secret_new(secret_len(text) / 4 * 3);
         struct base64_decoder d = {0};
+        bool follows_space = false;
         char three[3];
         int r = 0;
 
         for (size_t i = 0; i < secret_len(text) && r >= 0; i++) {
-                r = base64_decode_char(&d, secret_bytes(text)[i], three);
+                char c = secret_bytes(text)[i];
+                bool is_space = c == ' ' || c == '\t';
+
+                if (follows_space && !is_space && c != '\r' && c != '\n')
+                        return secret_free(bytes);
+                follows_space = is_space;
+                r = is_space ? 0 : base64_decode_char(&d, c, three);
                 if (r > 0)
                         (void)secret_append(bytes, three, (size_t)r);
         }

@@ -31,7 +31,9 @@ static int write_sink(const struct config_sink *sink)
             (fs_same_content(sink->path, CONFIG_PLACEHOLDER, len, &owner, &is_same) == 0 && is_same))
                 return 0;
         r = fs_write_whole(sink->path, CONFIG_PLACEHOLDER, len, &owner);
-        return fs_forbids_rename(r) && fs_overwrite(sink->path, CONFIG_PLACEHOLDER, len, &owner) == 0 ? 0 : r;
+        if (!fs_forbids_rename(r))
+                return r;
+        return fs_overwrite_via(sink->path, FS_TAKE_BACK, CONFIG_PLACEHOLDER, len, &owner) == 0 ? 0 : r;
 }
 
 void proxy_sinks_write(struct proxy_sinks *s)
