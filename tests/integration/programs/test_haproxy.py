@@ -57,17 +57,33 @@ def test_certificates_rotate_while_haproxy_is_stopped(server):
     server.wait_for_certificates()
 
 
-def test_refused_command_degrades_health_until_a_retry_succeeds(server):
+def test_open_transaction_degrades_health_until_it_ends(server):
     """An operator's open transaction blocks other certificates, and the hook leaves it alone."""
     other, first = pem_file(server, "site1"), server.request()
     assert "Transaction created" in command(server, f"set ssl cert {other} <<\n{other.read_text()}")
     assert server.agent.ask("POST", "rotate/tls").status == 202
     server.wait_for_health("degraded")
-    server.agent.wait_log(f"HAProxy refused {pem_file(server)}")
+    server.agent.wait_log("HAProxy has an open transaction")
     assert server.request() == first
-    assert "aborted" in command(server, f"abort ssl cert {other}")
+    assert "Success!" in command(server, f"commit ssl cert {other}")
+    assert server.request(server.hosts["site1"]) == server.current("site1")
     server.wait_for_health("ok")
     assert server.request() == server.current() != first
+
+
+def test_refused_command_degrades_health_until_a_retry_succeeds(programs, row):
+    server = HaProxy(programs, row)
+    server.replacements["level admin"] = "level operator"
+    server.start(row.hcl)
+    server.agent.wait_log(f"HAProxy refused {pem_file(server)}: Permission denied")
+    server.wait_for_health("degraded")
+    assert not has_key(server.agent.log(), pem_file(server).read_text())
+    server.process.stop()
+    del server.replacements["level admin"]
+    server.launch()
+    server.wait_for_health("ok")
+    server.rotate()
+    server.wait_for_certificates()
 
 
 def test_hook_completes_the_transaction_of_an_interrupted_run(server):
@@ -108,4 +124,4 @@ def test_key_is_in_no_argument_variable_or_temporary_file(server):
     done = run_hook(server, path, before=["strace", "-f", "-v", "-s", "65536", "-e", "trace=execve,openat"])
     assert done.returncode == 0 and '["socat", ' in done.stderr, done.stderr
     assert not has_key(done.stdout + done.stderr, path.read_text())
-    assert "O_CREAT" not in done.stderr
+    assert set(re.findall(r'"([^"]*)", [A-Z_|]*O_CREAT', done.stderr)) == {"/dev/null"}
