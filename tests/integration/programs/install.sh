@@ -81,6 +81,10 @@ from_npm node_drivers pg@8.23.1 mysql2@3.27.0
 from_maven spring
 [ "${1:-}" != restarts ] || exit 0
 
+# Readers of environment files. Debian 12's Node.js has no --env-file.
+from_conda env_readers docker-compose=5.5.1 nodejs=24.16.0
+from_npm dotenv dotenv@18.0.10
+
 # Certificates. tests/lib/deps.sh provides nginx, MariaDB and Java.
 systemd/apt-install.sh libapr1 libaprutil1 socat strace
 from_debian apache apache2-bin
