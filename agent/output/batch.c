@@ -7,6 +7,7 @@
 #include "agent/config/config.h"
 #include "agent/rules/reload.h"
 #include "common/clock.h"
+#include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/name_map.h"
 
@@ -42,7 +43,7 @@ static struct store_secret *certificate_of(const struct target *t)
 {
         struct store_secret *s = t->dependencies && !t->dependencies->next ? t->dependencies->secret : NULL;
 
-        return s && t->delivery.actions_len > 0 && store_kind(s) == KIND_CERTIFICATE ? s : NULL;
+        return s && !store_is_removed(s) && t->delivery.actions_len > 0 && store_kind(s) == KIND_CERTIFICATE ? s : NULL;
 }
 
 static uint64_t expiry_of(const struct store_secret *s)
@@ -196,7 +197,7 @@ bool batch_may_join(const struct target *t, const struct action *a)
 
 /* --- events --- */
 
-void batch_on_secret(struct target *t, enum store_change change)
+static void on_secret(struct target *t, enum store_change change)
 {
         struct membership *own;
 
@@ -210,6 +211,16 @@ void batch_on_secret(struct target *t, enum store_change change)
                                   delivery_has_untried(&t->delivery, own->len));
         own->end_wall_usec = expiry_of(own->certificate);
         activate(t);
+}
+
+static void on_store(struct store_secret *s, enum store_change change, void *arg)
+{
+        const struct dependency *d;
+
+        (void)arg;
+        TAILQ_FOREACH (d, &store_dependents(s)->list, of_secret)
+                if (d->target)
+                        on_secret(d->target, change);
 }
 
 void batch_on_progress(const struct target *t)
@@ -233,9 +244,13 @@ static void on_issuing(struct store_secret *s)
 {
         const struct dependency *d;
 
-        TAILQ_FOREACH (d, &store_dependents(s)->list, of_secret)
-                if (d->target && d->target->membership)
-                        actions_wake(d->target);
+        TAILQ_FOREACH (d, &store_dependents(s)->list, of_secret) {
+                if (!d->target || !d->target->membership)
+                        continue;
+                activate(d->target);
+                if (!store_is_issuing(s))
+                        loop_timer_in(d->target->group->all->timer, 0);
+        }
 }
 
 static uint64_t reload_end_usec(struct store_secret *s)
@@ -259,10 +274,12 @@ void batches_init(struct targets *all)
 
         all->batches = name_map_new(0);
         store_set_reloads(all->ctx.store, &reloads);
+        store_subscribe(all->ctx.store, on_store, all);
 }
 
 void batches_done(struct targets *all)
 {
         store_set_reloads(all->ctx.store, NULL);
+        store_unsubscribe(all->ctx.store, on_store, all);
         name_map_free(all->batches);
 }

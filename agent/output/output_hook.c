@@ -110,6 +110,7 @@ static void reconfigure(void *self, const struct config *config)
                 t->is_required = true;
                 target_set_actions(t, NULL, &cfg->hooks);
                 dependency_add(t, s)->is_stale = false;
+                batch_on_dependencies(t);
                 take_version(t);
                 cover_stale_files(t, s);
                 cover_rewritten_files(s);

@@ -96,6 +96,7 @@ static void end_attempt(struct target *t, char *error, bool is_saved)
         mem_free(t->error);
         t->error = error;
         dependencies_end(t, t->delivery.state == DELIVERY_WRITTEN);
+        batch_on_dependencies(t);
         if (!is_saved)
                 target_save(t);
         schedule(t);
@@ -281,6 +282,7 @@ static void target_free(struct target *t, bool is_removed)
                 t->group->kind->done(t, is_removed);
         dependencies_begin(t);
         dependencies_end(t, true);
+        batch_on_dependencies(t);
         if (is_removed) {
                 holds_set(all->ctx.store, t->key, &t->held, NULL);
                 target_put_record(all, t->key, NULL, &t->record_digest);
