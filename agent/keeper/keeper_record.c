@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "agent/login/auth.h"
+#include "agent/rules/retry.h"
 #include "agent/rules/token.h"
 #include "agent/state/state.h"
 #include "agent/store/rights.h"
@@ -89,8 +90,7 @@ static int read_lease(const json_t *j, const struct auth *auth, struct lease *re
                                              .is_removed = json_flag(j, "removed"),
                                              .has_unconfirmed_reader = json_flag(j, "unconfirmed_reader"),
                                              .has_closed_reader = json_flag(j, "closed_reader")};
-        l.backoff = (struct backoff){.base_usec = usec_min(10 * USEC_PER_SEC, l.first_usec / 50),
-                                     .cap_usec = usec_min(300 * USEC_PER_SEC, l.first_usec / 10)};
+        l.backoff = retry_renewal_backoff(l.first_usec);
         l.revoke_backoff = (struct backoff){.base_usec = USEC_PER_SEC, .cap_usec = 60 * USEC_PER_SEC};
         l.id = lease_id_new(id);
         if (*id != '\0' && json_u64(j, "generation", &generation))
