@@ -9,6 +9,7 @@ MACRO = re.compile(r"^#\s*define(?:[^\n]*\\\n)*[^\n]*$", re.M)
 # A tag or a member may have a function's name and means none.
 WORD = re.compile(r"(?<!\bstruct )(?<!\bunion )(?<!\benum )(?<!->)(?<!\.)\b[A-Za-z_]\w*")
 HEAD = re.compile(r"(\w+)\s*\((?:[^()]|\([^()]*\))*\)\s*$", re.S)
+VARIABLE = re.compile(r"^(?!static|extern|typedef)[a-z][\w *]*?[ *](?<!struct )(\w+)(?:\[\w*\])* *[=;]", re.M)
 
 
 class Function:
@@ -44,6 +45,7 @@ class Calls:
             functions, self.outside[file] = split(file, text)
             self.functions += functions
         self.of_file = {(f.file, f.name): f for f in self.functions}
+        self.variables = {name: file for file, text in sources.items() for name in VARIABLE.findall(text)}
         self.shared = {}
         for f in self.functions:
             if not f.is_static:
@@ -62,6 +64,15 @@ class Calls:
             named[f.file].update(self.named(f.file, f.words))
         return {file: {f.file for f in functions} for file, functions in named.items()}
 
+    def links(self) -> set[tuple[str, str, str]]:
+        """Return each use of a function or global variable of a .c file: the file that uses it, its name and its own file."""
+        words = {file: set(found) for file, found in self.outside.items()}
+        for f in self.functions:
+            words[f.file] |= f.words
+        functions = {(file, f.name, f.file) for file, found in words.items() for f in self.named(file, found)}
+        variables = {(file, name, self.variables[name]) for file, found in words.items() for name in found & self.variables.keys()}
+        return {link for link in functions | variables if link[0].endswith(".c") and link[2].endswith(".c")}
+
     def unreached(self, roots):
         """Return: the functions that neither the roots (names) nor what stands outside of functions (tables) leads to."""
         todo = [f for f in self.functions if f.name in roots]
@@ -76,16 +87,17 @@ class Calls:
         return [f for f in self.functions if f not in reached]
 
 
+def reach(arrows: dict[str, set[str]], start: str) -> set[str]:
+    seen, todo = set(), [start]
+    while todo:
+        new = arrows.get(todo.pop(), set()) - seen
+        seen |= new
+        todo += new
+    return seen
+
+
 def circles(arrows):
     """arrows: {a: those it leads to}. Return: the groups that lead to each other, each as a sorted list."""
-    def reach(start):
-        seen, todo = set(), [start]
-        while todo:
-            new = arrows.get(todo.pop(), set()) - seen
-            seen |= new
-            todo += new
-        return seen
-
-    reached = {a: reach(a) for a in arrows}
+    reached = {a: reach(arrows, a) for a in arrows}
     groups = {tuple(sorted(b for b in reached[a] if a in reached.get(b, ()))) for a in arrows if a in reached[a]}
     return [list(group) for group in sorted(groups)]

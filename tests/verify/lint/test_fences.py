@@ -62,6 +62,16 @@ CODE += [
     ({**ACYCLIC, "common/c.h": '#include "common/sys/b.h"\n'}, lint.check_include_cycles, True),
     ({**ACYCLIC, "common/c.h": '#include "common/json/a.h"\n'}, lint.check_include_cycles, True),
 ]
+VARIABLE = {"app/b.c": "const int second[] = {1};\n", "app/db/a.h": "extern const int second[];\n",
+            "app/db/a.c": '#include "app/db/a.h"\n' + FIRST.replace("second()", "second[0]")}
+CODE += [(files, lint.check_hidden_links, is_refused) for files, is_refused in [
+    ({"app/db/a.c": "int second(void);\n" + FIRST, "app/b.c": SECOND}, True),
+    ({"app/db/a.c": FIRST.replace("return second()", "int second = 0"), "app/b.c": SECOND}, False),
+    ({"app/a.c": '#include "app/db/b.h"\n' + FIRST, "app/db/b.h": "int second(void);\n", "app/db/b.c": SECOND}, False),
+    (VARIABLE, True),
+    ({**VARIABLE, "app/b.c": "static " + VARIABLE["app/b.c"]}, False),
+    ({"agent/config/a.c": SECOND}, True),  # The list has a stale entry.
+]]
 CODE += [({name: text}, lint.check_paths, is_refused) for name, text, is_refused in [
     ("agent/render/x.c", "int fd = open(path, O_RDONLY);\n", True),
     ("agent/output/x.c", "(void)unlink(path);\n", True),
