@@ -1,4 +1,4 @@
-/* agent/client/vault_link.c: the way to Vault: queue, rate limit, gate. */
+/* agent/client/vault_link.c: sends the queued and the proxied requests to Vault, and evaluates their responses. */
 #include "agent/client/vault_link.h"
 
 #include <errno.h>
@@ -8,9 +8,7 @@
 #include "agent/client/vault_nodes.h"
 #include "agent/client/vault_queue.h"
 #include "agent/rules/instant.h"
-#include "agent/rules/outage.h"
 #include "agent/rules/token.h"
-#include "common/backoff.h"
 #include "common/clock.h"
 #include "common/http/http_client.h"
 #include "common/log.h"
@@ -19,10 +17,6 @@
 #include "common/metrics/metrics.h"
 #include "common/secret.h"
 
-#define PROBE_FAST_USEC     USEC_PER_SEC
-#define PROBE_FIRST_USEC    (USEC_PER_SEC / 4)
-#define PROBE_LONG_USEC     (5 * USEC_PER_SEC) /* while nobody else can be asked */
-#define PROBE_SHORT_USEC    (3 * USEC_PER_SEC) /* what waits goes on within 5 s */
 #define STANDBY_LAG_USEC    USEC_PER_SEC
 #define PERFORMANCE_STANDBY 473 /* Its status at sys/health. */
 #define JSON_ITEMS_MAX      500000
@@ -33,16 +27,6 @@
 #define ERROR_INTERNAL      "internal error"
 #define ERROR_NO_FORWARDING "forwarding via header X-Vault-Inconsistent=forward-active-node disabled in configuration"
 
-/*
- * A probe gives up after seconds, so that a hung node is left soon. A node that is only slow would never pass it, although it
- * can serve requests. So after a timeout, a second probe waits for that node as long as a request would.
- */
-struct patient_probe {
-        struct vault_link *link;
-        struct http_call *call; /* NULL if none is in flight. */
-        enum vault_op op;
-};
-
 struct vault_link {
         struct loop *loop;
         struct vault_nodes *nodes;
@@ -50,22 +34,8 @@ struct vault_link {
         struct vault_queue queue;
         struct loop_timer *pump_timer;
 
-        bool open, hurry;
+        struct vault_breaker *breaker;
         bool redirects; /* At the last check, the node was a standby that redirects instead of forwarding. */
-        char *error;
-        struct http_call *probe;
-        struct http_client
-                *probed_active;        /* Borrowed while the probe is in flight: the target of its redirect, or NULL. */
-        struct patient_probe *patient; /* One for each node. */
-        /* VAULT_HEALTH; where somebody else answers that, or a standby without a leader: VAULT_TOKEN_LOOKUP, without a token */
-        enum vault_op probe_op;
-        struct loop_timer *probe_timer;
-        uint64_t probe_wait_usec;
-        uint64_t shut_usec, outage_usec;
-        uint64_t slowing_since_usec; /* The start of the outage, or the last recheck. */
-        uint64_t token_urgent_usec, secret_urgent_usec;
-        bool is_slow;    /* The wait for the next probe is longer than OUTAGE_PROBE_USEC. */
-        size_t rechecks; /* The number of nodes that a recheck has yet to probe. */
         void (*on_gate)(bool open, void *arg);
         void *on_gate_arg;
 
@@ -119,7 +89,6 @@ static const char *namespace_header_for(const struct vault_link *link, const str
 
 static void on_reply(const struct http_client_reply *http, void *arg);
 static void read_reply(enum vault_op op, const struct http_client_reply *http, struct vault_reply *ret);
-static void doubt(struct vault_link *link);
 
 static void set_timer(struct link_call *c, uint64_t wait_usec, loop_fn fn)
 {
@@ -133,7 +102,7 @@ static void on_proxied_late(void *arg)
         const struct link_call *c = arg;
 
         if (c->route.node == vault_nodes_used(c->link->nodes))
-                doubt(c->link);
+                vault_breaker_suspect(c->link->breaker);
 }
 
 static void send_now(struct vault_link *link, struct link_call *c)
@@ -159,22 +128,6 @@ static void send_now(struct vault_link *link, struct link_call *c)
         c->route.active = NULL;
 }
 
-/* Asks about the node itself, without a token and past the queue. */
-static struct http_call *ask_node(struct vault_link *link, struct http_client *active, enum vault_op op,
-                                  uint64_t timeout_usec, http_reply_fn fn, void *arg)
-{
-        struct http_client_request request;
-        struct vault_request simple;
-        struct http_call *call;
-
-        vault_request_simple(&simple, op);
-        request = (struct http_client_request){
-                .method = simple.method, .path = simple.path, .timeout_usec = timeout_usec, .excludes_lookup = true};
-        call = vault_nodes_send(link->nodes, &request, &(struct vault_route){.active = active}, fn, arg);
-        vault_request_done(&simple);
-        return call;
-}
-
 static void pump(struct vault_link *link)
 {
         bool has_others = vault_nodes_len(link->nodes) > 1;
@@ -182,7 +135,7 @@ static void pump(struct vault_link *link)
         struct link_call *c;
         uint64_t wait;
 
-        if (!link->open || link->probe) /* what waits must not be lost to a Vault that is in doubt */
+        if (vault_breaker_state(link->breaker) != BREAKER_AVAILABLE)
                 return;
         while ((c = vault_queue_pick(&link->queue, &wait)) != NULL) {
                 vault_queue_sent(&link->queue, c);
@@ -195,7 +148,7 @@ static void pump(struct vault_link *link)
         if (wait != USEC_NEVER)
                 loop_timer_in(link->pump_timer, wait);
         if (has_others && link->queue.late_len > late)
-                doubt(link);
+                vault_breaker_suspect(link->breaker);
 }
 
 static void on_pump(void *arg)
@@ -206,15 +159,15 @@ static void on_pump(void *arg)
 /* Those that are in the queue now: what their callbacks send is not answered here. */
 static void answer_queue(struct vault_link *link)
 {
-        struct vault_reply away = {.outcome = VAULT_UNREACHABLE, .error = link->error};
+        struct vault_reply away = {.outcome = VAULT_UNREACHABLE, .error = vault_breaker_error(link->breaker)};
         unsigned left = 0;
 
-        if (link->rechecks > 0)
+        if (vault_breaker_state(link->breaker) == BREAKER_RECHECKING)
                 return;
         for (enum link_class k = 0; k < LINK_CLASSES; k++)
                 left += link->queue.waiting[k].len;
-        for (enum link_class k = 0; k < LINK_CLASSES && !link->open; k++)
-                for (; left > 0 && link->queue.waiting[k].head && !link->open; left--)
+        for (enum link_class k = 0; k < LINK_CLASSES && !vault_link_is_open(link); k++)
+                for (; left > 0 && link->queue.waiting[k].head && !vault_link_is_open(link); left--)
                         answer(link->queue.waiting[k].head, NULL, &away);
 }
 
@@ -222,66 +175,8 @@ static void on_answer_queue(void *arg)
 {
         struct vault_link *link = arg;
 
-        if (!link->open && link->error)
+        if (!vault_link_is_open(link))
                 answer_queue(link);
-}
-
-static void on_probe_due(void *arg);
-
-/* The next node at once, the first time; then each as often as one alone would be asked. */
-static void probe_next(struct vault_link *link, uint64_t wait_usec)
-{
-        if (vault_nodes_next(link->nodes))
-                wait_usec = 0;
-        loop_timer_in(link->probe_timer, wait_usec / vault_nodes_len(link->nodes));
-}
-
-static void shut(struct vault_link *link, const char *error)
-{
-        if (!link->open)
-                return;
-        link->open = false;
-        http_call_cancel(link->probe); /* it is about a node that is left */
-        link->probe = NULL;
-        mem_free(link->error);
-        link->error = mem_strdup(error);
-        link->probe_wait_usec = PROBE_FAST_USEC;
-        link->shut_usec = link->slowing_since_usec = clock_boottime_usec();
-        link->secret_urgent_usec = USEC_NEVER;
-        log_warn("Vault at %s: %s; still serving valid secrets, and polling Vault's health until it recovers",
-                 vault_nodes_address(link->nodes), error);
-        probe_next(link, PROBE_FIRST_USEC);
-        if (link->on_gate)
-                link->on_gate(false, link->on_gate_arg);
-        loop_defer(link->loop, on_answer_queue, link);
-}
-
-static void cancel_probes(struct vault_link *link)
-{
-        http_call_cancel(link->probe);
-        link->probe = NULL;
-        for (unsigned i = 0; i < vault_nodes_len(link->nodes); i++) {
-                http_call_cancel(link->patient[i].call);
-                link->patient[i].call = NULL;
-        }
-}
-
-static void open_gate(struct vault_link *link)
-{
-        cancel_probes(link);
-        vault_nodes_answered(link->nodes);
-        if (link->open) /* it was in doubt */
-                return;
-        link->open = true;
-        link->error = mem_free(link->error);
-        log_info("Vault at %s is available again", vault_nodes_address(link->nodes));
-        loop_timer_cancel(link->probe_timer);
-        link->is_slow = false;
-        link->rechecks = 0;
-        link->outage_usec = clock_boottime_usec() - link->shut_usec;
-        if (link->on_gate)
-                link->on_gate(true, link->on_gate_arg);
-        link->outage_usec = 0;
 }
 
 static void count(struct vault_link *link, enum vault_op op, long status, uint64_t took_usec)
@@ -292,119 +187,22 @@ static void count(struct vault_link *link, enum vault_op op, long status, uint64
         metric_observe(link->durations, (double)took_usec / 1e6);
 }
 
-/* Whoever refuses, or asks for patience, is there. */
-static bool is_there(enum vault_outcome outcome)
+static void read_probe(enum vault_op op, const struct http_client_reply *http, void *link, struct vault_reply *ret)
 {
-        return outcome == VAULT_OK || outcome == VAULT_THROTTLED || outcome == VAULT_FORBIDDEN ||
-               outcome == VAULT_NOT_FOUND || outcome == VAULT_REFUSED;
+        count(link, op, http->status, http->took_usec);
+        read_reply(op, http, ret);
 }
 
-static uint64_t next_probe_wait(const struct vault_link *link)
+static void on_breaker(enum breaker_event event, void *arg)
 {
-        if (link->rechecks > 0)
-                return 0;
-        if (link->hurry || link->probe_wait_usec < OUTAGE_PROBE_USEC)
-                return PROBE_FAST_USEC;
-        return outage_probe_wait_usec((struct instant){.boot_usec = clock_boottime_usec(), .random = backoff_random()},
-                                      link->slowing_since_usec,
-                                      usec_min(link->token_urgent_usec, link->secret_urgent_usec));
-}
+        struct vault_link *link = arg;
 
-static void still_away(struct vault_link *link, const char *error, uint64_t took_usec)
-{
-        uint64_t wait;
-
-        if (link->rechecks > 0 && --link->rechecks == 0)
+        if (link->on_gate && (event == BREAKER_TRIPPED || event == BREAKER_RECOVERED))
+                link->on_gate(event == BREAKER_RECOVERED, link->on_gate_arg);
+        if (event == BREAKER_TRIPPED || event == BREAKER_RECHECK_FAILED)
                 loop_defer(link->loop, on_answer_queue, link);
-        wait = next_probe_wait(link);
-        link->is_slow = wait > OUTAGE_PROBE_USEC;
-        mem_free(link->error);
-        link->error = mem_strdup(error);
-        probe_next(link, wait - usec_min(wait, took_usec)); /* one that hangs must not make the next one late */
-        link->probe_wait_usec = OUTAGE_PROBE_USEC;
-}
-
-static void on_patient_probe(const struct http_client_reply *http, void *arg)
-{
-        struct patient_probe *p = arg;
-        struct vault_link *link = p->link;
-        struct vault_reply reply;
-
-        p->call = NULL;
-        count(link, p->op, http->status, http->took_usec);
-        read_reply(p->op, http, &reply);
-        if (is_there(reply.outcome)) {
-                vault_nodes_use(link->nodes, (unsigned)(p - link->patient));
-                open_gate(link);
+        if (event == BREAKER_PROBED)
                 pump(link);
-        }
-        vault_reply_done(&reply);
-}
-
-static void probe_patiently(struct vault_link *link)
-{
-        struct patient_probe *p = &link->patient[vault_nodes_used(link->nodes)];
-
-        if (p->call)
-                return;
-        *p = (struct patient_probe){.link = link, .op = link->probe_op};
-        p->call = ask_node(link, link->probed_active, p->op, 0, on_patient_probe, p);
-}
-
-static void end_probe(const struct http_client_reply *http, void *arg)
-{
-        struct vault_link *link = arg;
-        struct vault_reply reply;
-        const char *error;
-
-        link->probe = NULL;
-        count(link, link->probe_op, http->status, http->took_usec);
-        read_reply(link->probe_op, http, &reply);
-        if (reply.outcome == VAULT_UNREACHABLE && reply.status > 0 &&
-            reply.node_word != VAULT_NODE_NO_LEADER) /* a proxy may wall off that path alone */
-                link->probe_op = link->probe_op == VAULT_HEALTH ? VAULT_TOKEN_LOOKUP : VAULT_HEALTH;
-        if (http->status == 0 && http->took_usec >= OUTAGE_PROBE_USEC)
-                probe_patiently(link);
-        error = reply.error && *reply.error ? reply.error : vault_outcome_text(reply.outcome);
-        if (is_there(reply.outcome))
-                open_gate(link);
-        else if (link->open)
-                shut(link, error);
-        else
-                still_away(link, error, http->took_usec);
-        vault_reply_done(&reply);
-        pump(link);
-}
-
-/* A standby that redirects is as available as its active node. */
-static void on_probe(const struct http_client_reply *http, void *arg)
-{
-        struct vault_link *link = arg;
-        cleanup_free char *address = vault_nodes_redirect_of(link->nodes, http);
-        struct http_client *active = address ? vault_nodes_active(link->nodes, address) : NULL;
-
-        link->probed_active = active;
-        if (active)
-                link->probe = ask_node(link, active, link->probe_op, PROBE_SHORT_USEC, end_probe, link);
-        else
-                end_probe(http, link);
-}
-
-static void on_probe_due(void *arg)
-{
-        struct vault_link *link = arg;
-        bool is_only_one = link->open && vault_nodes_len(link->nodes) == 1;
-
-        if (!link->probe)
-                link->probe = ask_node(link, NULL, link->probe_op, is_only_one ? PROBE_LONG_USEC : PROBE_SHORT_USEC,
-                                       on_probe, link);
-}
-
-/* One call without an answer may be the fault of its path alone: then nobody else is to wait, and its own back-off is to count. */
-static void doubt(struct vault_link *link)
-{
-        if (link->open)
-                on_probe_due(link);
 }
 
 static bool is_far(int64_t skew_usec)
@@ -433,7 +231,7 @@ static void on_pump_soon(void *arg)
 {
         struct vault_link *link = arg;
 
-        if (link->open)
+        if (vault_link_is_open(link))
                 pump(link);
         else
                 answer_queue(link);
@@ -541,7 +339,7 @@ static void ask_for_role(struct link_call *c, struct vault_reply *reply)
         c->doubted = true;
         c->refusal = mem_new(sizeof(*reply));
         *c->refusal = *reply;
-        c->http = ask_node(c->link, NULL, VAULT_HEALTH, PROBE_SHORT_USEC, on_role, c);
+        c->http = vault_nodes_ask(c->link->nodes, NULL, VAULT_HEALTH, PROBE_SHORT_USEC, on_role, c);
 }
 
 /* A read that is sent on within the same node is sent there, once. */
@@ -699,13 +497,13 @@ static void learn(struct vault_link *link, const struct link_call *c, const stru
                 vault_queue_on_throttled(&link->queue);
         /* In both cases the standby's own health would be good. */
         if (reply->node_word == VAULT_NODE_NO_LEADER || c->active_address)
-                link->probe_op = VAULT_TOKEN_LOOKUP;
+                vault_breaker_distrust_health(link->breaker);
         if (is_write(c, reply) && reply->outcome == VAULT_OK)
                 vault_nodes_wrote(link->nodes, &c->route, c->proxied != NULL, http->kept_header);
         else if (is_write(c, reply) && must_leave_node(c, reply))
-                shut(link, reply->error);
+                vault_breaker_trip(link->breaker, reply->error);
         else if (reply->outcome == VAULT_UNREACHABLE || reply->outcome == VAULT_SEALED)
-                doubt(link);
+                vault_breaker_suspect(link->breaker);
 }
 
 static void on_reply(const struct http_client_reply *http, void *arg)
@@ -787,16 +585,13 @@ struct vault_link *vault_link_new(struct loop *loop, const struct config_vault *
         link = mem_new(sizeof(*link));
         link->loop = loop;
         link->nodes = nodes;
-        link->patient = mem_new(vault_nodes_len(nodes) * sizeof(*link->patient));
         if (config->namespace_)
                 link->namespace_header = mem_printf("X-Vault-Namespace: %s", config->namespace_);
         if (config->login_namespace)
                 link->login_namespace_header = mem_printf("X-Vault-Namespace: %s", config->login_namespace);
         vault_queue_init(&link->queue, config->rate_limit, config->rate_burst, config->is_rate_set);
         link->pump_timer = loop_timer_new(loop, on_pump, link);
-        link->probe_timer = loop_timer_new(loop, on_probe_due, link);
-        link->open = true;
-        link->probe_op = VAULT_HEALTH;
+        link->breaker = vault_breaker_new(loop, nodes, read_probe, on_breaker, link);
         add_metrics(link, metrics);
         return link;
 }
@@ -819,14 +614,11 @@ struct vault_link *vault_link_free(struct vault_link *link)
                 cancel(link->queue.flying.head);
         loop_defer_cancel(link->loop, on_pump_soon, link);
         loop_defer_cancel(link->loop, on_answer_queue, link);
-        cancel_probes(link);
-        mem_free(link->patient);
+        vault_breaker_free(link->breaker);
         loop_timer_free(link->pump_timer);
-        loop_timer_free(link->probe_timer);
         vault_nodes_free(link->nodes);
         mem_free(link->namespace_header);
         mem_free(link->login_namespace_header);
-        mem_free(link->error);
         return mem_free(link);
 }
 
@@ -889,7 +681,7 @@ bool vault_link_is_queued(const struct link_call *call)
 
 bool vault_link_is_open(const struct vault_link *link)
 {
-        return link->open;
+        return vault_breaker_state(link->breaker) <= BREAKER_SUSPECT;
 }
 
 void vault_link_on_gate(struct vault_link *link, void (*fn)(bool open, void *arg), void *arg)
@@ -898,53 +690,14 @@ void vault_link_on_gate(struct vault_link *link, void (*fn)(bool open, void *arg
         link->on_gate_arg = arg;
 }
 
-void vault_link_hurry(struct vault_link *link, bool hurry)
+struct vault_breaker *vault_link_breaker(const struct vault_link *link)
 {
-        if (hurry && !link->hurry && !link->open)
-                loop_timer_at(link->probe_timer, usec_min(loop_timer_due(link->probe_timer),
-                                                          usec_add(clock_boottime_usec(), PROBE_FAST_USEC)));
-        link->hurry = hurry;
-}
-
-static void probe_by(struct vault_link *link, uint64_t boot_usec)
-{
-        if (link->is_slow && boot_usec < loop_timer_due(link->probe_timer) && !link->probe)
-                loop_timer_at(link->probe_timer, boot_usec);
-}
-
-void vault_link_token_urgent_at(struct vault_link *link, uint64_t boot_usec)
-{
-        if (boot_usec < link->token_urgent_usec)
-                probe_by(link, boot_usec);
-        link->token_urgent_usec = boot_usec;
-}
-
-void vault_link_secret_urgent_at(struct vault_link *link, uint64_t boot_usec)
-{
-        if (boot_usec >= link->secret_urgent_usec)
-                return;
-        probe_by(link, boot_usec);
-        link->secret_urgent_usec = boot_usec;
-}
-
-void vault_link_recheck(struct vault_link *link)
-{
-        if (!link->is_slow)
-                return;
-        probe_by(link, 0);
-        link->is_slow = false;
-        link->rechecks = vault_nodes_len(link->nodes);
-        link->slowing_since_usec = clock_boottime_usec();
-}
-
-uint64_t vault_link_outage_usec(const struct vault_link *link)
-{
-        return link->outage_usec;
+        return link->breaker;
 }
 
 const char *vault_link_error(const struct vault_link *link)
 {
-        return link->error ? link->error : "";
+        return vault_link_is_open(link) ? "" : vault_breaker_error(link->breaker);
 }
 
 int64_t vault_link_skew_usec(const struct vault_link *link)

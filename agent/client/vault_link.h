@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "agent/client/vault_breaker.h"
 #include "agent/config/config.h"
 #include "agent/vault/vault_api.h"
 #include "common/http/http_client.h"
@@ -69,17 +70,7 @@ struct link_call *vault_link_forward(struct vault_link *link, const struct http_
  */
 bool vault_link_is_open(const struct vault_link *link);
 void vault_link_on_gate(struct vault_link *link, void (*fn)(bool open, void *arg), void *arg);
-void vault_link_hurry(struct vault_link *link, bool hurry);  /* a secret has nothing valid: probe every second */
-/*
- * During an outage the probe slows down until something is urgent (outage.h). The token's time replaces the previous one.
- * Of the secrets' times, the earliest that was given since the outage began counts.
- */
-void vault_link_token_urgent_at(struct vault_link *link, uint64_t boot_usec);
-void vault_link_secret_urgent_at(struct vault_link *link, uint64_t boot_usec);
-/* For an operator's request: if the probe has slowed down, each node is probed now, and requests wait for the result. */
-void vault_link_recheck(struct vault_link *link);
-/* The length of the outage while the callback of vault_link_on_gate() reports its end, and otherwise 0. */
-uint64_t vault_link_outage_usec(const struct vault_link *link);
+struct vault_breaker *vault_link_breaker(const struct vault_link *link); /* borrowed */
 const char *vault_link_error(const struct vault_link *link); /* why it is shut, for people; "" while open */
 int64_t vault_link_skew_usec(
         const struct vault_link *link); /* Vault's clock minus ours, by its Date; 0 while unknown */

@@ -175,6 +175,21 @@ void vault_nodes_answered(struct vault_nodes *n)
         n->failed = 0;
 }
 
+struct http_call *vault_nodes_ask(struct vault_nodes *n, struct http_client *active, enum vault_op op,
+                                  uint64_t timeout_usec, http_reply_fn fn, void *arg)
+{
+        struct http_client_request request;
+        struct vault_request simple;
+        struct http_call *call;
+
+        vault_request_simple(&simple, op);
+        request = (struct http_client_request){
+                .method = simple.method, .path = simple.path, .timeout_usec = timeout_usec, .excludes_lookup = true};
+        call = vault_nodes_send(n, &request, &(struct vault_route){.active = active}, fn, arg);
+        vault_request_done(&simple);
+        return call;
+}
+
 void vault_nodes_set_cluster(struct vault_nodes *n, const char *id)
 {
         cleanup_free char *state = NULL, *encoded = NULL;

@@ -1,6 +1,6 @@
 /*
- * agent/client/vault_nodes.h: the nodes of one Vault, by their addresses: one is in use, the next one when that fails. For vault_link.c
- * alone. Tokens and leases are the cluster's, so that any node may be asked about them.
+ * agent/client/vault_nodes.h: the nodes of one Vault, by their addresses: one is in use, the next one when that fails. Only this
+ * directory uses it. Tokens and leases are the cluster's, so that any node may be asked about them.
  */
 #ifndef AGENT_VAULT_NODES_H
 #define AGENT_VAULT_NODES_H
@@ -8,6 +8,9 @@
 #include "agent/config/config.h"
 #include "common/http/http_client.h"
 #include "agent/vault/vault_api.h"
+
+#define PROBE_LONG_USEC     (5 * USEC_PER_SEC) /* while nobody else can be asked */
+#define PROBE_SHORT_USEC    (3 * USEC_PER_SEC) /* what waits goes on within 5 s */
 
 struct vault_nodes;
 
@@ -38,6 +41,9 @@ struct vault_route {
 /* Every request to Vault is sent here. */
 struct http_call *vault_nodes_send(struct vault_nodes *n, const struct http_client_request *request, struct vault_route *route,
                                    http_reply_fn fn, void *arg);
+/* Asks about the node in use, or about active, without a token and past the queue. */
+struct http_call *vault_nodes_ask(struct vault_nodes *n, struct http_client *active, enum vault_op op, uint64_t timeout_usec,
+                                  http_reply_fn fn, void *arg);
 void vault_nodes_set_cluster(struct vault_nodes *n, const char *id); /* as its health tells it; NULL: unknown */
 bool vault_nodes_has_cluster(const struct vault_nodes *n); /* It is known, and a request can be sent by_leader. */
 /*

@@ -54,7 +54,8 @@ void keepers_drain(struct keepers *all, void (*wake)(void *arg), void *arg)
                 if (has_new_readers || (is_taken_back && k->life.in_flight_drew))
                         keeper_save(k);
         }
-        vault_link_recheck(all->ctx.link); /* The last revocations must not fail because the probe had slowed down. */
+        vault_breaker_recheck(vault_link_breaker(
+                all->ctx.link)); /* The last revocations must not fail because the probe had slowed down. */
         all->phase = KEEPERS_FINISHING;
         all->wake = wake;
         all->wake_arg = arg;

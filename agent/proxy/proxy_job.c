@@ -361,7 +361,8 @@ static bool retry(struct proxy_job *job, enum proxy_failure failure)
                 job->retry_timer = loop_timer_new(job->proxy->ctx.loop, on_retry, job);
         set_phase(job, PHASE_PAUSED);
         loop_timer_in(job->retry_timer, pause_usec);
-        vault_link_recheck(job->proxy->ctx.link); /* The probe must not slow down while a client waits. */
+        vault_breaker_recheck(
+                vault_link_breaker(job->proxy->ctx.link)); /* The probe must not slow down while a client waits. */
         if (!job->reply)
                 proxy_abandon(job);
         return true;
