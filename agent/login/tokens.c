@@ -247,7 +247,6 @@ static void on_revoked(const struct vault_reply *reply, void *entry)
         e->call = NULL;
         if (is_last_try && reply->outcome == VAULT_OK) {
                 e->token->dead = true;
-                all->ctx.save(all->ctx.arg);
         } else if (is_last_try) {
                 log_warn("revoking the Vault token (accessor %s) at shutdown failed: %s (%ld)", e->token->accessor,
                          reply->error, reply->status);
@@ -262,7 +261,6 @@ static void on_revoked(const struct vault_reply *reply, void *entry)
                         set_role(all, e, TOKEN_ABANDONED);
                 enforce_limits(all);
                 backoff_reset(&all->backoff);
-                all->ctx.save(all->ctx.arg);
         }
         all->ctx.on_response(all->ctx.arg);
 }
@@ -286,7 +284,7 @@ static struct entry *retired_in_flight(const struct tokens *all)
 
 uint64_t tokens_tend(struct tokens *all)
 {
-        bool must_wait = all->retry_usec > 0 && clock_boottime_usec() < all->retry_usec, must_save = false;
+        bool must_wait = all->retry_usec > 0 && clock_boottime_usec() < all->retry_usec;
 
         for (struct entry *e = all->first, *next; e; e = next) {
                 bool is_unclaimed = e->role == TOKEN_REPLACED && e->token->claims == 0;
@@ -295,10 +293,8 @@ uint64_t tokens_tend(struct tokens *all)
                 if (!roles[e->role].is_retired || e->call)
                         continue;
                 if (!is_alive(e) || (is_unclaimed && is_duplicate(all, e))) {
-                        must_save = must_save || roles[e->role].is_held;
                         forget(all, e);
                 } else if (is_unclaimed && !tokens_can_revoke(all, e->token)) {
-                        must_save = true;
                         set_role(all, e, TOKEN_ABANDONED);
                 } else if (is_unclaimed && !must_wait && !retired_in_flight(all) && vault_link_is_open(all->ctx.link)) {
                         log_info("the replaced Vault token (accessor %s) has no lease left: revoking it",
@@ -306,10 +302,7 @@ uint64_t tokens_tend(struct tokens *all)
                         revoke(e);
                 }
         }
-        if (must_save) {
-                enforce_limits(all);
-                all->ctx.save(all->ctx.arg);
-        }
+        enforce_limits(all);
         return must_wait ? all->retry_usec : USEC_NEVER;
 }
 

@@ -22,7 +22,6 @@ struct tokens_context {
         struct loop *loop;
         struct vault_link *link;
         bool are_from_file;  /* Such tokens belong to whoever wrote the file, so they are never revoked. */
-        loop_fn save;        /* A saved token was revoked or has expired. */
         loop_fn on_response; /* A revocation has succeeded or failed. */
         void *arg;
 };

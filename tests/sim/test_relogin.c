@@ -350,6 +350,24 @@ static void repeated_relogins_and_reloads_send_no_login_during_the_wait(void **s
         (void)state;
 }
 
+static void denied_reads_and_failed_renewals_do_not_write_the_token(void **state)
+{
+        unsigned saves;
+
+        world_at("kv/app")->status = 403;
+        world_at("auth/token/renew-self")->status = 500;
+        start(true);
+        saves = world.token_saves;
+        world_run_for(3000);
+        assert_in_range(world_asked("kv/app"), 10, 3000);
+        assert_in_range(world_asked("auth/token/renew-self"), 4, 3000);
+        assert_int_equal(world.token_saves, saves);
+        world_at("auth/token/renew-self")->status = 0;
+        world_run_for(400);
+        assert_true(world.token_saves > saves);
+        (void)state;
+}
+
 static void relogin_fails_during_an_outage(void **state)
 {
         start(false);
@@ -454,6 +472,7 @@ int main(void)
                 TEST(forced_relogin_tries_once_during_the_wait),
                 TEST(status_advises_force_only_while_a_needed_login_waits),
                 TEST(repeated_relogins_and_reloads_send_no_login_during_the_wait),
+                TEST(denied_reads_and_failed_renewals_do_not_write_the_token),
                 TEST(relogin_fails_during_an_outage),
                 TEST(relogin_does_not_wait_for_the_next_trial_of_a_doubt),
                 TEST(lowered_ttl_causes_no_login_even_across_restarts),

@@ -103,6 +103,7 @@ struct world {
         unsigned logins, refused_logins, probes;
         unsigned index; /* of the newest write */
         unsigned saves; /* State files of secrets that the agent has written. */
+        unsigned token_saves;
         bool exit_after_auth;
         int exit_code;
         bool running;

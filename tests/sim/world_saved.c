@@ -1,5 +1,5 @@
 /*
- * tests/sim/world_saved.c: checks that every secret is saved whenever the agent is idle or sends a request for it.
+ * tests/sim/world_saved.c: checks that the token and every secret are saved whenever the agent is idle, and a secret before its requests.
  * It compares whole records, so a new member must be saved at once unless it is listed here.
  */
 #include "tests/sim/world_saved.h"
@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "agent/keeper/keeper_record.h"
+#include "agent/login/auth_record.h"
 #include "agent/state/state.h"
 #include "common/mem.h"
 #include "tests/sim/world.h"
@@ -87,11 +88,53 @@ static void check(const struct keeper *k, const char *when)
                          json_dumps(last, JSON_COMPACT), json_dumps(now, JSON_COMPACT));
 }
 
+static const struct auth_record *auth;
+static json_t *saved_auth;
+
+static void hash_token(const struct token *t, void *arg)
+{
+        uint64_t *hash = arg;
+
+        *hash = hash_words(*hash, t, sizeof(*t));
+}
+
+/* A later renewal may wait for another change, and so may the delay of a login that was not refused. */
+static void check_token(void)
+{
+        static uint64_t passed;
+        uint64_t hash = hash_words(0, auth, sizeof(*auth));
+        cleanup_json json_t *now = NULL;
+        json_t *tokens, *token;
+        size_t i;
+
+        tokens_each_saved(auth->tokens, hash_token, &hash);
+        if (hash == passed)
+                return;
+        passed = hash;
+        now = auth_record_pack(auth);
+        tokens = json_object_get(now, "tokens");
+        if (auth->session.refusals == 0)
+                json_object_set(now, "login_usec", json_object_get(saved_auth, "login_usec"));
+        json_array_foreach (tokens, i, token) {
+                json_t *last = json_object_get(json_array_get(json_object_get(saved_auth, "tokens"), i), "renew_usec");
+
+                if (i + 1 < json_array_size(tokens) ||
+                    (uint64_t)json_integer_value(json_object_get(token, "renew_usec")) >
+                            (uint64_t)json_integer_value(last))
+                        json_object_set(token, "renew_usec", last);
+        }
+        if (!json_equal(now, saved_auth))
+                fail_msg("the token is not saved although the agent is idle, at %.3f s:\n  saved:  %s\n  memory: %s",
+                         world.now_s, json_dumps(saved_auth, JSON_COMPACT), json_dumps(now, JSON_COMPACT));
+}
+
 /* Many secrets are checked less often, because the cost would grow with the square of their number. */
 void world_check_saved(void)
 {
         static unsigned debt;
 
+        if (auth)
+                check_token();
         if (debt > FEW_SECRETS) {
                 debt -= FEW_SECRETS;
                 return;
@@ -142,6 +185,28 @@ WRAP(struct keeper *, keeper_new_implicit, struct keepers *owner, struct config_
 WRAP(struct keeper *, keeper_new_leaving, struct keepers *owner, const char *key)
 {
         return begin(__real_keeper_new_leaving(owner, key));
+}
+
+WRAP(void, auth_record_load, struct auth_record *r)
+{
+        __real_auth_record_load(r);
+        auth = r;
+        json_decref(saved_auth);
+        saved_auth = auth_record_pack(r);
+}
+
+WRAP(void, auth_record_done, struct auth_record *r)
+{
+        auth = NULL;
+        __real_auth_record_done(r);
+}
+
+WRAP(int, state_save_tokens, struct state *st, json_t *content)
+{
+        world.token_saves++;
+        json_decref(saved_auth);
+        saved_auth = json_deep_copy(content);
+        return __real_state_save_tokens(st, content);
 }
 
 WRAP(int, state_save_secret, struct state *st, const char *name, json_t *content)
