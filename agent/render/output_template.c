@@ -21,15 +21,22 @@ static bool is_expected(const struct render *r)
         return r->target.delivery.state == DELIVERY_WAITING && !render_fetch_error(r, &name, &tries);
 }
 
+/* This runs whenever a secret arrives, so it must not pass the finished templates each time. */
+static bool expects_any(struct renders *all)
+{
+        for (size_t i = 0; i < all->group->len; i++, all->last_expected++)
+                if (is_expected(render_at(all, all->last_expected % all->group->len)))
+                        return true;
+        return false;
+}
+
 /* At a start the secrets arrive one by one. Actions wait for all files, so that a shared command runs once. */
 static void on_patience(void *arg)
 {
         struct renders *all = arg;
         bool is_patient = clock_boottime_usec() < all->patience_usec;
 
-        all->awaits_files = false;
-        for (size_t i = 0; is_patient && !all->awaits_files && i < all->group->len; i++)
-                all->awaits_files = is_expected(render_at(all, i));
+        all->awaits_files = is_patient && expects_any(all);
         loop_timer_at(all->patience, all->awaits_files ? all->patience_usec : USEC_NEVER);
         if (!all->awaits_files && all->group->len > 0)
                 actions_wake(all->group->items[0]);
@@ -41,7 +48,8 @@ static void on_idle(struct target_group *g)
 
         on_patience(all);
         child_look(all->child);
-        if (render_may_give_up(all))
+        /* While templates wait, the timer already checks them every second. */
+        if (render_may_give_up(all) && (loop_timer_due(all->judge) == USEC_NEVER || !expects_any(all)))
                 loop_timer_in(all->judge, 0);
 }
 

@@ -32,6 +32,7 @@ struct renders {
         uint64_t patience_usec; /* CLOCK_BOOTTIME: after a start or reload, actions wait until then for all files */
         uint64_t failed_usec;   /* CLOCK_BOOTTIME: since when a template has failed for good; 0: none has */
         bool awaits_files;
+        size_t last_expected; /* Where the search for a waiting template resumes. */
 };
 
 static inline struct renders *renders_of(const struct target *t)

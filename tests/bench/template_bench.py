@@ -16,6 +16,7 @@ from programs import bao_program
 DEFAULT_INTERVAL_SECONDS = 300  # static_secret_render_interval of both agents
 SETTLE_SECONDS = 2
 CHANGED = "a-new-password"
+EXITING = "exit_on_retry_failure"
 
 
 class Candidate(agent_bench.Candidate):
@@ -35,6 +36,12 @@ class Candidate(agent_bench.Candidate):
 
 class Ours(Candidate):
     """leasekeeperd."""
+
+
+class Exiting(Candidate):
+    """leasekeeperd with a setting that makes it check its templates while they wait."""
+
+    settings = "template_config { exit_on_retry_failure = true }\n"
 
 
 class Theirs(Candidate):
@@ -79,6 +86,8 @@ class Bench(agent_bench.Bench):
             self.ground = agent_bench.Ground(self.jobs[-1].count, 0, kv_version=2)
             self.cleanup.callback(self.ground.stop)
             self.versions, self.noise = self.ground.versions(), measure.noise()
+            for job in self.jobs[1:] * self.rounds:
+                self.start(job, EXITING, Exiting).stop()
             for job in self.jobs[:-1] * (self.rounds - 1):
                 for who, kind in self.kinds:
                     self.start(job, who, kind).stop()
@@ -130,8 +139,11 @@ class Bench(agent_bench.Bench):
 
     def targets(self) -> list[report.Goal]:
         medium, large = (job.label for job in self.jobs[1:])
+        few_s, many_s = (self.results.value(label, EXITING, "start_cpu_s") for label in (medium, large))
         return [*(report.Goal(f"{label}: start with defaults, of {THEIRS}'s", "<= 0.3", self.ratio(label, "start_s"), 3)
                   for label in (medium, large)),
+                report.Goal(f"{large}: CPU of a start with {EXITING}, of that for {medium}", "<= 12",
+                            many_s / few_s if few_s and many_s else None, 1),
                 report.Goal(f"{large}: files written for one change", "<= 1", self.results.value(large, OURS, "rewritten"), 0)]
 
 
