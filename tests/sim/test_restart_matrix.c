@@ -20,7 +20,7 @@
 #define ROLE     "database/static-creds/fixed"
 #define NEW_KEY  "plugin/keys/new"
 #define LISTENER "listener \"unix\" { address = \"@/sock\" }\n"
-#define OUTAGE_S 20.0
+#define OUTAGE_S 10.0  /* After a longer outage, the back-off of a check can last beyond END_S. */
 #define PROMPT_S 1.5   /* A few round trips, and the second over which the agent spreads urgent requests. */
 #define END_S    240.0 /* A write is repeated at the earliest after 270 s. */
 
