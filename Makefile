@@ -238,7 +238,7 @@ help:
 format:
 	clang-format -i $(call below,common agent app tests,*.c)
 man:
-	docs/man.sh
+	docs/man/man.sh
 map:
 	$(Q)awk 'FNR == 1 || (FNR == 2 && !done) { line = $$0; gsub("^/?[*]+ ?| ?[*]/$$| [*] ", "", line); done = FNR == 1 ? 0 : done; \
 	        if (line ~ /^[a-z_\/]+\.h: /) { print line; done = 1 } }' $(call below,common agent app,*.h)

@@ -7,15 +7,18 @@ AGENT_UNITS := leasekeeperd.service leasekeeperd.socket leasekeeperd-credential.
 # Unlike a Wants= line, these links also apply to a service that was copied to /etc.
 AGENT_WANTS := leasekeeperd.service.wants/leasekeeperd-netlink.socket leasekeeperd@.service.wants/leasekeeperd-netlink@.socket
 APP_UNITS   := notesd.service notesd.socket
-MAN_PAGES   := $(wildcard docs/*.[1358])
+# The tests also install the manual of the previous release, which may have no subdirectories.
+doc_files    = $(wildcard $(foreach d,docs docs/$(1),$(addprefix $(d)/,$(2))))
+MAN_PAGES   := $(call doc_files,man,*.[1358])
 COMPLETIONS := $(PREFIX)/share/bash-completion/completions
 DOC_DIR     := $(PREFIX)/share/doc/leasekeeper
-DOC_PAGES   := README.md $(wildcard docs/*.md)
+DOC_PAGES   := README.md $(call doc_files,develop,*.md)
 DOC_EXAMPLES := $(wildcard docs/examples/*.*) app/schema.sql compose/vault/provision.py compose/stack.yaml \
         $(wildcard compose/orchestrators/*.* compose/prometheus/rules/*.yml compose/grafana/dashboards/*.json) \
         systemd/leasekeeper-hooks.rules systemd/leasekeeperd-hooks.conf systemd/vault-agent-switch.conf
 # The pages are installed side by side. A link to a shipped example follows it; any other link into the source tree becomes text.
-DOC_LINKS   := s,\]\(docs/,](,g; $(foreach f,$(DOC_EXAMPLES),s,\]\((\.\./)?$(f)\),](examples/$(notdir $(f))),g;) \
+DOC_LINKS   := s,\]\(docs/,](,g; s,\]\((develop|images)/,](,g; \
+        $(foreach f,$(DOC_EXAMPLES),s,\]\((\.\./)?$(f)\),](examples/$(notdir $(f))),g;) \
         s,\]\(\.\./README,](README,g; s,\[([^]]*)\]\(\.\./[^)]*\),\1,g
 DOC_PATHS   := s,/usr/share/doc/leasekeeper,$(DOC_DIR),g
 # The sandbox hides /opt and similar directories, except the one that holds the programs.
@@ -39,9 +42,10 @@ install-agent: $(BUILD)/leasekeeperd $(BUILD)/leasekeeper
 	install -D -m 0755 $(BUILD)/leasekeeperd $(DESTDIR)$(PREFIX)/sbin/leasekeeperd
 	install -D -m 0755 $(BUILD)/leasekeeper $(DESTDIR)$(PREFIX)/bin/leasekeeper
 	install -D -m 0644 -t $(DESTDIR)$(DOC_DIR)/examples $(DOC_EXAMPLES)
-	install -m 0644 -t $(DESTDIR)$(DOC_DIR) $(wildcard docs/*.svg docs/*.png) agent/template/UNICODE-NOTICE.txt
+	install -m 0644 -t $(DESTDIR)$(DOC_DIR) $(call doc_files,images,*.svg *.png) agent/template/UNICODE-NOTICE.txt
 	for p in $(DOC_PAGES); do to=$(DESTDIR)$(DOC_DIR)/$${p##*/}; \
-	        sed -E '$(DOC_LINKS); $(DOC_PATHS)' $$p >$$to && chmod 0644 $$to || exit 1; done
+	        case $$p in docs/develop/*) up='s,\]\(\.\./,](,g' ;; *) up= ;; esac; \
+	        sed -E -e "$$up" -e '$(DOC_LINKS); $(DOC_PATHS)' $$p >$$to && chmod 0644 $$to || exit 1; done
 	$(call install_units,$(AGENT_UNITS))
 	cd $(DESTDIR)$(UNIT_DIR) && for w in $(AGENT_WANTS); do install -d $${w%/*} && ln -sfn ../$${w#*/} $$w || exit 1; done
 	install -D -m 0644 systemd/leasekeeper.sysusers.conf $(DESTDIR)$(PREFIX)/lib/sysusers.d/leasekeeper.conf

@@ -75,6 +75,6 @@ static-bin:
 	$(Q)rm -rf build/static/bin && mkdir build/static/bin && ln -sr build/static/amd64/leasekeeperd build/static/amd64/leasekeeper \
 	        $(BUILD)/notesd $(BUILD)/docs $(LIB) build/static/bin/
 screenshots:
-	$(Q)SCREENSHOTS=docs $(MAKE) --no-print-directory integration PYTEST_ARGS='-k test_axe_finds_nothing'
+	$(Q)SCREENSHOTS=docs/images $(MAKE) --no-print-directory integration PYTEST_ARGS='-k test_axe_finds_nothing'
 scale: deps all $(BUILD)/tests/sim/test_fleet
 	$(Q)exec tests/lib/launch.py tests/bench/scale.py $(BUILD)/tests/sim/test_fleet

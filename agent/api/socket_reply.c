@@ -200,7 +200,7 @@ static void version_head(const struct store_secret *s, const struct store_versio
         at = put_time(at, v->issued_usec);
         at = stpcpy(at, ",\"expires_at\":");
         at = put_time(at, store_expires_at(v));
-        if (v->lease_id && v->lease_usec > 0) { /* the grace period (docs/LEASES.md, rule 3) */
+        if (v->lease_id && v->lease_usec > 0) { /* the grace period (LEASES.md, rule 3) */
                 uint64_t configured = store_config(s)->grace_usec, limit = v->lease_usec / 5;
 
                 at = stpcpy(at, ",\"grace_ms\":");

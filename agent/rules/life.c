@@ -1,4 +1,4 @@
-/* agent/rules/life.c: which request of one secret is due now (docs/LEASES.md). What answers change is in life_events.c. */
+/* agent/rules/life.c: which request of one secret is due now (LEASES.md). What answers change is in life_events.c. */
 #include "agent/rules/life.h"
 
 #include "agent/rules/outage.h"

@@ -12,7 +12,7 @@ import sys
 
 from servers import TOP
 
-PAGE, PLOT = (os.path.join(TOP, "docs", name) for name in ("SCALE.md", "scale.svg"))
+PAGE, PLOT = (os.path.join(TOP, "docs", name) for name in ("SCALE.md", "images/scale.svg"))
 # scene, title, from when on its peak counts: what a deploy itself asks for is no echo
 SCENES = [
     ("steady", "Steady state", 0),

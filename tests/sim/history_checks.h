@@ -1,5 +1,5 @@
 /*
- * tests/sim/history_checks.h: checks the three rules of docs/LEASES.md, and cleanup, while a history is played.
+ * tests/sim/history_checks.h: checks the three rules of LEASES.md, and cleanup, while a history is played.
  * The facts come from the simulated Vault, the model applications and the operator's actions. The agent is asked only for its
  * health and status, which are compared with those facts.
  */

@@ -4,7 +4,7 @@
 #include "tests/sim/history.h"
 #include "tests/sim/history_checks.h"
 
-/* The next attempt follows within these times. The numbers in brackets are rules of docs/LEASES.md. */
+/* The next attempt follows within these times. The numbers in brackets are rules of LEASES.md. */
 #define PROBE_S         30  /* [4, 7] an outage or a refused token */
 #define RESUME_S        90  /* [4] an overdue renewal after an outage: half of the time until its last tenth */
 #define MINT_S          15  /* [4] */

@@ -1,7 +1,7 @@
 /*
  * tests/sim/history_excuses.h: what the failures of a history excuse, for whom, and for how long.
  * A failure excuses nothing until a request or a command really fails. The excuse ends with the next success, or when the time has
- * passed within which docs/LEASES.md promises another attempt.
+ * passed within which LEASES.md promises another attempt.
  */
 #ifndef TESTS_SIM_HISTORY_EXCUSES_H
 #define TESTS_SIM_HISTORY_EXCUSES_H

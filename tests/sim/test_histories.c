@@ -1,7 +1,7 @@
 /*
  * tests/sim/test_histories.c: runs the whole agent through random histories of reloads, restarts, rotations and failures.
  *
- * The test observes only files, program runs and Vault's leases, and checks two properties (docs/LEASES.md, rules 3, 10 and 14):
+ * The test observes only files, program runs and Vault's leases, and checks two properties (LEASES.md, rules 3, 10 and 14):
  *
  * - Safety: a lease that a file or a program uses is never revoked, and never expires while it could be renewed.
  * - Cleanup: once all failures have ended, every file and program is up to date and no other lease is alive.

@@ -1,4 +1,4 @@
-/* tests/sim/test_rules_1_to_5.c: lease rules 1 to 5 of docs/LEASES.md, each by its number, on a simulated clock. */
+/* tests/sim/test_rules_1_to_5.c: lease rules 1 to 5 of LEASES.md, each by its number, on a simulated clock. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* tests/sim/test_rules_6_to_16.c: lease rules 6 to 16 of docs/LEASES.md, as far as they are pure, on a simulated clock. */
+/* tests/sim/test_rules_6_to_16.c: lease rules 6 to 16 of LEASES.md, as far as they are pure, on a simulated clock. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

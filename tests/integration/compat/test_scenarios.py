@@ -1,7 +1,7 @@
 """Plays each scenario on `leasekeeperd agent` and on the reference agent, and checks that ours is at least as good.
 
 The reference is `bao agent`, or `vault agent` with VAULT=vault. With --previous, the previous release takes its place.
-docs/HACKING.md describes the method.
+docs/develop/HACKING.md describes the method.
 """
 
 import concurrent.futures

@@ -1,5 +1,5 @@
 /*
- * tests/verify/model/rotation.pml: the replacement of a lease (docs/LEASES.md, rules 1 to 4, 9 and 10) as a Spin model: the agent's memory, its
+ * tests/verify/model/rotation.pml: the replacement of a lease (docs/develop/LEASES.md, rules 1 to 4, 9 and 10) as a Spin model: the agent's memory, its
  * state on disk, what it serves, Vault, and two consumers, one of them without a name. Anything below may happen next, a kill between
  * any two steps included.
  *

@@ -1,6 +1,6 @@
 """Shows that the tests can fail, by applying one small patch at a time to a copy of the sources in build/mutants.
 
-RULE-NAME.patch breaks a rule of docs/LEASES.md, and a simulation test named rule_RULE_... must fail.
+RULE-NAME.patch breaks a rule of docs/develop/LEASES.md, and a simulation test named rule_RULE_... must fail.
 histories/RULE.NAME.patch breaks one of its three principles, and the test RULE_... of sim/test_three_rules must fail.
 promises/PROGRAM.NAME.patch breaks a promise of docs/SECURITY.md, and a test of that unit test program must fail.
 integration/NAME.patch begins with "Test:" lines, and each of those integration tests must fail with the text of its "Message:" line.

@@ -2,7 +2,7 @@
 # make man: generates the manual pages from their Markdown sources. The results are committed, so that a build needs no converter.
 # A page's first line has a checksum of its source and of its other lines, with which the lint notices an edit to either.
 set -eu
-cd "$(dirname "$0")"
+cd "$(dirname "$0")/.."
 
 if ! command -v lowdown >/dev/null; then
         echo "make man: lowdown is missing; install the package of that name" >&2
@@ -11,13 +11,14 @@ fi
 
 # generate SOURCE PAGE VOLUME [SUMMARY]: the summary defaults to the source's title, "NAME(SECTION): SUMMARY".
 generate() {
-        source=$1 target=$2 name=${2%.*}
+        source=$1 target=man/$2 name=${2%.*}
         summary=${4:-$(sed -n '1s/^[^:]*: //p' "$source")}
 
         # A terminal cannot follow links, so a link to another page becomes that page's name.
         # shellcheck disable=SC2016  # the backquotes are Markdown
         body=$(sed -E '
                 1d
+                s,\]\(develop/,](,g
                 s/^## (.*)/# \U\1/
                 s/^### /## /
                 /^- \*\*`/s/\\$//
