@@ -15,12 +15,14 @@ generate() {
         summary=${4:-$(sed -n '1s/^[^:]*: //p' "$source")}
 
         # A terminal cannot follow links, so a link to another page becomes that page's name.
+        # Two underscores in a subheading would be read as emphasis.
         # shellcheck disable=SC2016  # the backquotes are Markdown
         body=$(sed -E '
                 1d
                 s,\]\(develop/,](,g
                 s/^## (.*)/# \U\1/
                 s/^### /## /
+                /^##+ /s/_/\\_/g
                 /^- \*\*`/s/\\$//
                 s/\[([^]]*)\]\((AGENT\.md|CLI\.md|NOTESD\.md)?#[^)]*\)/"\1"/g
                 s/\[([^]]*\.md|`[^]]*\([0-9]\)`)\]\([^)]*\)/\1/g
@@ -37,6 +39,7 @@ generate() {
                         /^\.ft( CR)?$/d
                         /^\.IP "\\\(bu"/ { N; s/^.*(\n\\f(B\\f|[[(]CB))/.TP 2\1/; }
                         s/\\f(C|\(C[RB]|\[C[RB]\])/\\fB/g
+                        s/^\.TE$/&\n.sp/
                         s/^\.EE$/&\n.nh/
                         s/\\?-/\\-/g
                 '
