@@ -85,6 +85,14 @@ static bool describes_sockets(const char *entry)
                strncmp(entry, "LISTEN_FDS=", 11) == 0 || strncmp(entry, "LISTEN_FDNAMES=", 15) == 0;
 }
 
+/* gunicorn exits if it gets the same socket both from its command line and through LISTEN_PID. */
+static bool names_first_socket(char *const *command)
+{
+        while (*command && !strstr(*command, "fd://3"))
+                command++;
+        return *command != NULL;
+}
+
 /* Return: 0 or errno, as posix_spawn(). */
 static int spawn_with_sockets(struct launch l, pid_t *ret_pid)
 {
@@ -101,7 +109,8 @@ static int spawn_with_sockets(struct launch l, pid_t *ret_pid)
                 if (!describes_sockets(l.environment[i]))
                         list[len++] = l.environment[i];
         }
-        list[len++] = l.pid_entry;
+        if (!names_first_socket(l.command))
+                list[len++] = l.pid_entry;
         list[len++] = count_entry;
         list[len] = names_entry;
         l.environment = list;
