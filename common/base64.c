@@ -44,7 +44,7 @@ struct secret *base64_decode(const struct secret *text)
 {
         struct secret *bytes = secret_new(secret_len(text) / 4 * 3);
         struct base64_decoder d = {0};
-        bool follows_space = false;
+        bool follows_space = false, has_space = false;
         char three[3];
         int r = 0;
 
@@ -55,9 +55,10 @@ struct secret *base64_decode(const struct secret *text)
                 if (follows_space && !is_space && c != '\r' && c != '\n')
                         return secret_free(bytes);
                 follows_space = is_space;
+                has_space = has_space || is_space;
                 r = is_space ? 0 : base64_decode_char(&d, c, three);
                 if (r > 0)
                         (void)secret_append(bytes, three, (size_t)r);
         }
-        return r < 0 || d.count > 0 ? secret_free(bytes) : bytes;
+        return r < 0 || d.count > 0 || (has_space && secret_len(bytes) == 0) ? secret_free(bytes) : bytes;
 }

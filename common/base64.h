@@ -24,7 +24,7 @@ struct base64_decoder {
 };
 
 int base64_decode_char(struct base64_decoder *d, char c, char ret_bytes[3]); /* Return: the number of bytes; -EINVAL. */
-/* Also skips spaces and tabs at the end of each line. Return: new; NULL if the text is invalid. */
+/* Also skips spaces and tabs at the end of each line, unless there is no data. Return: new; NULL if the text is invalid. */
 struct secret *base64_decode(const struct secret *text);
 
 #endif

@@ -249,10 +249,10 @@ static void raw_decodes_base64(void **state)
 
 static void invalid_base64_is_refused_without_showing_it(void **state)
 {
-        static const char *const values[] = {"\"YQ\"",       "\"YQ=\"",   "\"Y===\"", "\"YQ===\"",      "\"YQ=Q\"",
-                                             "\"YQ==YQ==\"", "\"YQ ==\"", "\"-_8A\"", "\"YWI\\u0000\"", "\"YW\\u00e4\"",
-                                             "1234",         "true",      "[]",       "\" YQ==\"",      "\"YQ= \"",
-                                             "\"some text\""};
+        static const char *const values[] = {
+                "\"YQ\"",    "\"YQ=\"",   "\"Y===\"",       "\"YQ===\"",     "\"YQ=Q\"", "\"YQ==YQ==\"",
+                "\"YQ ==\"", "\"-_8A\"",  "\"YWI\\u0000\"", "\"YW\\u00e4\"", "1234",     "true",
+                "[]",        "\" YQ==\"", "\"YQ= \"",       "\"some text\"", "\"  \"",   "\"\\t\\n\""};
         const struct format_settings settings = {.field = "f", .is_base64 = true};
 
         (void)state;
