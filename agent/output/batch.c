@@ -12,12 +12,13 @@
 #include "common/name_map.h"
 
 enum sharing { SHARING_UNKNOWN, SHARING_ONE_CERTIFICATE, SHARING_SEVERAL };
+enum phase { PHASE_CHANGING, PHASE_INSTALLING, PHASES };
 
 struct batch {
         char *id;
         LIST_HEAD(, member) members;
-        /* The members that may be changing. Each event adds its own, so that no decision has to visit all members. */
-        LIST_HEAD(, member) active;
+        /* The members that may be in each phase. Each event adds its own, so that no decision has to visit all members. */
+        LIST_HEAD(, member) active[PHASES];
         struct reload reload;
         enum sharing sharing;
 };
@@ -25,14 +26,16 @@ struct batch {
 struct member {
         struct batch *batch;
         const struct target *target;
-        LIST_ENTRY(member) of_batch, of_active;
-        bool is_active;
+        LIST_ENTRY(member) of_batch, of_active[PHASES];
+        bool is_active[PHASES];
 };
 
 struct membership {
         struct store_secret *certificate;
         struct reload_arrival arrival;
-        uint64_t end_wall_usec; /* When the current version expires; USEC_NEVER if there is none. */
+        uint64_t end_wall_usec;          /* When the current version expires; USEC_NEVER if there is none. */
+        uint64_t replaced_end_wall_usec; /* When the previous version expires. */
+        unsigned waiting; /* How many actions had not started for the current content at the last event. */
         unsigned len;
         struct member members[]; /* One for each of the target's actions, in their order. */
 };
@@ -51,22 +54,40 @@ static uint64_t expiry_of(const struct store_secret *s)
         return store_current(s) ? store_expires_at(store_current(s)) : USEC_NEVER;
 }
 
+/* Not only a new version makes actions pending: so do an edited template, the end of a template's wait, and a restart. */
+static void note_arrival(const struct target *t)
+{
+        struct membership *own = t->membership;
+        unsigned waiting = 0;
+
+        delivery_foreach(a, &t->delivery) waiting += a->is_pending && a->first_usec == 0;
+        if (waiting > own->waiting)
+                reload_on_arrival(&own->arrival, clock_boottime_usec(),
+                                  usec_sub(own->replaced_end_wall_usec, clock_realtime_usec()), own->waiting > 0);
+        own->waiting = waiting;
+}
+
 static void activate(const struct target *t)
 {
-        for (unsigned i = 0; t && t->membership && i < t->membership->len; i++) {
+        if (!t || !t->membership)
+                return;
+        note_arrival(t);
+        for (unsigned i = 0; i < t->membership->len; i++) {
                 struct member *m = &t->membership->members[i];
 
-                if (!m->is_active)
-                        LIST_INSERT_HEAD(&m->batch->active, m, of_active);
-                m->is_active = true;
+                for (enum phase phase = 0; phase < PHASES; phase++) {
+                        if (!m->is_active[phase])
+                                LIST_INSERT_HEAD(&m->batch->active[phase], m, of_active[phase]);
+                        m->is_active[phase] = true;
+                }
         }
 }
 
-static void deactivate(struct member *m)
+static void deactivate(struct member *m, enum phase phase)
 {
-        if (m->is_active)
-                LIST_REMOVE(m, of_active);
-        m->is_active = false;
+        if (m->is_active[phase])
+                LIST_REMOVE(m, of_active[phase]);
+        m->is_active[phase] = false;
 }
 
 static void join(struct member *m, const struct target *t, const char *id)
@@ -87,7 +108,8 @@ static void leave(struct member *m)
 {
         struct batch *b = m->batch;
 
-        deactivate(m);
+        deactivate(m, PHASE_CHANGING);
+        deactivate(m, PHASE_INSTALLING);
         LIST_REMOVE(m, of_batch);
         b->sharing = SHARING_UNKNOWN;
         if (!LIST_EMPTY(&b->members))
@@ -107,8 +129,11 @@ void batch_on_actions(struct target *t)
         if (s) {
                 t->membership = mem_new(sizeof(*old) + len * sizeof(struct member));
                 *t->membership = (struct membership){.certificate = s, .end_wall_usec = expiry_of(s), .len = len};
-                if (old)
+                if (old) {
                         t->membership->arrival = old->arrival;
+                        t->membership->replaced_end_wall_usec = old->replaced_end_wall_usec;
+                        t->membership->waiting = old->waiting;
+                }
                 for (unsigned i = 0; i < len; i++)
                         join(&t->membership->members[i], t, t->delivery.actions[i].id);
                 activate(t);
@@ -145,33 +170,53 @@ static bool is_program(const struct action *a)
         return !hook || hook->argv;
 }
 
-/* Programs do not wait for the programs of other certificates: those of one certificate may rely on running in sequence. */
-static bool is_being_installed(const struct delivery *d, const struct action *shared)
+/*
+ * Must the action with this index follow an earlier action of its target? If so, the target joins no run, and the others wait for it.
+ * Programs do not wait for the programs of other certificates: those of one certificate may rely on running in sequence.
+ * An earlier signal or unit action that is itself shared does not count, because two of them could wait for each other.
+ */
+static bool awaits_installation(const struct target *t, size_t index)
 {
-        for (const struct action *a = d->actions; !is_program(shared) && a < shared; a++)
-                if (is_program(a) && a->retry_usec == 0 && (a->is_running || delivery_action_due(d, a) == 0))
+        const struct delivery *d = &t->delivery;
+
+        for (size_t i = 0; i < index && !is_program(&d->actions[index]); i++) {
+                const struct action *a = &d->actions[i];
+
+                if (a->retry_usec == 0 && (a->is_running || delivery_action_due(d, a) == 0) &&
+                    (is_program(a) || !is_shared(t->membership->members[i].batch)))
                         return true;
+        }
         return false;
 }
 
-static bool is_changing(const struct member *m)
+/* The hooks of a secret cannot run without a version, or before its files are written. */
+static bool is_installing(const struct member *m)
 {
-        const struct target *t = m->target, *file;
-        struct store_secret *s = t->membership->certificate;
+        const struct target *t = m->target;
 
-        if (store_is_issuing(s))
-                return true;
-        file = dependency_unwritten(s);
-        if (file)
-                return file->is_queued;
-        return store_current(s) && is_being_installed(&t->delivery, &t->delivery.actions[m - t->membership->members]);
+        return awaits_installation(t, (size_t)(m - t->membership->members)) &&
+               (!t->group->kind->follows_files || t->group->kind->may_run(t));
 }
 
-static bool is_any_changing(struct batch *b)
+/* Like readiness, an action does not wait for the first version of an optional certificate. */
+static bool is_changing(const struct member *m)
 {
-        while (!LIST_EMPTY(&b->active) && !is_changing(LIST_FIRST(&b->active)))
-                deactivate(LIST_FIRST(&b->active));
-        return !LIST_EMPTY(&b->active);
+        struct store_secret *s = m->target->membership->certificate;
+        const struct config_secret *cfg = store_config(s);
+        const struct target *file;
+
+        if (store_is_issuing(s))
+                return store_current(s) || (cfg->origin == ORIGIN_BLOCK ? cfg->required : m->target->is_required);
+        file = dependency_unwritten(s);
+        return file && file->is_queued;
+}
+
+static bool is_any(struct batch *b, enum phase phase)
+{
+        for (struct member *m; (m = LIST_FIRST(&b->active[phase])); deactivate(m, phase))
+                if (phase == PHASE_CHANGING ? is_changing(m) : is_installing(m))
+                        return true;
+        return false;
 }
 
 /* No action overtakes one that waits. During a reload the earlier actions wait too, because they may replace the server's files. */
@@ -185,14 +230,17 @@ uint64_t batch_action_usec(const struct target *t, const struct action *a)
 
                 if (other->is_pending && is_shared(b))
                         at_usec = usec_max(at_usec, reload_action_usec(&b->reload, &t->membership->arrival,
-                                                                       other <= a && is_any_changing(b)));
+                                                                       other <= a && is_any(b, PHASE_CHANGING),
+                                                                       other <= a && is_any(b, PHASE_INSTALLING)));
         }
         return at_usec;
 }
 
 bool batch_may_join(const struct target *t, const struct action *a)
 {
-        return !t->membership || !delivery_has_untried(&t->delivery, (unsigned)(a - t->delivery.actions));
+        size_t index = (size_t)(a - t->delivery.actions);
+
+        return !t->membership || !is_shared(t->membership->members[index].batch) || !awaits_installation(t, index);
 }
 
 /* --- events --- */
@@ -206,9 +254,7 @@ static void on_secret(struct target *t, enum store_change change)
         if (!own)
                 return;
         if (change == STORE_NEW)
-                reload_on_arrival(&own->arrival, clock_boottime_usec(),
-                                  usec_sub(own->end_wall_usec, clock_realtime_usec()),
-                                  delivery_has_untried(&t->delivery, own->len));
+                own->replaced_end_wall_usec = own->end_wall_usec;
         own->end_wall_usec = expiry_of(own->certificate);
         activate(t);
 }
@@ -229,6 +275,15 @@ void batch_on_progress(const struct target *t)
         for (const struct dependency *d = t->dependencies; d; d = d->next)
                 if (d->secret)
                         activate(dependency_hooks(d->secret));
+}
+
+void batch_on_start(const struct target *t, const struct action *a)
+{
+        if (!t->membership)
+                return;
+        note_arrival(t);
+        reload_on_start(&t->membership->arrival, clock_boottime_usec(), (unsigned)(a - t->delivery.actions),
+                        !delivery_has_untried(&t->delivery, t->membership->len));
 }
 
 /* The run may be that of another kind of secret, which reloads the same server. */

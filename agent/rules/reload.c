@@ -25,11 +25,26 @@ void reload_on_arrival(struct reload_arrival *a, uint64_t now_usec, uint64_t lef
 {
         a->at_usec = now_usec;
         if (!is_waiting)
-                a->limit_usec = limit_of(now_usec, left_usec);
+                a->limit_usec = limit_of(now_usec, left_usec > 0 ? left_usec : USEC_NEVER);
 }
 
-uint64_t reload_action_usec(const struct reload *r, const struct reload_arrival *a, bool is_changing)
+/* An action that repeats does not extend the limit, so frequent changes cannot starve the later actions. */
+void reload_on_start(struct reload_arrival *a, uint64_t now_usec, unsigned index, bool is_last)
 {
+        if (is_last) {
+                a->started = 0;
+                a->install_limit_usec = 0;
+        } else if (index >= a->started) {
+                a->started = index + 1;
+                a->install_limit_usec = usec_add(now_usec, WAIT_MAX_USEC);
+        }
+}
+
+uint64_t reload_action_usec(const struct reload *r, const struct reload_arrival *a, bool is_changing,
+                            bool is_installing)
+{
+        if (is_installing)
+                return usec_max(a->limit_usec, a->install_limit_usec);
         if (is_changing)
                 return a->limit_usec;
         if (a->at_usec > r->begin_usec && a->at_usec < r->end_usec)

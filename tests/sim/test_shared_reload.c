@@ -1,4 +1,4 @@
-/* tests/sim/test_shared_reload.c: certificates that share an action take turns with it (agent/rules/reload.h). */
+/* tests/sim/test_shared_reload.c: when an action that certificates share runs (agent/rules/reload.h). */
 #include <sys/stat.h>
 
 #include "agent/config/config_flags.h"
@@ -149,6 +149,23 @@ static void idle_certificate_delays_nothing(void **state)
         start(TWO(SIGNAL));
         rotate_at(0, "a");
         assert_string_equal(runs(), "s0");
+        (void)state;
+}
+
+static void missing_optional_certificate_delays_nothing(void **state)
+{
+        role("b")->back_s = 3;
+        configure(CERTIFICATE("a", SIGNAL) CERTIFICATE("b", "required = false\n" SIGNAL));
+        assert_string_equal(runs(), "s0 s3");
+        (void)state;
+}
+
+static void signal_waits_for_the_replacement_of_an_optional_certificate(void **state)
+{
+        start(TWO("required = false\n" SIGNAL));
+        role("b")->back_s = 3;
+        rotate_at(0, NULL);
+        assert_string_equal(runs(), "s3");
         (void)state;
 }
 
@@ -337,6 +354,37 @@ static void action_waits_a_quarter_of_the_remaining_lifetime_at_most(void **stat
         (void)state;
 }
 
+static int (*answer_without_lease)(const char *method, const char *path, const json_t *body, json_t **ret_body);
+
+/* Like a role with generate_lease. Only the short certificate gets one, so no rotation waits for a revocation. */
+static int answer_with_lease(const char *method, const char *path, const json_t *body, json_t **ret_body)
+{
+        int status = answer_without_lease(method, path, body, ret_body);
+
+        if (strcmp(path, PKI_ISSUE "a") == 0 && pki.leaf_ttl_s < 60) {
+                json_object_set_new(*ret_body, "lease_id", json_sprintf("%s/%u", path, pki.leaves));
+                json_object_set_new(*ret_body, "lease_duration", json_integer(pki.leaf_ttl_s));
+        }
+        return status;
+}
+
+static void expiry_of_a_leased_certificate_limits_the_wait(void **state)
+{
+        answer_without_lease = world.engine;
+        world.engine = answer_with_lease;
+        action_waits_a_quarter_of_the_remaining_lifetime_at_most(state);
+}
+
+static void repeated_installation_does_not_extend_the_wait(void **state)
+{
+        start(CERTIFICATE("a", ON_CHANGE("a") SIGNAL) TEMPLATE("b", PEM("b"), COMMAND("b") SIGNAL));
+        programs['b'].takes_s = 9;
+        rotate_at(0, NULL);
+        rotate_at(3, "a");
+        assert_string_equal(strstr(runs(), "a3"), "a3 s5 s9");
+        (void)state;
+}
+
 static void request_waits_five_seconds_at_most(void **state)
 {
         start(TWO(SIGNAL) PASSWORD("p", "mint_burst = 20\n" SIGNAL));
@@ -390,6 +438,96 @@ static void failing_hook_does_not_block_the_signal(void **state)
         programs['c'].exit_code = 1;
         rotate_at(0, NULL);
         assert_non_null(strstr(runs(), "c0 c0 s0"));
+        (void)state;
+}
+
+/* --- one event causes one signal --- */
+
+#define INSTALL ON_CHANGE("copy") SIGNAL
+#define WAIT    "wait { min = \"5s\" }\n"
+#define TEMPLATES(text, keys)                                                                                          \
+        TEMPLATE("a", PEM("a") text, keys) TEMPLATE("b", PEM("b") text, keys) TEMPLATE("c", PEM("c") text, keys)
+
+static void edited_templates_share_one_signal(void **state)
+{
+        start(TEMPLATES("", INSTALL));
+        configure(TEMPLATES("edited", INSTALL));
+        assert_string_equal(runs(), "c0 c0 c0 s0");
+        (void)state;
+}
+
+static void templates_with_a_wait_share_one_signal(void **state)
+{
+        start(TEMPLATES("", WAIT INSTALL));
+        programs['c'].takes_s = 1;
+        rotate_at(0, NULL);
+        assert_string_equal(runs(), "c5 c6 c7 s8");
+        (void)state;
+}
+
+static void templates_written_during_a_reload_share_the_next_run(void **state)
+{
+        start(TEMPLATES("", WAIT COMMAND("s")));
+        role("b")->back_s = 0.5;
+        role("c")->back_s = 1;
+        rotate_at(0, NULL);
+        assert_string_equal(runs(), "s5 s7");
+        (void)state;
+}
+
+static void hooks_pending_at_a_restart_share_one_signal(void **state)
+{
+        start(THREE(INSTALL));
+        programs['c'].takes_s = 1;
+        rotate_at(0, NULL);
+        world_run_for(0.6);
+        restart();
+        assert_string_equal(runs(), "c0 c0.5 c1.5 c2.5 s3.5");
+        (void)state;
+}
+
+static void installations_after_a_slow_request_share_one_signal(void **state)
+{
+        start(THREE(INSTALL));
+        role("b")->back_s = 0.5;
+        role("c")->back_s = 9;
+        rotate_at(0, NULL);
+        assert_string_equal(runs(), "c5 c5.5 s5.5 c9 s9");
+        (void)state;
+}
+
+static void slow_request_between_two_hooks_adds_no_signal(void **state)
+{
+        start(CERTIFICATE("a", ON_CHANGE("a") INSTALL) CERTIFICATE("b", ON_CHANGE("b") INSTALL)
+                      CERTIFICATE("c", INSTALL));
+        programs['c'].takes_s = 1;
+        role("c")->back_s = 9.5;
+        rotate_at(0, NULL);
+        assert_string_equal(runs(), "a0 b0 c5 c6 s7 c9.5 s10.5");
+        (void)state;
+}
+
+static void signal_waits_for_earlier_unshared_actions(void **state)
+{
+        start(CERTIFICATE("a", UNIT("a") SIGNAL) CERTIFICATE("b", UNIT("b") SIGNAL));
+        rotate_at(0, NULL);
+        assert_string_equal(runs(), "a0 b0 s0");
+        (void)state;
+}
+
+static void shared_actions_in_opposite_orders_run_once(void **state)
+{
+        start(CERTIFICATE("a", SIGNAL UNIT("t")) CERTIFICATE("b", UNIT("t") SIGNAL));
+        rotate_at(0, NULL);
+        assert_string_equal(runs(), "s0 t0");
+        (void)state;
+}
+
+static void templates_of_a_single_certificate_share_one_signal(void **state)
+{
+        start(TEMPLATE("a", PEM("a"), INSTALL) TEMPLATE("b", PEM("a"), INSTALL) TEMPLATE("c", PEM("a"), INSTALL));
+        rotate_at(0, NULL);
+        assert_string_equal(runs(), "c0 s0 c0 c0");
         (void)state;
 }
 
@@ -474,6 +612,8 @@ int main(void)
                 TEST(signal_waits_for_the_hooks_that_install),
                 TEST(signal_waits_for_the_commands_that_install),
                 TEST(idle_certificate_delays_nothing),
+                TEST(missing_optional_certificate_delays_nothing),
+                TEST(signal_waits_for_the_replacement_of_an_optional_certificate),
                 TEST(refusal_ends_the_wait),
                 TEST(rate_limited_certificate_delays_nothing),
                 TEST(unwritable_certificate_delays_nothing),
@@ -489,12 +629,23 @@ int main(void)
                 TEST(action_waits_five_seconds_at_most),
                 TEST(newer_version_does_not_extend_the_wait),
                 TEST(action_waits_a_quarter_of_the_remaining_lifetime_at_most),
+                TEST(expiry_of_a_leased_certificate_limits_the_wait),
+                TEST(repeated_installation_does_not_extend_the_wait),
                 TEST(request_waits_five_seconds_at_most),
                 TEST(request_waits_a_quarter_of_the_remaining_lifetime_at_most),
                 TEST(late_certificate_waits_five_seconds_at_most),
                 TEST(signal_follows_each_slow_installation),
                 TEST(later_hook_does_not_overtake_a_waiting_one),
                 TEST(failing_hook_does_not_block_the_signal),
+                TEST(edited_templates_share_one_signal),
+                TEST(templates_with_a_wait_share_one_signal),
+                TEST(templates_written_during_a_reload_share_the_next_run),
+                TEST(hooks_pending_at_a_restart_share_one_signal),
+                TEST(installations_after_a_slow_request_share_one_signal),
+                TEST(slow_request_between_two_hooks_adds_no_signal),
+                TEST(signal_waits_for_earlier_unshared_actions),
+                TEST(shared_actions_in_opposite_orders_run_once),
+                TEST(templates_of_a_single_certificate_share_one_signal),
                 TEST(single_certificate_never_waits),
                 TEST(templates_of_a_single_certificate_never_wait),
                 TEST(last_remaining_certificate_never_waits),
