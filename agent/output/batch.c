@@ -282,7 +282,7 @@ void batch_on_start(const struct target *t, const struct action *a)
         if (!t->membership)
                 return;
         note_arrival(t);
-        reload_on_start(&t->membership->arrival, clock_boottime_usec(), (unsigned)(a - t->delivery.actions),
+        reload_on_start(&t->membership->arrival, clock_boottime_usec(), (unsigned)(a - t->delivery.actions) + 1,
                         !delivery_has_untried(&t->delivery, t->membership->len));
 }
 

@@ -29,13 +29,13 @@ void reload_on_arrival(struct reload_arrival *a, uint64_t now_usec, uint64_t lef
 }
 
 /* An action that repeats does not extend the limit, so frequent changes cannot starve the later actions. */
-void reload_on_start(struct reload_arrival *a, uint64_t now_usec, unsigned index, bool is_last)
+void reload_on_start(struct reload_arrival *a, uint64_t now_usec, unsigned number, bool is_last)
 {
         if (is_last) {
                 a->started = 0;
                 a->install_limit_usec = 0;
-        } else if (index >= a->started) {
-                a->started = index + 1;
+        } else if (number > a->started) {
+                a->started = number;
                 a->install_limit_usec = usec_add(now_usec, WAIT_MAX_USEC);
         }
 }
