@@ -59,8 +59,8 @@ class UnderReference(WithoutListen):
 
 
 WITH_LISTEN = {"gunicorn, -listen, nginx": Gunicorn, "Puma, -listen, nginx": Puma, "Node.js, -listen, nginx": NodeJs}
-ROWS = {**WITH_LISTEN, "Spring Boot, HAProxy": SpringBoot, "gunicorn, nginx": WithoutListen,
-        f"gunicorn under {THEIRS}, nginx": UnderReference}
+ROWS = {**WITH_LISTEN, "gunicorn, nginx": WithoutListen, f"gunicorn under {THEIRS}, nginx": UnderReference,
+        "Spring Boot, HAProxy": SpringBoot}
 
 
 class Posts(threading.Thread):

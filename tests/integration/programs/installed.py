@@ -44,7 +44,8 @@ class Programs:
         config.write_text(f"""
             daemon off;
             pid {home}/pid;
-            events {{ worker_connections 1000; }}
+            worker_rlimit_nofile 4096;
+            events {{ worker_connections 4096; }}
             http {{
                 access_log off;
                 {temporary}
