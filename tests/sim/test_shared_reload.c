@@ -446,7 +446,8 @@ static void failing_hook_does_not_block_the_signal(void **state)
 #define INSTALL ON_CHANGE("copy") SIGNAL
 #define WAIT    "wait { min = \"5s\" }\n"
 #define TEMPLATES(text, keys)                                                                                          \
-        TEMPLATE("a", PEM("a") text, keys) TEMPLATE("b", PEM("b") text, keys) TEMPLATE("c", PEM("c") text, keys)
+        TEMPLATE("a", PEM("a") "" text, keys)                                                                          \
+        TEMPLATE("b", PEM("b") "" text, keys) TEMPLATE("c", PEM("c") "" text, keys)
 
 static void edited_templates_share_one_signal(void **state)
 {
