@@ -22,8 +22,8 @@ struct auth_record {
         bool lacks_principal;                         /* The state was saved by 0.4.0 or earlier. */
         struct auth_credentials credentials;
         struct session session;
-        char saved_digest[DIGEST_HEX_LEN + 1]; /* These two describe the record that was last saved or loaded. */
-        uint64_t saved_renew_usec;
+        char saved_digest[DIGEST_HEX_LEN + 1]; /* These describe the record that was last saved or loaded. */
+        uint64_t saved_renew_usec, saved_end_usec;
 };
 
 struct instant auth_now(void);
@@ -31,6 +31,7 @@ void auth_record_load(struct auth_record *r);
 void auth_record_done(struct auth_record *r);
 json_t *auth_record_pack(const struct auth_record *r); /* new */
 void auth_record_sync(struct auth_record *r);          /* Saves the record if it has changed (LEASES.md, rule 10). */
+void auth_record_skip_change(struct auth_record *r);   /* What has changed so far is saved only with the next change. */
 int auth_record_save(struct auth_record *r);           /* Saves it in any case, for a caller that acts on a failure. */
 struct token *auth_record_token(const struct auth_record *r);        /* borrowed: the current one; NULL: none that lives */
 /* The current token belongs to another identity than the configured one. It is not used, but is kept for its leases. */

@@ -854,6 +854,21 @@ static void rule_7_token_is_used_again_after_a_visit_to_another_cluster(void **s
         (void)state;
 }
 
+static void rule_10_invalid_token_stays_saved_until_a_login_is_refused(void **state)
+{
+        world.hashicorp = true;
+        configure(CONFIG);
+        world_at("auth/approle/login")->status = 500;
+        world.token[0].revoked = true;
+        world_run_for(30);
+        assert_string_equal(health(), "failing");
+        world.token[0].revoked = false;
+        restart();
+        world_run_for(5);
+        assert_string_equal(health(), "ok");
+        (void)state;
+}
+
 static void rule_7_revoked_token_is_looked_up_rarely(void **state)
 {
         unsigned lookups;
@@ -1069,6 +1084,7 @@ int main(void)
                 world_test(rule_8_restarts_in_a_doubt_lock_no_account),
                 world_test(rule_6_lease_of_a_replaced_token_is_replaced_after_a_restart),
                 world_test(rule_7_token_is_used_again_after_a_visit_to_another_cluster),
+                world_test(rule_10_invalid_token_stays_saved_until_a_login_is_refused),
                 world_test(rule_7_revoked_token_is_looked_up_rarely),
                 world_test(rule_8_short_visit_to_another_cluster_leaves_the_quick_retry),
                 world_test(rule_8_changing_clusters_allow_no_third_attempt),

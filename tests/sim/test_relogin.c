@@ -358,7 +358,9 @@ static void denied_reads_and_failed_renewals_do_not_write_the_token(void **state
         world_at("auth/token/renew-self")->status = 500;
         start(true);
         saves = world.token_saves;
-        world_run_for(3000);
+        world_run_for(1000);
+        world.token[0].end_s -= 2; /* Vault rounds the TTL, so a lookup may show a slightly earlier expiry. */
+        world_run_for(2000);
         assert_in_range(world_asked("kv/app"), 10, 3000);
         assert_in_range(world_asked("auth/token/renew-self"), 4, 3000);
         assert_int_equal(world.token_saves, saves);

@@ -98,9 +98,10 @@ static void hash_token(const struct token *t, void *arg)
         *hash = hash_words(*hash, t, sizeof(*t));
 }
 
-/* A later renewal may wait for another change, and so may the delay of a login that was not refused. */
+/* These may wait for another change: a later renewal, an earlier expiry, a dead token, and the delay of an unrefused login. */
 static void check_token(void)
 {
+        static const char *const of_dead_token[] = {"tokens", "has_current", "is_doubted"};
         static uint64_t passed;
         uint64_t hash = hash_words(0, auth, sizeof(*auth));
         cleanup_json json_t *now = NULL;
@@ -116,13 +117,19 @@ static void check_token(void)
         if (auth->session.refusals == 0)
                 json_object_set(now, "login_usec", json_object_get(saved_auth, "login_usec"));
         json_array_foreach (tokens, i, token) {
-                json_t *last = json_object_get(json_array_get(json_object_get(saved_auth, "tokens"), i), "renew_usec");
+                json_t *before = json_array_get(json_object_get(saved_auth, "tokens"), i);
+                json_t *last = json_object_get(before, "renew_usec"), *end = json_object_get(before, "end_usec");
 
+                if (json_integer_value(json_object_get(token, "end_usec")) < json_integer_value(end))
+                        json_object_set(token, "end_usec", end);
                 if (i + 1 < json_array_size(tokens) ||
                     (uint64_t)json_integer_value(json_object_get(token, "renew_usec")) >
                             (uint64_t)json_integer_value(last))
                         json_object_set(token, "renew_usec", last);
         }
+        if (auth->session.token && auth->session.token->dead && !json_flag(now, "has_current"))
+                for (i = 0; i < array_len(of_dead_token); i++)
+                        json_object_set(now, of_dead_token[i], json_object_get(saved_auth, of_dead_token[i]));
         if (!json_equal(now, saved_auth))
                 fail_msg("the token is not saved although the agent is idle, at %.3f s:\n  saved:  %s\n  memory: %s",
                          world.now_s, json_dumps(saved_auth, JSON_COMPACT), json_dumps(now, JSON_COMPACT));
