@@ -24,7 +24,7 @@ WORLD_BIN := $(call including,tests/sim/world.h)
 $(WORLD_BIN): $(BUILD)/tests/sim/world.o $(BUILD)/tests/sim/world_vault.o $(BUILD)/tests/sim/world_saved.o
 $(WORLD_BIN): LDFLAGS += -Wl,--wrap=store_new -Wl,--wrap=keypair_csr -Wl,--wrap=backoff_random
 $(WORLD_BIN): LDFLAGS += $(patsubst %,-Wl$(,)--wrap=%,keepers_new keepers_free keeper_new keeper_new_implicit keeper_new_leaving \
-                auth_record_load auth_record_done state_save_tokens state_save_secret vault_link_send)
+                auth_load auth_record_load auth_record_done state_save_tokens state_save_secret vault_link_send)
 $(call including,tests/sim/history.h): $(BUILD)/tests/sim/history.o
 $(BUILD)/tests/sim/test_three_rules: $(patsubst %,$(BUILD)/tests/sim/history_%.o,apps checks excuses)
 $(call including,tests/sim/world_pki.h): $(BUILD)/tests/sim/world_pki.o

@@ -198,8 +198,13 @@ WRAP(void, auth_record_load, struct auth_record *r)
 {
         __real_auth_record_load(r);
         auth = r;
+}
+
+WRAP(void, auth_load, struct auth *a)
+{
+        __real_auth_load(a);
         json_decref(saved_auth);
-        saved_auth = auth_record_pack(r);
+        saved_auth = auth_record_pack(auth);
 }
 
 WRAP(void, auth_record_done, struct auth_record *r)
