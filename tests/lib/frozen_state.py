@@ -4,7 +4,8 @@
 
 runs that program with tests/data/state/VERSION/blocks.hcl against the fake Vault, so that every secret is fake.
 Beside blocks.hcl it stores state/ and files/, byte for byte as the program left them, and world.json: the clocks,
-the paths and what the fake Vault knew.
+the paths and what the fake Vault knew. The outputs of `directory` blocks belong below @/sets. They are stored in world.json too,
+because Git does not keep the sticky bit that marks a directory of links.
 """
 
 import hashlib
@@ -12,6 +13,7 @@ import json
 import os
 import re
 import shutil
+import stat
 import sys
 import time
 from collections.abc import Iterator
@@ -19,6 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from agent_support import TOP
+from cryptography import x509
 from daemons import Agent, UnixConnection, ask
 import servers
 from vault import FakeVault
@@ -55,11 +58,51 @@ def proxied_paths(blocks: str) -> Iterator[str]:
             yield rule
 
 
+def serve_issuers(vault: Any, default: str, *others: str) -> None:
+    """Make these root certificates the issuers of the mount pki."""
+    issuers = {}
+    for pem in (default, *others):
+        number = x509.load_pem_x509_certificate(pem.encode()).serial_number
+        name, serial = f"issuer-{number:x}", number.to_bytes((number.bit_length() + 7) // 8, "big").hex(":")
+        issuers[name] = {"is_default": pem == default, "serial_number": serial}
+        vault.model.ready[f"pki/issuer/{name}/json"] = {"data": {"certificate": pem}}
+        vault.model.ready[f"pki/cert/{serial}"] = {"data": {"certificate": pem, "revocation_time": 0}}
+    vault.model.ready["pki/issuers/"] = {"data": {"keys": list(issuers), "key_info": issuers}}
+
+
+def describe_sets(agent: Agent) -> dict[str, dict[str, str]]:
+    """Return the links, directories and files below @/sets, with each directory before its entries."""
+    entries = {}
+    for path in sorted((agent.dir / "sets").rglob("*")):
+        entry = {"link": os.readlink(path)} if path.is_symlink() else {"mode": f"{stat.S_IMODE(path.stat().st_mode):04o}"}
+        if stat.S_ISREG(path.lstat().st_mode):
+            entry["text"] = path.read_text()
+        entries[str(path.relative_to(agent.dir))] = entry
+    return entries
+
+
+def restore_sets(agent: Agent, entries: dict[str, dict[str, str]]) -> None:
+    for name, entry in entries.items():
+        path = agent.dir / name
+        path.parent.mkdir(0o755, exist_ok=True)
+        if "link" in entry:
+            path.symlink_to(entry["link"])
+        elif "text" in entry:
+            path.write_text(entry["text"])
+        else:
+            path.mkdir()
+    for name, entry in entries.items():  # The directories are read-only, so they are filled first.
+        if "mode" in entry:
+            (agent.dir / name).chmod(int(entry["mode"], 8))
+
+
 def freeze(program: str, sample: Path, scratch: Any) -> None:
     blocks = (sample / "blocks.hcl").read_text()
     with FakeVault(tls=False) as vault:
         agent = Agent(scratch, vault.address).configure(blocks)
         agent.program = program
+        issuer = Path(vault.model.authority.ca_cert).read_text().strip()
+        serve_issuers(vault, issuer)
         try:
             agent.launch().wait_file("db.json")
             servers.wait_until("readiness", lambda: agent.ask("GET", "health").status == 200)
@@ -78,6 +121,8 @@ def freeze(program: str, sample: Path, scratch: Any) -> None:
             "tokens": list(vault.model.tokens),
             "leases": {lease: facts["token"] for lease, facts in vault.model.leases.items()},
             "secrets": {name: {"version": s["version"], "data": s["data"]} for name, s in secrets.items()},
+            "issuer": issuer,
+            "sets": describe_sets(agent),
         }
     (sample / "world.json").write_text(json.dumps(world, indent=1) + "\n")
     shutil.copytree(agent.state, sample / "state")
@@ -123,6 +168,9 @@ def thaw(version: str, agent: Agent, vault: Any) -> Any:
         servers.write_private(agent.state / name, text)
     for path in (sample / "files").iterdir():
         servers.write_private(agent.dir / path.name, path.read_text())
+    restore_sets(agent, world.get("sets", {}))
+    if "issuer" in world:
+        serve_issuers(vault, world["issuer"])
     model, end = vault.model, time.monotonic() + 3600
     model.kv["kv/notes/dbinfo"] = world["secrets"]["dbinfo"]["data"]  # in the order in which it was saved
     for token in world["tokens"]:

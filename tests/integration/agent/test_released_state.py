@@ -1,9 +1,11 @@
 """State directories written by released versions open whole. frozen_state.py describes the samples."""
 
 import json
+from pathlib import Path
 
 import pytest
-from frozen_state import thaw
+from directory_readers import sets_of
+from frozen_state import describe_sets, serve_issuers, thaw
 from daemons import Agent
 from releases import COMMITS
 import servers
@@ -11,6 +13,7 @@ from vault import FakeVault
 
 PENDING = ["pending-command", "pending-secret-hook", "pending-template-hook"]
 with_actions = pytest.mark.parametrize("version", [version for version in COMMITS if version != "0.1.0"])
+with_issuer_and_sets = pytest.mark.parametrize("version", list(COMMITS)[list(COMMITS).index("0.8.0"):])
 
 
 @pytest.fixture
@@ -78,6 +81,43 @@ def test_recorded_file_is_removed_with_its_block(agent, vault, version):
     agent.start()
     servers.wait_until("the file to be removed", lambda: not (agent.dir / "dbinfo.json").exists())
     assert agent.read("db.json")
+
+
+@with_issuer_and_sets
+def test_default_issuer_that_changed_during_the_upgrade_is_noticed(agent, vault, version):
+    """Only the saved state shows that the old issuer was the default, and not one that the role pins."""
+    world = thaw(version, agent, vault)
+    new_issuer = Path(vault.model.authority.ca_cert).read_text().strip()
+    serve_issuers(vault, new_issuer, world["issuer"])
+    agent.start()
+    servers.wait_until("a certificate from the new issuer",
+                       lambda: agent.ask("GET", "secrets/tls?consumer=app").json()["data"]["issuing_ca"] == new_issuer)
+    assert (vault.model.counts["login"], vault.model.counts["mint"]) == (0, 1)
+
+
+@with_issuer_and_sets
+def test_directory_is_adopted_and_follows_the_next_rotation(agent, vault, version):
+    world = thaw(version, agent, vault)
+    agent.start().wait_file("ran", len(PENDING))
+    servers.wait_until("the replaced lease to be revoked", lambda: len(vault.model.leases) == len(world["leases"]) - 1)
+    assert describe_sets(agent) == world["sets"]
+
+    resolved = (agent.dir / "sets/stuck/password").resolve()
+    before = resolved.read_text()
+    assert agent.ask("POST", "rotate/stuck").status == 202
+    servers.wait_until("the rotation", lambda: agent.read("sets/stuck/password") not in ("", before))
+    assert agent.stop() == 0
+    assert resolved.read_text() == agent.read("sets/stuck/password")
+    assert len(sets_of(agent.dir / "sets", "stuck")) == 2
+
+
+@with_issuer_and_sets
+def test_recorded_directory_is_removed_with_its_block(agent, vault, version):
+    thaw(version, agent, vault)
+    assert agent.read("sets/stuck/password")
+    agent.edit(f'directory "{agent.dir}/sets/stuck" {{}}', "").start()
+    servers.wait_until("the link and its sets to be removed", lambda: not list(agent.dir.glob("sets/*stuck*")))
+    assert (agent.dir / "sets/tls").is_dir()
 
 
 def test_every_state_file_has_a_format_version(agent, vault):

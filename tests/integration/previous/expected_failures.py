@@ -17,12 +17,7 @@ class Failure:
     reason: str  # text in docs/CHANGELOG.md, above the section of the previous release
 
 
-EXPECTED: dict[str, Failure] = {
-    "test_operators.py::test_rotate_that_leaves_something_waiting_is_no_success":
-        Failure("^tls: waiting for the rate limit of its path", '`rotate` and `explain` therefore say "its rate limit"'),
-    "test_outputs.py::test_a_directory_is_swapped_as_a_whole":
-        Failure("assert 3 == 2", "Each change of a `directory` leaves a hidden directory of links in its parent"),
-}
+EXPECTED: dict[str, Failure] = {}
 
 
 def name_of(test):
