@@ -9,6 +9,7 @@ import uuid
 import pytest
 from daemons import Agent
 from daemons import UnixConnection, ask, policy_of
+from programs import vault_version
 from servers import is_vault
 
 pytestmark = pytest.mark.vault
@@ -147,8 +148,9 @@ def test_secret_path_that_a_policy_cannot_name_is_printed_as_a_valid_comment(age
 
 
 def test_agent_registry_is_closed_unless_it_is_an_ordinary_mount(agent, vault, mount):
-    if not is_vault():
+    is_built_in = is_vault() and not vault_version().startswith("Vault v1.")
+    if not is_built_in:
         vault.write("sys/mounts/agent-registry", {"type": "kv"})
     start_with_printed_policy(agent, vault, mount, block(rule("agent-registry/*", "list")))
     answer = proxied(agent, "LIST", "agent-registry/registration/id")
-    assert (answer.status, "only secrets engines" in answer.text) == ((403, True) if is_vault() else (404, False))
+    assert (answer.status, "only secrets engines" in answer.text) == ((403, True) if is_built_in else (404, False))
