@@ -26,9 +26,7 @@ from servers import Failed
 THEIRS = f"{OURS} {previous.VERSION}"
 TIMEOUT_SECONDS = 900
 READS = 1000
-# In 0.7.0, both had become slower than in the release before it.
-RELOAD_AND_STATUS_GOAL = "<= 0.85" if previous.VERSION == "0.7.0" else previous.NO_WORSE
-GOALS = {"reload": RELOAD_AND_STATUS_GOAL, "status": RELOAD_AND_STATUS_GOAL, "metrics": previous.NO_WORSE,
+GOALS = {"reload": previous.NO_WORSE, "status": previous.NO_WORSE, "metrics": previous.NO_WORSE,
          "cached read": previous.NO_WORSE, "proxied read": previous.NO_WORSE}
 
 
