@@ -1,27 +1,39 @@
 """The manual's recipes for systemd work after a reboot, at which the test starts nothing."""
 
 import contextlib
+import http.client
 import re
 
 import pytest
 
-from box import INSTALL, derive_image, wait_until
+from box import INSTALL, Unchanged, derive_image, wait_until
 from instance import Instance
 from load import Handshakes
 from manual import code_of
 from recipes import block as recipe
+from recipes import blocks as recipes
 from servers import free_port
+import servers
 
 RULES = "/usr/share/doc/leasekeeper/examples/leasekeeper-hooks.rules"
 ENABLED = "[Install]\nWantedBy=multi-user.target\n"
 # Each stand-in for an application writes what it was given to a file that the reboot deletes.
 RECORD = "#!/bin/sh\nprintf %s \"$USERNAME\" >/tmp/$1\nexec sleep infinity\n"
+WSGI_APPLICATION = """import os, pymysql
+
+def application(environ, start_response):
+    with pymysql.connect(user=os.environ["DB_USER"], password=os.environ["DB_PASSWORD"], autocommit=True, **{dbinfo}) as db:
+        db.cursor().execute("INSERT INTO notes (text) VALUES (%s)", [environ["wsgi.input"].read()])
+    start_response("200 OK", [])
+    return [os.environ["DB_USER"].encode()]
+"""
 
 
 @pytest.fixture
 def image(image):
-    """The usual image, with Debian's nginx and its unit. The default site would take this machine's port 80."""
-    return derive_image(image, f"apt-get update -qq; {INSTALL} nginx; rm /etc/nginx/sites-enabled/default")
+    """The usual image, with the recipes' programs from Debian. nginx's default site would take this machine's port 80."""
+    programs = "nginx gunicorn python3-pymysql python3-sqlalchemy"
+    return derive_image(image, f"apt-get update -qq; {INSTALL} {programs}; rm /etc/nginx/sites-enabled/default")
 
 
 def configure(d, blocks, units):
@@ -44,13 +56,14 @@ def installed(own_box, debs):
     return own_box
 
 
-def reboot_while_vault_is_late(d):
+def reboot_while_vault_is_late(d, meanwhile=lambda: None):
     """The agent has no secret until everything that does not wait for it has been started."""
     d.bao.stop()
     try:
         d.box.reboot()
         wait_until("the agent to be waiting", lambda: "Vault" in d.box.try_sh("systemctl show -p StatusText leasekeeperd").stdout)
         wait_until("nginx's start", lambda: not re.search(r"nginx\S* +start +running", d.box.sh("systemctl list-jobs")))
+        meanwhile()
     finally:
         d.bao.start()
 
@@ -83,7 +96,7 @@ def test_nginx_serves_after_a_reboot(installed, started_by):
 
 
 def test_programs_get_their_secrets_after_a_reboot(installed):
-    """MIGRATING.md's last example, the unit for leasekeeper exec, a unit that loads a credential, and an instance."""
+    """MIGRATING.md's last example, a unit that loads a credential, and an instance."""
     d, box = installed, installed.box
     box.sh("useradd --system --user-group app")
     box.drop_in("leasekeeperd.service", f"[Service]\n{code_of('docs/MIGRATING.md', 'SupplementaryGroups=')}\n")
@@ -98,7 +111,6 @@ def test_programs_get_their_secrets_after_a_reboot(installed):
     configure(d, migrated.replace("{\n", '{\n  allow { user = "notes" }\n', 1) + credential, {
         "app": f"[Unit]\n{code_of('docs/MIGRATING.md', 'After=')}\n"
                f"[Service]\nUser=app\nExecStart=/bin/sh -ac '. {path} && exec record app'\n{ENABLED}",
-        "watch": recipe("A program under leasekeeper exec", "ini").replace("/usr/bin/python3 /srv/watch.py", "record watch"),
         "loader": f"[Unit]\n{code_of('docs/AGENT.md', 'Wants=')}\n{code_of('docs/AGENT.md', 'After=')}\n"
                   "[Service]\nLoadCredential=db-password:/run/leasekeeper/credential.sock\n"
                   f"Type=oneshot\nExecStart=/bin/cp ${{CREDENTIALS_DIRECTORY}}/db-password /tmp/loader\n{ENABLED}"})
@@ -108,9 +120,99 @@ def test_programs_get_their_secrets_after_a_reboot(installed):
 
     wait_healthy(d)
     (user,) = d.stand.users()
-    for name in ("app", "watch"):
-        wait_until(f"{name} to have the user", lambda name=name: box.try_sh(f"cat /tmp/{name}").stdout == user)
+    wait_until("app to have the user", lambda: box.try_sh("cat /tmp/app").stdout == user)
     assert box.sh("cat /tmp/loader") == box.sh("runuser -u notes -- leasekeeper get db password")
     instance.assert_serves_its_own_lease()
     box.sh("leasekeeper rotate db")
     wait_until("the hook to restart app", lambda: box.sh("cat /tmp/app") in d.stand.users() - {user})
+
+
+def install_units(box, units):
+    for name, text in units.items():
+        box.put(f"/etc/systemd/system/{name}", text)
+    box.sh("systemctl daemon-reload && systemctl enable --now leasekeeperd")
+
+
+def current_user(box):
+    return box.sh("runuser -u notes -- leasekeeper get db username").strip()
+
+
+def test_the_unit_of_watch_py_runs_after_a_reboot_and_a_rotation(installed):
+    d, box, heading = installed, installed.box, "A program under leasekeeper exec"
+    # The program needs a UNIX socket, and the database is outside the box.
+    d.vault.write(d.stand.names.kv1_path, {"socket": "/run/db.sock", "database": d.stand.names.database})
+    box.put("/srv/watch.py", recipe(heading, "python"))
+    install_units(box, {"db.socket": "[Socket]\nListenStream=/run/db.sock\n[Install]\nWantedBy=sockets.target\n",
+                        "db.service": f"[Service]\nExecStart=/lib/systemd/systemd-socket-proxyd {box.host}:{d.mariadb.port}\n",
+                        "watch.service": recipe(heading, "ini")})
+    box.sh("systemctl enable db.socket watch")
+    reboot_while_vault_is_late(d)
+    wait_healthy(d)
+
+    def has_counted():
+        return f"{current_user(box)}@% counts 0 notes" in box.messages("-u watch")
+    wait_until("watch.py to query the database", has_counted)
+    box.sh("leasekeeper rotate db")
+    wait_until("watch.py to use the new user", has_counted)
+
+
+def test_a_socket_unit_holds_requests_at_boot_and_during_rotations(installed):
+    d, box, port, sent, waiting = installed, installed.box, free_port(), [], []
+    socket_unit, service = recipes("A socket unit", "ini")
+    box.put("/srv/myapp/app.py", WSGI_APPLICATION.format(dbinfo=d.dbinfo()))
+    box.put("/etc/leasekeeper/agent.hcl", d.agent_config().replace('secret "db" {', 'secret "db" {\n  mint_burst = 10'))
+    install_units(box, {"myapp.socket": socket_unit.replace(":8000", f":{port}"), "myapp.service": service})
+    box.sh(recipe("A socket unit", "sh"))
+
+    def send():
+        sent.append(str(len(sent)))
+        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=120)
+        connection.request("POST", "/", sent[-1])
+        return connection
+
+    def responding_user(connection):
+        with contextlib.closing(connection), connection.getresponse() as response:
+            assert response.status == 200
+            return response.read().decode()
+
+    reboot_while_vault_is_late(d, lambda: waiting.append(send()))
+    assert responding_user(*waiting) == current_user(box)
+    for _ in range(3):
+        old = current_user(box)
+        box.sh("leasekeeper rotate -no-wait db")
+        # box.wait_until() pauses for longer than a restart takes.
+        servers.wait_until("the new user to respond", lambda old=old: responding_user(send()) != old)
+        wait_until("the old user to be dropped", lambda old=old: old not in d.stand.users())
+    assert sorted(d.stand.table()) == sorted(sent)
+    box.sh("systemctl stop myapp.service")
+    assert box.show("myapp.service", "Result") == {"Result": "success"}
+
+
+def test_a_timer_rotates_the_database_user(installed):
+    d, box, heading = installed, installed.box, "Rotating at a chosen hour"
+    timer, service = recipes(heading, "ini")
+    calendar = re.search("OnCalendar=(.*)", timer)[1]
+    assert "*-*-* 03:00:00" in box.sh(f"systemd-analyze calendar '{calendar}'")
+    # The timer must not elapse by itself if the test runs at that hour.
+    install_units(box, {"rotate-db.timer": timer.replace(calendar, "2199-01-01"), "rotate-db.service": service})
+    box.sh(recipe(heading, "sh"))
+    box.reboot()
+    wait_healthy(d)
+    assert box.is_active("rotate-db.timer")
+    with Unchanged(d):
+        box.sh("leasekeeper reload && systemctl restart leasekeeperd")
+
+    before = d.versions()
+    box.drop_in("rotate-db.service", "[Service]\nExecStartPost=systemctl stop rotate-db.timer\n")
+    box.drop_in("rotate-db.timer", "[Timer]\nOnCalendar=*:*:0/5\nAccuracySec=1s\n")
+    box.wait_state("rotate-db.timer", "inactive")
+    box.wait_state("rotate-db.service", "inactive")
+    assert [name for name, version in d.versions().items() if version != before[name]] == ["db"]
+
+    old = current_user(box)
+    d.bao.stop()
+    try:
+        assert box.try_sh("systemctl start rotate-db.service").returncode != 0
+    finally:
+        d.bao.start()
+    wait_until("the rotation once Vault is back", lambda: current_user(box) != old)
