@@ -289,7 +289,8 @@ def is_loopback(address: str) -> bool:
 
 def check_unused(directory: str) -> None:
     if os.path.lexists(directory) and (not os.path.isdir(directory) or os.listdir(directory)):
-        raise Failed(f"{directory} exists and is not an empty directory; choose another DIR")
+        raise Failed(f"{directory} exists and is not an empty directory; choose another DIR, "
+                     'or see "An existing project" in docs/CONTAINERS.md')
 
 
 def sidecar():
@@ -311,8 +312,11 @@ def sidecar():
     say(f'\nCreated {directory}. Continue with "A sidecar for your application" in docs/CONTAINERS.md.')
     if not os.environ.get("APP_IMAGE"):
         say(f"Set APP_IMAGE in {directory}/.env to your application's image.")
-    if not vault_variable("ADDR") or is_loopback(vault_variable("ADDR")):
-        say(f"Set AGENT_VAULT_ADDR in {directory}/.env to an address of Vault that containers can reach, not a loopback address.")
+    if not vault_variable("ADDR"):
+        say(f"Set AGENT_VAULT_ADDR in {directory}/.env to an address of Vault that containers can reach.")
+    elif is_loopback(vault_variable("ADDR")):
+        say(f"Containers cannot reach Vault's loopback address. Set AGENT_VAULT_ADDR in {directory}/.env to another address, "
+            'or add "network_mode: host" to the service agent.')
     return 0
 
 

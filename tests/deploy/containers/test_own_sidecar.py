@@ -1,10 +1,5 @@
-"""A new user's path to the sidecar, by the commands of docs/CONTAINERS.md, with WordPress and mysqld_exporter.
+"""A new user's path to the sidecar, by the commands of docs/CONTAINERS.md, with WordPress and mysqld_exporter."""
 
-The projects run outside the checkout, on an engine of the test's own that has no route to the outside. An override file joins
-each project to the network of the servers, which a real user already has.
-"""
-
-import json
 import os
 import re
 import shutil
@@ -12,82 +7,25 @@ import socket
 import subprocess
 
 import pytest
-import yaml
 
 from backends import complaints
 from box import install_on_host, run, wait_until
-from compose_stack import SQL, Stack, read_page
-from own_engine import own_engine
-from release import base_image
+from compose_stack import SQL
+from sidecar_project import SET_UP, START, TRIAL, Exporter, Project, application_image, running_servers, settings, sql, succeeds
 
-SECTION = read_page("docs/CONTAINERS.md").partition("## A sidecar for your application")[2].partition("\n## ")[0]
-ROLE, SET_UP, START = re.findall(r"^```sh\n(.*?)^```", SECTION, re.M | re.S)
-FOR_FILES, FOR_ENVIRONMENT = map(yaml.safe_load, re.findall(r"^```yaml\n(.*?)^```", SECTION, re.M | re.S))
-VAULT = 'vault() { docker exec -i -e VAULT_TOKEN -e VAULT_CACERT=/run/vault-ca/ca.pem vault bao "$@"; }\n'
 CLIENT = "/opt/leasekeeper/leasekeeper"
-# Other tests are using the usual tag, and a build for another project would replace its image.
-TAG = "sidecar-test"
 
 
 @pytest.mark.ci
-def test_the_page_needs_at_most_eight_commands():
-    commands = (SET_UP + START).splitlines()
-    assert len(commands) <= 8
+def test_the_page_needs_at_most_nine_commands():
+    commands = (SET_UP + START + TRIAL).splitlines()
+    assert len(commands) <= 9
     assert not [command for command in commands if re.search(r";|&&|\$\(", command)]
 
 
-def application_image(name):
-    return f"localhost/leasekeeper-test/{name}"
-
-
-def sql(statement):
-    return run("docker", "exec", "db", *SQL, "--batch", "--skip-column-names", "-e", statement).split()
-
-
-def succeeds(*words):
-    return subprocess.run(words, capture_output=True, check=False).returncode == 0
-
-
-class Project(Stack):
-    def __init__(self, name, engine, program, home, token):
-        super().__init__(name, program, VAULT_ADDR="https://vault:8200", VAULT_CACERT=str(home / "ca.pem"), VAULT_TOKEN=token,
-                         LEASEKEEPER_TAG=TAG, DOCKER_HOST=os.environ["DEPLOY_DOCKER_HOST"])
-        self.image, self.engine, self.directory = application_image(name), engine, home / name / "myapp"
-
-    def type(self, command):
-        return self.shell(f"umask 077; cd {self.directory}; {VAULT}{command}")
-
-    def follow_the_page(self, edit, has_approle):
-        make, cd, *others = SET_UP.replace("~", str(self.directory.parent)).replace("my-image", self.image).splitlines()
-        assert cd == f"cd {self.directory}"
-        self.shell("umask 077; " + make)  # Only the suite's engine can reach the packages that the build needs.
-        built = self.shell(f"docker images --format '{{{{.Repository}}}}' --filter 'reference=*/*/*:{TAG}'")
-        assert built.split() == ["localhost/leasekeeper/agent"]
-        self.engine.load(f"localhost/leasekeeper/agent:{TAG}")
-        self.env["DOCKER_HOST"] = self.engine.host
-        del self.env["LEASEKEEPER_TAG"]
-        (self.directory / "compose.override.yaml").write_text("networks: {default: {name: servers, external: true}}\n")
-        for command in others:
-            if not (has_approle and "# unless it is enabled" in command):
-                self.type(command)
-        # This is the one edit.
-        file = self.directory / "compose.yaml"
-        content = yaml.safe_load(file.read_text())
-        content["services"]["app"].update(edit)
-        file.write_text(yaml.safe_dump(content))
-        self.type(START)
-
-    def user(self):
-        return self.try_exec("agent", "cat", "/run/app/db/username").stdout
-
-    def get(self, port, path):
-        """Return the body and the status, which is 000 without a response."""
-        address = self.inspect("app")["NetworkSettings"]["Networks"]["servers"]["IPAddress"]
-        curl = ["curl", "-s", "--noproxy", "*", "-m", "30", "-w", "%{http_code}", f"http://{address}:{port}{path}"]
-        return subprocess.run([*self.engine.enter, *curl], capture_output=True, text=True, check=False).stdout if address else "000"
-
-
 class WordPress(Project):
+    application = "wordpress"
+
     def works(self):
         """A new site redirects to its installer, and responds with 500 if it cannot log in to the database."""
         return self.get(80, "/").endswith("302")
@@ -96,61 +34,18 @@ class WordPress(Project):
         assert self.works()
 
 
-class Exporter(Project):
-    def works(self):
-        return "\nmysql_up 1\n" in self.get(9104, "/metrics")
-
-    def check_during_rotation(self):
-        """The port is closed while the program restarts, but the program never has a revoked user."""
-        assert "\nmysql_up 0\n" not in self.get(9104, "/metrics")
-
-
-@pytest.fixture(scope="module")
-def applications():
-    names, context = ["wordpress", "exporter", "busybox", "empty"], os.path.join(os.path.dirname(__file__), "applications")
-    for name in names:
-        run("docker", "build", f"--build-arg=BASE_IMAGE={base_image('bookworm')}", f"--target={name}", "-t", application_image(name),
-            context)
-    return [application_image(name) for name in names]
-
-
-def start_servers(images, home):
-    """Start OpenBao and MariaDB, with the page's database role. Return the administrator's token."""
-    run("docker", "network", "create", "--internal", "servers")
-    start = ["docker", "run", "-d", "--restart=always", "--network=servers"]
-    run(*start, "--name=vault", "-e", "VAULT_CACERT=/run/vault-ca/ca.pem", images["vault"])
-    run(*start, "--name=db", "--entrypoint=sh", images["db"], "-c", 'eval "$(sed s/transport=ON/transport=OFF/ /usr/bin/start)"')
-    wait_until("the database", lambda: succeeds("docker", "exec", "db", *SQL, "-e", "SELECT 1"))
-    sql("CREATE DATABASE myapp; CREATE USER vault IDENTIFIED BY 'example'; GRANT ALL ON *.* TO vault WITH GRANT OPTION")
-    wait_until("the server", lambda: succeeds("docker", "exec", "vault", "answers"))
-    token = json.loads(run("docker", "exec", "vault", "bao", "operator", "init", "-format=json"))["root_token"]
-    (home / "ca.pem").write_text(run("docker", "exec", "vault", "cat", "/run/vault-ca/ca.pem"))
-    bao = ["docker", "exec", "-e", f"VAULT_TOKEN={token}", "vault", "bao"]
-    wait_until("the server to accept writes", lambda: succeeds(*bao, "secrets", "enable", "database"))
-    run(*bao, "write", "database/config/myapp", "plugin_name=mysql-database-plugin", "allowed_roles=myapp", "username=vault",
-        "password=example", "connection_url={{username}}:{{password}}@tcp(db:3306)/")
-    run("bash", "-ec", VAULT + ROLE, env={**os.environ, "VAULT_TOKEN": token}, stdin=subprocess.DEVNULL)
-    return token
-
-
 @pytest.fixture(params=["2", "1.29"])
-def projects(request, images, applications, tmp_path, monkeypatch):
+def projects(request, images, tmp_path):
     program = "docker-compose" if request.param == "1.29" else None
     if program and not shutil.which(program):
         install_on_host(program)
-    with own_engine() as engine:
-        engine.load(images["vault"], images["db"], *applications)
-        with monkeypatch.context() as patch:
-            patch.setenv("DOCKER_HOST", engine.host)
-            token = start_servers(images, tmp_path)
-        site = WordPress("wordpress", engine, program, tmp_path, token)
-        exporter = Exporter("exporter", engine, program, tmp_path, token)
+    with running_servers(images, ["wordpress", "exporter", "busybox", "empty"], tmp_path) as servers:
+        site, exporter = WordPress(servers, tmp_path, program), Exporter(servers, tmp_path, program)
         if site.shell("docker compose version --short").startswith("1.29") != bool(program):
             pytest.skip(f"Compose {request.param} is not installed here")
-        monkeypatch.setenv("DOCKER_HOST", engine.host)
         try:
-            site.follow_the_page(FOR_FILES, has_approle=False)
-            exporter.follow_the_page(FOR_ENVIRONMENT, has_approle=True)
+            site.follow_the_page(settings("An image that reads files"))
+            exporter.follow_the_page(settings("An image that reads its environment"))
             yield site, exporter
         finally:
             print(site.tails(), exporter.tails())
@@ -191,10 +86,10 @@ def wait_for_new_users(projects, old):
     wait_until("new users", lambda: all(project.user() not in ("", *old) for project in projects))
 
 
-def rotate(projects):
+def rotate(projects, command):
     old = {project.user() for project in projects}
     for project in projects:
-        project.type("docker compose kill -s HUP agent")
+        project.type(command)
 
     def are_dropped():
         is_done = not old & set(sql("SELECT User FROM mysql.user"))
@@ -217,8 +112,8 @@ def test_two_unmodified_applications_survive_rotations_a_restart_and_a_reboot(pr
     site, exporter = projects
     wait_until("the applications", lambda: site.works() and exporter.works())
     check_boundaries(site)
-    rotate(projects)
-    rotate(projects)
+    rotate(projects, TRIAL)
+    rotate(projects, "docker compose kill -s HUP agent")
     # The rate limit may have delayed the second rotation.
     assert [line for project in projects for line in complaints(project.log("agent")) if "(mint_burst)" not in line] == []
 

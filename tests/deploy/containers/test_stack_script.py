@@ -130,7 +130,7 @@ def test_sidecar_accepts_an_empty_directory_and_names_what_is_left_to_set(script
     project = tmp_path / "myapp"
     project.mkdir(0o755)
     done, _ = script("sidecar", DIR=str(project), BAO_ADDR="http://127.0.0.1:8200")
-    assert "Set APP_IMAGE" in done.stdout and "Set AGENT_VAULT_ADDR" in done.stdout
+    assert "Set APP_IMAGE" in done.stdout and "Set AGENT_VAULT_ADDR" in done.stdout and "network_mode: host" in done.stdout
     assert project.stat().st_mode & 0o777 == 0o700 and "AGENT_VAULT_CACERT=\n" in (project / ".env").read_text()
 
 

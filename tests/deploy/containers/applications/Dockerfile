@@ -1,4 +1,4 @@
-# Images that know nothing about Leasekeeper, for test_own_sidecar.py.
+# Images that know nothing about Leasekeeper, for the tests of the sidecar.
 ARG BASE_IMAGE=debian:bookworm-slim
 
 FROM ${BASE_IMAGE} AS packages
@@ -21,3 +21,22 @@ COPY --from=packages /bin/busybox /bin/sh
 
 FROM scratch AS empty
 COPY --from=packages /empty /
+
+# The test mounts the application, as a developer's project does.
+FROM ${BASE_IMAGE} AS gunicorn
+RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
+        gunicorn python3-pymysql >/dev/null
+USER nobody
+WORKDIR /code
+
+FROM ${BASE_IMAGE} AS redmine
+RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
+        dbconfig-no-thanks redmine redmine-mysql ruby-webrick >/dev/null
+WORKDIR /usr/share/redmine
+COPY redmine-entrypoint.sh /docker-entrypoint.sh
+# Debian reads the configuration from /etc. The common image has it in config/.
+RUN rm config/database.yml && ln -sf "$PWD/config/database.yml" /etc/redmine/default/database.yml && \
+    echo 'gem "webrick"' >>Gemfile
+ENV RAILS_ENV=production SCHEMA=/dev/null PATH=/usr/share/redmine/bin:/usr/sbin:/usr/bin
+ENTRYPOINT ["/docker-entrypoint.sh"]
+CMD ["rails", "server", "-b", "0.0.0.0"]

@@ -1,0 +1,261 @@
+"""The variations of the sidecar in docs/CONTAINERS.md, with Redmine, gunicorn and mysqld_exporter."""
+
+import collections
+import concurrent.futures
+import contextlib
+import itertools
+import re
+import shutil
+import subprocess
+import threading
+import time
+
+import pytest
+import yaml
+
+from box import wait_until
+from manual import code_of
+from releases import unpack
+from servers import Failed
+from sidecar_project import (
+    APPLICATIONS,
+    PAGE,
+    START,
+    TRIAL,
+    Exporter,
+    Project,
+    blocks,
+    running_servers,
+    settings,
+    sql,
+    wait_until_dropped,
+)
+
+LISTENING = "Holding requests during the restart"
+TRIGGER = "CREATE TRIGGER copy AFTER INSERT ON posts FOR EACH ROW INSERT INTO copies VALUES (NEW.body)"
+Post = collections.namedtuple("Post", "user began ended")
+
+
+def inline(beginning):
+    return code_of("docs/CONTAINERS.md", beginning)
+
+
+class Redmine(Project):
+    application = "redmine"
+
+    def works(self):
+        return self.get(3000, "/projects.json").endswith("200")
+
+
+class Gunicorn(Project):
+    application = "gunicorn"
+
+    def start_in_existing_project(self, changes):
+        """Follow the numbered steps of "An existing project", from the second on."""
+        generated, self.directory = self.directory, self.directory.parent / "existing"
+        self.directory.mkdir()
+        shutil.copy(f"{APPLICATIONS}/app.py", self.directory)
+        shutil.copy(generated / ".env", self.directory)
+        example = yaml.safe_load((generated / "compose.yaml").read_text().replace("./agent", str(generated / "agent")))
+        keys = re.findall(r"`(\w+)`", re.search(r"Add the (.*) of `app`", PAGE)[1])
+        app = {key: example["services"]["app"][key] for key in ("image", *keys)} | changes
+        app["volumes"].append(".:/code")
+        services = {"app": app, "agent": example["services"]["agent"]}
+        (self.directory / "compose.yaml").write_text(yaml.safe_dump({"services": services, "volumes": example["volumes"]}))
+        self.join_servers()
+        self.type("chmod -R a+rX .")
+        self.type(START)
+        self.migrate("CREATE TABLE posts (body TEXT)", "CREATE TABLE copies (body TEXT)")
+        wait_until("gunicorn", lambda: self.post("first").user)
+
+    def run_job(self, source):
+        script = self.directory / "migrate.py"
+        script.write_text(f"import os, time\nfrom app import execute\n{source}\n")
+        script.chmod(0o644)
+        return self.type(*blocks("A one-off job"))
+
+    def migrate(self, *statements):
+        self.run_job("\n".join(f"execute({statement!r})" for statement in statements))
+
+    def post(self, body):
+        """Use the published port. The result has no user if the request failed."""
+        began = time.monotonic()
+        done = subprocess.run([*self.engine.enter, "curl", "-sf", "--noproxy", "*", "-m", "60", "-d", body, "http://127.0.0.1:8000/"],
+                              capture_output=True, text=True, check=False)
+        return Post(None if done.returncode else done.stdout, began, time.monotonic())
+
+    @contextlib.contextmanager
+    def traffic(self):
+        """Yield the growing list of requests. Each body is the request's index."""
+        posts, stop = [], threading.Event()
+
+        def send():
+            while not stop.wait(0.05):
+                posts.append(self.post(str(len(posts))))
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            sender = pool.submit(send)
+            try:
+                wait_until("the first request", lambda: posts)
+                yield posts
+            finally:
+                stop.set()
+                sender.result()
+
+
+@pytest.fixture(scope="module")
+def servers(images, tmp_path_factory):
+    with running_servers(images, ["exporter", "gunicorn", "redmine"], tmp_path_factory.mktemp("servers")) as servers:
+        yield servers
+
+
+@pytest.fixture
+def create(servers, tmp_path):
+    """Return a function that runs `make sidecar` for an application."""
+    sql("DROP DATABASE myapp; CREATE DATABASE myapp")
+    with contextlib.ExitStack() as cleanup:
+        def create(kind, **variables):
+            project = kind(servers, tmp_path)
+            project.env.update(variables)
+            project.create()
+            cleanup.callback(project.type, "docker compose down --volumes")
+            cleanup.callback(lambda: print(project.tails()))
+            return project
+        yield create
+
+
+@pytest.fixture
+def gunicorn(create):
+    project = create(Gunicorn)
+    project.authorize()
+    project.start_in_existing_project(settings(LISTENING))
+    return project
+
+
+def check_trial_rotation(project):
+    wait_until("the application", project.works, 600)
+    old = project.user()
+    project.type(TRIAL)
+    wait_until_dropped(old)
+    wait_until("the application to return", project.works, 600)
+    assert old not in sql("SHOW PROCESSLIST")
+    assert project.inspect("app")["RestartCount"] == 0
+
+
+def test_an_image_that_saves_its_credentials_needs_the_command_of_the_page(create):
+    redmine, shown = create(Redmine), settings("An image that saves its credentials")
+    redmine.authorize()
+    redmine.edit("app", shown)
+    redmine.type(START)
+    check_trial_rotation(redmine)
+
+    redmine.edit("app", {"command": shown["command"][-1].partition("&& exec ")[2]})
+    redmine.type(START)
+    old = redmine.user()
+    wait_until("the saved credentials", lambda: old in redmine.try_exec("app", "cat", "config/database.yml").stdout)
+    redmine.type("docker compose kill -s HUP agent")  # Unlike `rotate`, this succeeds if the rate limit delays the rotation.
+    wait_until("Redmine to be refused", lambda: f"Access denied for user '{old}'" in redmine.log("app"), 600)
+
+
+def test_a_published_port_holds_requests_during_rotations(gunicorn):
+    with gunicorn.traffic() as posts:
+        for command in (TRIAL, "docker compose restart agent", "docker compose kill -s HUP agent"):
+            old = gunicorn.user()
+            gunicorn.type(command)
+            wait_until("a response from the new user", lambda old=old: posts[-1].user not in (None, old))
+        wait_until_dropped(old)
+    print(f"{len(posts)} requests; the longest took {max(post.ended - post.began for post in posts):.1f} s")
+    assert [post for post in posts if not post.user] == []
+    assert sql("SELECT body FROM myapp.posts") == ["first", *map(str, range(len(posts)))]
+
+
+def test_an_application_that_mounts_its_project_cannot_read_the_secret_id(gunicorn):
+    secret_id = gunicorn.exec("agent", "cat", "/etc/leasekeeper/secret-id")
+
+    def files_with_it(service):
+        mounts = [mount["Destination"] for mount in gunicorn.inspect(service)["Mounts"]]
+        return gunicorn.try_exec(service, "grep", "-rlF", secret_id, *mounts, user="0").stdout.split()
+    assert files_with_it("agent") == ["/etc/leasekeeper/secret-id"]
+    assert files_with_it("app") == []
+
+
+def test_the_role_refuses_objects_that_have_a_definer(gunicorn):
+    for statement in (TRIGGER, "CREATE VIEW v AS SELECT 1", "CREATE PROCEDURE p() SELECT 1",
+                      "CREATE EVENT e ON SCHEDULE EVERY 1 DAY DO SELECT 1"):
+        with pytest.raises(Failed, match=r"\((1044|1142), "):
+            gunicorn.migrate(statement)
+
+
+def test_a_one_off_job_runs_once_and_keeps_its_user(gunicorn):
+    old = gunicorn.user()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        insert = "execute('INSERT INTO copies VALUES (CURRENT_USER())')"
+        job = pool.submit(gunicorn.run_job, f"{insert}\nwhile not os.path.exists('finish'): time.sleep(0.2)\n{insert}")
+        try:
+            wait_until("the job to start", lambda: sql("SELECT * FROM myapp.copies"))
+            gunicorn.type(TRIAL)
+            # The job's user must outlive its successor.
+            successor = wait_until("a new user", lambda: {gunicorn.post("probe").user} - {None, old}).pop()
+            gunicorn.type("docker compose kill -s HUP agent")
+            wait_until_dropped(successor)
+        finally:
+            (gunicorn.directory / "finish").touch()
+        job.result()
+    assert sql("SELECT * FROM myapp.copies") == [f"{old}@%"] * 2
+    wait_until_dropped(old)
+
+
+def test_a_revoked_user_is_replaced(gunicorn):
+    old = gunicorn.user()
+    gunicorn.type("vault lease revoke -sync -prefix database/creds/myapp")
+    # Without `verify`, this takes about 20 minutes.
+    wait_until("a response from the new user", lambda: gunicorn.post("probe").user not in (None, old))
+
+
+def test_a_static_role_keeps_its_trigger(create):
+    project, shown = create(Gunicorn), settings(LISTENING)
+    role, rotation = blocks("A static role")
+    project.type(role)
+    config = project.directory / "agent/agent.hcl"
+    config.write_text(config.read_text().replace('path = "database/creds/myapp"', inline('path = "database/static')))
+    project.authorize()
+    shown["entrypoint"][2:2] = yaml.safe_load(f"[{inline('-restart-delay')}]")
+    project.start_in_existing_project(shown)
+    project.migrate(TRIGGER)
+
+    def wait_for_restarts(count):
+        wait_until("gunicorn to restart", lambda: project.log("app").count("Booting worker") > count)
+        wait_until("a write", lambda: project.post("probe").user == "myapp")
+
+    project.type(role.splitlines()[-1].replace("24h", "20s"))
+    project.type(rotation)
+    wait_for_restarts(1)
+    with project.traffic() as posts:
+        for count in range(2, 7):
+            wait_for_restarts(count)
+    assert sql("SELECT body FROM myapp.posts") == ["first", *sql("SELECT body FROM myapp.copies")]
+    gaps = [list(group) for user, group in itertools.groupby(posts, lambda post: post.user) if not user]
+    print(f"{sum(map(len, gaps))} of {len(posts)} requests failed; gaps in seconds:",
+          *(f"{gap[-1].ended - gap[0].began:.1f}" for gap in gaps))
+
+
+def test_a_vault_on_the_loopback_address_needs_the_network_of_the_host(create):
+    exporter = create(Exporter, VAULT_ADDR="https://127.0.0.1:8200")
+    exporter.authorize()
+    exporter.edit("app", settings("An image that reads its environment"))
+    exporter.type("docker compose up -d agent")
+    wait_until("the cause in the log", lambda: re.search(r"connect.*127\.0\.0\.1", exporter.type(inline("docker compose logs"))))
+    exporter.edit("agent", yaml.safe_load(inline("network_mode")))
+    exporter.type(START)
+    wait_until("the application", exporter.works)
+
+
+def test_a_copy_of_the_example_of_0_8_0_keeps_working(create, tmp_path):
+    release = tmp_path / "release"
+    unpack("0.8.0", release)
+    exporter = create(Exporter)
+    for name in ("compose.yaml", "agent/agent.hcl"):
+        shutil.copyfile(release / "compose/sidecar" / name, exporter.directory / name)
+    exporter.authorize()
+    exporter.edit("app", settings("An image that reads its environment", (release / "docs/CONTAINERS.md").read_text()))
+    exporter.type(START)
+    check_trial_rotation(exporter)
