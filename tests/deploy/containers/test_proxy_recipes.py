@@ -96,7 +96,8 @@ def project(tmp_path, images):
 
 
 def test_shared_socket_survives_a_restart_of_the_agent(project):
-    project.start(SHARED_SOCKET, f'listener "unix" {{ address = "/run/leasekeeper/agent.sock"  {quoted("socket_mode")} }}')
+    settings = f'{quoted("socket_mode")}  {quoted("role")}'
+    project.start(SHARED_SOCKET, f'listener "unix" {{ address = "/run/leasekeeper/agent.sock"  {settings} }}')
     project.check_access_and_restart_agent()
     assert project.read() == "second"
 
