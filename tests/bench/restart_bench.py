@@ -70,6 +70,7 @@ class Posts(threading.Thread):
         super().__init__()
         self.server, self.is_over = server, threading.Event()
         self.users: set[str] = {server.request()}
+        self.sent = 0
         self.waits: list[float] = []
         self.failures: list[str] = []
 
@@ -84,6 +85,7 @@ class Posts(threading.Thread):
         due = time.monotonic()
         with concurrent.futures.ThreadPoolExecutor(1000) as threads:
             while not self.is_over.wait(due - time.monotonic()):
+                self.sent += 1
                 threads.submit(self.send, due)
                 due += random.expovariate(POSTS_PER_SECOND)
 
@@ -94,6 +96,8 @@ def rotate_under_load(server: Any, rotations: int) -> dict[str, Any]:
     try:
         for count in range(1, rotations + 1):
             if not server.agent.is_reference:
+                # Real rotations are hours apart, so one does not meet the requests that the previous one has held.
+                server.process.wait_for("the held requests to finish", lambda: posts.sent - len(posts.waits) <= 2, 180)
                 server.pool.request_rotation()
             server.process.wait_for("a response from the next user", lambda count=count: len(posts.users) > count, 180)
     finally:
