@@ -198,7 +198,7 @@ static bool is_installing(const struct member *m)
                (!t->group->kind->follows_files || t->group->kind->may_run(t));
 }
 
-/* Like readiness, an action does not wait for the first version of an optional certificate. */
+/* Like readiness, an action does not wait for an optional certificate that has no valid version. */
 static bool is_changing(const struct member *m)
 {
         struct store_secret *s = m->target->membership->certificate;
@@ -282,7 +282,9 @@ void batch_on_start(const struct target *t, const struct action *a)
         if (!t->membership)
                 return;
         note_arrival(t);
-        reload_on_start(&t->membership->arrival, clock_boottime_usec(), (unsigned)(a - t->delivery.actions) + 1,
+        reload_on_start(&t->membership->arrival, clock_boottime_usec(),
+                        usec_sub(t->membership->replaced_end_wall_usec, clock_realtime_usec()),
+                        (unsigned)(a - t->delivery.actions) + 1,
                         !delivery_has_untried(&t->delivery, t->membership->len));
 }
 

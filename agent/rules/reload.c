@@ -29,14 +29,14 @@ void reload_on_arrival(struct reload_arrival *a, uint64_t now_usec, uint64_t lef
 }
 
 /* An action that repeats does not extend the limit, so frequent changes cannot starve the later actions. */
-void reload_on_start(struct reload_arrival *a, uint64_t now_usec, unsigned number, bool is_last)
+void reload_on_start(struct reload_arrival *a, uint64_t now_usec, uint64_t left_usec, unsigned number, bool is_last)
 {
         if (is_last) {
                 a->started = 0;
                 a->install_limit_usec = 0;
         } else if (number > a->started) {
                 a->started = number;
-                a->install_limit_usec = usec_add(now_usec, WAIT_MAX_USEC);
+                a->install_limit_usec = limit_of(now_usec, left_usec > 0 ? left_usec : USEC_NEVER);
         }
 }
 

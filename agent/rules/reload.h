@@ -26,7 +26,7 @@ void reload_on_run(struct reload *r, uint64_t now_usec); /* A run of the shared 
 /* left_usec: the remaining lifetime of the previous version; 0 if it has expired. is_waiting: an earlier change still awaits a run. */
 void reload_on_arrival(struct reload_arrival *a, uint64_t now_usec, uint64_t left_usec, bool is_waiting);
 /* The certificate's action with this number, from 1, starts. is_last: none of its other actions awaits a first attempt. */
-void reload_on_start(struct reload_arrival *a, uint64_t now_usec, unsigned number, bool is_last);
+void reload_on_start(struct reload_arrival *a, uint64_t now_usec, uint64_t left_usec, unsigned number, bool is_last);
 
 /*
  * Return: the earliest time for the action of a certificate. is_changing: one of the certificates is being issued or written.

@@ -354,6 +354,16 @@ static void action_waits_a_quarter_of_the_remaining_lifetime_at_most(void **stat
         (void)state;
 }
 
+static void wait_for_an_installation_ends_before_the_certificate_expires(void **state)
+{
+        start(CERTIFICATE("a", ON_CHANGE("copy") SIGNAL) TEMPLATE("b", PEM("b"), COMMAND("d") SIGNAL));
+        shorten_lifetime();
+        programs['d'].takes_s = 8;
+        rotate_at(0, NULL);
+        assert_non_null(strstr(runs(), " s2.5 s8"));
+        (void)state;
+}
+
 static int (*answer_without_lease)(const char *method, const char *path, const json_t *body, json_t **ret_body);
 
 /* Like a role with generate_lease. Only the short certificate gets one, so no rotation waits for a revocation. */
@@ -630,6 +640,7 @@ int main(void)
                 TEST(action_waits_five_seconds_at_most),
                 TEST(newer_version_does_not_extend_the_wait),
                 TEST(action_waits_a_quarter_of_the_remaining_lifetime_at_most),
+                TEST(wait_for_an_installation_ends_before_the_certificate_expires),
                 TEST(expiry_of_a_leased_certificate_limits_the_wait),
                 TEST(repeated_installation_does_not_extend_the_wait),
                 TEST(request_waits_five_seconds_at_most),
