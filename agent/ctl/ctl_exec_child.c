@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
@@ -86,9 +87,9 @@ static bool describes_sockets(const char *entry)
 }
 
 /* gunicorn exits if it gets the same socket both from its command line and through LISTEN_PID. */
-static bool names_first_socket(char *const *command)
+static bool names_descriptor(char *const *command)
 {
-        while (*command && !strstr(*command, "fd://3"))
+        while (*command && fnmatch("*fd://[0-9]*", *command, 0) != 0)
                 command++;
         return *command != NULL;
 }
@@ -109,7 +110,7 @@ static int spawn_with_sockets(struct launch l, pid_t *ret_pid)
                 if (!describes_sockets(l.environment[i]))
                         list[len++] = l.environment[i];
         }
-        if (!names_first_socket(l.command))
+        if (!names_descriptor(l.command))
                 list[len++] = l.pid_entry;
         list[len++] = count_entry;
         list[len] = names_entry;

@@ -412,7 +412,7 @@ def test_program_inherits_descriptors_and_only_the_right_socket_variables(shell)
 
 def test_program_that_names_the_descriptor_gets_the_socket_only_that_way(shell):
     shell.write("show.sh", '[ -S /dev/fd/3 ] && echo "$((LISTEN_PID == $$))"')
-    for argument, is_announced in (("--bind=fd://3", 0), ("--host=fd://", 1)):
+    for argument, is_announced in (("--bind=fd://3", 0), ("fd://4", 0), ("--host=fd://", 1)):
         command = f"{socket_unit(shell, free_port())} leasekeeper exec -env-all db -- sh show.sh {argument}"
         assert outcome(shell, command) == (0, f"{is_announced}\n")
 
