@@ -168,7 +168,7 @@ static void on_relogin(struct store_relogin *request, int status, const char *er
 
 static void relogin_revokes_the_leases_and_their_token(void **state)
 {
-        struct store_relogin request = {on_relogin};
+        struct store_relogin request = {.done = on_relogin};
         const struct store_control *control;
         void *arg;
 
@@ -183,7 +183,7 @@ static void relogin_revokes_the_leases_and_their_token(void **state)
 
 static void relogin_revokes_a_lease_that_was_being_issued(void **state)
 {
-        struct store_relogin request = {on_relogin};
+        struct store_relogin request = {.done = on_relogin};
         const struct store_control *control;
         void *arg;
 
@@ -318,7 +318,7 @@ static void withdrawn_role_is_revoked_by_rotating_everything(void **state)
 
 static void withdrawn_role_is_revoked_by_relogin(void **state)
 {
-        struct store_relogin request = {on_relogin};
+        struct store_relogin request = {.done = on_relogin};
         const struct store_control *control;
         void *arg;
 
