@@ -7,6 +7,7 @@
 
 #include "app/service/config.h"
 #include "app/db/db_latency.h"
+#include "app/http/csrf.h"
 #include "app/http/exchange.h"
 #include "app/http/hosts.h"
 #include "app/http/http_front.h"
@@ -171,7 +172,9 @@ static void set_up(struct app *a)
                 .queue_max = QUEUE_MAX,
         };
         struct services services;
+        char unused[CSRF_ID_LEN + 1];
 
+        csrf_random_id(unused); /* Without random numbers, exit now instead of at the first request. */
         a->loop = loop_new();
         a->metrics = metrics_new();
         build_info(a->metrics);
