@@ -179,7 +179,7 @@ static void reply_ready(struct exchange *x, const char *database)
         const struct view view = {&s, database};
         cleanup_json json_t *body = NULL;
         cleanup_free char *text = NULL;
-        json_t *secrets = json_array();
+        json_t *secrets;
         const char *status, *state;
         bool ready;
 
@@ -191,6 +191,7 @@ static void reply_ready(struct exchange *x, const char *database)
         }
         status = !ready ? "not ready" : s.write_problem[0] ? "read-only" : "ready";
         state = database ? "unavailable" : s.write_problem[0] ? "read-only" : "ok";
+        secrets = json_array();
         for (size_t i = 0; i < s.secrets_len; i++)
                 json_array_append_new(secrets, secret_json(&s.secrets[i]));
         body = json_pack("{s:s, s:o, s:s, s:s, s:o, s:o}", "status", status, "reasons", reasons_json(&view), "database",
