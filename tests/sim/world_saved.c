@@ -98,10 +98,24 @@ static void hash_token(const struct token *t, void *arg)
         *hash = hash_words(*hash, t, sizeof(*t));
 }
 
+/* If the dead token is still saved, this puts it back into the record. The other tokens must match as usual. */
+static void allow_dead_token(json_t *record, const struct token *dead)
+{
+        json_t *token;
+        size_t i;
+
+        json_array_foreach (json_object_get(saved_auth, "tokens"), i, token) {
+                if ((uint64_t)json_integer_value(json_object_get(token, "generation")) != dead->generation)
+                        continue;
+                json_array_insert_new(json_object_get(record, "tokens"), i, json_deep_copy(token));
+                json_object_set_new(record, "has_current", json_true());
+                json_object_set(record, "is_doubted", json_object_get(saved_auth, "is_doubted"));
+        }
+}
+
 /* These may wait for another change: a later renewal, an earlier expiry, a dead token, and the delay of an unrefused login. */
 static void check_token(void)
 {
-        static const char *const of_dead_token[] = {"tokens", "has_current", "is_doubted"};
         static uint64_t passed;
         uint64_t hash = hash_words(0, auth, sizeof(*auth));
         cleanup_json json_t *now = NULL;
@@ -114,6 +128,8 @@ static void check_token(void)
         passed = hash;
         now = auth_record_pack(auth);
         tokens = json_object_get(now, "tokens");
+        if (auth->session.token && auth->session.token->dead)
+                allow_dead_token(now, auth->session.token);
         if (auth->session.refusals == 0)
                 json_object_set(now, "login_usec", json_object_get(saved_auth, "login_usec"));
         json_array_foreach (tokens, i, token) {
@@ -127,9 +143,6 @@ static void check_token(void)
                             (uint64_t)json_integer_value(last))
                         json_object_set(token, "renew_usec", last);
         }
-        if (auth->session.token && auth->session.token->dead && !json_flag(now, "has_current"))
-                for (i = 0; i < array_len(of_dead_token); i++)
-                        json_object_set(now, of_dead_token[i], json_object_get(saved_auth, of_dead_token[i]));
         if (!json_equal(now, saved_auth))
                 fail_msg("the token is not saved although the agent is idle, at %.3f s:\n  saved:  %s\n  memory: %s",
                          world.now_s, json_dumps(saved_auth, JSON_COMPACT), json_dumps(now, JSON_COMPACT));
