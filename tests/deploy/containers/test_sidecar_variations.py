@@ -153,6 +153,8 @@ def test_an_image_that_saves_its_credentials_needs_the_command_of_the_page(creat
     old = redmine.user()
     wait_until("the saved credentials", lambda: old in redmine.try_exec("app", "cat", "config/database.yml").stdout)
     redmine.type("docker compose kill -s HUP agent")  # Unlike `rotate`, this succeeds if the rate limit delays the rotation.
+    wait_until("the old user to be dropped", lambda: old not in sql("SELECT user FROM mysql.user"), 600)
+    redmine.type("docker compose restart app")  # A connection from the grace period would keep working.
     wait_until("Redmine to be refused", lambda: f"Access denied for user '{old}'" in redmine.log("app"), 600)
 
 
