@@ -265,12 +265,13 @@ static void run(struct exec *x)
 {
         struct pollfd fds[] = {{.fd = x->signal_fd, .events = POLLIN},
                                {.fd = exec_watch_fd(x->watch), .events = POLLIN}};
+        int status;
 
         while (x->code == GOES_ON) {
                 (void)poll(fds, array_len(fds), timeout_ms(x));
                 take_signals(x);
-                if (x->code == GOES_ON && exec_watch_read(x->watch) != CTL_DONE)
-                        x->code = CTL_FAILED;
+                if (x->code == GOES_ON && (status = exec_watch_read(x->watch)) != CTL_DONE)
+                        x->code = status;
                 if (x->code == GOES_ON)
                         do_what_is_due(x);
                 /* A restart that cannot begin holds nothing, or a leaked user would outlive its rotation by keep_limit. */

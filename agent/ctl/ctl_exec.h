@@ -74,6 +74,7 @@ const char *exec_env_secret(const struct exec_env *env, size_t i, uint64_t *ret_
 
 /*
  * Another version of a secret. -EINVAL: it stays as it was; ret_error (new) says what does not fit, and no value is in it.
+ * -E2BIG: the same, because execve(2) would refuse an environment of that size.
  * A version that only conflicts with other secrets is tried again whenever one of them changes.
  */
 int exec_env_take(struct exec_env *env, const char *secret, uint64_t version, const char *data, size_t data_len,
@@ -98,7 +99,7 @@ struct exec_watch;
 int exec_watch_open(const char *socket, const struct exec_options *o, struct exec_env *env, struct exec_watch **ret);
 struct exec_watch *exec_watch_free(struct exec_watch *w); /* Call it after the program has exited. Takes and returns NULL. */
 int exec_watch_fd(const struct exec_watch *w);
-/* Puts new versions into the environment. Return: CTL_DONE, or CTL_FAILED after printing why the first start is impossible. */
+/* Puts new versions into the environment. Return: CTL_DONE, or an exit status after printing why the first start is impossible. */
 int exec_watch_read(struct exec_watch *w);
 uint64_t exec_watch_delay_usec(const struct exec_watch *w); /* -restart-delay, limited by the grace periods */
 void exec_watch_started(struct exec_watch *w);  /* A new process has the current versions, so acknowledge them. */

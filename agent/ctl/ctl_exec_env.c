@@ -242,14 +242,14 @@ static int check_size(const struct exec_env *env, char **ret_error)
                 if (strlen(*e) >= ENTRY_MAX) {
                         *ret_error = mem_printf("the value of %.*s is too long for the environment",
                                                 (int)strcspn(*e, "="), *e);
-                        return -EINVAL;
+                        return -E2BIG;
                 }
                 total += strlen(*e) + 1 + sizeof(*e);
         }
         if (total <= limit)
                 return 0;
         *ret_error = mem_printf("the environment would exceed the limit of %zu bytes", limit);
-        return -EINVAL;
+        return -E2BIG;
 }
 
 /* Adopts one secret's offer, or with NULL all offers, if the resulting environment is valid. */

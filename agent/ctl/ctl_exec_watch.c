@@ -38,6 +38,7 @@ struct exec_watch {
 static void on_secret(struct exec_watch *w, const struct lk_event *e)
 {
         cleanup_free char *error = NULL;
+        int err;
 
         /*
          * Without a hold, the child's lease is revoked one grace period after its replacement arrives, so do not wait long.
@@ -47,10 +48,12 @@ static void on_secret(struct exec_watch *w, const struct lk_event *e)
                 w->delay_usec = lk_grace_usec(w->lk) / 4;
         if (strcmp(e->kind, "dynamic") == 0)
                 exec_env_set_leased(w->env, e->name);
-        if (exec_env_take(w->env, e->name, e->version, e->data, e->data_len, &error) == 0)
+        err = exec_env_take(w->env, e->name, e->version, e->data, e->data_len, &error);
+        if (err == 0)
                 return;
         if (!w->has_started) {
-                w->code = ctl_fail("%s: %s; the program was not started", e->name, error);
+                (void)ctl_fail("%s: %s; the program was not started", e->name, error);
+                w->code = err == -E2BIG ? 126 : CTL_FAILED;
                 return;
         }
         ctl_note("%s: %s; %s keeps running with the previous version", e->name, error, w->options->command[0]);

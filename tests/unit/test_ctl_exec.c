@@ -112,7 +112,7 @@ static void take(struct exec_env *env, const char *secret, const char *data, con
         char *error = NULL;
         int err = exec_env_take(env, secret, 1, data, strlen(data), &error);
 
-        assert_int_equal(err, refusal ? -EINVAL : 0);
+        assert_int_equal(err < 0, refusal != NULL);
         if (refusal)
                 assert_string_equal(error, refusal);
         mem_free(error);

@@ -415,6 +415,8 @@ def test_program_that_names_the_descriptor_gets_the_socket_only_that_way(shell):
     for argument, is_announced in (("--bind=fd://3", 0), ("fd://4", 0), ("--host=fd://", 1)):
         command = f"{socket_unit(shell, free_port())} leasekeeper exec -env-all db -- sh show.sh {argument}"
         assert outcome(shell, command) == (0, f"{is_announced}\n")
+        command = f"env GUNICORN_CMD_ARGS={argument} {socket_unit(shell, free_port())} leasekeeper exec -env-all db -- sh show.sh"
+        assert outcome(shell, command) == (0, f"{is_announced}\n")
 
 
 # --- restarts ---
@@ -450,7 +452,7 @@ def test_oversized_environment_does_not_stop_the_program(shell):
     wait_for_line(process, "started")
     write_dbinfo(shell, dict.fromkeys("abc", "x" * 87_380))
     wait_for_line(process, refusal)
-    assert outcome(shell, command) == (1, refusal + "; the program was not started\n")
+    assert outcome(shell, command) == (126, refusal + "; the program was not started\n")
     assert not lines(process, "term")
     write_dbinfo(shell, dict.fromkeys("abc", "x" * 86_000))
     wait_for_line(process, "started", 2)
