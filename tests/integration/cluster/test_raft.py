@@ -8,6 +8,7 @@ import signal
 import threading
 import time
 import types
+from datetime import datetime
 
 import pytest
 
@@ -19,6 +20,8 @@ from stand import Stand, TOP
 import provision
 
 BACK = 5  # seconds after there is a leader, and the node that the agent knows, until the agent can do all again
+TTL = 40
+RETRY = 2  # The back-off after a failed renewal is 2 % of the TTL. The rest is for the next request.
 SOON = 2  # a fault begins so shortly before a renewal is due
 
 
@@ -118,7 +121,7 @@ class Watched:
     def __init__(self, stand, address, **settings):
         self.stand = stand
         stand.bao.address = address
-        stand.start(settings={"default_ttl": "40s", "max_ttl": "1h", "token_ttl": "30s", "quota": False, **settings})
+        stand.start(settings={"default_ttl": f"{TTL}s", "max_ttl": "1h", "token_ttl": "30s", "quota": False, **settings})
         self.load = Load(stand.app, each=1, pause=0.2)
 
     def __enter__(self):
@@ -156,14 +159,20 @@ class Watched:
     def renewed_until(self):
         return self.db()["expires_at"]
 
-    def wait_back(self, before):
+    def renewal_times_out_at(self):
+        """A renewal waits for half of the time until the last tenth of the TTL. Status rounds its times down."""
+        db = self.db()
+        due, expiry = (datetime.fromisoformat(db[name]).timestamp() + 1 for name in ("next_action_at", "expires_at"))
+        return (due + expiry - TTL / 10) / 2
+
+    def wait_back(self, before, blocked_until=0):
         """The lease is renewed, and health has nothing to say."""
-        begun = time.monotonic()
+        begun, limit = time.monotonic(), max(BACK + SOON, blocked_until + RETRY - time.time())
         self.stand.agent.process.wait_for("the agent to have renewed its lease", lambda: self.renewed_until() > before and
                                           self.stand.agent.status()["health"]["status"] == "ok", 40)
         took = time.monotonic() - begun
         print(f"back after {took:.1f} s")
-        assert took < BACK + SOON
+        assert took < limit
         self.proxied.wait_round()
 
 
@@ -181,6 +190,8 @@ def test_leader_lost(stand, raft, way, fault):
     ttls = {"default_ttl": "2m", "token_ttl": "2m"} if stalls else {}
     with Watched(stand, address, **ttls) as watched:
         before = watched.renewed_until()
+        # A renewal that was sent to the hung leader waits for its timeout, however soon the election ends.
+        blocked_until = watched.renewal_times_out_at() if fault == "stopped" and not stalls else 0
         if fault == "killed":
             leader.stop(signal.SIGKILL)
         else:
@@ -188,7 +199,7 @@ def test_leader_lost(stand, raft, way, fault):
         if stalls:
             wait_until("both nodes to serve requests", lambda: all(node.is_serving() for node in raft.others(leader)), 60, 0.5)
         raft.leader(among=raft.others(leader))
-        watched.wait_back(before)
+        watched.wait_back(before, blocked_until)
 
 
 @pytest.mark.vault
