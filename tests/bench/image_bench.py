@@ -85,11 +85,11 @@ class Bench(agent_bench.Bench):
             self.ground.stop()
 
     def text(self):
-        columns = (("first_file_s", 3), ("peak_mb", 1), ("anonymous_mb", 1))
+        columns = (("first_file_s", 3), ("memory_mb", 1), ("peak_mb", 1), ("anonymous_mb", 1))
         rows = [[who, report.number(self.sizes[who] and self.sizes[who] / 1e6, 1),
                  *(self._cell(JOB.label, who, what, digits) for what, digits in columns)]
                 for who, _ in self.kinds]
-        table = report.table([JOB.label, "image or binary, MB", "first file s", "peak MB", "anonymous MB"], rows)
+        table = report.table([JOB.label, "image or binary, MB", "first file s", "memory MB", "peak MB", "anonymous MB"], rows)
         missing = [] if self.sizes[OURS] else ["The image was not measured: start Docker and run `make images`."]
         if STATIC not in self.sizes:
             missing.append("The static build was not measured: run `make static`.")

@@ -1,4 +1,4 @@
-"""The API proxy beside `vault proxy` or `bao proxy` and bare_proxy.c: the cost of a request, throughput, large bodies and memory."""
+"""The API proxy beside `vault proxy` or `bao proxy` and bare_proxy.c: the cost of a request, throughput, large bodies, faults and memory."""
 
 import contextlib
 import http.client
@@ -16,6 +16,7 @@ import provision
 import report
 from agent_bench import POLICY, Candidate, Ground, Job, say
 from daemons import UnixConnection, ask
+from fakes import proxy as relays
 from programs import is_vault, reference_agent
 from servers import Failed, Process, free_port
 
@@ -28,6 +29,7 @@ DELAY_MS = 20
 THROUGHPUT_GOALS = {64: ">= 1.2", 256: ">= 1.0"}  # by the number of clients
 SLOW_MS, CHUNKED_BODIES = 500, 32
 CHUNKED = f"{CHUNKED_BODIES} chunked bodies of 200 KB"
+SILENT, SILENT_REQUESTS, HANG_SECONDS = "one silent connection", 60, 10
 ENCRYPT, CACHED = "transit/encrypt", "cached lease"
 REQUESTS = {ENCRYPT: ("--path", "/v1/transit/encrypt/key", "--post", "--body", '{"plaintext":"c2l4dGVlbiBieXRlcyBsb25n"}'),
             CACHED: ("--path", "/v1/database/creds/r0")}
@@ -44,6 +46,24 @@ def encrypt(connection: http.client.HTTPConnection, body: bytes, is_chunked: boo
         response = connection.getresponse()
         return bool(response.read()) and response.status == 200
     return False
+
+
+def count_hung_requests(relay: relays.Proxy, socket: str) -> int:
+    """Silence the connection that carries the next request, without closing it, and send 20 requests a second."""
+    body, once = batch(1, 20), ["hang"]
+
+    def hangs(number: int) -> bool:
+        time.sleep(number / 20)
+        began = time.monotonic()
+        if encrypt(UnixConnection(socket, HANG_SECONDS), body, False):
+            return False
+        if time.monotonic() - began < HANG_SECONDS:
+            raise Failed("a request failed instead of hanging")
+        return True
+
+    relay.way = relays.Way(watch=lambda direction, _: once.pop() if once and direction == relays.UP else None)
+    with ThreadPoolExecutor(SILENT_REQUESTS) as pool:
+        return sum(pool.map(hangs, range(SILENT_REQUESTS)))
 
 
 class Proxy(Candidate):  # type: ignore[misc]
@@ -92,6 +112,7 @@ class Bench:
             self.measure_cost()
             self.measure_throughput()
             self.measure_chunked_bodies()
+            self.measure_silent_connection()
             self.measure_memory()
         finally:
             self.ground.stop()
@@ -172,6 +193,15 @@ class Bench:
                             raise Failed(f"{who} failed a chunked request:\n{proxy.process.tail()}")
                         self.results.add(CHUNKED, who, seconds=time.monotonic() - began)
 
+    def measure_silent_connection(self) -> None:
+        say(f"{SILENT} ...")
+        for who in [OURS, THEIRS] * self.few_rounds:
+            with relays.Proxy(("127.0.0.1", self.ground.bao.port)) as relay, self.proxy(who, f"https://127.0.0.1:{relay.port}") as proxy:
+                self.send(ENCRYPT, proxy.process, proxy.socket)
+                measure.wait_until_idle([proxy.process.pid])
+                self.results.add(SILENT, who, hung=count_hung_requests(relay, proxy.socket))
+                relay.reset()
+
     def measure_memory(self) -> None:
         """The kernel's buffers are sampled. They count against a container's limit, but are not part of the RSS."""
         say("memory with 1,000 clients on TCP ...")
@@ -220,11 +250,13 @@ class Bench:
                                   [*rows, self.throughput_row(256, NARROW)])
         chunked = report.comparison(f"server {SLOW_MS} ms away", self.results, (OURS, THEIRS), [
             (f"{CHUNKED}, s", CHUNKED, "seconds", 2)])
+        silent = report.comparison(SILENT, self.results, (OURS, THEIRS), [
+            (f"Requests that hang for {HANG_SECONDS} s, of {SILENT_REQUESTS}", SILENT, "hung", 0)])
         memory = report.comparison("1,000 clients on TCP", self.results, (OURS,), [
             ("Peak memory, MB", "memory", "peak_mb", 1), ("Peak of TCP buffers, MB", "memory", "sockets_mb", 1),
             ("Failed requests", "memory", "failed", 0)])
         return "\n\n".join([report.goals_table(self.targets()), cost, f"With the server {DELAY_MS} ms away:", throughput,
-                            chunked, memory, f"Versions: {self.versions}.{self.calls.remark}\n"])
+                            chunked, silent, memory, f"Versions: {self.versions}.{self.calls.remark}\n"])
 
 
 def bench(plan: Any, folder: str) -> Bench:
