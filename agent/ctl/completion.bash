@@ -45,7 +45,7 @@ _leasekeeper() {
         get:get | watch:*) words=$(_leasekeeper_secrets "${socket[@]}") ;;
         rotate:*) words="-no-wait $(_leasekeeper_secrets "${socket[@]}")" ;;
         exec:*) words='-env -env-all -env-format -listen -pristine -on-change -keep -restart-delay -restart-signal
-                       -kill-after -no-kill-group --' ;;
+                       -kill-after -no-kill-group -pass-sockets --' ;;
         esac
         mapfile -t COMPREPLY < <(compgen -W "$words" -- "$cur")
 }

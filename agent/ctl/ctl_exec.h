@@ -51,6 +51,7 @@ struct exec_options {
         bool is_pristine;
         bool keeps; /* the program's versions are kept while it runs */
         bool spares_group; /* -no-kill-group */
+        bool passes_sockets; /* -pass-sockets */
         struct exec_want *wants;
         size_t wants_len;
         struct exec_format *formats;
@@ -112,7 +113,7 @@ uint64_t exec_watch_due_usec(const struct exec_watch *w); /* When to call exec_w
 #define EXEC_FIRST_SOCKET 3
 
 struct exec_sockets {
-        size_t inherited; /* How many the service manager has passed. They already have their numbers. */
+        size_t inherited; /* How many -pass-sockets passes on. They already have their numbers. */
         int *fds;         /* those of -listen */
         size_t len;
 };

@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
 #include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
@@ -86,14 +85,6 @@ static bool describes_sockets(const char *entry)
                strncmp(entry, "LISTEN_FDS=", 11) == 0 || strncmp(entry, "LISTEN_FDNAMES=", 15) == 0;
 }
 
-/* gunicorn exits if it gets the same socket both as an address and through LISTEN_PID. */
-static bool names_descriptor(char *const *words)
-{
-        while (*words && fnmatch("*fd://[0-9]*", *words, 0) != 0)
-                words++;
-        return *words != NULL;
-}
-
 /* Return: 0 or errno, as posix_spawn(). */
 static int spawn_with_sockets(struct launch l, pid_t *ret_pid)
 {
@@ -110,8 +101,7 @@ static int spawn_with_sockets(struct launch l, pid_t *ret_pid)
                 if (!describes_sockets(l.environment[i]))
                         list[len++] = l.environment[i];
         }
-        if (!names_descriptor(l.command) && !names_descriptor(l.environment))
-                list[len++] = l.pid_entry;
+        list[len++] = l.pid_entry;
         list[len++] = count_entry;
         list[len] = names_entry;
         l.environment = list;

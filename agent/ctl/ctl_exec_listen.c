@@ -77,10 +77,16 @@ static int bind_address(const struct exec_options *o, const struct exec_address 
 
 int exec_sockets_open(const struct exec_options *o, struct exec_sockets *s)
 {
-        s->inherited = number_in("LISTEN_PID") == (uint64_t)getpid() ? (size_t)number_in("LISTEN_FDS") : 0;
-        if (s->inherited && o->addresses_len)
+        size_t inherited = number_in("LISTEN_PID") == (uint64_t)getpid() ? (size_t)number_in("LISTEN_FDS") : 0;
+
+        if (inherited && o->addresses_len)
                 return ctl_fail(
                         "-listen cannot be combined with socket activation; add the address to the socket unit");
+        if (!inherited && o->passes_sockets)
+                return ctl_fail("-pass-sockets: no socket was inherited; add Requires=NAME.socket to the service, and "
+                                "make any wrapper script exec leasekeeper");
+        /* This needs the option, because a program that is given sockets may no longer use its configured addresses. */
+        s->inherited = o->passes_sockets ? inherited : 0;
         for (; s->len < o->addresses_len; s->len++) {
                 int fd = bind_address(o, &o->addresses[s->len]);
 

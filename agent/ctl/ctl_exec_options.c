@@ -26,6 +26,7 @@ enum {
         RESTART_SIGNAL,
         RESTART_DELAY,
         LISTEN,
+        PASS_SOCKETS,
         ENV_FORMAT
 };
 
@@ -40,6 +41,7 @@ static const struct option options[] = {
         {"restart-signal", required_argument, NULL, RESTART_SIGNAL},
         {"restart-delay", required_argument, NULL, RESTART_DELAY},
         {"listen", required_argument, NULL, LISTEN},
+        {"pass-sockets", no_argument, NULL, PASS_SOCKETS},
         {"env-format", required_argument, NULL, ENV_FORMAT},
         {0},
 };
@@ -192,6 +194,7 @@ static int read_value(struct exec_options *o, int which, const char *value, char
         case PRISTINE: o->is_pristine = true; return 0;
         case KEEP: o->keeps = true; return 0;
         case NO_KILL_GROUP: o->spares_group = true; return 0;
+        case PASS_SOCKETS: o->passes_sockets = true; return 0;
         case LISTEN: return read_listen(o, value, ret_error);
         case ENV_FORMAT: return read_env_format(o, value, ret_error);
         case ENV: return read_env(o, value, ret_error);

@@ -34,6 +34,7 @@ static const char usage[] =
         "    -env-format NAME=TEXT   set NAME to TEXT, with each {SECRET.FIELD:url} percent-encoded and each\n"
         "                            {SECRET.FIELD:raw} as it is; repeatable\n"
         "    -listen IP:PORT         keep this socket open across restarts, and pass it to PROGRAM; repeatable\n"
+        "    -pass-sockets           pass the sockets of a systemd socket unit to PROGRAM\n"
         "    -pristine               do not inherit any other environment variables\n"
         "    -on-change WHAT         restart (default), signal:NAME or ignore\n"
         "    -keep                   keep the secrets valid until PROGRAM exits, within their keep_limit;\n"

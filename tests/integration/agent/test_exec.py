@@ -356,7 +356,7 @@ def test_listen_holds_connections_for_the_next_process(shell):
 
 def test_socket_unit_holds_connections_for_the_next_process(shell):
     port = free_port()
-    process = start_server(shell, "", socket_unit(shell, port))
+    process = start_server(shell, "-pass-sockets", socket_unit(shell, port))
     new = begin_drain(shell, process)
     client = connect(port)
     process.send(signal.SIGUSR2)
@@ -405,18 +405,24 @@ def test_ipv6_wildcard_accepts_ipv4_unless_that_has_its_own_socket(shell):
 def test_program_inherits_descriptors_and_only_the_right_socket_variables(shell):
     shell.write("show.sh", 'echo "$((LISTEN_PID == $$)) $LISTEN_FDS $LISTEN_FDNAMES $LOGNAME" >&4')
     foreign, unit = "env LISTEN_PID=1 LISTEN_FDS=2 LISTEN_FDNAMES=a:b", socket_unit(shell, free_port())
-    for before, options, shown in ((foreign, "", "0 2 a:b notes"), (foreign, "-pristine", "0   "), (unit, "-pristine", "1 1 web "),
+    for before, options, shown in ((foreign, "", "0 2 a:b notes"), (foreign, "-pristine", "0   "),
+                                   (unit, "-pristine", "0   "), (unit, "-pass-sockets -pristine", "1 1 web "),
                                    (foreign, f"-listen 127.0.0.1:{free_port()}", "1 1  notes")):
         assert outcome(shell, f"{before} leasekeeper exec {options} -env-all db -- sh show.sh 4>&1") == (0, shown + "\n")
 
 
-def test_program_that_names_the_descriptor_gets_the_socket_only_that_way(shell):
-    shell.write("show.sh", '[ -S /dev/fd/3 ] && echo "$((LISTEN_PID == $$))"')
-    for argument, is_announced in (("--bind=fd://3", 0), ("fd://4", 0), ("--host=fd://", 1)):
-        command = f"{socket_unit(shell, free_port())} leasekeeper exec -env-all db -- sh show.sh {argument}"
-        assert outcome(shell, command) == (0, f"{is_announced}\n")
-        command = f"env GUNICORN_CMD_ARGS={argument} {socket_unit(shell, free_port())} leasekeeper exec -env-all db -- sh show.sh"
-        assert outcome(shell, command) == (0, f"{is_announced}\n")
+def test_inherited_socket_is_announced_only_with_pass_sockets(shell):
+    """With its own LISTEN_PID, gunicorn would ignore --bind, or exit if that is fd://3."""
+    shell.write("show.sh", '[ -S /dev/fd/3 ] && echo "$((LISTEN_PID == PPID)) $((LISTEN_PID == $$)) $LISTEN_FDS"')
+    for option, shown in (("", "1 0 1"), ("-pass-sockets", "0 1 1")):
+        command = f"{socket_unit(shell, free_port())} leasekeeper exec {option} -env-all db -- sh show.sh"
+        assert outcome(shell, command) == (0, shown + "\n")
+
+
+def test_pass_sockets_requires_a_socket(shell):
+    for before in ("", "env LISTEN_PID=1 LISTEN_FDS=1"):
+        status, text = outcome(shell, f"{before} leasekeeper exec -pass-sockets -env-all db -- echo started")
+        assert status == 1 and "-pass-sockets: no socket was inherited" in text and "started" not in text
 
 
 # --- restarts ---
