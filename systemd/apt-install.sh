@@ -33,6 +33,7 @@ refuse_conflicts() {
                 echo "deps: To run the demo on MySQL from conda-forge, which needs micromamba, run: make demo DB=mysql" ;;
         esac
         echo "deps: To try Leasekeeper in containers, run: make up. Run other targets in a container or a virtual machine."
+        echo "deps: If you do not need the conflicting packages, remove them yourself and try again."
         exit 1
 } >&2
 
