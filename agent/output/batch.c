@@ -4,6 +4,8 @@
  */
 #include "agent/output/target.h"
 
+#include <string.h>
+
 #include "agent/config/config.h"
 #include "agent/rules/reload.h"
 #include "common/clock.h"
@@ -219,6 +221,29 @@ static bool is_any(struct batch *b, enum phase phase)
         return false;
 }
 
+/* If such a program waited, the steps of another certificate would run in between. */
+static bool is_step_of_sequence(const struct delivery *d, const struct action *a)
+{
+        delivery_foreach(other, d) if (other < a || (other > a && is_program(other))) return is_program(a);
+        return false;
+}
+
+/* Does another output of the certificate have other actions? They would overtake those that wait. */
+static bool has_other_actions(const struct target *t)
+{
+        const struct dependency *d;
+
+        TAILQ_FOREACH (d, &store_dependents(t->membership->certificate)->list, of_secret) {
+                const struct delivery *other = d->target ? &d->target->delivery : NULL;
+
+                for (unsigned i = 0; other && i < other->actions_len; i++)
+                        if (other->actions_len != t->delivery.actions_len ||
+                            strcmp(other->actions[i].id, t->delivery.actions[i].id) != 0)
+                                return true;
+        }
+        return false;
+}
+
 /* No action overtakes one that waits. During a reload the earlier actions wait too, because they may replace the server's files. */
 uint64_t batch_action_usec(const struct target *t, const struct action *a)
 {
@@ -228,19 +253,20 @@ uint64_t batch_action_usec(const struct target *t, const struct action *a)
                 const struct action *other = &t->delivery.actions[i];
                 struct batch *b = t->membership->members[i].batch;
 
-                if (other->is_pending && is_shared(b))
+                if (other->is_pending && is_shared(b) && !is_step_of_sequence(&t->delivery, other))
                         at_usec = usec_max(at_usec, reload_action_usec(&b->reload, &t->membership->arrival,
                                                                        other <= a && is_any(b, PHASE_CHANGING),
                                                                        other <= a && is_any(b, PHASE_INSTALLING)));
         }
-        return at_usec;
+        return at_usec > 0 && has_other_actions(t) ? 0 : at_usec;
 }
 
 bool batch_may_join(const struct target *t, const struct action *a)
 {
         size_t index = (size_t)(a - t->delivery.actions);
 
-        return !t->membership || !is_shared(t->membership->members[index].batch) || !awaits_installation(t, index);
+        return !t->membership || !is_shared(t->membership->members[index].batch) || !awaits_installation(t, index) ||
+               has_other_actions(t);
 }
 
 /* --- events --- */

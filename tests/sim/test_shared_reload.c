@@ -514,7 +514,7 @@ static void slow_request_between_two_hooks_adds_no_signal(void **state)
         programs['c'].takes_s = 1;
         role("c")->back_s = 9.5;
         rotate_at(0, NULL);
-        assert_string_equal(runs(), "a0 b0 c5 c6 s7 c9.5 s10.5");
+        assert_string_equal(runs(), "a0 c0 b1 c1 s5 c9.5 s10.5");
         (void)state;
 }
 
@@ -587,6 +587,45 @@ static void template_with_a_second_secret_never_waits(void **state)
         role("b")->back_s = 1;
         rotate_at(0, NULL);
         assert_string_equal(runs(), "s0 s1");
+        (void)state;
+}
+
+static void programs_in_a_sequence_never_wait(void **state)
+{
+        start(CERTIFICATE("a", ON_CHANGE("a") ON_CHANGE("import"))
+                      CERTIFICATE("b", ON_CHANGE("b") ON_CHANGE("import")));
+        role("b")->back_s = 1;
+        rotate_at(0, NULL);
+        assert_string_equal(runs(), "a0 i0 b1 i1");
+        (void)state;
+}
+
+static void program_after_a_unit_action_never_waits(void **state)
+{
+        start(CERTIFICATE("a", UNIT("a") ON_CHANGE("import")) CERTIFICATE("b", UNIT("b") ON_CHANGE("import")));
+        role("b")->back_s = 1;
+        rotate_at(0, NULL);
+        assert_string_equal(runs(), "a0 i0 b1 i1");
+        (void)state;
+}
+
+#define PAIR(name, first, second) TEMPLATE(name, PEM(name), first) TEMPLATE(name "2", PEM(name), second)
+
+static void templates_with_different_commands_never_wait(void **state)
+{
+        start(PAIR("a", COMMAND("c"), COMMAND("a")) PAIR("b", COMMAND("c"), COMMAND("b")));
+        role("b")->back_s = 1;
+        rotate_at(0, NULL);
+        assert_string_equal(runs(), "c0 a0 c1 b1");
+        (void)state;
+}
+
+static void templates_with_the_same_command_or_none_wait(void **state)
+{
+        start(PAIR("a", COMMAND("s"), COMMAND("s")) PAIR("b", "", COMMAND("s")) TEMPLATE("c", PEM("c"), COMMAND("s")));
+        role("c")->back_s = 1;
+        rotate_at(0, NULL);
+        assert_string_equal(runs(), "s1");
         (void)state;
 }
 
@@ -663,6 +702,10 @@ int main(void)
                 TEST(last_remaining_certificate_never_waits),
                 TEST(certificates_with_separate_actions_never_wait),
                 TEST(template_with_a_second_secret_never_waits),
+                TEST(programs_in_a_sequence_never_wait),
+                TEST(program_after_a_unit_action_never_waits),
+                TEST(templates_with_different_commands_never_wait),
+                TEST(templates_with_the_same_command_or_none_wait),
                 TEST(passwords_never_wait),
                 TEST(certificate_never_waits_for_a_password),
         };
