@@ -1,4 +1,4 @@
-"""The API proxy beside `vault proxy` or `bao proxy` and bare_proxy.c: the cost of a request, throughput, large bodies, faults and memory."""
+"""The API proxy beside `vault proxy` or `bao proxy` and bare_proxy.c: cost, throughput, large bodies, faults and memory."""
 
 import contextlib
 import http.client
@@ -196,7 +196,8 @@ class Bench:
     def measure_silent_connection(self) -> None:
         say(f"{SILENT} ...")
         for who in [OURS, THEIRS] * self.few_rounds:
-            with relays.Proxy(("127.0.0.1", self.ground.bao.port)) as relay, self.proxy(who, f"https://127.0.0.1:{relay.port}") as proxy:
+            relay = relays.Proxy(("127.0.0.1", self.ground.bao.port))
+            with relay, self.proxy(who, f"https://127.0.0.1:{relay.port}") as proxy:
                 self.send(ENCRYPT, proxy.process, proxy.socket)
                 measure.wait_until_idle([proxy.process.pid])
                 self.results.add(SILENT, who, hung=count_hung_requests(relay, proxy.socket))
