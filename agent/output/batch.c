@@ -244,6 +244,21 @@ static bool has_other_actions(const struct target *t)
         return false;
 }
 
+/* A signal or unit action between two programs must not wait either: the first program may have stopped something. */
+static bool is_exempt(const struct target *t)
+{
+        const struct delivery *d = &t->delivery;
+        bool has_program = false;
+
+        for (unsigned i = 0; i + 1 < d->actions_len; i++) {
+                if (is_program(&d->actions[i]))
+                        has_program = true;
+                else if (has_program && is_program(&d->actions[i + 1]))
+                        return true;
+        }
+        return has_other_actions(t);
+}
+
 /* No action overtakes one that waits. During a reload the earlier actions wait too, because they may replace the server's files. */
 uint64_t batch_action_usec(const struct target *t, const struct action *a)
 {
@@ -258,7 +273,7 @@ uint64_t batch_action_usec(const struct target *t, const struct action *a)
                                                                        other <= a && is_any(b, PHASE_CHANGING),
                                                                        other <= a && is_any(b, PHASE_INSTALLING)));
         }
-        return at_usec > 0 && has_other_actions(t) ? 0 : at_usec;
+        return at_usec > 0 && is_exempt(t) ? 0 : at_usec;
 }
 
 bool batch_may_join(const struct target *t, const struct action *a)
@@ -266,7 +281,7 @@ bool batch_may_join(const struct target *t, const struct action *a)
         size_t index = (size_t)(a - t->delivery.actions);
 
         return !t->membership || !is_shared(t->membership->members[index].batch) || !awaits_installation(t, index) ||
-               has_other_actions(t);
+               is_exempt(t);
 }
 
 /* --- events --- */
@@ -345,7 +360,7 @@ static uint64_t reload_end_usec(struct store_secret *s)
                 const struct membership *own = d->target ? d->target->membership : NULL;
 
                 for (unsigned i = 0; own && i < own->len; i++)
-                        if (is_shared(own->members[i].batch))
+                        if (is_shared(own->members[i].batch) && !is_exempt(d->target))
                                 end_usec = usec_max(end_usec, own->members[i].batch->reload.end_usec);
         }
         return end_usec;

@@ -629,6 +629,24 @@ static void templates_with_the_same_command_or_none_wait(void **state)
         (void)state;
 }
 
+static void signal_between_two_programs_never_waits(void **state)
+{
+        start(TWO(ON_CHANGE("drain") SIGNAL ON_CHANGE("undrain")));
+        role("b")->back_s = 1;
+        rotate_at(0, NULL);
+        assert_string_equal(runs(), "d0 s0 u0 d1 s1 u1");
+        (void)state;
+}
+
+static void certificate_whose_signal_never_waits_is_requested_at_once(void **state)
+{
+        start(TWO(ON_CHANGE("drain") SIGNAL ON_CHANGE("undrain")));
+        rotate_at(0, "a");
+        rotate_at(1, "b");
+        assert_string_equal(runs(), "d0 s0 u0 d1 s1 u1");
+        (void)state;
+}
+
 static void passwords_never_wait(void **state)
 {
         start(TWO(SIGNAL) PASSWORD("p", SIGNAL) PASSWORD("q", SIGNAL));
@@ -706,6 +724,8 @@ int main(void)
                 TEST(program_after_a_unit_action_never_waits),
                 TEST(templates_with_different_commands_never_wait),
                 TEST(templates_with_the_same_command_or_none_wait),
+                TEST(signal_between_two_programs_never_waits),
+                TEST(certificate_whose_signal_never_waits_is_requested_at_once),
                 TEST(passwords_never_wait),
                 TEST(certificate_never_waits_for_a_password),
         };
