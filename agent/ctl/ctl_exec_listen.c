@@ -80,8 +80,8 @@ int exec_sockets_open(const struct exec_options *o, struct exec_sockets *s)
         size_t inherited = number_in("LISTEN_PID") == (uint64_t)getpid() ? (size_t)number_in("LISTEN_FDS") : 0;
 
         if (inherited && o->addresses_len)
-                return ctl_fail(
-                        "-listen cannot be combined with socket activation; add the address to the socket unit");
+                return ctl_fail("-listen cannot be combined with socket activation; add the address to the socket "
+                                "unit, and use -pass-sockets instead");
         if (!inherited && o->passes_sockets)
                 return ctl_fail("-pass-sockets: no socket was inherited; add Requires=NAME.socket to the service, and "
                                 "make any wrapper script exec leasekeeper");

@@ -387,7 +387,8 @@ def test_socket_errors_prevent_the_start(shell):
         assert outcome(shell, f"{command} -- echo started") == busy
     assert outcome(shell, f"{command} -listen 127.0.0.1:{port} -- echo started") == busy
     assert outcome(shell, f"{socket_unit(shell, free_port())} {command} -- echo started") == (
-        1, "leasekeeper: -listen cannot be combined with socket activation; add the address to the socket unit\n")
+        1, "leasekeeper: -listen cannot be combined with socket activation; add the address to the socket unit, "
+           "and use -pass-sockets instead\n")
     assert outcome(shell, f"{command} -- /no/such") == (127, "leasekeeper: /no/such cannot be run: No such file or directory\n")
     assert outcome(shell, f"{command} -- /etc/passwd")[0] == 126
     assert outcome(shell, f"{command} -- echo started") == (0, "started\n")
