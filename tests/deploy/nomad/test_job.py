@@ -83,7 +83,8 @@ def test_tasks_get_the_least_privilege_and_the_app_has_no_token(job, node, backe
 def test_no_request_fails_during_a_rollout(job, backends):
     users, tokens = backends.credentials()
     with job.traffic():
-        job.deploy(replace_once(job.text, "memory = 128", "memory = 129"))
+        assert "memory = 128" in job.text
+        job.deploy(job.text.replace("memory = 128", "memory = 129"))
     wait_until("the old allocations' users to be dropped", lambda: not users & backends.users())
     assert not tokens & set(backends.tokens())
     assert len(backends.users()) == len(backends.tokens()) == 2
