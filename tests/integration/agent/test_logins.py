@@ -50,6 +50,8 @@ def leaves_nothing(stand, kind):
     agent.launch()
     agent.wait_ready()
     needle = method.needle(credential).encode()
+    # Newer releases of libcurl keep the request in their handle, until the agent frees its spare handles.
+    wait_until("the login request to be wiped", lambda: needle not in memory(agent.process.pid), 5)
     for _ in range(2):  # a reload reads all files again, but not this one: no login is due
         found = memory(agent.process.pid)
         assert accessor(stand).encode() in found, "the agent's memory was not read well enough"
