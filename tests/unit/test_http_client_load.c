@@ -184,12 +184,14 @@ static int load_file(X509_STORE *store, const char *file)
         return real(store, file);
 }
 
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name): OpenSSL's releases use different names. */
 int X509_STORE_load_file(X509_STORE *ctx, const char *file)
 {
         bundles_parsed++;
         return load_file(ctx, file);
 }
 
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name): OpenSSL's releases use different names. */
 int X509_STORE_load_path(X509_STORE *ctx, const char *path)
 {
         (void)path;
