@@ -1,6 +1,6 @@
 #!/bin/sh
 # make man: generates the manual pages from their Markdown sources. The results are committed, so that a build needs no converter.
-# A page's first line has a checksum of its source and of its other lines, with which the lint notices an edit to either.
+# A page's opening comment has a checksum of its source and of the lines below, with which the lint notices an edit to either.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -45,7 +45,13 @@ generate() {
                 '
         )
         sum=$(printf '%s\n' "$page" | cat "$source" - | sha256sum)
-        printf '.\\" Do not edit: "make man" generates this from %s. %s\n%s\n' "$source" "${sum%% *}" "$page" >"$target"
+        {
+                # A page with a table must request the tbl preprocessor in its first line, or Debian 13's lintian rejects it.
+                if printf '%s\n' "$page" | grep -qx '\.TS'; then
+                        printf '%s\n' "'\\\" t"
+                fi
+                printf '.\\" Do not edit: "make man" generates this from %s. %s\n%s\n' "$source" "${sum%% *}" "$page"
+        } >"$target"
 }
 
 generate AGENT.md leasekeeperd.8 "System Administration"
