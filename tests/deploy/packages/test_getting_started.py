@@ -27,7 +27,8 @@ def paste(own_box, scratch, pair, request):
     with empty_servers(scratch, pair.mariadb, name) as (server, variables, option_file):
         box.copy_in(server.program, "/usr/local/bin/vault")
         box.copy_in(server.ca_file, "/etc/vault-ca.pem")
-        box.sh("cat >~/.my.cnf", option_file)
+        # Debian 13's client requires TLS by default, and the test server has none.
+        box.sh("cat >~/.my.cnf", option_file + "skip-ssl\n")
         token = variables.pop("VAULT_TOKEN")
         exports = "export " + shlex.join(f"{k}={v}" for k, v in {**variables, "VAULT_CACERT": "/etc/vault-ca.pem"}.items())
         box.sh(f"({exports}; vault login -no-print -)", token)
