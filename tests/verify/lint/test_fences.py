@@ -121,6 +121,9 @@ STAMP = hashlib.sha256(b"source\npage\n").hexdigest()
 GENERATED = {**dict.fromkeys(lint.MAN_PAGES, "source\n"), **dict.fromkeys(lint.MAN_PAGES.values(), f"{STAMP}\npage\n")}
 CODE += [(GENERATED, lint.check_generated_manual, False)]
 CODE += [({**GENERATED, name: text + "edited\n"}, lint.check_generated_manual, True) for name, text in GENERATED.items()]
+TABLE_PAGE = hashlib.sha256(b"source\n.TS\n").hexdigest() + "\n.TS\n"
+CODE += [({**GENERATED, "docs/man/notesd.8": first_line + TABLE_PAGE}, lint.check_generated_manual, not first_line)
+         for first_line in ("", "'\\\" t\n")]
 
 SUBJECTS = [  # of the newest commit, is it refused?
     ("loop: a turn's length is a metric", False),
