@@ -153,6 +153,7 @@ static void on_instance(struct auth_fetch *f, json_t *values, const struct secre
 static void start(struct auth_fetch *f, json_t *values, const struct secret *response)
 {
         (void)response;
+        /* With authenticate_from_environment, the login also works on a host that has no metadata service. */
         get_metadata(f, "/metadata/instance?" API_VERSION, json_flag(values, "from_environment"), on_instance);
 }
 
