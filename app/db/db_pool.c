@@ -608,6 +608,10 @@ static void unref(struct db_pool *p)
         mem_free(p);
 }
 
+/*
+ * A login that hangs normally delays the next one by TURN_USEC. The delay can reach the 4 s of the read timeout if a probe must wait for
+ * the previous probe, if SUPPLIES_MAX logins are already hanging, or if the lockout limit forbids overlapping logins.
+ */
 static void run_job(struct db_pool *p, bool is_probe)
 {
         struct generation *g = p->generation;
