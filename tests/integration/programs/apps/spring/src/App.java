@@ -9,7 +9,7 @@ import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RequestBody;
 import org.springframework.web.bind.annotation.RestController;
 
-/** Stores the body of each POST, and responds with its database user. A GET needs no database. */
+/** Stores the body of each POST, and responds with its database user. GET /health reads a table, and GET / needs no database. */
 @SpringBootApplication(proxyBeanMethods = false)
 @RestController
 public class App {
@@ -19,6 +19,11 @@ public class App {
     @GetMapping("/")
     String get() {
         return "hello";
+    }
+
+    @GetMapping("/health")
+    Boolean health() {
+        return database.queryForObject("SELECT EXISTS (SELECT FROM posts)", Boolean.class);
     }
 
     @PostMapping("/")
