@@ -1,0 +1,43 @@
+"""An HTTP/1.1 server on $PORT for test_exec_relay.py. It responds with $USERNAME, and has no handler for SIGTERM.
+
+Files in its directory change how it starts: with `crash` it exits, with `lock` it exits if another process runs, and with `sick` its
+/health fails for as long as that file exists.
+"""
+
+import fcntl
+import http.server
+import os
+import resource
+import sys
+import time
+from pathlib import Path
+
+with open("starts", "a") as starts:
+    print(os.getpid(), file=starts)
+if Path("crash").exists():
+    sys.exit(3)
+if Path("lock").exists():
+    fcntl.flock(os.open("lock", os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
+WAS_SICK = Path("sick").exists()
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def do_GET(self):
+        if self.path == "/slow":
+            Path("entered").touch()
+            while not Path("finish").exists():
+                time.sleep(0.02)
+        text = {"/limit": str(resource.getrlimit(resource.RLIMIT_NOFILE)[0]), "/peer": self.client_address[0]}
+        body = text.get(self.path, os.environ["USERNAME"]).encode()
+        self.send_response(500 if self.path == "/health" and WAS_SICK and Path("sick").exists() else 200)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
+
+
+http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()

@@ -1,0 +1,238 @@
+"""leasekeeper exec -relay and -overlap, with a real agent and real database users."""
+
+import contextlib
+import http.client
+import os
+import signal
+import socket
+import threading
+from pathlib import Path
+
+import pytest
+
+from daemons import base_env, bin_dir
+from lease_support import status_of
+from servers import Process, free_port, wait_until
+
+SERVER = Path(__file__).with_name("relay_server.py")
+OVERLAP = ("-overlap", "/health")
+
+
+class Service:
+    """relay_server.py under leasekeeper exec."""
+
+    def __init__(self, stand, directory):
+        self.stand, self.dir, self.port, self.process = stand, directory, free_port(), None
+
+    def start_agent(self, settings="", grace="5m", **role):
+        rule = f'allow {{ user = "{os.geteuid()}" }}'
+        self.stand.provision(**role).start_agent(mint_burst=12, grace=grace, db_extra=f"{rule}\n{settings}")
+        return self
+
+    def launch(self, *options, prefix=(), host="127.0.0.1", program=("/usr/bin/python3", "-B", str(SERVER))):
+        command = ["env", "-C", str(self.dir), *prefix, os.path.abspath(f"{bin_dir()}/leasekeeper"), "-socket", self.stand.agent.socket,
+                   "exec", "-env", "USERNAME=db.username", "-restart-delay", "0", "-relay", f"PORT={host}:{self.port}", *options]
+        self.process = Process("exec", [*command, "--", *program], self.dir / "exec.log", base_env())
+
+    def start(self, *options, **keywords):
+        """Return the user of the first process."""
+        self.launch(*options, **keywords)
+        self.process.wait_for("the first start", self.starts)
+        return self.get()
+
+    def connect(self, host="127.0.0.1"):
+        return contextlib.closing(http.client.HTTPConnection(host, self.port, timeout=60))
+
+    def get(self, path="/", connection=None):
+        with contextlib.nullcontext(connection) if connection else self.connect() as c:
+            c.request("GET", path)
+            return c.getresponse().read().decode()
+
+    def rotate(self):
+        assert self.stand.agent.ask("POST", "rotate/db").status == 202
+
+    def wait_for_switch(self, old):
+        return self.process.wait_for("another user", lambda: (user := self.get()) != old and user)
+
+    def wait_for_only(self, user):
+        self.process.wait_for("one user and one process", lambda: self.stand.users() == {user} and len(self.running()) == 1)
+
+    def wait_for_note(self, text, count=1):
+        self.process.wait_for(repr(text), lambda: self.process.log_text().count(text) >= count)
+
+    def wait_for_state(self, state):
+        self.process.wait_for(f"the state {state}", lambda: status_of(self.stand.agent, "db")["state"] == state)
+
+    def starts(self):
+        return (self.dir / "starts").read_text().split() if (self.dir / "starts").exists() else []
+
+    def running(self):
+        return [pid for pid in self.starts() if Path("/proc", pid).exists()]
+
+    def exit_status(self):
+        return self.process.popen.wait(60)
+
+    @contextlib.contextmanager
+    def traffic(self):
+        """Send requests on new connections and on one that stays open. None may fail."""
+        errors, is_done = [], threading.Event()
+
+        def send(connection):
+            try:
+                while not is_done.wait(0.02):
+                    assert self.get(connection=connection).startswith("v")
+            except Exception as error:
+                errors.append(error)
+
+        with self.connect() as kept:
+            threads = [threading.Thread(target=send, args=(connection,)) for connection in (None, kept)]
+            for thread in threads:
+                thread.start()
+            try:
+                yield
+            finally:
+                is_done.set()
+                for thread in threads:
+                    thread.join()
+        assert not errors
+
+
+@pytest.fixture
+def service(stand, tmp_path):
+    service = Service(stand, tmp_path)
+    yield service
+    if service.process:
+        service.process.stop()
+        print(service.process.log_text())
+
+
+@pytest.mark.parametrize("options", [pytest.param(OVERLAP, marks=pytest.mark.smoke), ("-overlap", "port"), ()], ids=" ".join)
+def test_rotation_fails_no_request(service, options):
+    user = service.start_agent().start(*options)
+    with service.traffic(), service.connect() as idle:
+        assert service.get(connection=idle) == user
+        service.rotate()
+        user = service.wait_for_switch(user)
+        service.wait_for_only(user)
+        assert service.get(connection=idle) == user
+
+
+def test_old_process_finishes_its_request_with_its_lease(service):
+    old = service.start_agent(grace="2s").start(*OVERLAP, "-kill-after", "5m")
+    with service.connect() as slow:
+        slow.request("GET", "/slow")
+        wait_until("the request to arrive", (service.dir / "entered").exists)
+        service.rotate()
+        new = service.wait_for_switch(old)
+        service.rotate()
+        wait_until("a third user", lambda: len(service.stand.users()) == 3)
+        assert (len(service.starts()), service.get()) == (2, new)
+        (service.dir / "finish").touch()
+        assert slow.getresponse().read().decode() == old
+    service.wait_for_only(service.wait_for_switch(new))
+
+
+def test_failing_starts_degrade_health_and_issue_no_user(service):
+    old = service.start_agent(grace="2s").start(*OVERLAP)
+    with service.traffic():
+        (service.dir / "crash").touch()
+        service.rotate()
+        service.wait_for_note("exited with status 3; the old one keeps serving", 3)  # That takes longer than the grace period.
+        service.wait_for_state("degraded")
+        assert "does not become ready" in service.stand.agent.ask("GET", "health").text
+        assert (service.get(), service.stand.mints(), len(service.stand.users())) == (old, 2, 2)
+        (service.dir / "crash").unlink()
+        service.wait_for_only(service.wait_for_switch(old))
+        service.wait_for_state("valid")
+
+
+def test_program_with_a_lock_is_stopped_first_at_keep_limit(service):
+    (service.dir / "lock").touch()
+    old = service.start_agent('keep_limit = "2s"').start(*OVERLAP)
+    with service.traffic():
+        service.rotate()
+        service.wait_for_only(service.wait_for_switch(old))
+    assert "the old lease cannot be kept" in service.process.log_text()
+
+
+@pytest.mark.slow
+@pytest.mark.real_time
+def test_only_a_consumer_that_asks_gets_notice_of_max_ttl(service):
+    (service.dir / "lock").touch()
+    old = service.start_agent(default_ttl="20s", max_ttl="20s").start(*OVERLAP)
+    agent = service.stand.agent
+    request = {"consumer": "job", "version": agent.ask("GET", "secrets/db?consumer=job").json()["version"]}
+    service.rotate()
+    service.wait_for_note("the old one keeps serving")
+    assert agent.ask("POST", "secrets/db/keep", {**request, "notice": True}).status == 204
+    service.wait_for_note("the old lease cannot be kept")
+    assert "about to expire" in agent.ask("POST", "secrets/db/keep", {**request, "notice": True}).text
+    assert agent.ask("POST", "secrets/db/keep", request).status == 204
+    assert old in service.stand.users()
+    service.wait_for_switch(old)
+
+
+@pytest.mark.slow
+def test_failing_check_of_the_first_process_is_reported(service):
+    (service.dir / "sick").touch()
+    user = service.start_agent().start(*OVERLAP)
+    service.wait_for_note("HTTP status 500")
+    service.wait_for_state("degraded")
+    (service.dir / "sick").unlink()
+    service.wait_for_state("valid")
+    assert (service.get(), service.stand.mints()) == (user, 1)
+
+
+@pytest.mark.parametrize("victim", ["leasekeeper", "serving process"])
+def test_both_processes_end_together(service, victim):
+    service.start_agent().start(*OVERLAP)
+    (service.dir / "sick").touch()
+    service.rotate()
+    wait_until("the second process", lambda: len(service.starts()) == 2)
+    pid, number = (service.process.pid, signal.SIGTERM) if victim == "leasekeeper" else (int(service.starts()[0]), signal.SIGKILL)
+    os.kill(pid, number)
+    assert (service.exit_status(), service.running()) == (128 + number, [])
+
+
+def test_clients_beyond_the_descriptor_limit_wait(service):
+    """The hard limit leaves room for 18 connections."""
+    old = service.start_agent().start(*OVERLAP, prefix=("prlimit", "--nofile=80:100"))
+    assert service.get("/limit") == "80"
+    with contextlib.ExitStack() as stack:
+        connections = [stack.enter_context(service.connect()) for _ in range(40)]
+        for connection in connections:
+            connection.request("GET", "/")
+        service.wait_for_note("-relay has 18 connections, and further ones must wait")
+        service.rotate()
+        service.wait_for_note("stopping the old one")
+        users = []
+        for connection in connections:
+            users.append(connection.getresponse().read().decode())
+            connection.close()
+    assert users == [old] * 18 + [service.get()] * 22 != [old] * 40
+
+
+def test_program_sees_the_address_that_was_called(service):
+    service.start_agent().launch(host="127.0.0.2")
+    service.process.wait_for("the first start", service.starts)
+    with service.connect("127.0.0.2") as connection:
+        assert service.get("/peer", connection) == "127.0.0.2"
+
+
+def test_errors_come_before_the_start(service):
+    service.start_agent()
+    with socket.create_server(("127.0.0.1", service.port)):
+        service.launch(*OVERLAP)
+        assert service.exit_status() == 1
+    service.launch("-overlap", "health")
+    assert service.exit_status() == 2
+    service.launch("-env", "PORT=db.password")
+    assert service.exit_status() == 1
+    service.launch(program=["/no/such"])
+    assert service.exit_status() == 127
+    assert service.process.log_text().splitlines() == [
+        f"leasekeeper: -relay 127.0.0.1:{service.port}: Address already in use",
+        "leasekeeper: -overlap takes /PATH, HOST/PATH or port, not health; see leasekeeper --help",
+        "leasekeeper: db: the variable PORT would also be set by -relay; the program was not started",
+        "leasekeeper: /no/such cannot be run: No such file or directory"]
+    assert not service.starts()

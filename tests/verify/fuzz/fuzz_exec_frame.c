@@ -1,0 +1,30 @@
+/* tests/verify/fuzz/fuzz_exec_frame.c: the framing of -relay. Input: the client's and the program's turns, separated by "|". */
+#include <string.h>
+
+#include "agent/ctl/ctl_exec_relay.h"
+#include "tests/verify/fuzz/fuzz.h"
+
+/* How the bytes are split makes no difference, and a request alone never makes a connection idle. */
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+        const char *turn = (const char *)data, *end = turn + size;
+        struct exec_dialog whole = {0}, split = {0};
+
+        for (int from = EXEC_CLIENT; turn < end; from = !from) {
+                const char *bar = memchr(turn, '|', (size_t)(end - turn));
+                size_t len = (size_t)((bar ? bar : end) - turn);
+
+                exec_dialog_follow(&whole, from, turn, len);
+                for (size_t i = 0; i < len; i++) {
+                        bool was_idle = exec_dialog_is_idle(&split), was_pinned = split.is_pinned;
+
+                        exec_dialog_follow(&split, from, turn + i, 1);
+                        must(!exec_dialog_is_idle(&split) || (from == EXEC_PROGRAM && !was_idle));
+                        must(split.is_pinned || !was_pinned);
+                }
+                must(exec_dialog_is_idle(&whole) == exec_dialog_is_idle(&split));
+                must(whole.is_pinned == split.is_pinned);
+                turn = bar ? bar + 1 : end;
+        }
+        return 0;
+}
