@@ -23,6 +23,8 @@ void life_wish(struct life *l, enum life_why why, uint64_t at_usec)
 {
         enum life_why other = why == LIFE_WHY_REJECTED ? l->wish : why;
 
+        if (l->pending.number > 0 && (why == LIFE_WHY_ROTATE || why == LIFE_WHY_SIGNAL))
+                l->pending.next_wish = why;
         if ((why == LIFE_WHY_REJECTED) != (l->wish == LIFE_WHY_REJECTED) && rank(other) > rank(l->outranked))
                 l->outranked = other;
         if (rank(why) <= rank(l->wish))
