@@ -22,7 +22,7 @@ from xml.etree import ElementTree
 
 PATCHES = Path("tests/verify/mutants")
 COPY = Path("build/mutants")
-RULES = range(1, 17)
+RULES = range(1, 18)
 TIME_LIMIT_SECONDS = 180
 FIRST_FAILURE = "out/tests/verify/mutants/first_failure.o"
 
