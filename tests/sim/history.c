@@ -16,6 +16,7 @@
 
 static struct {
         uint64_t random;
+        unsigned delay_s;
         char steps[1 << 15], fault[512];
 } history;
 
@@ -54,6 +55,18 @@ void history_seeds(unsigned seeds, unsigned *ret_first, unsigned *ret_last)
         *ret_last = number_from_environment("SIM_SEEDS", getenv("SIM_SEED") ? *ret_first : seeds);
 }
 
+static unsigned delay_of(unsigned seed)
+{
+        static const unsigned delays_s[] = {3, 20, 60, 110};
+
+        return number_from_environment("SIM_DELAY", seed % 5 == 0 ? delays_s[seed / 5 % array_len(delays_s)] : 0);
+}
+
+unsigned history_delay_s(void)
+{
+        return history.delay_s;
+}
+
 static int play_in_child(unsigned seed, int (*play)(void))
 {
         static const int crashes[] = {SIGFPE, SIGILL, SIGSEGV, SIGBUS, SIGSYS};
@@ -65,6 +78,9 @@ static int play_in_child(unsigned seed, int (*play)(void))
                 signal(crashes[i], SIG_DFL);
         world_setup(NULL);
         world.random = history.random = seed * UINT64_C(0x9e3779b97f4a7c15);
+        history.delay_s = delay_of(seed);
+        if (history.delay_s > 0)
+                note("secret blocks have a deliver_after of %u s", history.delay_s);
         result = play();
         world_teardown(NULL);
         if (has_fault())

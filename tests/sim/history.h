@@ -23,6 +23,12 @@ void history_seeds(unsigned seeds, unsigned *ret_first, unsigned *ret_last);
  */
 int history_play(unsigned seed, int (*play)(void));
 
+/*
+ * The deliver_after of the history's secret blocks, or 0. Every fifth seed has one, unless SIM_DELAY sets it for all.
+ * It costs no random number, so a seed plays the same steps with any value.
+ */
+unsigned history_delay_s(void);
+
 unsigned draw(unsigned below);
 __attribute__((format(printf, 1, 2))) void note(const char *fmt, ...); /* Records a step. */
 /* Records the first violation. An assertion cannot be used, because this may run on the agent's stack. */

@@ -117,6 +117,11 @@ static unsigned number_after(const char *text, const char *prefix)
         return found ? (unsigned)strtoul(found + strlen(prefix), NULL, 10) : 0;
 }
 
+unsigned lease_of_version(const struct store_version *v)
+{
+        return number_after(secret_bytes(v->data), "\"username\":\"u");
+}
+
 /* --- files and commands --- */
 
 static unsigned read_file(const struct app *a)
@@ -279,7 +284,7 @@ static void test_current_version(struct app *a, struct store_secret *s, const st
 {
         if (v->number != a->version || !a->is_connected) {
                 (void)store_give(world_store(), s, APP_UID, a->name);
-                receive(a, number_after(secret_bytes(v->data), "\"username\":\"u"));
+                receive(a, lease_of_version(v));
                 a->is_connected = false;
                 a->version = v->number;
         }

@@ -10,6 +10,7 @@
 
 struct consumer;
 struct store_secret;
+struct store_version;
 
 #define APPS         10
 #define ROLES        4
@@ -105,6 +106,7 @@ void app_set_mode(struct app *a, enum command_mode mode);
 void app_start_job(struct app *a, double seconds);
 
 unsigned role_of_request(const char *path, const char *address); /* ROLES if the request is not a mint. */
+unsigned lease_of_version(const struct store_version *v); /* 0 if the version has no user. */
 unsigned role_of_lease(unsigned lease);
 const struct store_secret *role_secret(unsigned role); /* Borrowed from the running agent; NULL if it has none. */
 

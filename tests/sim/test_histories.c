@@ -391,6 +391,8 @@ static char *block_text_new(unsigned o)
         else
                 append(text, "template {\n destination = \"%s/%s\"\n perms = \"0600\"\n contents = \"%s\"\n", world.dir,
                        file_names[o], contents);
+        if (is_block(o) && history_delay_s() > 0)
+                append(text, "deliver_after = %u\n", history_delay_s());
         if (c->has_file)
                 append(text, "file \"%s/%s\" { format = \"raw\"  field = \"username\" }\n", world.dir, file_names[o]);
         for (const struct action_config *a = c->action; a < c->action + ACTIONS; a++)
