@@ -28,7 +28,7 @@ from vault import FakeVault
 
 SAMPLES = TOP / "tests" / "data" / "state"
 READS_OF_A_GLOB = 40  # A page of the proxy's state holds 32 leases.
-BOOT_TIMES = {"end_usec", "late_usec", "renew_usec", "last_start_usec", "login_usec", "hidden_login_usec", "at_usec"}
+BOOT_TIMES = {"end_usec", "late_usec", "renew_usec", "last_start_usec", "login_usec", "hidden_login_usec", "at_usec", "since_usec"}
 
 
 def clocks() -> dict[str, Any]:
@@ -47,6 +47,13 @@ def leave_actions_pending(agent: Agent) -> None:
     assert agent.ask("POST", "rotate/stuck").status == 202
     servers.wait_until("the rotation", lambda: agent.read("pending-hook.txt") != before)
     servers.wait_until("three failing actions", lambda: len(agent.ask("GET", "health").json()["reasons"]) >= 3)
+
+
+def leave_lease_pending(agent: Agent) -> None:
+    """Rotate "db" with a long deliver_after, which a reload sets so that the first lease need not wait for it."""
+    assert agent.edit('deliver_after = "1s"', 'deliver_after = "10m"').ask("POST", "reload").status == 200
+    assert agent.ask("POST", "rotate/db").status == 202
+    agent.wait_log("(rotate) will be delivered")
 
 
 def proxied_paths(blocks: str) -> Iterator[str]:
@@ -108,6 +115,8 @@ def freeze(program: str, sample: Path, scratch: Any) -> None:
             servers.wait_until("readiness", lambda: agent.ask("GET", "health").status == 200)
             if "broken" in blocks:
                 leave_actions_pending(agent)
+            if "deliver_after" in blocks:
+                leave_lease_pending(agent)
             for proxied in proxied_paths(blocks):
                 assert ask(UnixConnection(str(agent.dir / "agent.sock")), "GET", f"/v1/{proxied}").status == 200
             secrets = {n: agent.ask("GET", f"secrets/{n}?consumer=app").json() for n in ("db", "dbinfo", "tls")}

@@ -120,6 +120,20 @@ def test_recorded_directory_is_removed_with_its_block(agent, vault, version):
     assert (agent.dir / "sets/tls").is_dir()
 
 
+def test_pending_version_continues_its_wait(agent, vault):
+    world = thaw("0.10.0-pending", agent, vault)
+    saved = json.loads((agent.state / "secret-db.json").read_text())["content"]
+    pending, (lease,) = saved["pending"], saved["replaced"]
+    agent.edit('deliver_after = "1s"', 'deliver_after = "10m"').start()
+    assert_adopted(agent, vault, world)
+    assert [s["next_action"] for s in agent.status()["secrets"] if s["name"] == "db"] == ["deliver"]
+
+    assert agent.edit('deliver_after = "10m"', "").ask("POST", "reload").status == 200
+    servers.wait_until("the replaced lease to be revoked", lambda: set(vault.model.leases) == {lease["id"]})
+    assert json.loads(agent.read("db.json")) == json.loads(pending["data"])
+    assert (agent.versions()["db"], vault.model.counts["mint"]) == (pending["number"], 0)
+
+
 def test_every_state_file_has_a_format_version(agent, vault):
     thaw("0.2.0", agent, vault)
     (agent.dir / "broken").touch()
