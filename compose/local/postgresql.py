@@ -1,6 +1,7 @@
 """Starts the PostgreSQL server that `make deps` unpacks into build/postgresql."""
 
 import os
+import shutil
 import signal
 import subprocess
 from pathlib import Path
@@ -45,8 +46,17 @@ class PostgreSql:
         if run.returncode:
             raise Failed(f"initdb: {run.stderr.strip()}")
 
-    def start(self) -> None:
-        settings = ("fsync=off", "jit=off", "shared_buffers=16MB", "dynamic_shared_memory_type=mmap")
+    def follow(self, primary: "PostgreSql") -> None:
+        """Make this server a streaming replica of a running one. Call it before start()."""
+        shutil.rmtree(f"{self.folder}/data")
+        run = subprocess.run([*self.ids.prefix(self.uid), self._bin / "pg_basebackup", "--write-recovery-conf", "--no-sync",
+                              "--checkpoint=fast", "-h", primary.folder, "-p", str(primary.port), "-U", "postgres",
+                              "-D", f"{self.folder}/data"], capture_output=True, text=True, check=False, cwd="/", env={})
+        if run.returncode:
+            raise Failed(f"pg_basebackup: {run.stderr.strip()}")
+
+    def start(self, *more_settings: str) -> None:
+        settings = ("fsync=off", "jit=off", "shared_buffers=16MB", "dynamic_shared_memory_type=mmap", *more_settings)
         command = [*self.ids.prefix(self.uid), str(self._bin / "postgres"), "-D", f"{self.folder}/data", "-h", "127.0.0.1",
                    "-p", str(self.port), "-k", self.folder, *(f"--{setting}" for setting in settings)]
         self.process = Process(self.name, command, self.log, {"PATH": "/usr/bin:/bin"})
