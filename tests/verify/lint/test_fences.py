@@ -125,6 +125,19 @@ TABLE_PAGE = hashlib.sha256(b"source\n.TS\n").hexdigest() + "\n.TS\n"
 CODE += [({**GENERATED, "docs/man/notesd.8": first_line + TABLE_PAGE}, lint.check_generated_manual, not first_line)
          for first_line in ("", "'\\\" t\n")]
 
+VERSIONED = {"./Makefile": "VERSION := 1.2\n", "compose/.env": "LEASEKEEPER_TAG=1.2\n", "docs/CHANGELOG.md": "## 1.2\n",
+             "app/assets/openapi.json": '  "version": "1.2"\n', "systemd/debian/changelog": "leasekeeper (1.2)\n",
+             "common/client/python/leasekeeper/__init__.py": '__version__ = "1.2"\n'}
+SIDECAR = "image: leasekeeper/agent:${LEASEKEEPER_TAG:-%s}\nimage: leasekeeper/agent:%s\n"
+CODE += [({**VERSIONED, "compose/sidecar/compose.yaml": SIDECAR % (agent, state)},
+          lint.check_version, is_refused) for agent, state, is_refused in [
+    ("1.2", "${STATE_TAG:-1.2}", False),
+    ("1.1", "${STATE_TAG:-1.2}", True),
+    ("1.2", "${STATE_TAG:-1.1}", True),
+    ("1.2", "${STATE_TAG:-latest}", True),
+    ("1.2", "${STATE_TAG}", True),
+]]
+
 SUBJECTS = [  # of the newest commit, is it refused?
     ("loop: a turn's length is a metric", False),
     ("agent, app: one word for it", False),
