@@ -4,11 +4,20 @@ The projects run outside the checkout, on an engine of the test's own that has n
 each project to the network of the servers, which a real user already has.
 """
 
+import collections
+import concurrent.futures
 import contextlib
+import ctypes
+import http.client
 import json
 import os
 import re
+import shutil
+import socket
 import subprocess
+import threading
+import time
+import uuid
 from unittest import mock
 
 import yaml
@@ -24,6 +33,7 @@ ADMIN_COMMANDS = ('vault() { docker exec -i -e VAULT_TOKEN vault bao "$@"; }\n'
                   f'mysql() {{ docker exec -i db {" ".join(SQL)}; }}\n')
 # Other tests are using the usual tag, and a build for another project would replace its image.
 TAG = "sidecar-test"
+Post = collections.namedtuple("Post", "body user began ended")
 
 
 def blocks(heading, page=PAGE):
@@ -35,6 +45,7 @@ def settings(heading, page=PAGE):
 
 
 SET_UP, START, TRIAL = blocks("Creating the project")
+(UPGRADE,) = blocks("Restarts and upgrades")
 
 
 def application_image(name):
@@ -66,12 +77,29 @@ class Servers:
         wait_until("the server", lambda: succeeds("docker", "exec", "vault", "answers"))
         self.token = json.loads(run("docker", "exec", "vault", "bao", "operator", "init", "-format=json"))["root_token"]
         (home / "ca.pem").write_text(run("docker", "exec", "vault", "cat", "/run/vault-ca/ca.pem"))
-        wait_until("the server to accept writes", lambda: "Success" in self.type("vault write cubbyhole/ready a=b || true"))
+        self.wait_for_writes()
         self.type(*blocks("The database role"))
 
     def type(self, command):
         return run("bash", "-ec", ADMIN_COMMANDS + command, stdin=subprocess.DEVNULL,
                    env={**os.environ, "VAULT_TOKEN": self.token, "DB_HOST": "db", "DB_PORT": "3306"})
+
+    def logins(self):
+        entries = [json.loads(line) for line in run("docker", "logs", "vault").splitlines() if line.startswith('{"time":')]
+        return sum(entry["type"] == "response" and entry["request"].get("path") == "auth/approle/login" for entry in entries)
+
+    @contextlib.contextmanager
+    def sealed(self):
+        """The server unseals itself when it starts."""
+        self.type("vault operator seal")
+        try:
+            yield
+        finally:
+            run("docker", "restart", "vault")
+            self.wait_for_writes()
+
+    def wait_for_writes(self):
+        wait_until("the server to accept writes", lambda: "Success" in self.type("vault write cubbyhole/ready a=b || true"))
 
 
 @contextlib.contextmanager
@@ -93,7 +121,7 @@ class Project(Stack):
         with mock.patch.dict(os.environ, DOCKER_HOST=os.environ["DEPLOY_DOCKER_HOST"]):
             super().__init__(self.application, program, VAULT_ADDR="https://vault:8200", VAULT_CACERT=str(servers.home / "ca.pem"),
                              VAULT_TOKEN=servers.token, LEASEKEEPER_TAG=TAG)
-        self.engine, self.directory = servers.engine, home / self.application / "myapp"
+        self.servers, self.engine, self.directory = servers, servers.engine, home / self.application / "myapp"
 
     def type(self, command):
         return self.shell(f"umask 077; cd {self.directory}; {ADMIN_COMMANDS}{command}")
@@ -130,6 +158,18 @@ class Project(Stack):
         self.edit("app", changes)
         self.type(START)
 
+    def select_new_image(self, variable="LEASEKEEPER_TAG", tag="next"):
+        """Stand in for the next release: a different image with the same programs. Return its ID."""
+        image = f"localhost/leasekeeper/agent:{tag}"
+        run("docker", "build", "-t", image, "-", input=f"FROM localhost/leasekeeper/agent:{TAG}\nLABEL build={uuid.uuid4().hex}\n")
+        file = self.directory / ".env"
+        file.write_text(re.sub(rf"^{variable}=.*\n", "", file.read_text(), flags=re.M) + f"{variable}={tag}\n")
+        return run("docker", "image", "inspect", "--format={{.Id}}", image).strip()
+
+    def wait_for_agent(self):
+        """This is quicker than Docker's health check."""
+        wait_until("the agent", lambda: self.try_exec("agent", "leasekeeper", "health").returncode == 0 and self.user())
+
     def user(self):
         return self.try_exec("agent", "cat", "/run/app/db/username").stdout
 
@@ -149,3 +189,97 @@ class Exporter(Project):
     def check_during_rotation(self):
         """The port is closed while the program restarts, but the program never has a revoked user."""
         assert "\nmysql_up 0\n" not in self.get(9104, "/metrics")
+
+
+class Gunicorn(Project):
+    application = "gunicorn"
+
+    def start_in_existing_project(self, changes):
+        """Follow the numbered steps of "An existing project", from the second on."""
+        generated, self.directory = self.directory, self.directory.parent / "existing"
+        self.directory.mkdir()
+        shutil.copy(f"{APPLICATIONS}/app.py", self.directory)
+        shutil.copy(generated / ".env", self.directory)
+        example = yaml.safe_load((generated / "compose.yaml").read_text().replace("./agent", str(generated / "agent")))
+        keys = re.findall(r"`(\w+)`", re.search(r"Add the (.*) of `app`", PAGE)[1])
+        app = {key: example["services"]["app"][key] for key in ("image", *keys)} | changes
+        app["volumes"].append(".:/code")
+        copied = re.findall(r"`(\w+)`", re.search(r"Copy the services (.*) and the top-level", PAGE)[1])
+        services = {"app": app} | {name: example["services"][name] for name in copied}
+        (self.directory / "compose.yaml").write_text(yaml.safe_dump({"services": services, "volumes": example["volumes"]}))
+        self.join_servers()
+        self.type("chmod -R a+rX .")
+        self.type(START)
+        self.migrate("CREATE TABLE posts (body TEXT)", "CREATE TABLE copies (body TEXT)")
+        wait_until("gunicorn", lambda: self.post("first").user)
+
+    def run_job(self, source):
+        script = self.directory / "migrate.py"
+        script.write_text(f"import os, time\nfrom app import execute\n{source}\n")
+        script.chmod(0o644)
+        return self.type(*blocks("A one-off job"))
+
+    def migrate(self, *statements):
+        self.run_job("\n".join(f"execute({statement!r})" for statement in statements))
+
+    def connect(self):
+        """Return a connection to the published port, which does not reopen by itself."""
+        def socket_of_the_engine():
+            with open(f"/proc/{self.engine.namespaces.pid}/ns/net", "rb") as namespace:
+                assert ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0
+            return socket.socket()
+        connection = http.client.HTTPConnection("127.0.0.1", 8000)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            connection.auto_open, connection.sock = False, pool.submit(socket_of_the_engine).result()
+        connection.sock.settimeout(60)
+        connection.sock.connect_ex((connection.host, connection.port))  # The first request reports a refusal.
+        return connection
+
+    def post(self, body, connection=None):
+        """The result has no user if the request failed."""
+        began, user = time.monotonic(), None
+        with contextlib.ExitStack() as cleanup, contextlib.suppress(OSError, http.client.HTTPException):
+            connection = connection or cleanup.enter_context(contextlib.closing(self.connect()))
+            connection.request("POST", "/", body)
+            with connection.getresponse() as response:
+                content = response.read().decode()
+                user = content if response.status == 200 else None
+        return Post(body, user, began, time.monotonic())
+
+    @contextlib.contextmanager
+    def traffic(self, connection=None):
+        """Yield the growing list of requests, which use this connection or else a new one each. No two have the same body."""
+        posts, stop = [], threading.Event()
+
+        def send():
+            while not stop.wait(0.05):
+                posts.append(self.post(uuid.uuid4().hex, connection))
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            sender = pool.submit(send)
+            try:
+                wait_until("the first request", lambda: posts)
+                yield posts
+            finally:
+                stop.set()
+                sender.result()
+
+
+def check_stored_once(posts):
+    """No request failed or was repeated. The table's first row is from the start of the project."""
+    print(f"{len(posts)} requests; the longest took {max(post.ended - post.began for post in posts):.1f} s")
+    assert [post for post in posts if not post.user] == []
+    assert sorted(sql("SELECT body FROM myapp.posts WHERE body != 'first'")) == sorted(post.body for post in posts)
+
+
+@contextlib.contextmanager
+def new_project(kind, servers, home, **variables):
+    """Run `make sidecar` for an application, with an empty database."""
+    sql("DROP DATABASE myapp; CREATE DATABASE myapp")
+    project = kind(servers, home)
+    project.env.update(variables)
+    project.create()
+    try:
+        yield project
+    finally:
+        print(project.tails())
+        project.type("docker compose down --volumes")

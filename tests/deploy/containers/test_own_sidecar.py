@@ -11,7 +11,19 @@ import pytest
 from backends import complaints
 from box import install_on_host, run, wait_until
 from compose_stack import SQL
-from sidecar_project import SET_UP, START, TRIAL, Exporter, Project, application_image, running_servers, settings, sql, succeeds
+from sidecar_project import (
+    SET_UP,
+    START,
+    TRIAL,
+    UPGRADE,
+    Exporter,
+    Project,
+    application_image,
+    running_servers,
+    settings,
+    sql,
+    succeeds,
+)
 
 CLIENT = "/opt/leasekeeper/leasekeeper"
 
@@ -117,10 +129,16 @@ def test_two_unmodified_applications_survive_rotations_a_restart_and_a_reboot(pr
     # The rate limit may have delayed the second rotation.
     assert [line for project in projects for line in complaints(project.log("agent")) if "(mint_burst)" not in line] == []
 
-    old, inode = {project.user() for project in projects}, exporter.exec("app", "stat", "-c%i", CLIENT)
+    def identities():
+        return [project.user() for project in projects], site.servers.logins()
+    before, inode = identities(), exporter.exec("app", "stat", "-c%i", CLIENT)
+    site.type("docker compose restart agent")
+    image = exporter.select_new_image()
+    exporter.type(UPGRADE)
     for project in projects:
-        project.type("docker compose restart agent")
-    check_move_to_new_users(projects, old)
+        project.wait_for_agent()
+    assert exporter.inspect("agent")["Image"] == image
+    assert identities() == before and site.works() and exporter.works()
     assert exporter.exec("app", "stat", "-c%i", CLIENT) != inode
     assert exporter.exec("app", "ls", "-A", os.path.dirname(CLIENT)) == "leasekeeper\n"
     assert [project.inspect("app")["RestartCount"] for project in projects] == [0, 0]
@@ -132,10 +150,10 @@ def test_two_unmodified_applications_survive_rotations_a_restart_and_a_reboot(pr
 
     # The engine starts containers in any order. This is the worse one: the application first, with every tmpfs empty.
     old = {exporter.user()}
-    run("docker", "stop", exporter.name("app"), exporter.name("agent"))
+    run("docker", "stop", exporter.name("app"), exporter.name("agent"), exporter.name("state"))
     since = exporter.inspect("agent")["State"]["FinishedAt"]
     run("docker", "start", exporter.name("app"))
     wait_until("the client to wait", lambda: "No such file" in exporter.log("app", since) or "no such" in exporter.log("app", since))
-    run("docker", "start", exporter.name("agent"))
+    run("docker", "start", exporter.name("agent"), exporter.name("state"))
     check_move_to_new_users([exporter], old)
     assert exporter.inspect("app")["RestartCount"] == 0

@@ -1,43 +1,46 @@
 """The variations of the sidecar in docs/CONTAINERS.md, with Redmine, gunicorn and mysqld_exporter."""
 
-import collections
 import concurrent.futures
 import contextlib
 import itertools
 import re
 import shutil
-import subprocess
-import threading
-import time
 
 import pytest
 import yaml
 
 from box import wait_until
 from manual import code_of
-from releases import unpack
+from releases import PREVIOUS, unpack
 from servers import Failed
 from sidecar_project import (
-    APPLICATIONS,
-    PAGE,
     START,
     TRIAL,
+    UPGRADE,
     Exporter,
+    Gunicorn,
     Project,
     blocks,
+    check_stored_once,
+    new_project,
     running_servers,
     settings,
     sql,
     wait_until_dropped,
 )
 
-LISTENING = "Holding requests during the restart"
 TRIGGER = "CREATE TRIGGER copy AFTER INSERT ON posts FOR EACH ROW INSERT INTO copies VALUES (NEW.body)"
-Post = collections.namedtuple("Post", "user began ended")
 
 
 def inline(beginning):
     return code_of("docs/CONTAINERS.md", beginning)
+
+
+def server_without_overlap():
+    shown = settings("A server")
+    removed = yaml.safe_load(f"[{inline('-overlap, ')}]")
+    shown["entrypoint"] = [word for word in shown["entrypoint"] if word not in removed]
+    return shown
 
 
 class Redmine(Project):
@@ -45,61 +48,6 @@ class Redmine(Project):
 
     def works(self):
         return self.get(3000, "/projects.json").endswith("200")
-
-
-class Gunicorn(Project):
-    application = "gunicorn"
-
-    def start_in_existing_project(self, changes):
-        """Follow the numbered steps of "An existing project", from the second on."""
-        generated, self.directory = self.directory, self.directory.parent / "existing"
-        self.directory.mkdir()
-        shutil.copy(f"{APPLICATIONS}/app.py", self.directory)
-        shutil.copy(generated / ".env", self.directory)
-        example = yaml.safe_load((generated / "compose.yaml").read_text().replace("./agent", str(generated / "agent")))
-        keys = re.findall(r"`(\w+)`", re.search(r"Add the (.*) of `app`", PAGE)[1])
-        app = {key: example["services"]["app"][key] for key in ("image", *keys)} | changes
-        app["volumes"].append(".:/code")
-        services = {"app": app, "agent": example["services"]["agent"]}
-        (self.directory / "compose.yaml").write_text(yaml.safe_dump({"services": services, "volumes": example["volumes"]}))
-        self.join_servers()
-        self.type("chmod -R a+rX .")
-        self.type(START)
-        self.migrate("CREATE TABLE posts (body TEXT)", "CREATE TABLE copies (body TEXT)")
-        wait_until("gunicorn", lambda: self.post("first").user)
-
-    def run_job(self, source):
-        script = self.directory / "migrate.py"
-        script.write_text(f"import os, time\nfrom app import execute\n{source}\n")
-        script.chmod(0o644)
-        return self.type(*blocks("A one-off job"))
-
-    def migrate(self, *statements):
-        self.run_job("\n".join(f"execute({statement!r})" for statement in statements))
-
-    def post(self, body):
-        """Use the published port. The result has no user if the request failed."""
-        began = time.monotonic()
-        done = subprocess.run([*self.engine.enter, "curl", "-sf", "--noproxy", "*", "-m", "60", "-d", body, "http://127.0.0.1:8000/"],
-                              capture_output=True, text=True, check=False)
-        return Post(None if done.returncode else done.stdout, began, time.monotonic())
-
-    @contextlib.contextmanager
-    def traffic(self):
-        """Yield the growing list of requests. Each body is the request's index."""
-        posts, stop = [], threading.Event()
-
-        def send():
-            while not stop.wait(0.05):
-                posts.append(self.post(str(len(posts))))
-        with concurrent.futures.ThreadPoolExecutor() as pool:
-            sender = pool.submit(send)
-            try:
-                wait_until("the first request", lambda: posts)
-                yield posts
-            finally:
-                stop.set()
-                sender.result()
 
 
 @pytest.fixture(scope="module")
@@ -111,23 +59,15 @@ def servers(images, tmp_path_factory):
 @pytest.fixture
 def create(servers, tmp_path):
     """Return a function that runs `make sidecar` for an application."""
-    sql("DROP DATABASE myapp; CREATE DATABASE myapp")
     with contextlib.ExitStack() as cleanup:
-        def create(kind, **variables):
-            project = kind(servers, tmp_path)
-            project.env.update(variables)
-            project.create()
-            cleanup.callback(project.type, "docker compose down --volumes")
-            cleanup.callback(lambda: print(project.tails()))
-            return project
-        yield create
+        yield lambda kind, **variables: cleanup.enter_context(new_project(kind, servers, tmp_path, **variables))
 
 
 @pytest.fixture
 def gunicorn(create):
     project = create(Gunicorn)
     project.authorize()
-    project.start_in_existing_project(settings(LISTENING))
+    project.start_in_existing_project(settings("A server"))
     return project
 
 
@@ -158,16 +98,18 @@ def test_an_image_that_saves_its_credentials_needs_the_command_of_the_page(creat
     wait_until("Redmine to be refused", lambda: f"Access denied for user '{old}'" in redmine.log("app"), 600)
 
 
-def test_a_published_port_holds_requests_during_rotations(gunicorn):
+def test_listen_holds_the_requests_of_a_published_port(create):
+    gunicorn, shown = create(Gunicorn), server_without_overlap()
+    shown["entrypoint"][2:4] = ["-listen", "0.0.0.0:8000"]
+    gunicorn.authorize()
+    gunicorn.start_in_existing_project(shown | {"command": ["gunicorn", "app:app"]})
     with gunicorn.traffic() as posts:
-        for command in (TRIAL, "docker compose restart agent", "docker compose kill -s HUP agent"):
+        for command in (TRIAL, "docker compose kill -s HUP agent"):
             old = gunicorn.user()
             gunicorn.type(command)
             wait_until("a response from the new user", lambda old=old: posts[-1].user not in (None, old))
         wait_until_dropped(old)
-    print(f"{len(posts)} requests; the longest took {max(post.ended - post.began for post in posts):.1f} s")
-    assert [post for post in posts if not post.user] == []
-    assert sql("SELECT body FROM myapp.posts") == ["first", *map(str, range(len(posts)))]
+    check_stored_once(posts)
 
 
 def test_an_application_that_mounts_its_project_cannot_read_the_secret_id(gunicorn):
@@ -214,7 +156,7 @@ def test_a_revoked_user_is_replaced(gunicorn):
 
 
 def test_a_static_role_keeps_its_trigger(create):
-    project, shown = create(Gunicorn), settings(LISTENING)
+    project, shown = create(Gunicorn), server_without_overlap()
     role, rotation = blocks("A static role")
     project.type(role)
     config = project.directory / "agent/agent.hcl"
@@ -251,13 +193,28 @@ def test_a_vault_on_the_loopback_address_needs_the_network_of_the_host(create):
     wait_until("the application", exporter.works)
 
 
-def test_a_copy_of_the_example_of_0_8_0_keeps_working(create, tmp_path):
+@pytest.mark.parametrize("version", sorted({"0.8.0", PREVIOUS}))
+def test_a_copy_of_an_earlier_example_keeps_working_and_can_add_the_state_service(create, tmp_path, version):
     release = tmp_path / "release"
-    unpack("0.8.0", release)
+    unpack(version, release)
     exporter = create(Exporter)
+    file = exporter.directory / "compose.yaml"
+    state = yaml.safe_load(file.read_text())["services"]["state"]
     for name in ("compose.yaml", "agent/agent.hcl"):
         shutil.copyfile(release / "compose/sidecar" / name, exporter.directory / name)
     exporter.authorize()
     exporter.edit("app", settings("An image that reads its environment", (release / "docs/CONTAINERS.md").read_text()))
     exporter.type(START)
     check_trial_rotation(exporter)
+
+    # These are the steps of the changelog. Even the first upgrade keeps the state.
+    copy = yaml.safe_load(file.read_text())
+    copy["services"]["state"], copy["services"]["agent"]["depends_on"] = state, ["state"]
+    file.write_text(yaml.safe_dump(copy))
+    before = exporter.user(), exporter.servers.logins()
+    exporter.type("docker compose up -d state")
+    image = exporter.select_new_image()
+    exporter.type(UPGRADE)
+    exporter.wait_for_agent()
+    assert exporter.inspect("agent")["Image"] == image
+    assert (exporter.user(), exporter.servers.logins()) == before and exporter.works()

@@ -126,6 +126,11 @@ def test_sidecar_builds_only_the_agent_and_makes_a_private_project(script, tmp_p
     assert [name for name in shipped if not (project / name).exists()] == []
 
 
+def test_sidecar_gives_both_services_the_tag_that_it_builds(script, tmp_path):
+    script("sidecar", DIR=str(tmp_path / "myapp"), LEASEKEEPER_TAG="mine")
+    assert (tmp_path / "myapp/.env").read_text().split()[-2:] == ["LEASEKEEPER_TAG=mine", "STATE_TAG=mine"]
+
+
 def test_sidecar_accepts_an_empty_directory_and_names_what_is_left_to_set(script, tmp_path):
     project = tmp_path / "myapp"
     project.mkdir(0o755)

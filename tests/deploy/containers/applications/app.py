@@ -12,6 +12,9 @@ def execute(statement, *values):
 
 
 def app(environ, start_response):
-    execute("INSERT INTO posts VALUES (%s)", environ["wsgi.input"].read())
+    if environ["PATH_INFO"] == "/health":
+        execute("SELECT 1 FROM posts LIMIT 1")
+    else:
+        execute("INSERT INTO posts VALUES (%s)", environ["wsgi.input"].read())
     start_response("200 OK", [])
     return [os.environ["DB_USER"].encode()]
