@@ -30,8 +30,9 @@ class Service:
         return self
 
     def launch(self, *options, prefix=(), host="127.0.0.1", program=("/usr/bin/python3", "-B", str(SERVER))):
-        command = ["env", "-C", str(self.dir), *prefix, os.path.abspath(f"{bin_dir()}/leasekeeper"), "-socket", self.stand.agent.socket,
-                   "exec", "-env", "USERNAME=db.username", "-restart-delay", "0", "-relay", f"PORT={host}:{self.port}", *options]
+        client = os.path.abspath(f"{bin_dir()}/leasekeeper")
+        command = ["env", "-C", str(self.dir), *prefix, client, "-socket", self.stand.agent.socket, "exec",
+                   "-env", "USERNAME=db.username", "-restart-delay", "0", "-relay", f"PORT={host}:{self.port}", *options]
         self.process = Process("exec", [*command, "--", *program], self.dir / "exec.log", base_env())
 
     def start(self, *options, **keywords):
