@@ -2,6 +2,8 @@
 #ifndef AGENT_CONFIG_LIMITS_H
 #define AGENT_CONFIG_LIMITS_H
 
+#include <stdbool.h>
+
 #define LIMITS_OPERATOR_CONNS 16 /* Extra connections for root, the agent's user and operators. */
 #define LIMITS_CLOSING_CONNS  32 /* Extra sockets for connections that are being refused or closed. */
 
@@ -13,6 +15,7 @@ struct config_limits {
         unsigned requests;    /* Proxied requests in flight, of all users. */
         unsigned leases;      /* Proxied leases. */
         unsigned body_bytes, buffer_bytes;
+        bool has_requests; /* max_requests is set, so the proxy does not limit its busiest mount by itself. */
 };
 
 extern const struct config_limits config_default_limits;

@@ -51,5 +51,7 @@ void proxy_queue_cancel(struct proxy_message *m);                      /* does n
 void proxy_queue_wake(struct proxy_queue *q);                          /* The token or the circuit breaker has changed. */
 void proxy_queue_close(struct proxy_queue *q);                         /* At shutdown: nothing more is sent. */
 unsigned proxy_queue_len(const struct proxy_queue *q, bool in_flight);
+/* Returns how many requests the busiest engine may have in flight while Vault is saturated, or 0 if no such limit is in force. */
+unsigned proxy_queue_limit(const struct proxy_queue *q);
 
 #endif
