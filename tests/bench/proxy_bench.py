@@ -22,8 +22,8 @@ from servers import Failed, Process, free_port
 
 OURS, THEIRS = "leasekeeperd proxy", reference_agent().replace("agent", "proxy")
 BARE = "bare_proxy.c"
-NARROW_LIMIT = "max_requests = 74"  # One user can then have 64 requests at one engine.
-NARROW = f"{OURS}, {NARROW_LIMIT}"
+FIXED_LIMIT = "max_requests = 256"  # This is the default, but setting it turns off the limit on the busiest mount.
+FIXED = f"{OURS}, {FIXED_LIMIT}"
 CONNECTIONS = 8
 DELAY_MS = 20
 THROUGHPUT_GOALS = {64: ">= 1.2", 256: ">= 1.0"}  # by the number of clients
@@ -119,7 +119,7 @@ class Bench:
 
     @contextlib.contextmanager
     def proxy(self, who: str, address: str = "", more: str = "") -> Iterator[Proxy]:
-        proxy = Proxy(self.ground, who, address, f"limits {{ {NARROW_LIMIT} }}" if who == NARROW else more)
+        proxy = Proxy(self.ground, who, address, f"limits {{ {FIXED_LIMIT} }}" if who == FIXED else more)
         try:
             proxy.process.wait_for("the first lease", proxy.has_lease, 120)
             os.chmod(proxy.socket, 0o666)  # The reference does not apply socket_mode alone.
@@ -172,10 +172,10 @@ class Bench:
     def measure_throughput(self) -> None:
         port, warm_up = free_port(), 2 * self.plan.seconds  # A proxy may first need a TLS handshake for each client.
         with self.tool(self.tools.delay, port, self.ground.bao.port, DELAY_MS):
-            for who in [OURS, NARROW, THEIRS] * self.few_rounds:
+            for who in [OURS, FIXED, THEIRS] * self.plan.rounds:
                 say(f"{who} with the server {DELAY_MS} ms away ...")
                 with self.proxy(who, f"https://127.0.0.1:{port}") as proxy:
-                    for clients in [256] if who == NARROW else THROUGHPUT_GOALS:
+                    for clients in THROUGHPUT_GOALS:
                         done = self.load(proxy.socket, ENCRYPT, clients, "--warm", warm_up, "--seconds", warm_up + self.plan.seconds)
                         self.results.add(f"{clients} clients", who, **done, **proxy.footprint())
 
@@ -231,6 +231,8 @@ class Bench:
         return [*(report.Goal(f"proxy: throughput at {DELAY_MS} ms with {clients} clients, of {THEIRS}'s", wanted,
                               ratio(f"{clients} clients", OURS, THEIRS, "good_per_second"))
                   for clients, wanted in THROUGHPUT_GOALS.items()),
+                *(report.Goal(f"proxy: p99 at {DELAY_MS} ms with {clients} clients, of {THEIRS}'s", "<= 1.0",
+                              ratio(f"{clients} clients", OURS, THEIRS, "p99_us")) for clients in THROUGHPUT_GOALS),
                 report.Goal("proxy: requests refused or failed", "0", sum(self.failures(n, OURS) for n in THROUGHPUT_GOALS), 0),
                 report.Goal(f"proxy: CPU for {ENCRYPT}, of {BARE}'s", "<= 1.3", ratio(ENCRYPT, OURS, BARE, "app_us")),
                 report.Goal(f"proxy: time for {CHUNKED}, of {THEIRS}'s", "<= 1.5", ratio(CHUNKED, OURS, THEIRS, "seconds")),
@@ -246,9 +248,8 @@ class Bench:
             (f"CPU for `{ENCRYPT}`, µs", ENCRYPT, "app_us", 0), (f"System calls for `{ENCRYPT}`", ENCRYPT, "calls", 1),
             (f"CPU for a {CACHED}, µs", CACHED, "app_us", 1), (f"Reads of a {CACHED} per second", CACHED, "per_second", 0),
             ("Memory, MB", CACHED, "memory_mb", 1), ("Peak memory, MB", CACHED, "peak_mb", 1)])
-        rows = [self.throughput_row(clients, who) for clients in THROUGHPUT_GOALS for who in (OURS, THEIRS)]
-        throughput = report.table(["clients: proxy", "requests/s", "p50, ms", "p99, ms", "peak memory, MB", "failed"],
-                                  [*rows, self.throughput_row(256, NARROW)])
+        rows = [self.throughput_row(clients, who) for clients in THROUGHPUT_GOALS for who in (OURS, FIXED, THEIRS)]
+        throughput = report.table(["clients: proxy", "requests/s", "p50, ms", "p99, ms", "peak memory, MB", "failed"], rows)
         chunked = report.comparison(f"server {SLOW_MS} ms away", self.results, (OURS, THEIRS), [
             (f"{CHUNKED}, s", CHUNKED, "seconds", 2)])
         silent = report.comparison(SILENT, self.results, (OURS, THEIRS), [
