@@ -8,7 +8,7 @@ set -eu
 cd "$(dirname "$0")/../../.."
 mkdir -p build/proof
 
-PROOFS="vault 4 3 2 1 0 session trust delivery" # the slowest first
+PROOFS="vault 4 3 2 1 0 session trust delivery window" # the slowest first
 
 # unreached LOG SOURCE...: names the functions of these files in which Eva did not reach every statement.
 unreached() {
@@ -61,6 +61,11 @@ trust)
         reach_all=agent/rules/trust.c
         prove trust "agent/rules, trust" -main use_trust -cpp-extra-args=-DREPLACED=0 -eva-slevel 10 \
                 tests/verify/proof/rules.c agent/rules/trust.c agent/rules/lease.c common/backoff.c
+        ;;
+window)
+        reach_all=agent/rules/window.c
+        prove window "agent/rules, window" -main use_window -cpp-extra-args=-DREPLACED=0 -eva-slevel 100 \
+                tests/verify/proof/rules.c agent/rules/window.c
         ;;
 delivery)
         reach_all="agent/rules/delivery.c agent/rules/reload.c agent/rules/snapshot.c"
