@@ -125,7 +125,8 @@ def test_limits_are_checked_and_need_a_restart(scene):
     start(scene, "")
     for limits, status, text in [("max_body_bytes = 33554433", 400, "from 65536 to 33554432"), ("max_requests = 0", 400, "from 1"),
                                  ("max_buffer_bytes = 8388608", 400, "raise it to 20971520"),
-                                 ("max_body_bytes = 65536", 200, "the limits block has changed"), ("", 200, "[]")]:
+                                 ("max_body_bytes = 65536", 200, "the limits block has changed"),
+                                 ("max_requests = 256", 200, "the limits block has changed"), ("", 200, "[]")]:
         scene.agent.blocks[-1] = f"limits {{ {limits} }}\n"
         scene.agent.write_config()
         response = scene.ask("POST", "/agent/v1/reload")

@@ -64,7 +64,7 @@ trust)
         ;;
 window)
         reach_all=agent/rules/window.c
-        prove window "agent/rules, window" -main use_window -cpp-extra-args=-DREPLACED=0 -eva-slevel 100 \
+        prove window "agent/rules, window" -main use_window -cpp-extra-args=-DREPLACED=0 -eva-domains octagon -eva-slevel 100 \
                 tests/verify/proof/rules.c agent/rules/window.c
         ;;
 delivery)
