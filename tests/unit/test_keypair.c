@@ -382,6 +382,37 @@ static void refuse(const char *pem, const struct secret *key, const json_t *data
         mem_free(error);
 }
 
+/* The chain's copy of the issuing CA is not parsed again. */
+static void malformed_chain_that_repeats_the_issuer_is_refused(void **state)
+{
+        struct bundle b = bundle_of(KEY_EC_P256);
+        const struct secret *key = keypair_private_pem(b.key);
+        const char *ca = json_str(b.data, "issuing_ca");
+        cleanup_free char *stranger = load("stranger.pem");
+        cleanup_free char *truncated = mem_strndup(ca, strlen(ca) / 2);
+        cleanup_free char *extended = mem_printf("%sx", ca);
+        const struct {
+                const char *issuer, *first, *second, *why;
+        } cases[] = {
+                {ca, ca, "junk", "certificate 2 of the chain does not begin with a PEM block"},
+                {ca, truncated, ca, "certificate 1 of the chain cannot be read"},
+                {ca, extended, ca, "certificate 1 of the chain"},
+                {truncated, truncated, ca, "the issuing CA cannot be read"},
+                {stranger, stranger, stranger, "was not issued by any"},
+                {"", "", ca, "certificate 1 of the chain does not begin with a PEM block"},
+        };
+
+        (void)state;
+        for (size_t i = 0; i < array_len(cases); i++) {
+                json_t *data = json_pack("{s:s, s:[s,s]}", "issuing_ca", cases[i].issuer, "ca_chain", cases[i].first,
+                                         cases[i].second);
+
+                refuse(b.pem, key, data, cases[i].why);
+                json_decref(data);
+        }
+        bundle_done(&b);
+}
+
 static void what_does_not_belong_together_is_refused(void **state)
 {
         struct bundle b = bundle_of(KEY_EC_P256), other = bundle_of(KEY_EC_P256);
@@ -522,6 +553,7 @@ int main(void)
                 cmocka_unit_test(a_root_is_told_from_what_it_issued),
                 cmocka_unit_test(keys_that_vault_makes_are_read),
                 cmocka_unit_test(what_does_not_belong_together_is_refused),
+                cmocka_unit_test(malformed_chain_that_repeats_the_issuer_is_refused),
                 cmocka_unit_test(a_certificate_that_says_nonsense_is_refused),
         };
 
