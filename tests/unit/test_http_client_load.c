@@ -111,6 +111,32 @@ static void short_queue_waits_briefly_for_the_only_connection(void **state)
         mute_stop(&s);
 }
 
+static void keep_times(const struct http_client_reply *reply, void *arg)
+{
+        struct http_client_reply *times = arg;
+
+        *times = (struct http_client_reply){.took_usec = reply->took_usec, .transfer_usec = reply->transfer_usec};
+}
+
+/* The second call waits 10 ms for the only connection. */
+static void transfer_time_leaves_out_the_wait_in_the_pool(void **state)
+{
+        struct http_client *c = fake_client(&fake_vault, (struct http_client_config){0});
+        struct http_client_reply times = {0};
+        struct fake_answer a = {0};
+
+        (void)state;
+        fake_script("many", "[{\"delay\":60,\"status\":200,\"body\":{}}]");
+        fake_script("timed", "[{\"delay\":0.05,\"status\":200,\"body\":{}}]");
+        send_many(c, 1, false, &a);
+        run_until(count_requests("many") == 1);
+        http_client_send(c, &(struct http_client_request){.method = "GET", .path = "/v1/timed"}, keep_times, &times);
+        run_until(times.took_usec > 0);
+        assert_true(times.transfer_usec >= 45 * USEC_PER_MSEC);
+        assert_true(times.took_usec >= times.transfer_usec + 9 * USEC_PER_MSEC);
+        http_client_free(c);
+}
+
 /* The bulk calls never end, so a call behind them would get no connection. */
 static void ordinary_call_overtakes_bulk_calls(void **state)
 {
@@ -330,6 +356,7 @@ int main(void)
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test_setup(bulk_calls_connect_a_few_at_a_time_even_if_handshakes_hang, fake_before_each),
                 cmocka_unit_test_setup(short_queue_waits_briefly_for_the_only_connection, fake_before_each),
+                cmocka_unit_test_setup(transfer_time_leaves_out_the_wait_in_the_pool, fake_before_each),
                 cmocka_unit_test_setup(connection_does_not_keep_the_system_cas, fake_before_each),
                 cmocka_unit_test_setup(system_bundle_is_parsed_once_and_the_directory_still_counts, fake_before_each),
                 cmocka_unit_test_setup(ordinary_call_overtakes_bulk_calls, fake_before_each),
