@@ -1,6 +1,7 @@
 /* agent/login/auth_gcp.c: the gcp method. Vault verifies a JWT that Google signed for an instance or a service account. */
 #include "agent/login/auth_method.h"
 
+#include <string.h>
 #include <strings.h>
 
 #include "agent/login/cloud_fetch.h"
@@ -11,13 +12,23 @@
 
 #define JWT_EXP_MAX_MINUTES 60
 
+/* The maximum is checked later, because it applies only to the type iam. */
+static void read_jwt_exp(struct config_reader *r, const struct hcl_node *value, void *field)
+{
+        if (value->text && value->text[strspn(value->text, "0123456789")] == '\0')
+                config_read_count(r, value, field);
+        else
+                config_error(r, value, "jwt_exp must be a whole number of minutes, at most %d; correct it",
+                             JWT_EXP_MAX_MINUTES);
+}
+
 #define SETTING(field) offsetof(struct gcp_settings, field)
 static const struct config_setting settings[] = {
         {"type", config_read_string, SETTING(type), SETTING_NEEDED, NULL},
         {"role", config_read_string, SETTING(role), SETTING_NEEDED, NULL},
         {"service_account", config_read_string, SETTING(service_account), 0, NULL},
         {"credentials", config_read_secret_string, SETTING(credentials), 0, NULL},
-        {"jwt_exp", config_read_count, SETTING(jwt_exp_minutes), 0, NULL},
+        {"jwt_exp", read_jwt_exp, SETTING(jwt_exp_minutes), 0, NULL},
         {"project", NULL, 0, 0, "the service account determines the project; remove it"},
 };
 

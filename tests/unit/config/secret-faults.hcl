@@ -11,7 +11,7 @@
 # expect error 30: duplicate secret or certificate name "db"
 # expect error 31: "grace" is not a duration: soon; write "90s", "5m", "1h30m" or seconds
 # expect error 32: secret "n8": refresh is less than 1s; raise it
-# expect error 33: secret "n9": mint_burst must be from 1 to 100
+# expect error 33: secret "n9": mint_burst must be an integer from 1 to 100
 # expect warning 34: secret "n10": mint_burst = 1 leaves no reserve
 # expect error 35: "required" is maybe; it must be true or false
 # expect error 36: "path" is a list; it must be a string in quotes
