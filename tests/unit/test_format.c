@@ -166,6 +166,25 @@ static void dotenv_refuses_what_its_readers_disagree_about(void **state)
         }
 }
 
+static void dotenv_names_the_kind_of_character_but_not_the_value(void **state)
+{
+        static const char *const cases[][2] = {{"${A}", "a dollar sign before an opening brace,"},
+                                               {"\\\\\\\\a", "two backslashes in a row,"},
+                                               {"\\\\", "a backslash at its end,"},
+                                               {"'`", "a single quote together with"},
+                                               {"$\\n", "a newline together with"},
+                                               {"'$\\r", "a control character,"}};
+
+        (void)state;
+        for (size_t i = 0; i < array_len(cases); i++) {
+                cleanup_free char *data = mem_printf("{\"password\":\"hunter2%s\"}", cases[i][0]), *error = NULL;
+
+                assert_null(build(&format_dotenv, &none, data, &error));
+                assert_non_null(strstr(error, cases[i][1]));
+                assert_null(strstr(error, "hunter2"));
+        }
+}
+
 /* As docker's reader has it: whatever stands behind the first "=" of a line. */
 static void docker_env_has_no_quotes(void **state)
 {
@@ -368,6 +387,7 @@ int main(void)
                 cmocka_unit_test(env_always_has_double_quotes),
                 cmocka_unit_test(dotenv_chooses_quotes_that_need_no_escape),
                 cmocka_unit_test(dotenv_refuses_what_its_readers_disagree_about),
+                cmocka_unit_test(dotenv_names_the_kind_of_character_but_not_the_value),
                 cmocka_unit_test(docker_env_has_no_quotes),
                 cmocka_unit_test(docker_env_refuses_line_ends_by_name),
                 cmocka_unit_test(option_files_survive_the_client),
