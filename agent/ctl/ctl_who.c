@@ -22,11 +22,12 @@ char *ctl_who_user(uid_t uid)
         return p ? mem_strdup(p->pw_name) : mem_printf("%u", (unsigned)uid);
 }
 
+/* The number is always shown, because a group can have another name in each container. */
 char *ctl_who_group(gid_t gid)
 {
         const struct group *g = getgrgid(gid);
 
-        return g ? mem_strdup(g->gr_name) : mem_printf("%u", (unsigned)gid);
+        return g ? mem_printf("%s (%u)", g->gr_name, (unsigned)gid) : mem_printf("%u", (unsigned)gid);
 }
 
 static void add_group(struct ctl_who *w, gid_t gid)

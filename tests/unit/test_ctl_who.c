@@ -104,7 +104,7 @@ static void names_stand_for_numbers_where_there_are_some(void **state)
 
         (void)state;
         assert_string_equal(root, "root");
-        assert_string_equal(wheel, "root");
+        assert_string_equal(wheel, "root (0)");
         assert_string_equal(user, UNKNOWN_ID);
         assert_string_equal(group, UNKNOWN_ID);
 }
