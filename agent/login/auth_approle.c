@@ -4,7 +4,6 @@
 
 #include "agent/config/credential.h"
 #include "agent/login/auth_method.h"
-#include "common/log.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
@@ -81,7 +80,7 @@ static int build_login(const struct config_auth *config, const struct auth_crede
         int r = credential_read(own->role_id_file_path, CREDENTIAL_TOKEN, &role_id, &why);
 
         if (r < 0 && c->role) {
-                log_warn("%s: %s; logging in with the previously read credentials", own->role_id_file_path, why);
+                *ret_error = mem_printf("%s: %s", own->role_id_file_path, why);
                 role_id = auth_secret_copy(c->role);
         } else if (r < 0) {
                 *ret_error = credential_advice(own->role_id_file_path, r, why, "the role-id");

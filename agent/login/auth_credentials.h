@@ -22,6 +22,7 @@ struct auth_credentials {
         struct json_t *fields;   /* The login body that a cloud method fetched, without the role; borrowed. */
         enum credential_kind kind; /* How auth_file_read() reads the file. */
         bool from_file;          /* `kept` came from the file, which may be removed after the login */
+        bool was_empty;          /* The last login found the file empty, and that has been logged. */
 };
 
 struct secret *auth_secret_copy(const struct secret *s); /* new; takes NULL */
@@ -34,6 +35,7 @@ void auth_credentials_done(struct auth_credentials *c); /* wipes; may be filled 
 /*
  * The file of what the login shows: a secret-id, a JWT, a password. Read into *slot (`kept` or `wrapping`) where it is another than
  * before; one that is gone after reading is no fault. 1, 0, or -errno and ret_error (new), which asks for `fresh`, "a fresh JWT".
+ * If the file is empty and `kept` can take its place, the result is 0, and ret_error is a warning.
  */
 int auth_file_read(const char *path, const char *fresh, struct auth_credentials *c, struct secret **slot,
                    char **ret_error);

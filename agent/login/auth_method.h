@@ -44,7 +44,10 @@ struct auth_method {
         /* Optional. Fetches credentials that are used for one login and never saved. config is not kept. */
         struct auth_fetch *(*fetch)(struct loop *loop, const struct config_auth *config, auth_fetched_fn fn, void *arg);
         void (*cancel_fetch)(struct auth_fetch *fetch);
-        /* The login request. -errno and ret_error (new) where something is missing; NULL: method takes the token from `kept` */
+        /*
+         * The login request. -errno and ret_error (new) where something is missing; NULL: method takes the token from `kept`.
+         * With 0, ret_error may say why a previously read credential was used.
+         */
         int (*login)(const struct config_auth *config, const struct auth_credentials *c, struct vault_request *ret,
                      char **ret_error);
         /* Does the file stay where it is? Then it is read for each login, and between them nothing of it is kept. NULL: no */

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "agent/store/store.h"
 #include "common/base64.h"
 #include "common/digest.h"
 #include "common/json/json.h"
@@ -194,6 +195,70 @@ static void old_state_without_a_jwt_costs_one_login_and_no_lease(void **state)
         (void)state;
 }
 
+static bool is_jwt_saved(void)
+{
+        cleanup_free char *state = world_read("state/tokens.json"), *jwt = world_read("jwt");
+
+        return strstr(state, jwt) != NULL;
+}
+
+/* The requests go to another cluster, which knows neither the token nor the role. */
+static void jwt_leaves_the_state_when_the_token_is_used_again(void **state)
+{
+        world.hashicorp = true;
+        start("kubernetes");
+        world_at("auth/kubernetes/login")->status = 403;
+        world.token[0].revoked = true;
+        while (world_asked("auth/kubernetes/login") < 3 && world.now_s < 5000)
+                world_run_for(1);
+        assert_true(is_jwt_saved());
+        world.token[0].revoked = false;
+        world_run_for(120);
+        assert_non_null(world_served("db"));
+        assert_int_equal(world.logins, 1);
+        assert_false(is_jwt_saved());
+        (void)state;
+}
+
+static void on_relogin(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec)
+{
+        assert_int_equal(status, 502);
+        (void)request;
+        (void)error;
+        (void)retry_after_usec;
+}
+
+static void jwt_leaves_the_state_after_an_unanswered_relogin(void **state)
+{
+        static struct store_relogin request = {.done = on_relogin};
+        void *arg;
+        const struct store_control *control;
+
+        start("kubernetes");
+        world_at("auth/kubernetes/login")->status = 500;
+        control = world_control(&arg);
+        control->relogin(&request, arg);
+        world_run_for(5);
+        assert_int_equal(world_asked("auth/kubernetes/login"), 2);
+        assert_false(is_jwt_saved());
+        (void)state;
+}
+
+/* The saved copy shows that the file has not changed, so a restart does not send the refused JWT again. */
+static void refused_jwt_stays_in_the_state_while_its_refusal_counts(void **state)
+{
+        start("kubernetes");
+        world_at("auth/kubernetes/login")->status = 403;
+        put_jwt(BETA);
+        world_run_for(2);
+        assert_true(is_jwt_saved());
+        world_at("auth/kubernetes/login")->status = 0;
+        world_run_for(1000);
+        assert_int_equal(world.logins, 2);
+        assert_false(is_jwt_saved());
+        (void)state;
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup, world_teardown)
@@ -206,6 +271,9 @@ int main(void)
                 TEST(old_state_is_adopted_for_the_subject_of_its_saved_jwt),
                 TEST(old_state_is_not_adopted_for_another_subject),
                 TEST(old_state_without_a_jwt_costs_one_login_and_no_lease),
+                TEST(jwt_leaves_the_state_when_the_token_is_used_again),
+                TEST(jwt_leaves_the_state_after_an_unanswered_relogin),
+                TEST(refused_jwt_stays_in_the_state_while_its_refusal_counts),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
