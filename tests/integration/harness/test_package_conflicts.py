@@ -1,5 +1,6 @@
-"""No target removes a package. apt's real solver runs in simulation, on a private package database."""
+"""No target removes a package or repoints MySQL's my.cnf. apt's real solver runs in simulation, on a private package database."""
 
+import re
 import subprocess
 
 import pytest
@@ -9,13 +10,13 @@ from servers import TOP, bao_program
 # Every requested package exists, and these have the conflicts of Debian 12. The file `changes` gets what a real run would have done.
 APT_GET = r"""
 [ "$1" = install ] || exit 0
-for word; do
+for word in mariadb-common "$@"; do
     case $word in -* | install) continue ;; esac
     printf 'Package: %s\nVersion: 1\nArchitecture: all\nFilename: x.deb\nSize: 1\n' "$word"
     case $word in
     mariadb-server-core) echo 'Conflicts: mysql-server-core' ;;
     mariadb-client-core) echo 'Conflicts: mysql-client-core' ;;
-    default-libmysqlclient-dev) echo 'Conflicts: libmysqlclient-dev' ;;
+    default-libmysqlclient-dev) printf 'Conflicts: libmysqlclient-dev\nDepends: mariadb-common\n' ;;
     libcurl4-openssl-dev) echo 'Conflicts: libcurl4-gnutls-dev' ;;
     esac
     echo
@@ -23,26 +24,28 @@ done >"$HOME/Packages"
 case $* in *--simulate*) ;; *) exec >>"$HOME/changes" ;; esac
 exec /usr/bin/apt-get --simulate --with-source "$HOME/Packages" "$@"
 """
+ALTERNATIVES = 'exec /usr/bin/update-alternatives --altdir "$HOME/links" --admindir "$HOME/alternatives" --log /dev/null "$@"'
 MYSQL = ["mysql-server-core", "mysql-client-core", "libmysqlclient-dev"]
 
 
 @pytest.fixture
 def prepare_demo(tmp_path):
     for directory in ("bin", "etc/apt/apt.conf.d", "etc/apt/sources.list.d", "etc/apt/preferences.d",
-                      "var/lib/apt/lists", "var/cache/apt"):
+                      "var/lib/apt/lists", "var/cache/apt", "links", "alternatives"):
         (tmp_path / directory).mkdir(parents=True)
     (tmp_path / "apt.conf").write_text(f'Dir "{tmp_path}/"; Dir::State::status "{tmp_path}/status";')
     (tmp_path / "changes").touch()
 
-    def run(installed, *settings, uid=0):
-        for name, text in {"apt-get": APT_GET, "id": f"echo {uid}", "flock": "", "mysql": "", "mysqld": "echo mysqld Ver 8.4"}.items():
+    def run(installed, *settings, uid=0, target="deps-demo"):
+        for name, text in {"apt-get": APT_GET, "id": f"echo {uid}", "flock": "", "mysql": "", "mysqld": "echo mysqld Ver 8.4",
+                           "update-alternatives": ALTERNATIVES}.items():
             (tmp_path / "bin" / name).write_text(f"#!/bin/sh\n{text}\n")
             (tmp_path / "bin" / name).chmod(0o755)
         (tmp_path / "status").write_text(
             "".join(f"Package: {name}\nStatus: install ok installed\nVersion: 1\nArchitecture: all\n\n" for name in installed))
         env = {"PATH": f"{tmp_path}/bin:/usr/bin:/bin", "HOME": tmp_path, "APT_CONFIG": tmp_path / "apt.conf",
                "DPKG_ADMINDIR": tmp_path, "VAULT": bao_program()}
-        result = subprocess.run(["make", "deps-demo", *settings], cwd=TOP, env=env, capture_output=True, text=True, check=False)
+        result = subprocess.run(["make", target, *settings], cwd=TOP, env=env, capture_output=True, text=True, check=False)
         changes = (tmp_path / "changes").read_text()
         assert "Remv" not in changes
         return result, changes
@@ -71,3 +74,41 @@ def test_conflict_names_the_package_and_a_way_forward(prepare_demo, uid, install
 def test_demo_on_the_installed_mysql_needs_no_conflicting_package(prepare_demo, tmp_path):
     result, changes = prepare_demo(MYSQL, f"DB={tmp_path}/bin/mysqld")
     assert result.returncode == 0 and "Inst gcc" in changes, result.stderr
+
+
+def alternatives(home, *words):
+    subprocess.run(["sh", "-c", ALTERNATIVES, "-", *words], env={"HOME": home}, check=True, capture_output=True)
+
+
+def offer_my_cnf(home, name, priority):
+    (home / name).touch()
+    alternatives(home, "--install", home / "my.cnf", "my.cnf", home / name, str(priority))
+
+
+@pytest.mark.parametrize("uid", [0, 1000])
+def test_mysqls_my_cnf_stops_the_installation_until_the_printed_command_is_run(prepare_demo, tmp_path, uid):
+    offer_my_cnf(tmp_path, "mysql.cnf", 200)
+    result, changes = prepare_demo([], uid=uid, target="deps-build")
+    assert result.returncode != 0 and not changes and "sudo apt-get" not in result.stderr
+    alternatives(tmp_path, *re.search(r"sudo update-alternatives (.*)", result.stderr)[1].split())
+    result, changes = prepare_demo([], target="deps-build")
+    assert result.returncode == 0 and "Inst mariadb-common" in changes, result.stderr
+
+
+def test_mysqls_own_library_needs_no_mariadb_common(prepare_demo, tmp_path):
+    offer_my_cnf(tmp_path, "mysql.cnf", 200)
+    result, changes = prepare_demo(MYSQL, target="deps-build")
+    assert result.returncode == 0 and "Inst gcc" in changes and "mariadb-common" not in changes, result.stderr
+
+
+@pytest.mark.parametrize(("name", "priority"), [("my.cnf.fallback", 100), ("mariadb.cnf", 200), ("site.cnf", 900)])
+def test_my_cnf_that_is_not_at_risk_allows_the_installation(prepare_demo, tmp_path, name, priority):
+    offer_my_cnf(tmp_path, name, priority)
+    result, changes = prepare_demo([], target="deps-build")
+    assert result.returncode == 0 and "Inst mariadb-common" in changes, result.stderr
+
+
+def test_conflict_is_reported_before_my_cnf(prepare_demo, tmp_path):
+    offer_my_cnf(tmp_path, "mysql.cnf", 200)
+    result, changes = prepare_demo(["mysql-server-core"])
+    assert not changes and "make demo DB=/usr/sbin/mysqld" in result.stderr
