@@ -33,8 +33,8 @@ def command(server, text):
         return response.read()
 
 
-def run_hook(server, path, uid=None, before=()):
-    return subprocess.run([*before, *server.ids.prefix(uid or server.agent.uid), "sh", server.home / "haproxy-set-cert.sh", path],
+def run_hook(server, path, uid=None, before=(), name=()):
+    return subprocess.run([*before, *server.ids.prefix(uid or server.agent.uid), "sh", server.home / "haproxy-set-cert.sh", path, *name],
                           env=base_env(), cwd="/", capture_output=True, text=True, check=False, timeout=60)
 
 
@@ -104,12 +104,24 @@ def test_unusable_file_fails_the_hook_and_blocks_no_other(server):
         done = run_hook(server, path)
         print(case, done.stderr)
         assert done.returncode == 1 and str(path) in done.stderr, case
+        assert ("tune.bufsize" in done.stderr) == case.startswith("larger") and "is running" not in done.stderr, case
         assert not has_key(done.stdout + done.stderr, pem), case
         assert server.request() == first, case
         assert run_hook(server, other).returncode == 0, case
     assert "HAProxy refused" in run_hook(server, server.write("unknown.pem", pem)).stderr
     path.write_text(pem.replace("-----BEGIN", "\n-----BEGIN").rstrip())
     assert run_hook(server, path).returncode == 0
+
+
+def test_second_argument_is_haproxys_name_for_the_certificate(server):
+    """The transaction of an interrupted run has that name too."""
+    name, other = pem_file(server), pem_file(server, "site1")
+    assert "Transaction created" in command(server, f"set ssl cert {name} <<\n{name.read_text()}")
+    done = run_hook(server, other, name=[name])
+    assert done.returncode == 0, done.stderr
+    serials = [re.search(r"Serial: \w+", command(server, f"show ssl cert {path}"))[0] for path in (name, other)]
+    assert serials[0] == serials[1]
+    assert "HAProxy refused" in run_hook(server, other, name=["unknown"]).stderr
 
 
 @pytest.mark.root
