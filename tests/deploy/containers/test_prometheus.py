@@ -127,8 +127,16 @@ def test_the_dashboard_has_grafanas_shape():
         taken |= cells
         if panel["type"] == "row":
             continue
-        assert panel["datasource"] == {"type": "prometheus", "uid": "prometheus"}
+        assert panel["datasource"] == {"type": "prometheus", "uid": "${datasource}"}
         assert [t["refId"] for t in panel["targets"]] == [chr(ord("A") + i) for i in range(len(panel["targets"]))]
+
+
+def test_the_dashboards_variable_defaults_to_the_stacks_data_source():
+    (variable,) = DASHBOARD["templating"]["list"]
+    assert (variable["name"], variable["type"], variable["query"]) == ("datasource", "datasource", "prometheus")
+    with open(os.path.join(TOP, "compose", "grafana", "provisioning", "datasources", "prometheus.yml"), encoding="utf-8") as f:
+        assert "name: {text}, uid: {value},".format(**variable["current"]) in f.read()
+    assert set(re.findall(r'"uid": "([^"]*)"', json.dumps(DASHBOARD["panels"]))) == {"${datasource}"}
 
 
 def test_a_rate_limit_violation_at_vault_is_heard_of(scraped):
