@@ -1,5 +1,6 @@
 """The fixtures of the suite `programs`."""
 
+import dataclasses
 import os
 from pathlib import Path
 
@@ -25,7 +26,7 @@ def stand_with_sysctl(request):
 @pytest.fixture
 def programs(request, row):
     stand = request.getfixturevalue("stand_with_sysctl" if row.program == "Caddy" else "stand")
-    programs = Programs(stand.scratch, stand.tag, stand)
+    programs = Programs(stand.scratch, stand.tag, stand, row.node)
     yield programs
     programs.stop()
     for process in programs.processes:
@@ -35,6 +36,6 @@ def programs(request, row):
 @pytest.fixture
 def row(request):
     """The row that for_rows() names."""
-    table = rows()
-    assert request.param in table, f"the table in docs/RECIPES.md has no row for {request.param}"
-    return table[request.param]
+    table, (program, node) = rows(), request.param
+    assert program in table, f"the table in docs/RECIPES.md has no row for {program}"
+    return dataclasses.replace(table[program], node=node)

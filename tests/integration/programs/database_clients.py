@@ -204,7 +204,7 @@ class Node(Client):
             require("node:http").createServer((request, response) => transaction().then(
               (user) => response.end(user), (error) => response.writeHead(500).end(error.message))
             ).listen({self.port}, "127.0.0.1");""")
-        return self.programs.start("node", ["node", script], self.ids.app,
+        return self.programs.start("node", [self.programs.node(), script], self.ids.app,
                                    env={"NODE_PATH": str(self.programs.prefix("node_drivers") / "node_modules")})
 
     def request(self):

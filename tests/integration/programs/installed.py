@@ -10,14 +10,18 @@ from servers import TOP, Process
 class Programs:
     """The programs of one test or measurement. `tag` keeps their files apart from others in the scratch directory."""
 
-    def __init__(self, scratch, tag, stand=None):
+    def __init__(self, scratch, tag, stand=None, node=None):
         self.scratch, self.ids, self.tag, self.stand, self.processes = scratch, scratch.ids, tag, stand, []
+        self.node_release = node or "node_newest"
 
     def prefix(self, name):
         """Return the directory build/programs/NAME, or a copy if other users cannot reach the checkout."""
         path = Path(TOP, "build/programs", name)
         assert path.is_dir(), f"{path} is missing; run tests/integration/programs/install.sh"
         return Path(self.scratch.installation(path, self.ids.app))
+
+    def node(self):
+        return self.prefix(self.node_release) / "bin/node"
 
     def directory(self, name, uid, mode=0o755):
         return Path(self.scratch.folder(f"{self.tag}-{name}", uid, mode))

@@ -14,6 +14,7 @@ TESTED: set[str] = set()
 # A program that never renews its watch of a `directory` follows two rotations, and misses the third.
 ROTATIONS = int(os.environ.get("PROGRAMS_ROTATIONS", "4"))
 CERTIFICATES = int(os.environ.get("PROGRAMS_CERTIFICATES", "10"))
+NODE_RELEASES = ("node_oldest", "node_newest")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -24,6 +25,7 @@ class Row:
     output: str
     hook: str
     trap: str
+    node: str | None = None  # the installation of Node.js that the test uses
 
     @property
     def hcl(self) -> str:
@@ -47,6 +49,8 @@ def rows() -> dict[str, Row]:
 
 
 def for_rows(*programs: str) -> pytest.MarkDecorator:
-    """Run a test once for each of these rows, which it gets as the fixture `row`."""
+    """Run a test for each of these rows, which it gets as the fixture `row`. A row for Node.js runs on two releases."""
     TESTED.update(programs)
-    return pytest.mark.parametrize("row", programs, indirect=True)
+    cases = [pytest.param((program, node), id=f"{program}-{node}" if node else program)
+             for program in programs for node in (NODE_RELEASES if program.startswith("Node.js") else [None])]
+    return pytest.mark.parametrize("row", cases, indirect=True)

@@ -1,16 +1,18 @@
-"""Runs the servers that `leasekeeper exec` restarts, each with the command and the proxy that docs/RECIPES.md gives it.
+"""Runs the servers that `leasekeeper exec` restarts, each with the command and any proxy that docs/RECIPES.md gives it.
 
 The applications in apps/ pass the body of each POST to the SQL function post(). tests/bench/restart_bench.py also uses this file.
 """
 
+import collections
+import contextlib
 import http.client
 import itertools
+import time
 from pathlib import Path
 
-from daemons import ask
 from database_clients import Client, is_listening
 from jvm import JAVA_OPTIONS
-from manual import replace_all
+from manual import code_of
 from recipes import section
 from servers import free_port
 
@@ -24,16 +26,18 @@ SCHEMA = """
         WHILE EXISTS (SELECT FROM pause) LOOP PERFORM pg_sleep(0.5); END LOOP;
         RETURN session_user;
     END $$"""
+# A connection is not used again after this time, so that it cannot meet a server's own idle timeout. gunicorn's is 2 s.
+IDLE_SECONDS = 1
 
 
 class RestartedServer(Client):
-    """The program listens on `port`, and its proxy on `proxy_port`. The first block under `heading` is the command."""
+    """The first block under `heading` is the command. It listens on `port`, and any proxy in front of it on `client_port`."""
 
     def __init__(self, programs, pool, hcl):
-        self.proxy_port, self.numbers, self.confirmed = free_port(), itertools.count(), []
+        self.numbers, self.confirmed, self.idle, self.reused = itertools.count(), [], collections.deque(), []
         pool.sql(f"SET ROLE {pool.database}_owner; {SCHEMA}")
         super().__init__(programs, pool, hcl)
-        self.start_proxy().wait_for("the proxy to listen", lambda: is_listening(self.proxy_port))
+        self.client_port = self.start_proxy()
 
     def replacements(self):
         return super().replacements() | {"8000": self.port}
@@ -42,35 +46,64 @@ class RestartedServer(Client):
         self.write(name, (APPS / name).read_text())
 
     def command(self):
-        return self.adapt(section(self.heading)[0])
+        return section(self.heading)[0]
 
     def launch(self):
-        return self.start_command(self.heading, self.command(), self.home / "bin", **self.prepare())
+        return self.start_command(self.program, self.adapt(self.command()), self.home / "bin", **self.prepare())
 
     def start_proxy(self):
-        (location,) = section("Holding requests with -listen")
-        return self.programs.start_nginx(self.home, self.ids.app,
-                                         f"server {{ listen 127.0.0.1:{self.proxy_port}; {self.adapt(location)} }}")
+        return self.port
 
     def connect(self, port=None):
-        connection = http.client.HTTPConnection("127.0.0.1", port or self.proxy_port, timeout=180)
+        connection = http.client.HTTPConnection("127.0.0.1", port or self.client_port, timeout=180)
         connection.connect()
         return connection
 
-    def request(self, connection=None):
+    def post(self, connection, persistence):
         body = str(next(self.numbers))
-        response = ask(connection or self.connect(), "POST", "/", body, {"Content-Type": "text/plain", "Connection": "close"})
-        if response.status != 200 or not response.text.startswith("v_"):
-            raise http.client.HTTPException(f"{response.status} {response.text[:200]}")
+        connection.request("POST", "/", body.encode(), {"Content-Type": "text/plain", "Connection": persistence})
+        response = connection.getresponse()
+        text = response.read().decode()
+        if response.status != 200 or not text.startswith("v_"):
+            raise http.client.HTTPException(f"{response.status} {text[:200]}")
         self.confirmed.append(body)
-        return response.text
+        return text
+
+    def request(self, connection=None):
+        """Send one POST on a connection of its own, and return the database user."""
+        with contextlib.closing(connection or self.connect()) as own:
+            return self.post(own, "close")
+
+    def request_with_keep_alive(self):
+        """Like request(), but on an idle connection if there is one. The POST fails if the server has closed that connection."""
+        try:
+            connection, since = self.idle.popleft()
+        except IndexError:
+            connection, since = self.connect(), None
+        if since and time.monotonic() - since > IDLE_SECONDS:
+            connection.close()
+            return self.request_with_keep_alive()
+        user = self.post(connection, "keep-alive")
+        if since:
+            self.reused.append(user)
+        if connection.sock:
+            self.idle.append((connection, time.monotonic()))
+        return user
 
     def stored(self):
         return [body for (body,) in self.pool.sql("SELECT body FROM posts")]
 
 
+class BehindNginx(RestartedServer):
+    def start_proxy(self):
+        (location,), port = section("Holding requests with -listen"), free_port()
+        nginx = self.programs.start_nginx(self.home, self.ids.app, f"server {{ listen 127.0.0.1:{port}; {self.adapt(location)} }}")
+        nginx.wait_for("the proxy to listen", lambda: is_listening(port))
+        return port
+
+
 class Gunicorn(RestartedServer):
-    heading = program = "gunicorn"
+    heading, program = "gunicorn with -overlap", "gunicorn"
 
     def prepare(self):
         """Write the application, and return its further environment variables."""
@@ -79,38 +112,65 @@ class Gunicorn(RestartedServer):
 
 
 class Puma(RestartedServer):
-    heading, program = "Puma", "puma"
+    heading, program = "Puma with -overlap", "puma"
 
     def prepare(self):
         self.copy("config.ru")
-        self.write("config/puma.rb", self.adapt(section(self.heading)[1]))
         return {"RACK_ENV": "production"}
 
 
 class NodeJs(RestartedServer):
-    heading, program = "Node.js under exec", "node"
+    heading, program = "Rotating without downtime", "node"
+    script_heading = "Node.js with -overlap"
 
     def prepare(self):
         self.copy("app.js")
-        self.write("server.js", section(self.heading)[1])
+        self.write("server.js", section(self.script_heading)[-1])
         return {"NODE_PATH": str(self.programs.prefix("node_drivers") / "node_modules")}
+
+    def start_command(self, name, command, directory, **env):
+        return super().start_command(name, command, f"{directory}:{self.programs.node().parent}", **env)
 
 
 class SpringBoot(RestartedServer):
-    heading, program = "Holding requests in HAProxy", "java"
+    heading, program = "Spring Boot with -overlap", "java"
 
     def prepare(self):
         (self.home / "app.jar").symlink_to(self.programs.prefix("spring") / "app.jar")
-        self.write("application.properties", self.adapt(section(self.heading)[1]))
         return {"JDK_JAVA_OPTIONS": " ".join([*JAVA_OPTIONS, "-XX:-UsePerfData", f"-Djava.io.tmpdir={self.home}"])}
 
-    def start_proxy(self):
-        recipe = section(self.heading)[2]
-        assert "bind :8080\n" in recipe
-        recipe = replace_all(recipe, {":8080": f"127.0.0.1:{self.proxy_port}", "8000": self.port})
-        config = self.write("haproxy.cfg", f"global\n    maxconn 2000\n{recipe}")
-        return self.programs.start("HAProxy", [self.programs.prefix("haproxy") / "usr/sbin/haproxy", "-f", config], self.ids.app)
+
+class SpringBootWithRelay(SpringBoot):
+    def command(self):
+        return replace_check(super().command(), "")
 
 
-WITH_LISTEN = {"gunicorn": Gunicorn, "Puma": Puma, "Node.js under exec": NodeJs}
-SERVERS = {**WITH_LISTEN, "Spring Boot under exec": SpringBoot}
+class GunicornWithStaticRole(Gunicorn):
+    def command(self):
+        return replace_check(super().command(), code_of("docs/RECIPES.md", "-restart-delay"))
+
+
+class GunicornWithListen(BehindNginx, Gunicorn):
+    heading = "gunicorn"
+
+
+class PumaWithListen(BehindNginx, Puma):
+    heading = "Puma"
+
+    def prepare(self):
+        self.write("config/puma.rb", self.adapt(section(self.heading)[1]))
+        return super().prepare()
+
+
+class NodeJsWithListen(BehindNginx, NodeJs):
+    heading = script_heading = "Node.js under exec"
+
+
+def replace_check(command, flags):
+    before, after = command.split("-overlap /health")
+    return before + flags + after
+
+
+WITH_OVERLAP = {"gunicorn": Gunicorn, "Puma": Puma, "Node.js under exec": NodeJs, "Spring Boot under exec": SpringBoot}
+WITH_LISTEN = {"gunicorn": GunicornWithListen, "Puma": PumaWithListen, "Node.js under exec": NodeJsWithListen}
+HOLDING_REQUESTS = {**WITH_LISTEN, "Spring Boot under exec": SpringBootWithRelay}

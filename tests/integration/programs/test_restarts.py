@@ -1,21 +1,101 @@
 """No POST fails or is repeated while `leasekeeper exec` restarts a real server that is configured as docs/RECIPES.md says."""
 
 import concurrent.futures
+import contextlib
 import fcntl
 import time
 
 from program_table import ROTATIONS, for_rows
-from restarted_servers import SERVERS, WITH_LISTEN
+from restarted_servers import HOLDING_REQUESTS, WITH_LISTEN, WITH_OVERLAP, GunicornWithStaticRole, SpringBootWithRelay
 from servers import wait_until
 from traffic import Traffic
 
-# By default, HAProxy gives up after three retries, one each second.
 SLOW_START_SECONDS = 5
+LATE_USER_SECONDS = 5
+
+
+@contextlib.contextmanager
+def posts_without_failure(server):
+    """Send POSTs on new and on keep-alive connections. Yield a function that waits until both kinds are answered by a user."""
+    def wait_for(user):
+        on_new.wait_for(user)
+        on_kept.wait_for(user)
+
+    server.request()  # The relay listens before the program does, and this waits for the program.
+    with Traffic(server.request) as on_new, Traffic(server.request_with_keep_alive) as on_kept:
+        yield wait_for
+    on_new.assert_no_failure()
+    on_kept.assert_no_failure()
+    assert set(server.reused) == set(on_new.results), "a user got no request on a reused connection"
+    assert sorted(server.stored()) == sorted(server.confirmed)
+
+
+def rotate_to_late_user(pool, wait_for):
+    """The new user cannot log in until LATE_USER_SECONDS have passed and the database has refused the program."""
+    role, (old,) = f"{pool.mount}/roles/app", pool.users()
+    statements = pool.vault.read(role)["data"]["creation_statements"]
+    pool.vault.write(role, {"creation_statements": [text.replace(" LOGIN ", " NOLOGIN ") for text in statements]})
+    pool.request_rotation()
+    (new,) = wait_until("the new user", lambda: pool.users() - {old})
+    pool.vault.write(role, {"creation_statements": statements})
+    time.sleep(LATE_USER_SECONDS)
+    wait_until("a refused login", lambda: f'role "{new}" is not permitted to log in' in pool.server.process.log_text(), 180)
+    wait_for(old)
+    pool.sql(f'ALTER ROLE "{new}" LOGIN')
+    wait_until(f"{old} to be dropped", lambda: pool.users() == {new}, 180)
+
+
+@for_rows(*WITH_OVERLAP)
+def test_overlap_fails_no_post_although_one_user_is_late(programs, row, pg_pool):
+    server = WITH_OVERLAP[row.program](programs, pg_pool, row.hcl)
+    with posts_without_failure(server) as wait_for:
+        wait_for(*pg_pool.users())
+        rotate_to_late_user(pg_pool, wait_for)
+        wait_for(*pg_pool.users())
+        for _ in range(ROTATIONS - 1):
+            pg_pool.rotate()
+            wait_for(*pg_pool.users())
+    assert len(set(server.reused)) == ROTATIONS + 1
+    assert pg_pool.agent.ask("GET", "health").json()["status"] == "ok"
+
+
+@for_rows("Spring Boot under exec")
+def test_relay_alone_fails_no_post(programs, row, pg_pool):
+    server = SpringBootWithRelay(programs, pg_pool, row.hcl)
+    with posts_without_failure(server) as wait_for:
+        wait_for(*pg_pool.users())
+        for _ in range(ROTATIONS):
+            pg_pool.rotate()
+            wait_for(*pg_pool.users())
+
+
+@for_rows("gunicorn")
+def test_relay_alone_follows_a_static_role(programs, row, pg_pool):
+    """Each of the two workers logs in once, when it starts, so two new sessions prove that it has the new password."""
+    user = pg_pool.fixed_user()["username"]
+    pg_pool.vault.write(f"{pg_pool.mount}/static-roles/fixed", {"db_name": "db", "username": user, "rotation_period": "24h"})
+    pg_pool.path, seen = f"{pg_pool.mount}/static-creds/fixed", set()
+    server = GunicornWithStaticRole(programs, pg_pool, row.hcl)
+
+    def wait_for_new_workers():
+        def sessions():
+            return {pid for (pid,) in pg_pool.sql(f"SELECT pid FROM pg_stat_activity WHERE usename = '{user}'")}
+        server.process.wait_for("two new sessions", lambda: len(sessions() - seen) == 2)
+        seen.update(sessions())
+        wait_for(user)
+
+    with posts_without_failure(server) as wait_for:
+        wait_for_new_workers()
+        for _ in range(ROTATIONS):
+            pg_pool.vault.write(f"{pg_pool.mount}/rotate-role/fixed")
+            pg_pool.request_rotation()
+            wait_for_new_workers()
+    assert server.process.log_text().count("; restarting ") == ROTATIONS
 
 
 @for_rows(*WITH_LISTEN)
-def test_no_post_fails_in_ten_rotations(programs, row, pg_pool):
-    server = SERVERS[row.program](programs, pg_pool, row.hcl)
+def test_listen_fails_no_post_in_ten_rotations(programs, row, pg_pool):
+    server = WITH_LISTEN[row.program](programs, pg_pool, row.hcl)
     with Traffic(server.request, threads=4) as traffic:
         traffic.wait_for(*pg_pool.users())
         for _ in range(10):
@@ -40,9 +120,10 @@ def restart_between_requests(server, threads, has_socket):
         fcntl.flock(gate, fcntl.LOCK_EX)
         pool.request_rotation()
         server.process.wait_for("the restart", lambda: server.process.log_text().count("; restarting ") > restarts)
+        late = silent and threads.submit(server.request, silent)
         pool.sql("DELETE FROM pause")
         assert running.result() == old
-        assert not silent or server.request(silent) == old
+        assert not late or late.result() == old
         server.process.wait_for("the next process", lambda: server.process.log_text().count("at the gate") > restarts)
         held = [threads.submit(server.request) for _ in range(8)]
         time.sleep(SLOW_START_SECONDS if restarts == 0 else 0)
@@ -51,10 +132,9 @@ def restart_between_requests(server, threads, has_socket):
     assert {request.result() for request in held} == pool.users()
 
 
-@for_rows(*SERVERS)
+@for_rows(*HOLDING_REQUESTS)
 def test_restart_finishes_accepted_requests_and_holds_new_ones(programs, row, pg_pool):
-    """No request is sent at the moment of the signal, when a server that closes its own socket can reset a connection."""
-    server = SERVERS[row.program](programs, pg_pool, row.hcl)
+    server = HOLDING_REQUESTS[row.program](programs, pg_pool, row.hcl)
     server.request()
     server.write("gate", "")
     # This wrapper is first in PATH, and delays each further start for as long as the gate is locked.

@@ -336,14 +336,14 @@ class NodeJs(Server):
     def launch(self):
         script = self.recipe()
         assert "listen(8443)" in script
-        self.run("node", self.write("server.js", script.replace("listen(8443)", f'listen({self.port}, "127.0.0.1")')))
+        self.run(self.programs.node(), self.write("server.js", script.replace("listen(8443)", f'listen({self.port}, "127.0.0.1")')))
 
 
 class DirectoryWatcher(Server):
     """Node.js with inotify on a file of a `directory` block. It renews the watch after each event, as libraries for watching do."""
 
     def launch(self):
-        self.run("node", self.write("server.js", f"""
+        self.run(self.programs.node(), self.write("server.js", f"""
             const fs = require("node:fs"), cert = "{self.agent.out}/tls/cert.pem", key = "{self.agent.out}/tls/key.pem";
             const load = () => ({{ cert: fs.readFileSync(cert), key: fs.readFileSync(key) }});
             const server = require("node:https").createServer(load(), (_, response) => response.end("hello"));
