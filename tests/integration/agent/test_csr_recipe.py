@@ -14,8 +14,8 @@ def as_agent(agent, script):
 
 
 def write_key_and_csr(agent):
-    as_agent(agent, "openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a.test -keyout next.key -out new.csr\n"
-                    "mv new.csr next.csr")
+    as_agent(agent, "openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a.test "
+                    "-keyout next.key -out new.csr; mv new.csr next.csr")
 
 
 def test_each_new_csr_gets_one_certificate_and_its_key(scene):

@@ -67,8 +67,10 @@ def rotate(stand, *words):
                           capture_output=True, text=True, check=False, env=base_env(), timeout=60)
 
 
-def test_rotate_that_leaves_something_waiting_is_no_success(stand, agent):
+def test_rotate_that_leaves_something_waiting_is_no_success(stand):
     """Of three, one is read again, one waits for a reader of the version before, one for its budget; all come by themselves."""
+    # The reader's grace period must outlast the rate limit, because rotate names the cause that ends last.
+    agent = stand.provision(default_ttl=LEASE, max_ttl="24h").start_agent(certificate_ttl="12h", grace="5m")
     stand.secret("db", "?consumer=slow")
     first = rotate(stand)
     assert first.returncode == 0, first.stdout + first.stderr

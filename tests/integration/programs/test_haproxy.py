@@ -34,7 +34,8 @@ def command(server, text):
 
 
 def run_hook(server, path, uid=None, before=(), name=()):
-    return subprocess.run([*before, *server.ids.prefix(uid or server.agent.uid), "sh", server.home / "haproxy-set-cert.sh", path, *name],
+    hook = ["sh", server.home / "haproxy-set-cert.sh", path, *name]
+    return subprocess.run([*before, *server.ids.prefix(uid or server.agent.uid), *hook],
                           env=base_env(), cwd="/", capture_output=True, text=True, check=False, timeout=60)
 
 
