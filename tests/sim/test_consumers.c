@@ -128,26 +128,42 @@ static void rule_3_kept_version_is_renewed_until_its_consumer_acknowledges(void 
         assert_non_null(keep("job", old));
 }
 
-static void rule_3_notice_of_max_ttl_does_not_end_the_hold(void **state)
+static void assert_notice_is_given_and_the_hold_stands(void)
 {
         unsigned noticed = 0;
         uint64_t old;
 
-        (void)state;
-        start("keep_limit = \"48h\"");
-        world.max_s = 1000;
+        configure("");
+        world_start();
+        world_run_for(1);
         old = acknowledge("job");
         rotate();
-        for (unsigned seconds = 0; first_lease_lives(); seconds++) {
-                assert_true(seconds < 86400);
-                if (keep("job", old))
-                        break;
+        for (unsigned seconds = 0; first_lease_lives() && !keep("job", old); seconds++) {
+                assert_true(seconds < 2000);
                 noticed += store_is_expiring(world_store(), db(), old, clock_boottime_usec());
                 assert_false(
                         store_is_expiring(world_store(), db(), store_current(db())->number, clock_boottime_usec()));
                 world_run_for(1);
         }
         assert_in_range(noticed, 2, 4);
+}
+
+static void rule_3_notice_of_max_ttl_does_not_end_the_hold(void **state)
+{
+        (void)state;
+        world.lease_s = 600;
+        world.max_s = 1000;
+        world.token_s = world.token_max_s = 86400;
+        assert_notice_is_given_and_the_hold_stands();
+}
+
+static void rule_3_notice_is_also_given_before_the_token_expires(void **state)
+{
+        (void)state;
+        world.lease_s = world.max_s = 86400;
+        world.token_s = 300;
+        world.token_max_s = 1000;
+        assert_notice_is_given_and_the_hold_stands();
 }
 
 static void rule_3_hold_of_a_dead_consumer_ends_after_a_minute_and_the_grace_period(void **state)
@@ -679,6 +695,8 @@ int main(void)
                 cmocka_unit_test_setup_teardown(shutdown_saves_the_acknowledgements_of_many_consumers, world_setup,
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(rule_3_notice_of_max_ttl_does_not_end_the_hold, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_notice_is_also_given_before_the_token_expires, world_setup,
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(new_consumers_do_not_delay_a_revocation, world_setup, world_teardown),
                 cmocka_unit_test_setup_teardown(many_new_consumers_are_saved_together, world_setup, world_teardown),

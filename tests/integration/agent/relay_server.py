@@ -1,7 +1,7 @@
 """An HTTP/1.1 server on $PORT for test_exec_relay.py. It responds with $USERNAME, and has no handler for SIGTERM.
 
 Files in its directory change how it starts: with `crash` it exits, with `lock` it exits if another process runs, and with `sick` its
-/health fails for as long as that file exists.
+/health fails for as long as that file exists. It also listens on $ADMIN, if that is set, once there is no file `late`.
 """
 
 import fcntl
@@ -9,6 +9,7 @@ import http.server
 import os
 import resource
 import sys
+import threading
 import time
 from pathlib import Path
 
@@ -29,6 +30,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             Path("entered").touch()
             while not Path("finish").exists():
                 time.sleep(0.02)
+        if self.path == "/health":
+            with open("checks", "a") as checks:
+                print(os.getpid(), file=checks)
         text = {"/limit": str(resource.getrlimit(resource.RLIMIT_NOFILE)[0]), "/peer": self.client_address[0]}
         body = text.get(self.path, os.environ["USERNAME"]).encode()
         self.send_response(500 if self.path == "/health" and WAS_SICK and Path("sick").exists() else 200)
@@ -36,8 +40,21 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
+    def do_POST(self):
+        """Respond before the body has arrived."""
+        self.do_GET()
+        self.rfile.read(int(self.headers["Content-Length"]))
+
     def log_message(self, *_):
         pass
 
 
-http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()
+def serve(variable):
+    while variable == "ADMIN" and Path("late").exists():
+        time.sleep(0.02)
+    http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ[variable])), Handler).serve_forever()
+
+
+if "ADMIN" in os.environ:
+    threading.Thread(target=serve, args=["ADMIN"], daemon=True).start()
+serve("PORT")

@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import os
+import pty
 import signal
 import socket
 import threading
@@ -66,6 +67,11 @@ class Service:
 
     def starts(self):
         return (self.dir / "starts").read_text().split() if (self.dir / "starts").exists() else []
+
+    def checks(self, start):
+        """Return how many checks the process of that start has had."""
+        path = self.dir / "checks"
+        return path.read_text().split().count(self.starts()[start]) if path.exists() and len(self.starts()) > start else 0
 
     def running(self):
         return [pid for pid in self.starts() if Path("/proc", pid).exists()]
@@ -211,6 +217,62 @@ def test_clients_beyond_the_descriptor_limit_wait(service):
             users.append(connection.getresponse().read().decode())
             connection.close()
     assert users == [old] * 18 + [service.get()] * 22 != [old] * 40
+
+
+def test_connection_moves_after_an_early_response(service):
+    old = service.start_agent().start(*OVERLAP, "-kill-after", "5m")
+    with service.connect() as connection:
+        connection.request("POST", "/", headers={"Content-Length": "4"})
+        assert connection.getresponse().read().decode() == old
+        service.rotate()
+        new = service.wait_for_switch(old)
+        connection.send(b"body")
+        service.wait_for_only(new)
+        assert service.get(connection=connection) == new
+
+
+def test_each_port_waits_until_it_is_open(service):
+    admin, late = free_port(), service.dir / "late"
+    late.touch()
+    old = service.start_agent().start(*OVERLAP, "-relay", f"ADMIN=127.0.0.1:{admin}")
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", admin, timeout=60)) as connection:
+        connection.request("GET", "/")
+        assert service.get() == old
+        late.unlink()
+        assert connection.getresponse().read().decode() == old
+        late.touch()
+        service.rotate()
+        wait_until("more checks than a switch needs", lambda: service.checks(1) > 6)
+        assert service.get(connection=connection) == old
+        late.unlink()
+        assert service.get(connection=connection) in (old, new := service.wait_for_switch(old))
+        assert service.get(connection=connection) == new
+
+
+def test_no_server_survives_its_wrapper_on_a_terminal(service):
+    master, terminal = pty.openpty()
+    prefix = ("sh", "-c", f'exec "$@" <>{os.ttyname(terminal)}', "sh")  # The first terminal that a session opens becomes its own.
+    try:
+        old = service.start_agent().start(*OVERLAP, prefix=prefix, program=("bash", "-c", f"/usr/bin/python3 -B {SERVER}; exit"))
+        service.rotate()
+        service.wait_for_only(service.wait_for_switch(old))
+        os.write(master, b"\x03")
+        assert (service.exit_status(), service.running()) == (128 + signal.SIGINT, [])
+    finally:
+        os.close(master)
+        os.close(terminal)
+
+
+def test_stop_during_a_drain_frees_the_old_user(service):
+    old = service.start_agent().start(*OVERLAP, "-kill-after", "5m")
+    with service.connect() as slow:
+        slow.request("GET", "/slow")
+        wait_until("the request to arrive", (service.dir / "entered").exists)
+        service.rotate()
+        new = service.wait_for_switch(old)
+        service.process.send(signal.SIGTERM)
+        assert service.exit_status() == 128 + signal.SIGTERM
+    wait_until("the old user to be dropped", lambda: service.stand.users() == {new})
 
 
 def test_program_sees_the_address_that_was_called(service):

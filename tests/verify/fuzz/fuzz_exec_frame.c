@@ -4,7 +4,7 @@
 #include "agent/ctl/ctl_exec_relay.h"
 #include "tests/verify/fuzz/fuzz.h"
 
-/* How the bytes are split makes no difference, and a request alone never makes a connection idle. */
+/* How the bytes are split makes no difference, and a connection is idle only once a response has begun. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
         const char *turn = (const char *)data, *end = turn + size;
@@ -19,7 +19,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                         bool was_idle = exec_dialog_is_idle(&split), was_pinned = split.is_pinned;
 
                         exec_dialog_follow(&split, from, turn + i, 1);
-                        must(!exec_dialog_is_idle(&split) || (from == EXEC_PROGRAM && !was_idle));
+                        must(!exec_dialog_is_idle(&split) || (split.frames[EXEC_PROGRAM].status >= 200 && !was_idle));
                         must(split.is_pinned || !was_pinned);
                 }
                 must(exec_dialog_is_idle(&whole) == exec_dialog_is_idle(&split));
