@@ -357,6 +357,43 @@ static void bytes_arrive_unchanged_once_and_at_one_process(void **state)
         (void)state;
 }
 
+static void receive_to_the_end(int fd, const char *expected)
+{
+        char bytes[16] = "";
+        size_t len = 0;
+        ssize_t n;
+
+        for (uint64_t end = give_up_time(); (n = recv(fd, bytes + len, sizeof(bytes) - 1 - len, MSG_DONTWAIT)) != 0;
+             turn()) {
+                assert_false(has_given_up(end) || (n < 0 && errno != EAGAIN));
+                len += n > 0 ? (size_t)n : 0;
+        }
+        assert_string_equal(bytes, expected);
+}
+
+/* The last bytes and the end of the stream cause only one event. */
+static void each_direction_ends_by_itself(void **state)
+{
+        int client, program = -1;
+
+        open_scene(1);
+        client = s.clients[0].fd;
+        start_process(s.processes);
+        switch_to(s.processes);
+        for (uint64_t end = give_up_time(); program < 0; turn()) {
+                assert_false(has_given_up(end));
+                program = accept4(s.processes[0].listener, NULL, NULL, SOCK_CLOEXEC);
+        }
+        assert_int_equal(write(client, "ping", 4), 4);
+        assert_int_equal(shutdown(client, SHUT_WR), 0);
+        receive_to_the_end(program, "ping");
+        assert_int_equal(write(program, "pong", 4), 4);
+        close(program);
+        receive_to_the_end(client, "pong");
+        close_scene();
+        (void)state;
+}
+
 static void limit_descriptors(int spare)
 {
         int lowest_free = dup(STDERR_FILENO);
@@ -391,6 +428,7 @@ int main(void)
 {
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(bytes_arrive_unchanged_once_and_at_one_process),
+                cmocka_unit_test(each_direction_ends_by_itself),
                 cmocka_unit_test(clients_wait_while_descriptors_are_lacking),
         };
 
