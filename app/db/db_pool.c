@@ -451,7 +451,10 @@ static void probe_failed(struct db_pool *p, const struct db_search *s)
                          wait_ms);
 }
 
-/* Tests the offers. If both are new and fail together, each is tested with the other's working version. */
+/*
+ * Tests the offers. If both are new and fail together, each is tested with the other's working version. Credentials count as denied
+ * only if a host denies them or they lack a grant on the table, and no writable host accepts them.
+ */
 static void probe(struct job *job)
 {
         struct db_pool *p = job->pool;
