@@ -7,7 +7,6 @@
 
 #include <cmocka.h>
 
-#include "agent/store/store.h"
 #include "common/base64.h"
 #include "common/digest.h"
 #include "common/json/json.h"
@@ -220,27 +219,19 @@ static void jwt_leaves_the_state_when_the_token_is_used_again(void **state)
         (void)state;
 }
 
-static void on_relogin(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec)
+static void jwt_is_kept_for_the_retry_of_an_unanswered_login(void **state)
 {
-        assert_int_equal(status, 502);
-        (void)request;
-        (void)error;
-        (void)retry_after_usec;
-}
+        cleanup_free char *path = mem_printf("%s/jwt", world.dir);
 
-static void jwt_leaves_the_state_after_an_unanswered_relogin(void **state)
-{
-        static struct store_relogin request = {.done = on_relogin};
-        void *arg;
-        const struct store_control *control;
-
+        world.token_max_s = 2 * world.token_s;
         start("kubernetes");
         world_at("auth/kubernetes/login")->status = 500;
-        control = world_control(&arg);
-        control->relogin(&request, arg);
-        world_run_for(5);
-        assert_int_equal(world_asked("auth/kubernetes/login"), 2);
-        assert_false(is_jwt_saved());
+        while (world_asked("auth/kubernetes/login") < 2 && world.now_s < 100000)
+                world_run_for(1);
+        assert_int_equal(remove(path), 0);
+        world_at("auth/kubernetes/login")->status = 0;
+        world_run_for(60);
+        assert_int_equal(world.logins, 2);
         (void)state;
 }
 
@@ -272,7 +263,7 @@ int main(void)
                 TEST(old_state_is_not_adopted_for_another_subject),
                 TEST(old_state_without_a_jwt_costs_one_login_and_no_lease),
                 TEST(jwt_leaves_the_state_when_the_token_is_used_again),
-                TEST(jwt_leaves_the_state_after_an_unanswered_relogin),
+                TEST(jwt_is_kept_for_the_retry_of_an_unanswered_login),
                 TEST(refused_jwt_stays_in_the_state_while_its_refusal_counts),
         };
 
