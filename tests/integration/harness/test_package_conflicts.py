@@ -108,6 +108,14 @@ def test_my_cnf_that_is_not_at_risk_allows_the_installation(prepare_demo, tmp_pa
     assert result.returncode == 0 and "Inst mariadb-common" in changes, result.stderr
 
 
+def test_administrators_own_my_cnf_allows_the_installation(prepare_demo, tmp_path):
+    offer_my_cnf(tmp_path, "mysql.cnf", 200)
+    (tmp_path / "my.cnf").unlink()
+    (tmp_path / "my.cnf").write_text("[mysqld]\n")
+    result, changes = prepare_demo([], target="deps-build")
+    assert result.returncode == 0 and "Inst mariadb-common" in changes, result.stderr
+
+
 def test_conflict_is_reported_before_my_cnf(prepare_demo, tmp_path):
     offer_my_cnf(tmp_path, "mysql.cnf", 200)
     result, changes = prepare_demo(["mysql-server-core"])
