@@ -121,7 +121,7 @@ def test_recorded_directory_is_removed_with_its_block(agent, vault, version):
 
 
 def test_pending_version_continues_its_wait(agent, vault):
-    world = thaw("0.10.0-pending", agent, vault)
+    world = thaw("1.0.0-pending", agent, vault)
     saved = json.loads((agent.state / "secret-db.json").read_text())["content"]
     pending, (lease,) = saved["pending"], saved["replaced"]
     agent.edit('deliver_after = "1s"', 'deliver_after = "10m"').start()
