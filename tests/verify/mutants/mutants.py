@@ -58,7 +58,7 @@ def catchers(patch: Path) -> tuple[list[str], str]:
         return [program] if Path(f"tests/{program}.c").exists() else [], ""
     prefix = f"rule_{int(patch.name.split('-')[0])}_"
     sources = sorted(Path("tests/sim").glob("test_*.c"))
-    return [f"sim/{path.stem}" for path in sources if re.search(rf"_test.*\({prefix}", path.read_text(encoding="utf-8"))], prefix
+    return [f"sim/{path.stem}" for path in sources if f"\nstatic void {prefix}" in path.read_text(encoding="utf-8")], prefix
 
 
 def rules_without_patch() -> list[int]:
