@@ -53,7 +53,7 @@ jobs:
           echo "cdf5a2e18d213617b6c5c32d8763b4e8fc05f8173b4f4017997683cb984357eb  /usr/local/bin/micromamba" | sha256sum -c
           chmod 0755 /usr/local/bin/micromamba
       - run: git config --system --add safe.directory "$PWD" && .ci/${{ matrix.command }}
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         if: ${{ failure() || cancelled() }}
         with: {name: "logs of ${{ matrix.command }}", path: build/test-logs}
 
