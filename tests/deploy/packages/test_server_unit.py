@@ -85,7 +85,7 @@ def server(own_box, debs):
     box.put("/etc/systemd/system/myapp.service", unit.replace(":8000", f":{server.port}"))
     box.sh("systemctl enable leasekeeperd myapp")
     box.reboot()
-    box.wait_state("myapp", "active")
+    box.wait_up()
     assert server.request() == server.user()
     return server
 
