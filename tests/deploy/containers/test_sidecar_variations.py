@@ -11,7 +11,7 @@ import yaml
 
 from box import wait_until
 from manual import code_of
-from releases import PREVIOUS, unpack
+from releases import unpack
 from servers import Failed
 from sidecar_project import (
     START,
@@ -194,7 +194,7 @@ def test_a_vault_on_the_loopback_address_needs_the_network_of_the_host(create):
     wait_until("the application", exporter.works)
 
 
-@pytest.mark.parametrize("version", sorted({"0.8.0", PREVIOUS}))
+@pytest.mark.parametrize("version", ["0.8.0", "0.9.0"])
 def test_a_copy_of_an_earlier_example_keeps_working_and_can_add_the_state_service(create, tmp_path, version):
     release = tmp_path / "release"
     unpack(version, release)
