@@ -128,7 +128,7 @@ CODE += [({**GENERATED, "docs/man/notesd.8": first_line + TABLE_PAGE}, lint.chec
 VERSIONED = {"./Makefile": "VERSION := 1.2\n", "compose/.env": "LEASEKEEPER_TAG=1.2\n", "docs/CHANGELOG.md": "## 1.2\n",
              "app/assets/openapi.json": '  "version": "1.2"\n', "systemd/debian/changelog": "leasekeeper (1.2)\n",
              "common/client/python/leasekeeper/__init__.py": '__version__ = "1.2"\n'}
-SIDECAR = "image: leasekeeper/agent:${LEASEKEEPER_TAG:-%s}\nimage: leasekeeper/agent:%s\n"
+SIDECAR = "image: leasekeeper/agent:${LEASEKEEPER_TAG:-%s}\nimage: leasekeeper/agent:%s\n- ./agent:/etc/leasekeeper\n"
 CODE += [({**VERSIONED, "compose/sidecar/compose.yaml": SIDECAR % (agent, state)},
           lint.check_version, is_refused) for agent, state, is_refused in [
     ("1.2", "${STATE_TAG:-1.2}", False),
