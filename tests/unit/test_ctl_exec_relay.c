@@ -394,6 +394,25 @@ static void each_direction_ends_by_itself(void **state)
         (void)state;
 }
 
+static void refused_connection_is_reset(void **state)
+{
+        struct process *p = s.processes;
+        char byte;
+        ssize_t n;
+
+        open_scene(1);
+        start_process(p);
+        assert_int_equal(shutdown(p->listener, SHUT_RDWR), 0);
+        assert_int_equal(write(s.clients[0].fd, "ping", 4), 4);
+        switch_to(p);
+        for (uint64_t end = give_up_time(); (n = recv(s.clients[0].fd, &byte, 1, MSG_DONTWAIT)) < 0 && errno == EAGAIN;
+             turn())
+                assert_false(has_given_up(end));
+        assert_true(n < 0 && errno == ECONNRESET);
+        close_scene();
+        (void)state;
+}
+
 static void limit_descriptors(int spare)
 {
         int lowest_free = dup(STDERR_FILENO);
@@ -429,6 +448,7 @@ int main(void)
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(bytes_arrive_unchanged_once_and_at_one_process),
                 cmocka_unit_test(each_direction_ends_by_itself),
+                cmocka_unit_test(refused_connection_is_reset),
                 cmocka_unit_test(clients_wait_while_descriptors_are_lacking),
         };
 

@@ -1,13 +1,15 @@
 """An HTTP/1.1 server on $PORT for test_exec_relay.py. It responds with $USERNAME, and has no handler for SIGTERM.
 
 Files in its directory change how it starts: with `crash` it exits, with `lock` it exits if another process runs, and with `sick` its
-/health fails for as long as that file exists. It also listens on $ADMIN, if that is set, once there is no file `late`.
+/health fails for as long as that file exists. With `deaf` it ignores SIGINT. It also listens on $ADMIN, if that is set,
+once there is no file `late`.
 """
 
 import fcntl
 import http.server
 import os
 import resource
+import signal
 import sys
 import threading
 import time
@@ -19,6 +21,8 @@ if Path("crash").exists():
     sys.exit(3)
 if Path("lock").exists():
     fcntl.flock(os.open("lock", os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
+if Path("deaf").exists():
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
 WAS_SICK = Path("sick").exists()
 
 
@@ -33,7 +37,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.path == "/health":
             with open("checks", "a") as checks:
                 print(os.getpid(), file=checks)
-        text = {"/limit": str(resource.getrlimit(resource.RLIMIT_NOFILE)[0]), "/peer": self.client_address[0]}
+        text = {"/limit": str(resource.getrlimit(resource.RLIMIT_NOFILE)[0]), "/peer": self.client_address[0],
+                "/input": os.readlink("/proc/self/fd/0")}
         body = text.get(self.path, os.environ["USERNAME"]).encode()
         self.send_response(500 if self.path == "/health" and WAS_SICK and Path("sick").exists() else 200)
         self.send_header("Content-Length", str(len(body)))
@@ -41,8 +46,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def do_POST(self):
-        """Respond before the body has arrived."""
-        self.do_GET()
+        """Refuse the request before its body has arrived."""
+        self.send_response(401)
+        self.send_header("Content-Length", "0")
+        self.end_headers()
         self.rfile.read(int(self.headers["Content-Length"]))
 
     def log_message(self, *_):

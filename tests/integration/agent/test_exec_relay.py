@@ -219,11 +219,12 @@ def test_clients_beyond_the_descriptor_limit_wait(service):
     assert users == [old] * 18 + [service.get()] * 22 != [old] * 40
 
 
-def test_connection_moves_after_an_early_response(service):
+def test_connection_moves_after_an_early_error(service):
     old = service.start_agent().start(*OVERLAP, "-kill-after", "5m")
     with service.connect() as connection:
         connection.request("POST", "/", headers={"Content-Length": "4"})
-        assert connection.getresponse().read().decode() == old
+        response = connection.getresponse()
+        assert (response.status, response.read()) == (401, b"")
         service.rotate()
         new = service.wait_for_switch(old)
         connection.send(b"body")
@@ -256,11 +257,24 @@ def test_no_server_survives_its_wrapper_on_a_terminal(service):
         old = service.start_agent().start(*OVERLAP, prefix=prefix, program=("bash", "-c", f"/usr/bin/python3 -B {SERVER}; exit"))
         service.rotate()
         service.wait_for_only(service.wait_for_switch(old))
+        assert service.get("/input") == "/dev/null"
         os.write(master, b"\x03")
         assert (service.exit_status(), service.running()) == (128 + signal.SIGINT, [])
     finally:
         os.close(master)
         os.close(terminal)
+
+
+def test_sigint_during_a_switch_is_final(service):
+    (service.dir / "deaf").touch()
+    service.start_agent().start(*OVERLAP)
+    (service.dir / "sick").touch()
+    service.rotate()
+    wait_until("the second process to be checked", lambda: service.checks(1))
+    service.process.send(signal.SIGINT)
+    wait_until("only the first process", lambda: service.running() == service.starts()[:1])
+    service.rotate()
+    service.wait_for_note("was told to stop; not restarting it")
 
 
 def test_stop_during_a_drain_frees_the_old_user(service):
