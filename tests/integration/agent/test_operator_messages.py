@@ -37,6 +37,12 @@ def test_rotate_after_a_revocation_returns_with_a_working_user(scene):
     assert scene.count(MINT) == 3 and len(scene.model.leases) == 1
 
 
+def test_rotate_that_removes_a_deleted_secret_succeeds(scene):
+    scene.start(secret("app", "kv/notes/dbinfo", 'on_delete = "remove"'))
+    scene.vault.script("kv/notes/dbinfo", [{"status": 404, "body": {"errors": []}}] * 100)
+    assert leasekeeper(scene, "rotate", "app") == (0, "app: no longer served\n")
+
+
 def test_rotate_of_a_valid_lease_still_waits_for_the_previous_version(scene):
     start_and_rotate(scene, "5m")
     code, output = leasekeeper(scene, "rotate", "db")
