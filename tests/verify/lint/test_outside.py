@@ -16,7 +16,7 @@ SOUND = {
     "tests/verify/proof/run.sh": "prove a a -eva-slevel-function main:2,a_next:4 \\\n        tests/verify/proof/a.c agent/rules/*.c\n",
     "tests/verify/mutants/01-a.patch": PATCH,
     "tests/verify/mutants/promises/test_a.a.patch": PATCH,
-    "tests/sim/test_a.c": "cmocka_unit_test(rule_1_renews),\n",
+    "tests/sim/test_a.c": "\nstatic void rule_1_renews(void **state)\n",
     "tests/unit/test_a.c": "",
     "tests/bench/load.c": "int main(void)\n{\n        return 0;\n}\n",
     "tests/bench/bench.py": "import report\n\nif __name__ == '__main__':\n    report.show()\n",
