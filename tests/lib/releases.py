@@ -12,9 +12,8 @@ import pytest
 from servers import TOP, Failed
 
 COMMITS = {"0.1.0": "8118b35", "0.2.0": "7358c2c", "0.4.0": "3791e38", "0.5.0": "90f5fa4e", "0.6.0": "cf9cf560", "0.7.0": "b1b22679",
-           "0.8.0": "f46450f7"}
+           "0.8.0": "f46450f7", "0.9.0": "c8b37660"}
 PREVIOUS = list(COMMITS)[-1]
-BY_NAME_ONLY = {"0.9.0": "c8b37660"}  # A test can ask for these, but the suites that cover all releases leave them out.
 SINGLE_PACKAGE = ("0.1.0", "0.2.0")
 
 
@@ -33,7 +32,7 @@ def changes_since_previous() -> str:
 
 def unpack(version: str, tree: Path) -> None:
     """Replace a directory with the sources of a release."""
-    commit = {**BY_NAME_ONLY, **COMMITS}[version]
+    commit = COMMITS[version]
     archive = subprocess.run(["git", "archive", commit], cwd=TOP, capture_output=True, check=False)
     if archive.returncode:
         pytest.skip(f"this checkout lacks commit {commit}; run: git fetch --unshallow")
