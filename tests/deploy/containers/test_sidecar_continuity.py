@@ -126,7 +126,7 @@ def test_the_application_can_start_again_while_vault_is_sealed(server):
     user, logins = server.user(), server.servers.logins()
     with server.servers.sealed():
         image = server.select_new_image()
-        for command in (START, "docker compose restart"):
+        for command in (START, "docker compose restart agent app"):
             server.type(command)
             assert wait_until("the application", lambda: server.post("probe").user) == user
         assert server.inspect("agent")["Image"] == image
