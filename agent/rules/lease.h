@@ -39,7 +39,7 @@ struct lease {
         bool movable;         /* a renewal can still move its end */
         bool failing;         /* the last renewal failed: stale */
         bool doubtful;        /* a renewal's answer says it may be gone: look it up now */
-        bool is_unsure;       /* Vault has not confirmed the expiry since a restart or a step of the clock. */
+        bool is_unsure;       /* Vault has not confirmed the expiry since a restart, a step of the clock or a delayed delivery. */
         bool has_default_issuer; /* Its issuer has been seen as the default one of its mount. */
         bool has_default_serial; /* The same, judged only by the issuer's serial number, as release 0.7.0 saves it. */
         bool gone;            /* Vault does not know it any more */
