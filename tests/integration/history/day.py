@@ -1,6 +1,6 @@
-"""make soak: a day of lease life in ten minutes. Faults come and go all the while; at the end nothing may have grown.
+"""make soak: a day of lease life in 15 minutes. Faults come and go all the while; at the end nothing may have grown.
 
-SOAK_SECONDS (600), SEED (by chance). Leases of 25 s stand for an hour's. A request may fail only where a fault explains it: see
+SOAK_SECONDS (900), SEED (by chance). Leases of 25 s stand for an hour's. A request may fail only where a fault explains it: see
 reason(). In the first part all may be killed; after it our daemons live on, and are measured.
 """
 
@@ -75,16 +75,20 @@ class Witness(threading.Thread):
 
 def reason(failure, spans, witness):
     """Return: the name of the fault for which our documents announce that a request may fail so; None: there is none."""
+    notesd = NOTESDS[witness.chain.apps.index(failure.app)]
     for begin, end, fault in spans:
         if begin > failure.ended or end + RECOVERY < failure.ended:
             continue
-        if fault.kills and fault.part == NOTESDS[witness.chain.apps.index(failure.app)]:
+        if fault.kills and fault.part == notesd:
             return fault.name
         # An outage that is shorter than --db-wait is never seen.
         has_waited = failure.status == 503 and failure.seconds > DATABASE_WAIT - 0.1
         if has_waited and (fault.part in ("MariaDB", "the way to MariaDB") or fault.name == "leases are revoked"):
             return fault.name
         if has_waited and fault.part in ("OpenBao", "the way to OpenBao", "the agent") and witness.login_ended(begin, failure.ended):
+            return fault.name
+        # Another fault's step can block, and so prolong the pause of this notesd until its requests have timed out.
+        if has_waited and fault.part == notesd and end - begin > DATABASE_WAIT:
             return fault.name
     return None
 
@@ -131,7 +135,8 @@ def live(stand, seed, seconds):
             nemesis = Nemesis(seed, chain.server_faults() + chain.daemon_faults(), calm=(1, 8))
             nemesis.run(seconds / 5)
             chain.wait_ready()
-            processes, since = chain.processes(), time.monotonic() + seconds / 10
+            # The malloc arenas of three notesd threads each grow once, by about 350 KB. That can take minutes of faults.
+            processes, since = chain.processes(), time.monotonic() + seconds / 3
             nemesis.faults = chain.server_faults()
             nemesis.run(seconds)
             chain.wait_ready()
@@ -153,7 +158,7 @@ def live(stand, seed, seconds):
 
 
 def main():
-    seconds = history_run.setting("SOAK_SECONDS", 600)
+    seconds = history_run.setting("SOAK_SECONDS", 900)
     return history_run.run("soak", f" SOAK_SECONDS={seconds}", lambda stand, seed: live(stand, seed, seconds))
 
 
