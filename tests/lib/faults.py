@@ -68,7 +68,7 @@ FAULTS = {
     57: "the agent is gone, or hangs",
     58: "a credential that the database rejects",
     59: "metrics under strange requests",
-    60: "a day of everything in 15 minutes",
+    60: "a day of everything in ten minutes",
 }
 
 

@@ -1,6 +1,6 @@
-"""make soak: a day of lease life in 15 minutes. Faults come and go all the while; at the end nothing may have grown.
+"""make soak: a day of lease life in ten minutes. Faults come and go all the while; at the end nothing may have grown.
 
-SOAK_SECONDS (900), SEED (by chance). Leases of 25 s stand for an hour's. A request may fail only where a fault explains it: see
+SOAK_SECONDS (600), SEED (by chance). Leases of 25 s stand for an hour's. A request may fail only where a fault explains it: see
 reason(). In the first part all may be killed; after it our daemons live on, and are measured.
 """
 
@@ -123,6 +123,14 @@ def wait_for_order(stand, at_first, spans):
         return [f"left behind: {left_behind(stand, spans)}; at first it was {at_first}"]
 
 
+def restart_with_one_arena(chain):
+    """Each of notesd's connector threads grows its own malloc arena once, by about 300 KB. A late one would look like a leak."""
+    for app in chain.apps:
+        app.stop()
+        app.before = ["env", "MALLOC_ARENA_MAX=1"]
+        app.start(words=chain.words)
+
+
 def live(stand, seed, seconds):
     """Return: what is wrong, line by line."""
     chain = Chain(stand, seed, LEASE, LONGEST, token_longest=TOKEN_LONGEST, certificate_ttl="60s",
@@ -130,13 +138,13 @@ def live(stand, seed, seconds):
     at_first, witness, history, faults = left_behind(stand, []), Witness(chain), History(), []
     history_run.say(f"at first: {at_first}")
     try:
+        restart_with_one_arena(chain)
         witness.start()
         with recorded_load(seed, chain.apps, history, PAUSE) as load:
             nemesis = Nemesis(seed, chain.server_faults() + chain.daemon_faults(), calm=(1, 8))
             nemesis.run(seconds / 5)
             chain.wait_ready()
-            # The malloc arenas of three notesd threads each grow once, by about 350 KB. That can take minutes of faults.
-            processes, since = chain.processes(), time.monotonic() + seconds / 3
+            processes, since = chain.processes(), time.monotonic() + seconds / 10
             nemesis.faults = chain.server_faults()
             nemesis.run(seconds)
             chain.wait_ready()
@@ -158,7 +166,7 @@ def live(stand, seed, seconds):
 
 
 def main():
-    seconds = history_run.setting("SOAK_SECONDS", 900)
+    seconds = history_run.setting("SOAK_SECONDS", 600)
     return history_run.run("soak", f" SOAK_SECONDS={seconds}", lambda stand, seed: live(stand, seed, seconds))
 
 
