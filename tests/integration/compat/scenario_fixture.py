@@ -81,10 +81,16 @@ class Servers:
         return key
 
     def stop(self) -> None:
-        self._server.stop()
-        if self._database:
-            self._database.stop()
-        self.scratch.remove()
+        """If the server has exited by itself, every later scenario has failed, and only its log shows why."""
+        process = self._server.process
+        try:
+            if process and not process.running():
+                raise Failed(f"{process.name} exited with {process.popen.returncode}:\n{process.log_text()}")
+        finally:
+            self._server.stop()
+            if self._database:
+                self._database.stop()
+            self.scratch.remove()
 
 
 @dataclasses.dataclass
