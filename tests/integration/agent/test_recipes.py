@@ -19,9 +19,8 @@ IN_MOVED_TO = 0x80
 
 
 def outputs(heading, agent):
-    """What a recipe's block says beside path and name, with the agent's folders in place of the page's."""
-    lines = [line for line in block(heading, "hcl").splitlines()[1:-1] if not re.match(r"  (path|common_name) *=", line)]
-    return "\n".join(lines).replace("/run/leasekeeper/out", agent.out).replace("/etc/leasekeeper", agent.conf)
+    """Return a recipe's outputs and hooks, with the agent's directories in place of the page's."""
+    return block(heading, "hcl").replace("/run/leasekeeper/out", agent.out).replace("/etc/", f"{agent.conf}/")
 
 
 def check(heading, changes):
@@ -52,7 +51,7 @@ def test_java_reads_its_keystore(stand):
     stand.ids.give(password, stand.ids.agent, 0o400)
     agent.config.tls_extra = outputs("Java", agent).replace("myapp", str(stand.ids.app_group))
     agent.start()
-    check("Java", {"/run/leasekeeper/out": agent.out, "/etc/leasekeeper": agent.conf})
+    check("Java", {"/run/leasekeeper/out": agent.out, "/etc/keystore-password": password})
 
 
 def served_certificate(stand, port):

@@ -104,8 +104,8 @@ class Site:
 
     def adapt(self, text, agent):
         for old, new in (("pki/", f"{self.root}/"), ("pki_int/", f"{self.intermediate}/"), ("/run/leasekeeper/out", agent.out),
-                         ("/run/nginx.pid", f"{agent.run_dir}/nginx.pid"), ('user = "notes"', f'user = "{agent.ids.app}"'),
-                         ("notes.example", "localhost")):
+                         ("/run/nginx.pid", f"{agent.run_dir}/nginx.pid"), ('user = "myapp"', f'user = "{agent.ids.app}"'),
+                         ("notes.localhost", "localhost")):
             text = text.replace(old, new)
         return text
 

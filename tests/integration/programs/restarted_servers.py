@@ -17,6 +17,7 @@ from recipes import section
 from servers import free_port
 
 APPS = Path(__file__).with_name("apps")
+ALLOW = code_of("docs/RECIPES.md", 'allow { user = "myapp"')
 # A request stays in post() for as long as the table `pause` has a row.
 SCHEMA = """
     CREATE TABLE posts (body text);
@@ -36,7 +37,7 @@ class RestartedServer(Client):
     def __init__(self, programs, pool, hcl):
         self.numbers, self.confirmed, self.idle, self.reused = itertools.count(), [], collections.deque(), []
         pool.sql(f"SET ROLE {pool.database}_owner; {SCHEMA}")
-        super().__init__(programs, pool, hcl)
+        super().__init__(programs, pool, f"{ALLOW}\n{hcl}")
         self.client_port = self.start_proxy()
 
     def replacements(self):

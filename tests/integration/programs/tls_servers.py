@@ -6,6 +6,7 @@ This file adds only what the manual leaves to the reader: addresses on loopback,
 import contextlib
 import hashlib
 import http.client
+import os
 import re
 import socket
 import ssl
@@ -288,8 +289,8 @@ class Tomcat(Server):
     def prepare(self):
         password = self.home / "keystore-password"
         password.write_text("not the default\n")
-        self.ids.give(password, self.agent.uid, 0o440, self.ids.app_group)
-        self.replacements["/etc/leasekeeper"] = self.home
+        self.ids.give(password, os.geteuid(), 0o640, self.ids.app_group)
+        self.replacements["/etc/keystore-password"] = password
 
     def launch(self):
         for name in ("conf", "ROOT"):
