@@ -66,7 +66,7 @@ def read_recipe(agent, server, ids):
     names = {'user = "postgres"': f'user = "{server.uid}"', '= "myapp" }': f'= "{ids.app}" }}',
              '          = "myapp"': f' = "{ids.app}"',
              "pki_int": "pgtls", "db.example": "localhost", "5432": server.port, "/run/leasekeeper/out": agent.out,
-             "/etc/ssl": agent.out, "/etc/leasekeeper": agent.dir}
+             "/etc/ssl": agent.out, "/etc/keystore-password": agent.dir / "keystore-password"}
     return [replace_all(body, names) for body in re.findall(r"^```\w+\n(.*?)^```$", section, re.M | re.S)]
 
 

@@ -99,7 +99,7 @@ def test_programs_get_their_secrets_after_a_reboot(installed):
     """MIGRATING.md's last example, a unit that loads a credential, and an instance."""
     d, box = installed, installed.box
     box.sh("useradd --system --user-group app")
-    box.drop_in("leasekeeperd.service", f"[Service]\n{code_of('docs/MIGRATING.md', 'SupplementaryGroups=')}\n")
+    box.sh(code_of("docs/MIGRATING.md", "usermod "))
     rules = box.sh(f"cat {RULES}")
     for name in ("units", "verbs"):
         rules = re.sub(rf"{name} = \[.*\]", code_of("docs/MIGRATING.md", f"{name} = "), rules)

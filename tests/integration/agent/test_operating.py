@@ -166,7 +166,7 @@ def test_backup_keeps_a_new_user_across_rotations(stand):
     assert reload(agent).status == 200
 
     script = code_of(PAGE, "leasekeeper rotate db\nrunuser").replace("runuser", "exec runuser")
-    arguments = shell_arguments(stand, script, **{"/opt/backup": "sh -c 'echo user=$USERNAME; exec sleep 600'"})
+    arguments = shell_arguments(stand, script, **{"/opt/backup": "sh -c 'echo user=$DB_USER; exec sleep 600'"})
     job = Process("backup", arguments["args"], log, arguments["env"])
     try:
         user = job.wait_for("the job", lambda: re.search(r"user=(\S+)\n", job.log_text()))[1]
