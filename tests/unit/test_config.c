@@ -779,29 +779,41 @@ static void handed_over_sockets_are_the_service_managers(void **state)
 static void a_state_dir_is_the_agents_own(void **state)
 {
         struct scene *s = *state;
-        cleanup_free char *folder = mem_printf("%s/folder", s->memory), *text = with(s, "@/folder", "");
-        bool is_root = geteuid() == 0;
-        struct config_findings f;
+        cleanup_free char *folder = mem_printf("%s/folder", s->memory);
 
-        assert_int_equal(mkdir(folder, 0500), 0); /* root's, where root runs the test */
         become_an_agent(s);
         write_file(s->memory, "token", "x", 0400);
         write_file(s->memory, "text", "x", 0400);
         accepts(s, "@/a/b/state", "");
         refuses(s, "@/text", "", "text is not a directory; remove the file that is there");
-        if (is_root)
-                refuses(s, "@/folder", "", "belongs to user 0; ");
-        assert_int_equal(rmdir(folder), 0);
         assert_int_equal(mkdir(folder, 0500), 0);
         accepts(s, "@/folder", "");
         refuses(s, "@/folder/a/state", "", "cannot be created in ");
-        if (is_root) { /* and root, who looks on behalf of the agent, is told */
-                assert_int_equal(setresuid(0, 0, 0), 0);
-                config_free(load_text(s->memory, CONFIG_FULL, &f, text));
-                assert_int_equal(f.len, 1);
-                assert_true(has_finding(&f, true, s->memory, "/folder belongs to user 64003, "));
-                config_findings_done(&f);
-        }
+        assert_int_equal(rmdir(folder), 0);
+}
+
+static void state_dir_of_another_user_is_reported(void **state)
+{
+        if (geteuid() != 0)
+                skip();
+
+        struct scene *s = *state;
+        cleanup_free char *folder = mem_printf("%s/folder", s->memory), *text = with(s, "@/folder", "");
+        struct config_findings f;
+
+        assert_int_equal(mkdir(folder, 0500), 0);
+        become_an_agent(s);
+        write_file(s->memory, "token", "x", 0400);
+        refuses(s, "@/folder", "", "belongs to user 0; ");
+        assert_int_equal(rmdir(folder), 0);
+
+        /* Root may be checking on behalf of the agent, so it gets only a warning. */
+        assert_int_equal(mkdir(folder, 0500), 0);
+        assert_int_equal(setresuid(0, 0, 0), 0);
+        config_free(load_text(s->memory, CONFIG_FULL, &f, text));
+        assert_int_equal(f.len, 1);
+        assert_true(has_finding(&f, true, s->memory, "/folder belongs to user 64003, "));
+        config_findings_done(&f);
         assert_int_equal(rmdir(folder), 0);
 }
 
@@ -977,6 +989,7 @@ int main(void)
                 cmocka_unit_test_setup_teardown(a_socket_can_be_made, scene_up, scene_down),
                 cmocka_unit_test_setup_teardown(handed_over_sockets_are_the_service_managers, scene_up, scene_down),
                 cmocka_unit_test_setup_teardown(a_state_dir_is_the_agents_own, scene_up, scene_down),
+                cmocka_unit_test_setup_teardown(state_dir_of_another_user_is_reported, scene_up, scene_down),
                 cmocka_unit_test_setup_teardown(many_findings_end_somewhere, scene_up, scene_down),
         };
 

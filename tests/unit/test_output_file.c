@@ -844,19 +844,20 @@ static void file_is_forgotten_when_the_journal_cannot_grow(void **state)
 
 static void nothing_is_removed_through_a_link_of_somebody_else(void **state)
 {
+        if (geteuid() != 0)
+                skip();
+
         struct world *w = *state;
         cleanup_free char *link = mem_printf("%s/link", w->folder), *file = mem_printf("%s/db.json", link);
 
         put(w, "db.json", "theirs");
         assert_int_equal(symlink(".", link), 0);
-        if (geteuid() == 0) {
-                assert_int_equal(lchown(link, 65534, 65534), 0);
-                assert_int_equal(chmod(w->folder, 01777), 0);
-                assert_int_equal(place_remove(file, false), -ELOOP);
-                assert_int_equal(place_remove(file, true), -ELOOP);
-                assert_content(w, "db.json", "theirs");
-                assert_int_equal(lchown(link, 0, 0), 0);
-        }
+        assert_int_equal(lchown(link, 65534, 65534), 0);
+        assert_int_equal(chmod(w->folder, 01777), 0);
+        assert_int_equal(place_remove(file, false), -ELOOP);
+        assert_int_equal(place_remove(file, true), -ELOOP);
+        assert_content(w, "db.json", "theirs");
+        assert_int_equal(lchown(link, 0, 0), 0);
         assert_int_equal(place_remove(file, false), 0);
         assert_false(exists(w, "db.json"));
         assert_int_equal(unlink(link), 0);

@@ -354,7 +354,14 @@ static void names_that_systemd_does_not_give_are_refused(void **state)
         }
 }
 
-#define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+/* The agent accepts a unit's name only from root. */
+static void needs_root(void **state)
+{
+        (void)state;
+        skip();
+}
+
+#define T(name) ((struct CMUnitTest){#name, can_change_user() ? (name) : needs_root, set_up, tear_down, NULL})
 
 int main(void)
 {
@@ -373,7 +380,5 @@ int main(void)
         };
         int failed = cmocka_run_group_tests_name("unit_credentials", anybody, NULL, NULL);
 
-        return can_change_user()
-                       ? failed + cmocka_run_group_tests_name("unit_credentials, as root", as_root, NULL, NULL)
-                       : failed;
+        return failed + cmocka_run_group_tests_name("unit_credentials, as root", as_root, NULL, NULL);
 }

@@ -196,8 +196,7 @@ def test_no_secret_in_log(stand):
     wait_until("the app to work again", lambda: stand.app.ask("GET", "/api/v1/notes").status == 200)
 
     secrets |= {provision.role_id(stand.vault, stand.names), saved_secret_id(stand)}
-    if stand.ids.enforced:
-        secrets |= set(agents_token(stand))
+    secrets |= set(agents_token(stand))
     for version in watch.secrets("db"):
         secrets.add(version["data"]["password"])
     for version in watch.secrets("tls"):
