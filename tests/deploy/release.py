@@ -15,9 +15,10 @@ from servers import Failed
 STACK = os.path.join(TOP, "compose", "stack.py")
 # The tests mount file systems, set the clocks of time namespaces, inspect the daemons and pin them to a processor.
 # /run is a tmpfs, as under systemd, so the scratch directories are there.
-FLAGS = ["--init", "--network", "host", "--tmpfs", "/run:exec", "--shm-size", "2g",
-         *(f"--cap-add={name}" for name in ("SYS_ADMIN", "SYS_TIME", "SYS_PTRACE", "SYS_NICE")),
-         "--security-opt", "seccomp=unconfined", "--security-opt", "apparmor=unconfined"]
+PRIVILEGES = ["--tmpfs", "/run:exec", "--shm-size", "2g",
+              *(f"--cap-add={name}" for name in ("SYS_ADMIN", "SYS_TIME", "SYS_PTRACE", "SYS_NICE")),
+              "--security-opt", "seccomp=unconfined", "--security-opt", "apparmor=unconfined"]
+FLAGS = ["--init", "--network", "host", *PRIVILEGES]
 Packages = collections.namedtuple("Packages", "app agent")
 
 

@@ -38,6 +38,10 @@ def with_prerequisites(names: Iterable[str], suites: Mapping[str, Suite]) -> lis
     return list(dict.fromkeys(suite for name in names for suite in [*with_prerequisites(suites[name].needs, suites), suites[name]]))
 
 
+def read_skip_patterns(path: Path) -> list[str]:
+    return [line for line in path.read_text(encoding="utf-8").splitlines() if line and not line.startswith("#")]
+
+
 class Run:
     """One suite's process and its result. The verdict is empty until the suite has ended."""
 
