@@ -2,6 +2,7 @@
 
 import re
 import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -60,6 +61,27 @@ def test_fresh_host_installs_unattended(prepare_demo):
 def test_printed_command_cannot_remove_a_package(prepare_demo):
     result, changes = prepare_demo([], uid=1000)
     assert "sudo apt-get install -y --no-remove " in result.stderr and not changes
+
+
+@pytest.mark.parametrize("python", ["/usr/bin/python3", "/nonexistent/python3"])
+def test_make_test_prints_one_command_for_all_packages(prepare_demo, python):
+    result, changes = prepare_demo([], f"PYTHON={python}", uid=1000, target="test")
+    (command,) = re.findall(r"please run: (.*)", result.stderr)
+    assert {"python3", "gcc", "mariadb-server-core", "python3-pytest"} <= set(command.split())
+    assert result.returncode != 0 and not changes and not result.stdout
+
+
+@pytest.mark.parametrize("uid", [0, 1000])
+@pytest.mark.parametrize("target", ["demo", "test"])
+def test_old_python_is_refused_before_any_installation(prepare_demo, tmp_path, uid, target):
+    python = tmp_path / "python3"
+    python.write_text("#!/usr/bin/python3\nimport sys\nsys.version_info = (3, 10, 12)\n"
+                      "exec(sys.argv[2]) if sys.argv[1] == '-c' else print('Python 3.10.12')")
+    python.chmod(0o755)
+    result, changes = prepare_demo([], f"PYTHON={python}", uid=uid, target=target)
+    assert result.returncode != 0 and not changes
+    assert f"needs Python 3.11 or later, but {python} is Python 3.10.12" in result.stderr and "make up" in result.stderr
+    assert re.search(r"docker run .*", result.stderr)[0] in Path(TOP, "README.md").read_text()
 
 
 @pytest.mark.parametrize("uid", [0, 1000])

@@ -8,6 +8,7 @@ import struct
 import subprocess
 import sys
 import tempfile
+from pathlib import Path
 
 import pytest
 
@@ -157,9 +158,13 @@ def test_a_server_with_a_file_capability_runs_under_its_own_user():
         scratch.remove()
 
 
-def test_without_apt_the_containers_are_suggested(tmp_path):
-    result = run("systemd/apt-install.sh", "gcc", PATH=str(tmp_path))
+@pytest.mark.parametrize("target", ["demo", "test"])
+def test_without_apt_the_containers_are_suggested(tmp_path, target):
+    for program in ("dirname", "id"):
+        (tmp_path / program).symlink_to(f"/usr/bin/{program}")
+    result = run("tests/lib/check-host.sh", target, sys.executable, PATH=str(tmp_path))
     assert result.returncode == 1
+    assert re.search(r"docker run .*", result.stderr)[0] in Path(TOP, "README.md").read_text()
     assert "make up" in result.stderr and "apt-get install" not in result.stderr
 
 
