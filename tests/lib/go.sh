@@ -1,11 +1,12 @@
 #!/bin/sh
 # go.sh ARGUMENT...: runs the pinned Go toolchain in the current directory. The first call installs it in build/go.
 # go.sh --exec PROGRAM ARGUMENT...: runs gofmt, staticcheck or any other program with that toolchain in PATH.
+# actionlint and Biome are installed with the toolchain, because a second environment would take as long again to resolve.
 # The caches are in build/go too, unless GOCACHE and GOMODCACHE name others.
 set -eu
 top=$(cd "$(dirname "$0")/../.." && pwd -P)
 
-PINS="go-nocgo=1.26.3 staticcheck=2026.1"
+PINS="go-nocgo=1.26.3 staticcheck=2026.1 actionlint=1.7.12 biome=2.4.10"
 prefix=$top/build/go/toolchain
 
 mkdir -p "$top/build/go"
@@ -18,7 +19,7 @@ mkdir -p "$top/build/go"
         echo "go.sh: installing $PINS in build/go" >&2
         rm -rf "$prefix"
         # shellcheck disable=SC2086  # a list of words
-        micromamba create --quiet --yes --root-prefix "$top/build/go/conda" --prefix "$prefix" --override-channels \
+        micromamba create --quiet --yes --root-prefix "$top/build/conda" --prefix "$prefix" --override-channels \
                 --channel conda-forge $PINS >/dev/null || { echo "go.sh: micromamba could not install $PINS" >&2; exit 1; }
         echo "$PINS" >"$prefix/.pin"
 ) 9>"$top/build/go/lock"

@@ -8,7 +8,7 @@ TOP = Path(__file__).resolve().parents[2]
 LIBRARY = TOP / "common" / "client" / "go"
 PROGRAMS = TOP / "tests" / "clients" / "go"
 DRIVER = TOP / "build" / "go" / "driver"
-# Compiling the standard library and pgx is most of the cost in a fresh clone. All tests and linters use these flags, so that it
+# Compiling the standard library and pgx is most of the cost in a fresh clone. All tests use these flags, so that it
 # happens only once, and without the time that optimising takes.
 TEST_BUILD = {"CGO_ENABLED": "1", "GOFLAGS": "-race '-gcflags=all=-N -l -dwarf=false' -ldflags=-w"}
 

@@ -89,27 +89,6 @@
           </artifactItems>
         </configuration>
       </plugin>
-      <plugin>
-        <artifactId>maven-checkstyle-plugin</artifactId>
-        <version>3.6.0</version>
-        <configuration>
-          <configLocation>${project.basedir}/checkstyle.xml</configLocation>
-          <includeResources>false</includeResources>
-          <includeTestResources>false</includeTestResources>
-          <sourceDirectories>
-            <sourceDirectory>${top}/common/client/java/src/main/java</sourceDirectory>
-            <sourceDirectory>src</sourceDirectory>
-            <sourceDirectory>released</sourceDirectory>
-          </sourceDirectories>
-        </configuration>
-        <dependencies>
-          <dependency>
-            <groupId>com.puppycrawl.tools</groupId>
-            <artifactId>checkstyle</artifactId>
-            <version>12.3.1</version>
-          </dependency>
-        </dependencies>
-      </plugin>
     </plugins>
   </build>
 </project>

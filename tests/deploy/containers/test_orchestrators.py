@@ -16,8 +16,7 @@ from toolchain import TEST_BUILD, go
 from manifests import COMPOSE, KUBERNETES, NOMAD, documents, of_kind
 
 SCHEMAS = os.path.join(TOP, "tests", "deploy", "schemas")
-TOOLS = {"actionlint": "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12",
-         "kubeconform": "github.com/yannh/kubeconform/cmd/kubeconform@v0.8.0"}
+TOOLS = {"kubeconform": "github.com/yannh/kubeconform/cmd/kubeconform@v0.8.0"}
 AGENT, APP, NOTES_GROUP = 64013, 64014, 64014
 RUN = "/run/leasekeeper"
 
@@ -114,9 +113,7 @@ def test_the_nomad_job_fits_its_schema():
         assert not list(nomad_job.misfits(nomad_job.read(NOMAD), json.load(f)))
 
 
-def test_the_workflow_is_sound():
-    done = subprocess.run([tool("actionlint")], cwd=TOP, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
+def test_the_workflow_uses_only_pinned_actions_of_github():
     with open(os.path.join(TOP, ".github", "workflows", "ci.yaml"), encoding="utf-8") as f:
         used = re.findall(r"uses: (\S+)", f.read())
     assert used and all(re.fullmatch(r"actions/[\w-]+@[0-9a-f]{40}", name) for name in used), used

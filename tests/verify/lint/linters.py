@@ -13,7 +13,7 @@ from pathlib import Path
 EXEMPT = Path("tests/verify/lint/exempt.txt")
 TOOLS = Path("build/lint/bin")
 PYTHON_LIBRARY = "common/client/python/"
-SOURCE_DIRECTORIES = (".ci", "agent", "app", "common", "compose", "docs", "systemd", "tests")
+SOURCE_DIRECTORIES = (".ci", ".github", "agent", "app", "common", "compose", "docs", "systemd", "tests")
 
 
 def new_files(*suffixes: str) -> list[str]:

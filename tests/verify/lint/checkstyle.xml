@@ -17,7 +17,10 @@
     <module name="EqualsHashCode"/>
     <module name="FallThrough"/>
     <module name="FinalClass"/>
-    <module name="HideUtilityClassConstructor"/>
+    <module name="HideUtilityClassConstructor">
+      <!-- Spring creates an instance of such a class. -->
+      <property name="ignoreAnnotatedBy" value="SpringBootApplication"/>
+    </module>
     <module name="Indentation"/>
     <module name="InnerAssignment"/>
     <module name="JavadocMethod">
