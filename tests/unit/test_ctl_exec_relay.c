@@ -172,7 +172,7 @@ static void play_client(struct client *c)
 
 static void start_process(struct process *p)
 {
-        assert_int_equal(exec_ports_reserve(&s.options, &p->ports), 0);
+        assert_int_equal(exec_ports_reserve(&s.address, 1, &p->ports), 0);
         p->listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
         assert_int_equal(setsockopt(p->listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
         assert_int_equal(bind(p->listener, (struct sockaddr *)p->ports.addresses, sizeof(*p->ports.addresses)), 0);
