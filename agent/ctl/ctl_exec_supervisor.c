@@ -32,9 +32,10 @@ struct supervisor {
         size_t ports_len; /* of the relay */
         /* The first port gets the check, and the others only have to open. An unused probe is always ready. */
         struct exec_probe probes[EXEC_RELAYS_MAX];
-        bool is_stopping;                /* We were told to stop, or the active process has exited. */
-        int code;                        /* ours, once everything has exited */
-        uint64_t report_usec;            /* when exec_watch_report() is due */
+        bool has_started;
+        bool is_stopping;     /* We were told to stop, or the active process has exited. */
+        int code;             /* ours, once everything has exited */
+        uint64_t report_usec; /* when exec_watch_report() is due */
         uint64_t flush_usec;
 };
 
@@ -116,8 +117,8 @@ static void start_process(struct supervisor *s, struct process *process)
                 environment[len++] = process->ports.entries[i];
         environment[len] = NULL;
         exec_relay_raise_limit(s->relay, false);
-        process->start_err = exec_child_start(s->options, s->passed, environment,
-                                              &s->context->mask_before, &process->child);
+        process->start_err =
+                exec_child_start(s->options, s->passed, environment, &s->context->mask_before, &process->child);
         exec_relay_raise_limit(s->relay, true);
         for (size_t i = 0; i < process->ports.len; i++)
                 exec_probe_start(&s->probes[i], &process->ports.addresses[i]);
@@ -129,6 +130,10 @@ static void start_active(struct supervisor *s)
                 fail(s, CTL_FAILED);
                 return;
         }
+        /* Only on a terminal, because cron would mail the notes of a job that works as intended. */
+        if (!s->has_started && !s->options->is_pristine && isatty(STDERR_FILENO))
+                exec_env_note_inherited(s->context->env, environ);
+        s->has_started = true;
         start_process(s, &s->active);
         if (s->active.start_err < 0)
                 fail(s, exec_child_fail(s->options, s->active.start_err));
@@ -160,7 +165,7 @@ static void report_failure(struct supervisor *s, uint64_t now)
         const struct process *spare = &s->spare;
         cleanup_free char *why = spare->start_err   ? mem_printf("cannot be run: %s", strerror(-spare->start_err))
                                  : spare->child.pid ? mem_printf("is not ready (%s)", slowest_probe(s)->why)
-                                                : mem_printf("exited with status %d", spare->child.code);
+                                                    : mem_printf("exited with status %d", spare->child.code);
 
         ctl_note("the new %s %s; the old one keeps serving, and another follows in %d s", s->program, why,
                  (int)((s->plan.retry_usec - now) / USEC_PER_SEC));
@@ -429,13 +434,13 @@ int exec_supervise(struct exec_context *context)
         const struct exec_options *o = context->options;
         const struct exec_sockets *relayed = o->relays ? &context->sockets : &none;
         struct supervisor s = {.context = context,
-                         .options = o,
-                         .program = o->command[0],
-                         .passed = o->relays ? &none : &context->sockets,
-                         .ports_len = relayed->len,
-                         .plan = exec_switch_init(mode_of(o), o->kill_after_usec),
-                         .report_usec = USEC_NEVER,
-                         .flush_usec = USEC_NEVER};
+                               .options = o,
+                               .program = o->command[0],
+                               .passed = o->relays ? &none : &context->sockets,
+                               .ports_len = relayed->len,
+                               .plan = exec_switch_init(mode_of(o), o->kill_after_usec),
+                               .report_usec = USEC_NEVER,
+                               .flush_usec = USEC_NEVER};
         int err = exec_relay_open(relayed, &s.relay);
 
         for (size_t i = 0; i < array_len(s.probes); i++)
