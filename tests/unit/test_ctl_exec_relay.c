@@ -57,7 +57,9 @@ static size_t pick(size_t below)
 
 static size_t pick_piece(size_t left)
 {
-        return pick(4) == 0 ? left : 1 + pick(left > 1000 || left < 9 ? left : 9);
+        size_t most = pick(2) ? 9 : 60;
+
+        return pick(4) == 0 ? left : 1 + pick(left > 1000 || left < most ? left : most);
 }
 
 static void send_at_once(int fd)
@@ -108,12 +110,26 @@ static void add_body(struct buf *b)
         buf_printf(b, "0\r\n%s\r\n", pick(4) ? "" : "Trailer: 1\r\n");
 }
 
+/* The lengths lie on both sides of what the framing keeps of a line, and a tab interrupts a run of ordinary bytes. */
+static void add_fields(struct buf *b)
+{
+        static const char alphabet[] = "abcdefghijklmnopqrstuvwxyz0123456789 :;\t\x80\xff";
+
+        for (size_t fields = pick(3); fields > 0; fields--) {
+                buf_printf(b, "X:");
+                for (size_t len = pick(80); len > 0; len--)
+                        buf_add(b, &alphabet[pick(sizeof(alphabet) - 1)], 1);
+                buf_printf(b, "\r\n");
+        }
+}
+
 static void begin_exchange(struct client *c)
 {
         buf_done(&c->request);
         buf_done(&c->response);
         *c = (struct client){.fd = c->fd, .request = BUF_INIT, .response = BUF_INIT, .done = c->done};
         buf_printf(&c->request, "PUT /%c/%u HTTP/1.1\r\nHost: a\r\n", 'A' + (int)(c - s.clients), c->done);
+        add_fields(&c->request);
         if (pick(3))
                 add_body(&c->request);
         else
@@ -124,6 +140,7 @@ static void begin_exchange(struct client *c)
                 buf_printf(&c->response, "HTTP/1.1 304 \r\nContent-Length: 7\r\n\r\n");
         } else {
                 buf_printf(&c->response, "HTTP/1.1 200 %u\r\n", c->done);
+                add_fields(&c->response);
                 add_body(&c->response);
         }
 }
@@ -351,6 +368,8 @@ static void bytes_arrive_unchanged_once_and_at_one_process(void **state)
                 print_message("RELAY_SEED=%u\n", seed);
                 open_scene(seed);
                 play(true);
+                switch_to(NULL);
+                assert_false(exec_relay_is_busy(s.relay, NULL)); /* No connection was pinned. */
                 assert_true(s.moves > 1);
                 close_scene();
         }
@@ -371,19 +390,28 @@ static void receive_to_the_end(int fd, const char *expected)
         assert_string_equal(bytes, expected);
 }
 
-/* The last bytes and the end of the stream cause only one event. */
-static void each_direction_ends_by_itself(void **state)
+/* Return: the program's end of the connection. */
+static int accept_first_client(void)
 {
-        int client, program = -1;
+        int program = -1;
 
-        open_scene(1);
-        client = s.clients[0].fd;
         start_process(s.processes);
         switch_to(s.processes);
         for (uint64_t end = give_up_time(); program < 0; turn()) {
                 assert_false(has_given_up(end));
                 program = accept4(s.processes[0].listener, NULL, NULL, SOCK_CLOEXEC);
         }
+        return program;
+}
+
+/* The last bytes and the end of the stream cause only one event. */
+static void each_direction_ends_by_itself(void **state)
+{
+        int client, program;
+
+        open_scene(1);
+        client = s.clients[0].fd;
+        program = accept_first_client();
         assert_int_equal(write(client, "ping", 4), 4);
         assert_int_equal(shutdown(client, SHUT_WR), 0);
         receive_to_the_end(program, "ping");
@@ -391,6 +419,73 @@ static void each_direction_ends_by_itself(void **state)
         close(program);
         receive_to_the_end(client, "pong");
         close_scene();
+        (void)state;
+}
+
+static void transfer(int from, int to, const char *text)
+{
+        size_t left = strlen(text);
+        char byte;
+
+        assert_int_equal(write(from, text, left), left);
+        for (uint64_t end = give_up_time(); left > 0; turn()) {
+                assert_false(has_given_up(end));
+                left -= recv(to, &byte, 1, MSG_DONTWAIT) == 1;
+        }
+}
+
+static void connection_that_cannot_move_is_classified_and_gets_its_end(void **state)
+{
+        static const struct {
+                const char *request, *response;
+                bool is_http;
+        } cases[] = {
+                {"GET / HTTP/1.1\r\n\r\n", "", true},
+                {"GET / HTTP/1.1\r\n\r\n", "HTTP/1.1 200 OK\r\n\r\ndata: 1\n\n", true},
+                {"GET / HTTP/1.0\r\n\r\n", "HTTP/1.1 200 OK\r\nConnection: keep-alive\r\nContent-Length: 0\r\n\r\n",
+                 true},
+                {"GET / HTTP/1.1\r\nUpgrade: websocket\r\n\r\n", "HTTP/1.1 101 Switching Protocols\r\n\r\n", false},
+                {"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "", false},
+                {"\x16\x03\x01", "\x16\x03\x03", false},
+        };
+
+        for (size_t i = 0; i < array_len(cases); i++) {
+                int program;
+
+                open_scene(1);
+                program = accept_first_client();
+                transfer(s.clients[0].fd, program, cases[i].request);
+                switch_to(NULL);
+                transfer(program, s.clients[0].fd, cases[i].response);
+                assert_true(exec_relay_is_busy(s.relay, &s.processes[0].ports));
+                assert_int_equal(exec_relay_has_http(s.relay, &s.processes[0].ports), cases[i].is_http);
+                close(program);
+                receive_to_the_end(s.clients[0].fd, "");
+                assert_false(exec_relay_has_http(s.relay, &s.processes[0].ports));
+                close_scene();
+        }
+        (void)state;
+}
+
+static bool can_bind(struct sockaddr_in address, in_addr_t host, int reuses)
+{
+        int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), result;
+
+        address.sin_addr.s_addr = htonl(host);
+        assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuses, sizeof(reuses)), 0);
+        result = bind(fd, (struct sockaddr *)&address, sizeof(address));
+        close(fd);
+        return result == 0;
+}
+
+static void private_port_is_reserved_on_every_address(void **state)
+{
+        struct exec_ports ports;
+
+        assert_int_equal(exec_ports_reserve(&(struct exec_address){.variable = (char[]){"PORT"}}, 1, &ports), 0);
+        assert_false(can_bind(ports.addresses[0], INADDR_LOOPBACK + 1, 0));
+        assert_true(can_bind(ports.addresses[0], INADDR_ANY, 1));
+        exec_ports_release(&ports);
         (void)state;
 }
 
@@ -448,6 +543,8 @@ int main(void)
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(bytes_arrive_unchanged_once_and_at_one_process),
                 cmocka_unit_test(each_direction_ends_by_itself),
+                cmocka_unit_test(connection_that_cannot_move_is_classified_and_gets_its_end),
+                cmocka_unit_test(private_port_is_reserved_on_every_address),
                 cmocka_unit_test(refused_connection_is_reset),
                 cmocka_unit_test(clients_wait_while_descriptors_are_lacking),
         };

@@ -2,7 +2,7 @@
 
 Files in its directory change how it starts: with `crash` it exits, with `lock` it exits if another process runs, and with `sick` its
 /health fails for as long as that file exists. With `deaf` it ignores SIGINT. It also listens on $ADMIN, if that is set,
-once there is no file `late`.
+once there is no file `late`. /upgrade switches to a protocol that answers each line, and /endless never ends.
 """
 
 import fcntl
@@ -30,6 +30,20 @@ class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def do_GET(self):
+        self.path = self.path.partition("?")[0]
+        if self.path == "/upgrade":
+            self.wfile.write(b"HTTP/1.1 101 Switching Protocols\r\n\r\n")
+            for _ in self.rfile:
+                self.wfile.write(f"{os.environ['USERNAME']}\n".encode())
+            return
+        if self.path == "/endless":
+            self.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n")
+            self.connection.settimeout(1)
+            while True:
+                try:
+                    self.wfile.write(bytes(1 << 20))
+                except TimeoutError:
+                    Path("stalled").touch()
         if self.path == "/slow":
             Path("entered").touch()
             while not Path("finish").exists():

@@ -13,6 +13,7 @@ import pytest
 
 from daemons import base_env, bin_dir
 from lease_support import status_of
+from revocations import assert_user_was_revoked
 from servers import Process, free_port, wait_until
 
 SERVER = Path(__file__).with_name("relay_server.py")
@@ -49,6 +50,21 @@ class Service:
         with contextlib.nullcontext(connection) if connection else self.connect() as c:
             c.request("GET", path)
             return c.getresponse().read().decode()
+
+    @contextlib.contextmanager
+    def upgraded(self):
+        """Open a connection that cannot move. Yield a function that returns the user of its process, or "" once it has ended."""
+        def user():
+            try:
+                client.sendall(b"\n")
+                return lines.readline().strip()
+            except ConnectionError:
+                return ""
+
+        with socket.create_connection(("127.0.0.1", self.port), 60) as client, client.makefile() as lines:
+            client.sendall(b"GET /upgrade HTTP/1.1\r\n\r\n")
+            assert [lines.readline(), lines.readline()] == ["HTTP/1.1 101 Switching Protocols\n", "\n"]
+            yield user
 
     def rotate(self):
         assert self.stand.agent.ask("POST", "rotate/db").status == 202
@@ -139,6 +155,69 @@ def test_old_process_finishes_its_request_with_its_lease(service):
     service.wait_for_only(service.wait_for_switch(new))
 
 
+@pytest.mark.slow
+@pytest.mark.real_time
+def test_pinned_connection_ends_before_its_user_reaches_max_ttl(service):
+    old = service.start_agent(default_ttl="48s", max_ttl="48s").start(*OVERLAP, "-kill-after", "5m")
+    with service.upgraded() as user:
+        service.wait_for_note("stopping the old one")
+        wait_until("the connection to end", lambda: not user())
+    service.wait_for_only(service.get())
+    assert_user_was_revoked(service.stand.bao, old)  # It did not expire.
+
+
+@pytest.mark.real_time
+@pytest.mark.slow
+def test_end_of_the_hold_stops_the_old_process_after_its_plain_request(service):
+    old = service.start_agent('keep_limit = "10s"').start(*OVERLAP, "-kill-after", "5m")
+    with service.upgraded() as user, service.connect() as slow:
+        slow.request("GET", "/slow")
+        wait_until("the request to arrive", (service.dir / "entered").exists)
+        service.rotate()
+        service.wait_for_note("stopping the old one")
+        service.wait_for_note("keep_limit has passed")
+        new = service.get()
+        assert user() == old != new
+        (service.dir / "finish").touch()
+        assert slow.getresponse().read().decode() == old
+        wait_until("the connection to end", lambda: not user())
+    service.wait_for_only(new)
+
+
+def test_pinned_connection_stays_while_its_lease_is_kept_across_agent_restarts(service):
+    old = service.start_agent().start(*OVERLAP, "-kill-after", "5m")
+    agent = service.stand.agent
+    with service.upgraded() as user:
+        service.rotate()
+        new = service.wait_for_switch(old)
+        for stop in (signal.SIGTERM, signal.SIGKILL):
+            agent.stop(stop)
+            agent.start()
+            wait_until("the hold", lambda: any(each["holder"].startswith("keep:") for each in status_of(agent, "db")["holders"]))
+            assert (service.get(), user(), service.stand.users()) == (new, old, {old, new})
+    service.wait_for_only(new)
+
+
+def test_stop_cuts_a_stalled_response_and_says_so(service):
+    """The wait for the exit would time out if the stalled client could delay it until -kill-after."""
+    service.start_agent().start(*OVERLAP, "-kill-after", "5m")
+    with service.connect() as stalled:
+        stalled.request("GET", "/endless")
+        wait_until("every buffer to be full", (service.dir / "stalled").exists)
+        service.process.send(signal.SIGTERM)
+        assert service.exit_status() == 128 + signal.SIGTERM
+    assert "cutting the responses" in service.process.log_text()
+
+
+def test_stop_with_an_idle_connection_reports_no_cut(service):
+    user = service.start_agent().start(*OVERLAP)
+    with service.connect() as idle:
+        assert service.get(connection=idle) == user
+        service.process.send(signal.SIGTERM)
+        assert service.exit_status() == 128 + signal.SIGTERM
+    assert "cutting" not in service.process.log_text()
+
+
 def test_failing_starts_degrade_health_and_issue_no_user(service):
     old = service.start_agent(grace="2s").start(*OVERLAP)
     with service.traffic():
@@ -182,8 +261,10 @@ def test_only_a_consumer_that_asks_gets_notice_of_max_ttl(service):
 @pytest.mark.slow
 def test_failing_check_of_the_first_process_is_reported(service):
     (service.dir / "sick").touch()
-    user = service.start_agent().start(*OVERLAP)
+    user = service.start_agent().start("-overlap", "/health?token=opensesame")
     service.wait_for_note("HTTP status 500")
+    service.wait_for_note("the check needs 2xx for http://localhost/health, without")
+    assert "opensesame" not in service.process.log_text()
     service.wait_for_state("degraded")
     (service.dir / "sick").unlink()
     service.wait_for_state("valid")

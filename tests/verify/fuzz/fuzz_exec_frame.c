@@ -4,6 +4,14 @@
 #include "agent/ctl/ctl_exec_relay.h"
 #include "tests/verify/fuzz/fuzz.h"
 
+/* Single bytes never take the fast path for runs, so this compares the two paths. */
+static void compare(const struct exec_frame *a, const struct exec_frame *b)
+{
+        must(a->state == b->state && a->skip == b->skip && a->status == b->status && a->body_len == b->body_len);
+        must(a->has_len == b->has_len && a->is_chunked == b->is_chunked && a->len == b->len);
+        must(memcmp(a->line, b->line, sizeof(a->line)) == 0 && memcmp(a->tail, b->tail, sizeof(a->tail)) == 0);
+}
+
 /* How the bytes are split makes no difference, and a connection is idle only once a response has begun. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -23,7 +31,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                         must(split.is_pinned || !was_pinned);
                 }
                 must(exec_dialog_is_idle(&whole) == exec_dialog_is_idle(&split));
-                must(whole.is_pinned == split.is_pinned);
+                must(whole.is_pinned == split.is_pinned && whole.is_http == split.is_http);
+                compare(&whole.frames[from], &split.frames[from]);
                 turn = bar ? bar + 1 : end;
         }
         return 0;
