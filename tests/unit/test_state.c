@@ -369,6 +369,59 @@ static void rule_10_state_belongs_to_the_cluster(void **state)
                         fail_msg("%s for %s", cases[i].saved, cases[i].ours);
 }
 
+#define AT(addresses) "{\"address\":\"" addresses "\",\"mount\":\"approle\"}"
+
+static void save_each_kind(const char *identity)
+{
+        struct state *st = opened(identity);
+
+        save(st, "db", 1);
+        assert_int_equal(state_save_tokens(st, json_object()), 0);
+        assert_int_equal(state_save_proxy(st, 0, json_object()), 0);
+        state_free(st);
+}
+
+static int count_loaded(struct state *st)
+{
+        cleanup_json json_t *tokens = NULL, *proxy = NULL;
+
+        return (load(st, "db") == 1) + (state_load_tokens(st, &tokens) == 0) + (state_load_proxy(st, 0, &proxy) == 0);
+}
+
+static int count_loaded_at(const char *identity)
+{
+        struct state *st = opened(identity);
+        int loaded = count_loaded(st);
+
+        state_free(st);
+        return loaded;
+}
+
+static void rule_10_address_moves_in_steps_and_back(void **state)
+{
+        save_each_kind(AT("a"));
+        assert_int_equal(count_loaded_at(AT("b,a,c")), 3);
+        assert_int_equal(count_loaded_at(AT("b")), 3);
+        assert_int_equal(count_loaded_at(AT("c,d")), 3);
+        assert_int_equal(count_loaded_at(AT("a")), 3);
+        assert_int_equal(mode_of("tokens.json"), 0600);
+        assert_int_equal(count_loaded_at(AT("e")), 0);
+        (void)state;
+}
+
+static void rule_10_state_survives_a_new_address_on_a_full_disk(void **state)
+{
+        struct state *st;
+
+        save_each_kind(AT("a"));
+        st = opened(AT("b,a"));
+        assert_int_equal(save_to_full_disk(st, count_loaded), 3);
+        state_free(st);
+        assert_int_equal(count_loaded_at(AT("b,a")), 3);
+        assert_int_equal(count_loaded_at(AT("b")), 3);
+        (void)state;
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -379,6 +432,8 @@ int main(void)
                 cmocka_unit_test_setup_teardown(rule_10_second_agent_is_refused, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_state_of_another_vault_is_set_aside, set_up, tear_down),
                 cmocka_unit_test(rule_10_state_belongs_to_the_cluster),
+                cmocka_unit_test_setup_teardown(rule_10_address_moves_in_steps_and_back, set_up, tear_down),
+                cmocka_unit_test_setup_teardown(rule_10_state_survives_a_new_address_on_a_full_disk, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_damaged_or_foreign_files_are_set_aside_each_alone, set_up,
                                                 tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_only_names_of_secrets_are_listed, set_up, tear_down),
