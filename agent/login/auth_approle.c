@@ -94,9 +94,10 @@ static int build_login(const struct config_auth *config, const struct auth_crede
 static void remove_file(const struct config_auth *config, struct auth_credentials *c)
 {
         const struct approle *own = config->settings;
+        const char *key = own->secret_id_response_wrapping_path ? NULL : "remove_secret_id_file_after_reading";
 
         if (own->secret_id_file_path && own->remove_secret_id_file_after_reading)
-                auth_file_remove(own->secret_id_file_path, false, c);
+                auth_file_remove(own->secret_id_file_path, false, key, c);
 }
 
 static const char *wrapped_by(const struct config_auth *config, const char **ret_file)

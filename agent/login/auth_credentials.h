@@ -39,8 +39,11 @@ void auth_credentials_done(struct auth_credentials *c); /* wipes; may be filled 
  */
 int auth_file_read(const char *path, const char *fresh, struct auth_credentials *c, struct secret **slot,
                    char **ret_error);
-/* After a login. follow: of a symbolic link not the link goes, but what it names. A fresh one that came meanwhile stays */
-void auth_file_remove(const char *path, bool follow, struct auth_credentials *c);
+/*
+ * Removes the file after a login, unless it has new content. With follow, a symbolic link's target is removed instead of the link.
+ * key is the setting that would keep the file, or NULL if its content works only once.
+ */
+void auth_file_remove(const char *path, bool follow, const char *key, struct auth_credentials *c);
 /* After a login, where the file stays: it is read again before the next one, and nothing of it is kept here or in the state. */
 void auth_file_forget(struct auth_credentials *c);
 

@@ -47,7 +47,7 @@ static void logged_in(const struct config_auth *config, struct auth_credentials 
 {
         const struct jwt *own = config->settings;
 
-        auth_file_remove(own->path, own->remove_jwt_follows_symlinks, c);
+        auth_file_remove(own->path, own->remove_jwt_follows_symlinks, "remove_jwt_after_reading", c);
 }
 
 static const char *configured_role(const struct config_auth *config)

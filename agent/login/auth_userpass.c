@@ -48,7 +48,8 @@ static void logged_in(const struct config_auth *config, struct auth_credentials 
 {
         const struct userpass *own = config->settings;
 
-        auth_file_remove(own->password_file_path, own->remove_password_follows_symlinks, c);
+        auth_file_remove(own->password_file_path, own->remove_password_follows_symlinks,
+                         "remove_password_after_reading", c);
 }
 
 static const char *configured_role(const struct config_auth *config)
