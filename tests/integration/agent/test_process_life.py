@@ -225,9 +225,17 @@ def test_auto_keeps_the_leases_of_a_connected_consumer(agent, vault, query):
     with consumer(agent, query) as stream:
         assert agent.stop() == 0
         assert b"event: lost" not in b"".join(iter(stream.fp.readline, b""))
-    assert "keeping the token and leases" in agent.log()
+    assert "keeping the token and leases for the next start" in agent.log()
     agent.start()
     assert (len(vault.model.leases), logins_and_leases(vault)) == (1, (1, 1))
+
+
+def test_auto_promises_no_next_start_without_state(agent, vault):
+    agent.configure(DB + 'on_stop = "auto"\nstate_dir = "none"', state_dir=False).start()
+    with consumer(agent, ""):
+        assert agent.stop() == 0
+    assert "keeping the token and leases valid until they expire" in agent.log() and "next start" not in agent.log()
+    assert len(vault.model.leases) == 1
 
 
 def test_auto_leaves_a_consumer_a_second_to_reconnect(agent, vault):

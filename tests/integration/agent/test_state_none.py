@@ -78,7 +78,7 @@ def test_advised_on_stop_leaves_no_lease_and_no_warning(scene, agent):
     agent.wait_log("started as")
     scene.stop()
     assert not scene.model.leases and not scene.model.tokens
-    assert "on_stop" not in agent.log()
+    assert "on_stop" not in agent.log() and "the state is removed" not in agent.log()
 
 
 def test_one_shot_run_is_not_told_to_revoke(agent):
@@ -98,6 +98,11 @@ def test_reload_works_but_cannot_switch_saving_on(scene, agent):
     assert not files_with_credentials(scene)
 
 
-@pytest.mark.parametrize("value", ["./none", "None", "none/"])
+@pytest.mark.parametrize("value", ["./none", "None", "none/", "off"])
 def test_relative_directory_is_still_refused(agent, value):
-    assert "is relative" in check(agent, f'state_dir = "{value}"')
+    assert 'is relative; use an absolute path, or "none" to save nothing' in check(agent, f'state_dir = "{value}"')
+
+
+def test_dev_null_is_refused_with_the_right_advice(agent):
+    assert 'is a device; use a directory, or "none" to save nothing' in check(agent, 'state_dir = "/dev/null"')
+    assert agent.check().returncode == 1
