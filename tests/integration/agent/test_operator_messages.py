@@ -3,9 +3,13 @@
 import os
 import re
 import subprocess
+from datetime import datetime
+from pathlib import Path
 
+import pytest
 from daemons import bin_dir
 from scene import secret
+from servers import wait_until
 
 MINT = "database/creds/db"
 LAG = {"status": 412, "body": {"errors": ["required index state not present"]}}
@@ -54,6 +58,75 @@ def test_rotate_of_a_valid_lease_still_waits_for_the_previous_version(scene):
 def test_rotate_blames_the_rate_limit_if_that_outlasts_the_grace_period(scene):
     start_and_rotate(scene, "30s")
     assert "db: waiting for its rate limit (mint_burst)" in leasekeeper(scene, "rotate", "-no-wait", "db")[1]
+
+
+def assert_names_the_rate_limit(scene, output):
+    until = re.search(r"waiting for its rate limit \(mint_burst\), until (\S+)", output)
+    assert until, output
+    error = datetime.fromisoformat(until[1]) - datetime.fromisoformat(scene.status_of("db")["next_action_at"])
+    assert abs(error.total_seconds()) <= 10  # The waits that it could be confused with differ by a minute.
+
+
+def test_rotate_of_a_revoked_lease_names_the_rate_limit(scene):
+    scene.start(secret("db", MINT, "mint_burst = 2"))
+    scene.model.revoke_all_leases()
+    assert leasekeeper(scene, "rotate", "db")[0] == 0
+    scene.model.revoke_all_leases()
+    code, output = leasekeeper(scene, "rotate", "db")
+    assert code == 1 and "no new version" not in output
+    assert_names_the_rate_limit(scene, output)
+
+
+def test_rotate_of_a_revoked_lease_outwaits_a_short_rate_limit(scene):
+    scene.model.lease_ttl = 16  # The rate limit then lasts under ten seconds.
+    scene.start(secret("db", MINT, "mint_burst = 1"))
+    scene.model.revoke_all_leases()
+    assert leasekeeper(scene, "rotate", "db")[0] == 0
+    assert len(scene.model.leases) == 1
+
+
+@pytest.mark.slow
+def test_rotate_that_times_out_names_the_rate_limit(scene):
+    scene.start(secret("db", MINT))
+    scene.vault.script(MINT, [{"status": 200, "body": {"data": None}}])
+    code, output = leasekeeper(scene, "rotate", "db")
+    assert code == 1 and "no new version after 30 s: " in output
+    assert_names_the_rate_limit(scene, output)
+
+
+def test_cap_is_logged_once_for_each_explicit_grace(scene):
+    def caps():
+        return re.findall(r" info +(\w+): grace is capped at (\S+) s", scene.agent.log())
+
+    scene.model.lease_ttl = 100
+    agent = scene.start(secret("db", MINT, 'grace = "10m"'), secret("default"), secret("fits", None, 'grace = "20s"'),
+                        secret("static", "kv/notes/dbinfo", 'grace = "1h"'))
+    assert leasekeeper(scene, "rotate", "db")[0] == leasekeeper(scene, "reload")[0] == 0
+    assert caps() == [("db", "20.0")]
+    agent.edit('"10m"', '"5m"')
+    assert leasekeeper(scene, "reload")[0] == 0
+    wait_until("a line for the new value", lambda: caps() == [("db", "20.0")] * 2)
+
+
+def test_warning_lasts_while_a_template_or_its_backup_is_world_readable(scene):
+    def exposures():
+        return [text for text in scene.agent.status()["warnings"] if "every local user" in text]
+
+    file, backup = Path(scene.agent.out, "env"), Path(scene.agent.out, "env.bak")
+    agent = scene.start(f'template {{ destination = "{file}" backup = true contents = "{{{{ (secret `{MINT}`).Data.username }}}}" }}')
+    assert "set perms" in exposures()[0]
+    agent.edit("backup = true", 'backup = true perms = "0600"')
+    assert leasekeeper(scene, "reload")[0] == 0
+    assert file.stat().st_mode & 0o777 == 0o644
+    assert "run chmod" in exposures()[0] and "run chmod" in agent.log()
+    file.chmod(0o640)
+    assert not exposures()
+    file.chmod(0o644)
+    assert leasekeeper(scene, "rotate")[0] == 0
+    wait_until("the new content", lambda: file.stat().st_mode & 0o777 == 0o600)
+    assert ".bak" in exposures()[0]
+    backup.chmod(0o640)
+    assert not exposures()
 
 
 def test_relogin_always_warns_of_an_empty_file_but_the_log_only_once(scene):
