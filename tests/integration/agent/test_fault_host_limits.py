@@ -76,11 +76,12 @@ def test_an_agent_without_proc(scene):
 
 
 @pytest.mark.fault(37)
+@pytest.mark.root
 def test_notesd_without_getrandom_or_proc(stand):
     """Without /proc it serves; without random numbers it ends and says why."""
     app = stand.start(CALM)
     app.stop()
-    if stand.ids.enforced and not SANITIZED:
+    if not SANITIZED:
         app.before = WITHOUT_PROC
         app.start().add("a note")
         app.stop()

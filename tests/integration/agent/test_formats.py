@@ -83,7 +83,7 @@ def need(program):
 
 @pytest.mark.quick
 def test_values_are_read_back_as_they_are(wall):
-    """By sh, Python, jq where it is there, and as they stand there."""
+    """sh and Python read the values back, and the raw format is unchanged."""
     wall.put("odd", {"plain": PRINTABLE, "lines": LINES})
     wall.add("odd", f"{wall.mount}/data/odd", ("odd.json", ""), ("odd.env", 'format = "env"'),
              ("odd.raw", 'format = "raw"  field = "lines"'))
@@ -94,8 +94,13 @@ def test_values_are_read_back_as_they_are(wall):
                "import json, os; print(json.dumps([os.environ['PLAIN'], os.environ['LINES']]))",
                env={"LANG": "C.UTF-8", "PATH": "/usr/bin:/bin"})
     assert json.loads(said) == [PRINTABLE, LINES]
-    if shutil.which("jq"):
-        assert run("jq", "-j", ".lines", wall.path("odd.json")) == LINES
+
+
+def test_jq_reads_the_json_format(wall):
+    wall.put("odd", {"lines": LINES})
+    wall.add("odd", f"{wall.mount}/data/odd", ("odd.json", ""))
+    wall.agent.start()
+    assert run("jq", "-j", ".lines", wall.path("odd.json")) == LINES
 
 
 @pytest.mark.quick
