@@ -32,7 +32,7 @@ sed 's|^prefix=.*|prefix=/usr/local|' /opt/mysql/lib/pkgconfig/mysqlclient.pc >/
 ldconfig
 """
 # pytest keeps a directory for each user, which cannot be in another user's way.
-LIST_SHARED_FILES = "find /tmp /var/tmp /dev/shm /run /run/lock -mindepth 1 -maxdepth 1 ! -name 'pytest-of-*'"
+LIST_SHARED_FILES = "find /tmp /var/tmp /dev/shm /run -mindepth 1 -maxdepth 1 ! -name 'pytest-of-*'"
 
 
 class Host:
