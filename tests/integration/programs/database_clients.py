@@ -42,9 +42,7 @@ class Client:
         pool, privileged = self.pool, self.pool.agent
         self.agent = pool.agent = Agent(privileged.scratch, privileged.address, privileged.ca_file, login=privileged.login,
                                         user=self.ids.agent, groups=[self.ids.app_group])
-        hcl = re.sub(r'group = "[\w-]+"', f'group = "{self.ids.app_group}"', self.adapt(hcl))
-        hcl = re.sub(r'user = "[\w-]+"', f'user = "{self.ids.app}"', hcl)
-        self.agent.configure(f"""
+        config = f"""
             listener "unix" {{
               address = "{self.agent.socket}"
               socket_mode = "0660"
@@ -53,8 +51,15 @@ class Client:
             secret "db" {{
               path = "{pool.path}"
               mint_burst = 100
-              {hcl}
-            }}""").start()
+              {self.adapt(hcl)}
+            }}
+            {self.other_blocks()}"""
+        config = re.sub(r'group = "[\w-]+"', f'group = "{self.ids.app_group}"', config)
+        config = re.sub(r'user = "[\w-]+"', f'user = "{self.ids.app}"', config)
+        self.agent.configure(config).start()
+
+    def other_blocks(self):
+        return ""
 
     def replacements(self):
         return {"/run/leasekeeper/out": self.agent.out, "db.example": self.pool.host, "notes": self.pool.database,

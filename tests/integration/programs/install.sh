@@ -103,3 +103,8 @@ systemd/apt-install.sh libacl1 libapparmor1 libargon2-1 libsodium23 libxml2 tzda
 from_debian php php8.2-fpm php8.2-common php8.2-mysql php8.2-opcache
 from_debian wordpress wordpress
 from_debian mysqld_exporter prometheus-mysqld-exporter
+
+# Programs that start after check-db
+command -v psql >/dev/null || systemd/apt-install.sh postgresql-client
+from_conda python_programs python=3.13 fastapi-core=0.136.3 uvicorn=0.54.0 grpcio=1.80.0 celery=5.6.3 kombu=5.6.2 redis-py=7.4.0 \
+        psycopg2=2.9.11 pymysql=1.2.0

@@ -15,6 +15,7 @@ from jvm import JAVA_OPTIONS
 from manual import code_of
 from recipes import section
 from servers import free_port
+from traffic import Traffic
 
 APPS = Path(__file__).with_name("apps")
 ALLOW = code_of("docs/RECIPES.md", 'allow { user = "myapp"')
@@ -34,11 +35,16 @@ IDLE_SECONDS = 1
 class RestartedServer(Client):
     """The first block under `heading` is the command. It listens on `port`, and any proxy in front of it on `client_port`."""
 
+    has_keep_alive = True
+
     def __init__(self, programs, pool, hcl):
         self.numbers, self.confirmed, self.idle, self.reused = itertools.count(), [], collections.deque(), []
-        pool.sql(f"SET ROLE {pool.database}_owner; {SCHEMA}")
+        self.create_tables(pool)
         super().__init__(programs, pool, f"{ALLOW}\n{hcl}")
         self.client_port = self.start_proxy()
+
+    def create_tables(self, pool):
+        pool.sql(f"SET ROLE {pool.database}_owner; {SCHEMA}")
 
     def replacements(self):
         return super().replacements() | {"8000": self.port}
@@ -93,6 +99,27 @@ class RestartedServer(Client):
 
     def stored(self):
         return [body for (body,) in self.pool.sql("SELECT body FROM posts")]
+
+    def assert_each_is_stored_once(self):
+        stored = self.stored()
+        print(f"{len(self.confirmed)} were confirmed and {len(stored)} stored; missing: {sorted(set(self.confirmed) - set(stored))}")
+        assert sorted(stored) == sorted(self.confirmed)
+
+    @contextlib.contextmanager
+    def traffic_without_failure(self):
+        """Send POSTs on new and on keep-alive connections. Yield a function that waits until both kinds are answered by a user."""
+        def wait_for(user):
+            on_new.wait_for(user)
+            on_kept.wait_for(user)
+
+        self.request()  # The relay listens before the program does, and this waits for the program.
+        with Traffic(self.request) as on_new, Traffic(self.request_with_keep_alive) as on_kept:
+            yield wait_for
+        on_new.assert_no_failure()
+        on_kept.assert_no_failure()
+        if self.has_keep_alive:
+            assert set(self.reused) == set(on_new.results), "a user got no request on a reused connection"
+        self.assert_each_is_stored_once()
 
 
 class BehindNginx(RestartedServer):

@@ -1,12 +1,14 @@
 """No POST fails or is repeated while `leasekeeper exec` restarts a real server that is configured as docs/RECIPES.md says."""
 
 import concurrent.futures
-import contextlib
 import fcntl
 import time
 
+import pytest
+
 from program_table import ROTATIONS, for_rows
 from restarted_servers import HOLDING_REQUESTS, WITH_LISTEN, WITH_OVERLAP, GunicornWithStaticRole, SpringBootWithRelay
+from rotations import follow_two_scheduled_rotations, late_user, shorten_leases, wait_for_drop
 from servers import wait_until
 from traffic import Traffic
 
@@ -14,41 +16,20 @@ SLOW_START_SECONDS = 5
 LATE_USER_SECONDS = 5
 
 
-@contextlib.contextmanager
-def posts_without_failure(server):
-    """Send POSTs on new and on keep-alive connections. Yield a function that waits until both kinds are answered by a user."""
-    def wait_for(user):
-        on_new.wait_for(user)
-        on_kept.wait_for(user)
-
-    server.request()  # The relay listens before the program does, and this waits for the program.
-    with Traffic(server.request) as on_new, Traffic(server.request_with_keep_alive) as on_kept:
-        yield wait_for
-    on_new.assert_no_failure()
-    on_kept.assert_no_failure()
-    assert set(server.reused) == set(on_new.results), "a user got no request on a reused connection"
-    assert sorted(server.stored()) == sorted(server.confirmed)
-
-
 def rotate_to_late_user(pool, wait_for):
     """The new user cannot log in until LATE_USER_SECONDS have passed and the database has refused the program."""
-    role, (old,) = f"{pool.mount}/roles/app", pool.users()
-    statements = pool.vault.read(role)["data"]["creation_statements"]
-    pool.vault.write(role, {"creation_statements": [text.replace(" LOGIN ", " NOLOGIN ") for text in statements]})
-    pool.request_rotation()
-    (new,) = wait_until("the new user", lambda: pool.users() - {old})
-    pool.vault.write(role, {"creation_statements": statements})
-    time.sleep(LATE_USER_SECONDS)
-    wait_until("a refused login", lambda: f'role "{new}" is not permitted to log in' in pool.server.process.log_text(), 180)
-    wait_for(old)
-    pool.sql(f'ALTER ROLE "{new}" LOGIN')
-    wait_until(f"{old} to be dropped", lambda: pool.users() == {new}, 180)
+    (old,) = pool.users()
+    with late_user(pool) as new:
+        time.sleep(LATE_USER_SECONDS)
+        wait_until("a refused login", lambda: f'role "{new}" is not permitted to log in' in pool.server.process.log_text(), 180)
+        wait_for(old)
+    wait_for_drop(pool, old)
 
 
 @for_rows(*WITH_OVERLAP)
 def test_overlap_fails_no_post_although_one_user_is_late(programs, row, pg_pool):
     server = WITH_OVERLAP[row.program](programs, pg_pool, row.hcl)
-    with posts_without_failure(server) as wait_for:
+    with server.traffic_without_failure() as wait_for:
         wait_for(*pg_pool.users())
         rotate_to_late_user(pg_pool, wait_for)
         wait_for(*pg_pool.users())
@@ -59,10 +40,18 @@ def test_overlap_fails_no_post_although_one_user_is_late(programs, row, pg_pool)
     assert pg_pool.agent.ask("GET", "health").json()["status"] == "ok"
 
 
+@for_rows("gunicorn")
+@pytest.mark.parametrize("servers", [WITH_OVERLAP, WITH_LISTEN], ids=["overlap", "listen"])
+def test_scheduled_rotations_fail_no_post(programs, row, pg_pool, servers):
+    shorten_leases(pg_pool)
+    with servers[row.program](programs, pg_pool, row.hcl).traffic_without_failure() as wait_for:
+        follow_two_scheduled_rotations(pg_pool, wait_for)
+
+
 @for_rows("Spring Boot under exec")
 def test_relay_alone_fails_no_post(programs, row, pg_pool):
     server = SpringBootWithRelay(programs, pg_pool, row.hcl)
-    with posts_without_failure(server) as wait_for:
+    with server.traffic_without_failure() as wait_for:
         wait_for(*pg_pool.users())
         for _ in range(ROTATIONS):
             pg_pool.rotate()
@@ -84,7 +73,7 @@ def test_relay_alone_follows_a_static_role(programs, row, pg_pool):
         seen.update(sessions())
         wait_for(user)
 
-    with posts_without_failure(server) as wait_for:
+    with server.traffic_without_failure() as wait_for:
         wait_for_new_workers()
         for _ in range(ROTATIONS):
             pg_pool.vault.write(f"{pg_pool.mount}/rotate-role/fixed")
@@ -103,7 +92,7 @@ def test_listen_fails_no_post_in_ten_rotations(programs, row, pg_pool):
             traffic.wait_for(*pg_pool.users())
     traffic.assert_no_failure()
     assert len(set(traffic.results)) == 11
-    assert sorted(server.stored()) == sorted(server.confirmed)
+    server.assert_each_is_stored_once()
 
 
 def restart_between_requests(server, threads, has_socket):
@@ -146,4 +135,4 @@ def test_restart_finishes_accepted_requests_and_holds_new_ones(programs, row, pg
             restart_between_requests(server, threads, row.program in WITH_LISTEN)
     finally:
         threads.shutdown(wait=False)
-    assert sorted(server.stored()) == sorted(server.confirmed)
+    server.assert_each_is_stored_once()
