@@ -127,9 +127,9 @@ def derive_image(base, command):
     return name
 
 
-def make_image(base, debs):
+def make_image(base, debs, system=(*SYSTEM, "polkitd")):
     """Return an image with systemd and the packages' dependencies. Unlike in base, dpkg installs documentation there."""
-    packages = " ".join(sorted({*depends_of(debs), *SYSTEM, "polkitd"}))
+    packages = " ".join(sorted({*depends_of(debs), *system}))
     return derive_image(base, f"rm /etc/dpkg/dpkg.cfg.d/unread; apt-get update -qq; {INSTALL} {packages}; "
                               "rm /var/cache/apt/archives/*.deb")
 
