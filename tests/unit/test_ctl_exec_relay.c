@@ -445,8 +445,11 @@ static void connection_that_cannot_move_is_classified_and_gets_its_end(void **st
                 {"GET / HTTP/1.0\r\n\r\n", "HTTP/1.1 200 OK\r\nConnection: keep-alive\r\nContent-Length: 0\r\n\r\n",
                  true},
                 {"GET / HTTP/1.1\r\nUpgrade: websocket\r\n\r\n", "HTTP/1.1 101 Switching Protocols\r\n\r\n", false},
+                {"PROXY TCP4 192.0.2.1 192.0.2.2 1 2\r\nGET / HTTP/1.1\r\n\r\n", "", true},
+                {"\r\nGET /HHTTP HTTP/1.1\n\n", "", true},
+                {"\x0f\x08SERVER_PROTOCOLHTTP/1.1", "", true},
                 {"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "", false},
-                {"\x16\x03\x01", "\x16\x03\x03", false},
+                {"\x16\x03\x01\x08http/1.1", "\x16\x03\x03", false},
         };
 
         for (size_t i = 0; i < array_len(cases); i++) {
