@@ -78,7 +78,8 @@ class Uvicorn(CheckedProgram):
     def other_blocks(self):
         vault, names, policy = self.pool.vault, provision.Names(f"{self.pool.mount}-"), f"sys/policies/acl/{self.pool.mount}"
         provision.provision_pki(vault, names, provision.Settings())
-        vault.write(policy, {"policy": vault.read(policy)["data"]["policy"] + f'path "{names.sign_path}" {{ capabilities = ["update"] }}'})
+        rule = f'path "{names.sign_path}" {{ capabilities = ["update"] }}'
+        vault.write(policy, {"policy": vault.read(policy)["data"]["policy"] + rule})
         return super().other_blocks() + f"""
             certificate "tls" {{
               path = "{names.sign_path}"

@@ -81,7 +81,7 @@ def test_permanent_connection_leaves_the_old_process_before_its_user_expires(pro
     server.request()
     with Traffic(server.request, threads=1) as traffic:
         follow_two_scheduled_rotations(pool, traffic.wait_for)
-    assert len(traffic.failures) <= 2, f"{len(traffic.failures)} calls failed and {len(traffic.results)} succeeded: {traffic.failures[:3]}"
+    assert len(traffic.failures) <= 2, traffic.failures[:3]
     assert all("StatusCode.CANCELLED" in failure for failure in traffic.failures), traffic.failures
     server.assert_each_is_stored_once()
 
