@@ -10,6 +10,7 @@ from box import INSTALL, Unchanged, derive_image, wait_until
 from instance import Instance
 from load import Handshakes
 from manual import code_of
+from myapp import admit_myapp
 from recipes import block as recipe
 from recipes import blocks as recipes
 from servers import free_port
@@ -41,7 +42,7 @@ def configure(d, blocks, units):
     login = d.agent_config().partition('secret "db"')[0]
     names = d.stand.names
     blocks = blocks.replace("pki_int/sign/notes", names.sign_path).replace("database/creds/app", names.creds_path)
-    d.box.put("/etc/leasekeeper/agent.hcl", login + blocks.replace("notes.example", "localhost"), "0640", "root:leasekeeper")
+    d.box.put("/etc/leasekeeper/agent.hcl", login + blocks.replace("notes.localhost", "localhost"), "0640", "root:leasekeeper")
     for name, text in units.items():
         d.box.put(f"/etc/systemd/system/{name}.service", text)
     d.box.sh(f"systemctl daemon-reload && systemctl enable leasekeeperd {' '.join(units)}")
@@ -127,25 +128,23 @@ def test_programs_get_their_secrets_after_a_reboot(installed):
     wait_until("the hook to restart app", lambda: box.sh("cat /tmp/app") in d.stand.users() - {user})
 
 
-def install_units(box, units):
+def install_units(d, units):
+    box = d.box
+    admit_myapp(d)
     for name, text in units.items():
         box.put(f"/etc/systemd/system/{name}", text)
     box.sh("systemctl daemon-reload && systemctl enable --now leasekeeperd")
 
 
 def current_user(box):
-    return box.sh("runuser -u notes -- leasekeeper get db username").strip()
+    return box.sh("runuser -u myapp -- leasekeeper get db username").strip()
 
 
 def test_the_unit_of_watch_py_runs_after_a_reboot_and_a_rotation(installed):
     d, box, heading = installed, installed.box, "A program under leasekeeper exec"
-    # The program needs a UNIX socket, and the database is outside the box.
-    d.vault.write(d.stand.names.kv1_path, {"socket": "/run/db.sock", "database": d.stand.names.database})
     box.put("/srv/watch.py", recipe(heading, "python"))
-    install_units(box, {"db.socket": "[Socket]\nListenStream=/run/db.sock\n[Install]\nWantedBy=sockets.target\n",
-                        "db.service": f"[Service]\nExecStart=/lib/systemd/systemd-socket-proxyd {box.host}:{d.mariadb.port}\n",
-                        "watch.service": recipe(heading, "ini")})
-    box.sh("systemctl enable db.socket watch")
+    install_units(d, {"watch.service": recipe(heading, "ini")})
+    box.sh("systemctl enable watch")
     reboot_while_vault_is_late(d)
     wait_healthy(d)
 
@@ -160,8 +159,7 @@ def test_a_socket_unit_holds_requests_at_boot_and_during_rotations(installed):
     d, box, port, sent, waiting = installed, installed.box, free_port(), [], []
     socket_unit, service = recipes("A socket unit", "ini")
     box.put("/srv/myapp/app.py", WSGI_APPLICATION.format(dbinfo=d.dbinfo()))
-    box.put("/etc/leasekeeper/agent.hcl", d.agent_config().replace('secret "db" {', 'secret "db" {\n  mint_burst = 10'))
-    install_units(box, {"myapp.socket": socket_unit.replace(":8000", f":{port}"), "myapp.service": service})
+    install_units(d, {"myapp.socket": socket_unit.replace(":8000", f":{port}"), "myapp.service": service})
     box.sh(recipe("A socket unit", "sh"))
 
     def send():
@@ -194,7 +192,7 @@ def test_a_timer_rotates_the_database_user(installed):
     calendar = re.search("OnCalendar=(.*)", timer)[1]
     assert "*-*-* 03:00:00" in box.sh(f"systemd-analyze calendar '{calendar}'")
     # The timer must not elapse by itself if the test runs at that hour.
-    install_units(box, {"rotate-db.timer": timer.replace(calendar, "2199-01-01"), "rotate-db.service": service})
+    install_units(d, {"rotate-db.timer": timer.replace(calendar, "2199-01-01"), "rotate-db.service": service})
     box.sh(recipe(heading, "sh"))
     box.reboot()
     wait_healthy(d)

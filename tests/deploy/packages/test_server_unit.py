@@ -8,6 +8,7 @@ import threading
 import pytest
 
 from box import INSTALL, derive_image, wait_until
+from myapp import admit_myapp
 from recipes import section
 from servers import free_port
 
@@ -65,7 +66,7 @@ class Server:
         assert sorted(map(int, self.deployment.stand.table())) == list(range(len(users)))
 
     def user(self):
-        return self.box.sh("runuser -u notes -- leasekeeper get db username").strip()
+        return self.box.sh("runuser -u myapp -- leasekeeper get db username").strip()
 
     def wait_for_switch(self, old):
         wait_until("the old user to be dropped", lambda: old not in self.deployment.stand.users())
@@ -78,7 +79,7 @@ def server(own_box, debs):
     box.install([debs.agent])
     own_box.provision()
     own_box.configure()
-    box.put("/etc/leasekeeper/agent.hcl", own_box.agent_config().replace('secret "db" {', 'secret "db" {\n  mint_burst = 10'))
+    admit_myapp(own_box)
     box.put(PROGRAM, server.source)
     (unit,) = section("A unit for a server")
     assert "-overlap" in unit
@@ -110,7 +111,7 @@ def test_rotations_and_a_process_that_cannot_start_fail_no_request(server):
 
     box.sh("systemctl stop myapp")
     assert box.show("myapp", "Result", "ActiveState") == {"Result": "success", "ActiveState": "inactive"}
-    assert box.try_sh("pgrep -u notes").stdout == ""
+    assert box.try_sh("pgrep -u myapp").stdout == ""
 
 
 def test_the_unit_recovers_from_failed_starts_and_from_a_crash(server):
