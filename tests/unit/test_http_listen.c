@@ -19,6 +19,7 @@
 #include "common/mem.h"
 #include "common/sys/sdnotify.h"
 #include "tests/unit/support_handover.h"
+#include "tests/unit/support_ipv6.h"
 
 /* A socket on a free port of the loopback, at that descriptor. Return: its address, as a listener has it. */
 static char *make(int family, int fd)
@@ -68,6 +69,8 @@ static unsigned unused(void)
 
 static void a_socket_that_was_handed_over_is_taken(void **state)
 {
+        require_ipv6();
+
         cleanup_free char *four = make(AF_INET, FIRST), *six = make(AF_INET6, FIRST + 1);
         char *error = NULL;
         int fd;
@@ -114,6 +117,8 @@ static void where_none_was_handed_over_one_is_opened(void **state)
 /* Who connects there waits for ever: that is a fault of the set-up, and nobody else would see it. */
 static void a_socket_that_no_listener_takes_is_told(void **state)
 {
+        require_ipv6();
+
         cleanup_free char *four = make(AF_INET, FIRST), *six = make(AF_INET6, FIRST + 1), *log = NULL, *error = NULL;
         char path[] = "/tmp/leasekeeper-log-XXXXXX";
         int fd = mkstemp(path);

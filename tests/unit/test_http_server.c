@@ -13,6 +13,7 @@
 
 #include "common/mem.h"
 #include "tests/unit/support_http.h"
+#include "tests/unit/support_ipv6.h"
 
 #define GET(path)   "GET " path " HTTP/1.1\r\nHost: a\r\n\r\n"
 #define HELLO       "\r\n\r\nhello\n"
@@ -611,14 +612,23 @@ static void addresses_to_listen_on_are_checked(void **state)
                 mem_free(error);
                 assert_int_equal(fd, -7);
         }
-        assert_int_equal(http_listen_tcp("[::1]:0", 1, &fd, &error), 0);
-        close(fd);
         http_scene_start(s, s->transport);
         address = mem_printf("127.0.0.1:%u", s->port);
         assert_int_equal(http_listen_tcp(address, 1, &second, &error), -EADDRINUSE);
         assert_non_null(strstr(error, address));
         mem_free(address);
         mem_free(error);
+}
+
+static void ipv6_address_is_accepted(void **state)
+{
+        char *error;
+        int fd;
+
+        (void)state;
+        require_ipv6();
+        assert_int_equal(http_listen_tcp("[::1]:0", 1, &fd, &error), 0);
+        close(fd);
 }
 
 int main(void)
@@ -651,6 +661,7 @@ int main(void)
                 HTTP_TEST_OVER(unix, peer_of_a_unix_socket_is_known),
                 HTTP_TEST_OVER(tls, tls_connections_are_told_good_bye),
                 HTTP_TEST_OVER(tcp, addresses_to_listen_on_are_checked),
+                cmocka_unit_test(ipv6_address_is_accepted),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

@@ -22,6 +22,7 @@
 #include "common/sys/sockdiag.h"
 #include "common/sys/unixsock.h"
 #include "tests/unit/support_handover.h"
+#include "tests/unit/support_ipv6.h"
 
 /* As RestrictAddressFamilies= without AF_NETLINK has it. This stands before the C library's. */
 static bool in_sandbox;
@@ -104,31 +105,39 @@ static int connect_as(const union address *at, uid_t uid)
         return fd;
 }
 
-static void each_peer_is_told_by_its_uid(void **state)
+static void assert_peers_are_identified(int family)
 {
         const uid_t users[] = {0, 65534, 12345};
-        const int families[] = {AF_INET, AF_INET6};
+        union address at = loopback(family);
+        int listener = listen_on(&at), clients[array_len(users)];
 
-        (void)state;
-        for (size_t i = 0; i < array_len(families); i++) {
-                union address at = loopback(families[i]);
-                int listener = listen_on(&at), clients[array_len(users)];
+        for (size_t k = 0; k < array_len(users); k++)
+                clients[k] = connect_as(&at, geteuid() == 0 ? users[k] : geteuid());
+        for (size_t k = 0; k < array_len(users); k++) {
+                int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
+                struct peer peer;
 
-                for (size_t k = 0; k < array_len(users); k++)
-                        clients[k] = connect_as(&at, geteuid() == 0 ? users[k] : geteuid());
-                for (size_t k = 0; k < array_len(users); k++) {
-                        int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
-                        struct peer peer;
-
-                        assert_int_equal(sockdiag_peer(fd, &peer), 0);
-                        assert_int_equal(peer.uid, geteuid() == 0 ? users[k] : geteuid());
-                        assert_true(peer.uid_alone && peer.pid == 0 && peer.pidfd == -1);
-                        assert_false(peer_in_group(&peer, 0) || peer_in_group(&peer, peer.gid));
-                        close(fd);
-                        close(clients[k]);
-                }
-                close(listener);
+                assert_int_equal(sockdiag_peer(fd, &peer), 0);
+                assert_int_equal(peer.uid, geteuid() == 0 ? users[k] : geteuid());
+                assert_true(peer.uid_alone && peer.pid == 0 && peer.pidfd == -1);
+                assert_false(peer_in_group(&peer, 0) || peer_in_group(&peer, peer.gid));
+                close(fd);
+                close(clients[k]);
         }
+        close(listener);
+}
+
+static void each_peer_is_told_by_its_uid(void **state)
+{
+        (void)state;
+        assert_peers_are_identified(AF_INET);
+}
+
+static void ipv6_peer_is_identified(void **state)
+{
+        (void)state;
+        require_ipv6();
+        assert_peers_are_identified(AF_INET6);
 }
 
 /* A client's socket may be one of IPv6 that was connected to 127.0.0.1; so may a listener's that takes both. */
@@ -410,6 +419,7 @@ int main(void)
 {
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(each_peer_is_told_by_its_uid),
+                cmocka_unit_test(ipv6_peer_is_identified),
                 cmocka_unit_test(mapped_addresses_are_ipv4),
                 cmocka_unit_test(who_closed_at_once_is_nobody),
                 cmocka_unit_test(who_was_reset_does_not_speak_for_the_next_on_its_port),

@@ -22,13 +22,13 @@ def agent(stand):
 
 
 @pytest.fixture
-def port_agent(stand):
+def port_agent(stand, request):
     """The same, on a TCP port of each loopback address too."""
     stand.provision(**CALM)
-    port = free_port()
+    port, hosts = free_port(), getattr(request, "param", ["localhost", "[::1]"])
     agent = stand.start_agent(secrets=block(stand, "kv2", stand.names.kv2_path) + "".join(
-        f'listener "tcp" {{ address = "{host}:{port}"\ntls_disable = true }}\n' for host in ("localhost", "[::1]")))
-    agent.urls = [f"http://{host}:{port}" for host in ("127.0.0.1", "[::1]", "localhost")]
+        f'listener "tcp" {{ address = "{host}:{port}"\ntls_disable = true }}\n' for host in hosts))
+    agent.urls = [f"http://{host}:{port}" for host in ("127.0.0.1", *hosts)]
     return agent
 
 
@@ -311,6 +311,7 @@ print(json.dumps(said))
 
 
 @pytest.mark.parametrize("way", ["socket", "port"])
+@pytest.mark.parametrize("port_agent", [["localhost"]], ids=["ipv4"], indirect=True)
 @pytest.mark.quick
 def test_hvac_reads_through_the_agent(stand, port_agent, way):
     found = glob.glob(os.path.join(TOP, "build", "clients", "lib", "python3*", "site-packages"))
