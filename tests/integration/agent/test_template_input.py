@@ -97,14 +97,16 @@ def test_the_examples_of_the_manual_render_as_shown(agent):
 
 
 @pytest.mark.quick
-def test_the_configuration_of_the_manual_works(agent):
-    (agent.dir / "app.env.tpl").write_text(code_block("gotemplate"))
-    block = re.sub(r"/(?:etc|run)/app", str(agent.dir), code_block("hcl")).replace("systemctl reload app", "touch reloaded")
+def test_the_configuration_of_the_manual_works(agent, vault):
+    """tests/deploy runs it unchanged, under systemd."""
+    vault.write("kv/data/notes/hello", {"data": {"message": "Hello"}})
+    block = code_block("hcl").replace("/run/leasekeeper/out", str(agent.dir)).replace('"myapp"', f'"{os.getegid()}"')
+    block = re.sub(r'unit = .*"', f'exec = ["touch", "{agent.dir}/restarted"]', block)
     (agent.dir / "agent.hcl").write_text(agent.head + block)
     result = agent.run("-exit-after-auth")
     assert result.code == 0, result.log
-    assert (agent.dir / "app.env").read_text() == code_block("text")
-    assert (agent.dir / "reloaded").exists()
+    assert (agent.dir / "myapp.conf").read_text() == "greeting = Hello\n"
+    assert (agent.dir / "restarted").exists()
 
 
 # --- function_denylist ---
