@@ -883,7 +883,7 @@ static void a_line_cut_short_spoils_no_other(void **state)
 static void a_list_that_cannot_be_read_is_set_aside(void **state)
 {
         struct world *w = *state;
-        cleanup_free char *list = mem_printf("%s/outputs.jsonl", w->folder);
+        cleanup_free char *list = mem_printf("%s/outputs.jsonl", w->folder), *aside = mem_printf("%s.aside", list);
         struct stat readable;
 
         set_output(w, 1, "second.json", &format_json);
@@ -901,6 +901,7 @@ static void a_list_that_cannot_be_read_is_set_aside(void **state)
         restart_without_blocks(w);
         assert_content(w, "second.json", "theirs");
         assert_true(exists(w, "outputs.jsonl.aside") && !exists(w, "db.json"));
+        assert_int_equal(unlink(aside), 0);
 }
 
 static void lists_of_earlier_versions_are_taken_over(void **state)

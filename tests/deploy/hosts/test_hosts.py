@@ -31,8 +31,8 @@ cp -a /opt/mysql/lib/libmysqlclient.so* /usr/local/lib/
 sed 's|^prefix=.*|prefix=/usr/local|' /opt/mysql/lib/pkgconfig/mysqlclient.pc >/usr/local/lib/pkgconfig/mysqlclient.pc
 ldconfig
 """
-# pytest keeps a directory for each user, which cannot be in another user's way.
-LIST_SHARED_FILES = "find /tmp /var/tmp /dev/shm /run -mindepth 1 -maxdepth 1 ! -name 'pytest-of-*'"
+# pytest keeps a directory for each user, which cannot be in another user's way. /run/mount belongs to mount(8).
+LIST_SHARED_FILES = "find /tmp /var/tmp /dev/shm /run -mindepth 1 -maxdepth 1 ! -name 'pytest-of-*' ! -path /run/mount"
 
 
 class Host:
@@ -77,7 +77,7 @@ class Host:
         assert status == 0, f"see {self.logs}:\n" + "\n".join(FAILURE.findall(output))
         skips = [skip for log in self.logs.glob("test/*.log") for skip in SKIP.findall(log.read_text(errors="replace"))]
         assert len(skips) == int(counts[3])
-        patterns = read_skip_patterns(HERE / f"skips-{self.setup}.txt")
+        patterns = read_skip_patterns(HERE / "skips-common.txt") + read_skip_patterns(HERE / f"skips-{self.setup}.txt")
         unexpected = [skip for skip in skips if not any(fnmatch.fnmatchcase(skip, pattern) for pattern in patterns)]
         assert not unexpected, f"these skips are not in skips-{self.setup}.txt:\n" + "\n".join(unexpected)
 
