@@ -31,6 +31,15 @@ cp -a /opt/mysql/lib/libmysqlclient.so* /usr/local/lib/
 sed 's|^prefix=.*|prefix=/usr/local|' /opt/mysql/lib/pkgconfig/mysqlclient.pc >/usr/local/lib/pkgconfig/mysqlclient.pc
 ldconfig
 """
+PREPARE_LAPTOP = """
+useradd --uid 1000 --home-dir /srv/alice alice
+chown -R alice: /srv/alice
+chmod -R go= /srv/alice
+apt-get update
+apt-get install -y make sudo
+rm -r /var/lib/apt/lists/*
+echo 'alice ALL=NOPASSWD: ALL' >/etc/sudoers.d/alice
+"""
 # pytest keeps a directory for each user, which cannot be in another user's way. /run/mount belongs to mount(8).
 LIST_SHARED_FILES = "find /tmp /var/tmp /dev/shm /run -mindepth 1 -maxdepth 1 ! -name 'pytest-of-*' ! -path /run/mount"
 
@@ -125,13 +134,12 @@ def test_root_in_a_default_container(archive, tmp_path, capsys):
 
 
 def test_ordinary_user_on_a_debian_13_laptop(archive, capsys):
-    with contextlib.closing(Host("laptop", "/home/alice/my projects/leasekeeper")) as host:
+    with contextlib.closing(Host("laptop", "/srv/alice/my projects/leasekeeper")) as host:
         def as_user(script):
             return host.shell(f"export PATH=/usr/local/bin:/usr/bin:/bin; {script}", "alice", "077")
 
         host.start("trixie", archive, "--shm-size", "4g")
-        run(*host.shell("useradd --uid 1000 alice; chown -R alice: /home/alice; chmod -R go= /home/alice; apt-get update; "
-                        "apt-get install -y make sudo; rm -r /var/lib/apt/lists/*; echo 'alice ALL=NOPASSWD: ALL' >/etc/sudoers.d/alice"))
+        run(*host.shell(PREPARE_LAPTOP))
         run(*as_user("tar -xf /source.tar"))
         status, output = host.logged("first-try", as_user("make test"))
         commands = re.findall(r"please run: (sudo .*)", output)
@@ -145,10 +153,11 @@ def test_ordinary_user_on_a_debian_13_laptop(archive, capsys):
 
 def test_python_and_mysql_library_of_ubuntu(archive, tmp_path, capsys):
     """Root has its usual privileges here, so that the tests which the other setups skip also run with these versions."""
-    mounts = conda_mount(tmp_path, "python", *PYTHON) + conda_mount(tmp_path, "mysql", "--no-deps", "mysql-devel=8.0", "mysql-libs=8.0")
-    with contextlib.closing(Host("ubuntu", "/root/leasekeeper")) as host:
+    mounts = conda_mount(tmp_path, "python", *PYTHON)
+    mounts += conda_mount(tmp_path, "mysql", "--no-deps", "mysql-devel=8.0", "mysql-libs=8.0")
+    with contextlib.closing(Host("ubuntu", "/srv/leasekeeper")) as host:
         host.start("bookworm", archive, *PRIVILEGES, "--cap-add=NET_ADMIN", *mounts)
-        run(*host.shell("tar --no-same-permissions -xf /source.tar" + IMITATE_UBUNTU))
+        run(*host.shell("chmod 0700 ..; tar --no-same-permissions -xf /source.tar" + IMITATE_UBUNTU))
         with host.leaving_nothing_outside_build():
             host.check_test(capsys, host.shell("make test"))
             host.check_demo(host.shell(f"make {DEMO}"))

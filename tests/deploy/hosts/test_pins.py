@@ -17,7 +17,7 @@ def downloads(tmp_path_factory):
 @pytest.mark.parametrize("machine", ["x86_64", "aarch64"])
 @pytest.mark.parametrize("python", ["3.11", "3.12", "3.13", "3.14"])
 def test_pins_resolve(downloads, python, machine):
-    run(f"{TOP}/build/clients/bin/python", "-m", "pip", "download", "--quiet", "--disable-pip-version-check", "--no-input", "--no-deps",
-        "--only-binary", ":all:", "--require-hashes", "--python-version", python, "--dest", downloads,
+    run(f"{TOP}/build/clients/bin/python", "-m", "pip", "download", "--quiet", "--disable-pip-version-check", "--no-input",
+        "--no-deps", "--only-binary", ":all:", "--require-hashes", "--python-version", python, "--dest", downloads,
         *(f"--platform={platform}_{machine}" for platform in PLATFORMS),
         "-r", f"{TOP}/tests/requirements.txt", "-r", f"{TOP}/tests/requirements-clients.txt")

@@ -8,8 +8,8 @@ from servers import TOP
 
 def test_workers_load_only_the_recorded_tests_and_lose_none(tmp_path):
     def run(*options):
-        return subprocess.run([sys.executable, "-B", "-m", "pytest", "-c", f"{TOP}/tests/pytest.ini", "--rootdir=.", ".", "-m", "quick",
-                               "--collected=list", *options], cwd=tmp_path, capture_output=True, text=True, check=False)
+        command = [sys.executable, "-B", "-m", "pytest", "-c", f"{TOP}/tests/pytest.ini", "--rootdir=.", ".", "-m", "quick"]
+        return subprocess.run([*command, "--collected=list", *options], cwd=tmp_path, capture_output=True, text=True, check=False)
 
     source = "import pytest\n@pytest.mark.quick\n@pytest.mark.parametrize('n', [1, 2])\ndef test_a(n): pass\ndef test_other(): pass"
     (tmp_path / "conftest.py").write_text("pytest_plugins = ['collection']")
