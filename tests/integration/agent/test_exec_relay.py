@@ -164,6 +164,7 @@ def test_pinned_connection_ends_before_its_user_reaches_max_ttl(service):
         wait_until("the connection to end", lambda: not user())
     service.wait_for_only(service.get())
     assert_user_was_revoked(service.stand.bao, old)  # It did not expire.
+    assert "the lease is about to expire" in service.process.log_text()
 
 
 @pytest.mark.real_time
