@@ -122,7 +122,7 @@ class Bench:
                 self.results.add("busy", who, **throughput(port, pid, self.plan.seconds))
 
     def targets(self) -> list[report.Goal]:
-        return [report.Goal("-relay: requests a second / HAProxy in TCP mode", ">= 0.8",
+        return [report.Goal("-relay: requests a second / HAProxy in TCP mode", ">= 0.9",
                             self.results.ratio("busy", OURS, HAPROXY, "per_second")),
                 report.Goal(f"-relay: memory added by {IDLE_CONNECTIONS:,} idle connections, MB", "<= 4",
                             self.results.value("idle", OURS, "added_mb"), 1)]
