@@ -12,10 +12,14 @@ def image(debs):
     return make_image(base_image(SUITE), debs, system=["systemd", "systemd-sysv"])
 
 
-def test_each_unit_reloads_without_procps(own_box, debs):
+@pytest.mark.parametrize("hardening", ["", "InaccessiblePaths=/bin/sh"], ids=["as shipped", "shell forbidden"])
+def test_each_unit_reloads_without_procps(own_box, debs, hardening):
     box = own_box.box
     box.install(debs)
     box.sh("test ! -e /bin/kill")
+    for unit in ("leasekeeperd.service", "leasekeeperd@.service", "notesd.service"):
+        box.put(f"/etc/systemd/system/{unit}.d/hardening.conf", f"[Service]\n{hardening}\n")
+    box.sh("systemctl daemon-reload")
     own_box.provision()
     own_box.configure()
     own_box.start()
@@ -27,6 +31,7 @@ def test_each_unit_reloads_without_procps(own_box, debs):
         before = agent.versions()["db"]
         box.sh(f"systemctl reload {unit}")
         wait_until(f"{unit} to rotate", lambda agent=agent, before=before: agent.versions()["db"] > before)
+    box.sh("leasekeeper relogin")  # The reload ran as root, and must leave the credentials readable.
     box.sh("systemctl reload notesd")
     wait_until("notesd to reload", lambda: "reload: reading all credentials again" in box.messages("-u notesd"))
 
