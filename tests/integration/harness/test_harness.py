@@ -6,7 +6,9 @@ import sys
 
 import pytest
 
+from oracle import process_texts
 from ports import BLOCK, PORTS, free_port
+from secret_search import require_access
 from servers import TOP, Failed
 
 
@@ -48,3 +50,11 @@ def test_peers_with_other_groups_do_not_share_a_process(stand):
     directory = stand.scratch.folder(f"{stand.tag}-for-the-group", stand.ids.agent, 0o750, gid=stand.ids.app_group)
     for peer, error in [(stand.stranger, None), (stand.outsider, "PermissionError")] * 2:
         assert peer.touch(directory) == {directory: error}
+
+
+def test_search_for_secrets_after_each_test_reaches_the_environment(stand):
+    """If this test is skipped, the other tests search only logs and command lines."""
+    stand.provision().start_agent()
+    pid = stand.agent.process.pid
+    require_access(pid)
+    assert "PATH=" in process_texts(pid)[f"/proc/{pid}/environ"]
