@@ -4,7 +4,7 @@
 
   <groupId>leasekeeper</groupId>
   <artifactId>leasekeeper-hikari</artifactId>
-  <version>1.0.0</version>
+  <version>1.0.1</version>
   <description>Rotates the credentials of a HikariCP pool with leasekeeperd.</description>
   <licenses>
     <license>
