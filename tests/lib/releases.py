@@ -12,7 +12,7 @@ import pytest
 from servers import TOP, Failed
 
 COMMITS = {"0.1.0": "8118b35", "0.2.0": "7358c2c", "0.4.0": "3791e38", "0.5.0": "90f5fa4e", "0.6.0": "cf9cf560", "0.7.0": "b1b22679",
-           "0.8.0": "f46450f7", "0.9.0": "c8b37660"}
+           "0.8.0": "f46450f7", "0.9.0": "c8b37660", "1.0.0": "8605dec2"}
 PREVIOUS = list(COMMITS)[-1]
 SINGLE_PACKAGE = ("0.1.0", "0.2.0")
 

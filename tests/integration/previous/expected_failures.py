@@ -17,10 +17,7 @@ class Failure:
     reason: str  # text in docs/CHANGELOG.md, above the section of the previous release
 
 
-EXPECTED: dict[str, Failure] = {
-    "test_operators.py::test_rotate_that_leaves_something_waiting_is_no_success":
-        Failure("^db: waiting for the release of the previous version", "the right time and reason of a wait for `mint_burst`"),
-}
+EXPECTED: dict[str, Failure] = {}
 
 
 def name_of(test):
