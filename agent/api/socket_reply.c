@@ -113,6 +113,7 @@ void socket_reply_error(const struct socket_call *call, int status, const char *
 
 #define NOT_A_PROXY                                                                                                    \
         "; this is leasekeeperd, which forwards a request to Vault only with use_auto_auth_token or a proxy block"
+#define IGNORED_PROXY "; this is leasekeeperd, which ignores use_auto_auth_token here; its log gives the reason"
 
 static bool is_read(const struct socket_call *call)
 {
@@ -130,7 +131,8 @@ void socket_reply_denied(const struct socket_call *call, const char *name)
 {
         bool is_for_proxy = call->endpoint == ENDPOINT_VAULT && call->o->ctx.config->expects_proxy &&
                             call->o->ctx.config->proxies_len == 0;
-        cleanup_free char *text = mem_printf("%s: permission denied%s", name, is_for_proxy ? NOT_A_PROXY : "");
+        const char *hint = call->o->ctx.config->ignores_open_proxy ? IGNORED_PROXY : NOT_A_PROXY;
+        cleanup_free char *text = mem_printf("%s: permission denied%s", name, is_for_proxy ? hint : "");
         cleanup_free char *body = socket_error_body(text);
 
         if (is_read(call))

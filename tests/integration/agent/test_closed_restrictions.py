@@ -132,7 +132,9 @@ def test_allow_block_switches_off_the_open_proxy(agent):
     rule = f'allow {{ user = "{os.geteuid() + 1}" }}'
     result = agent.configure(FORCE + SOCKET + f'secret "s" {{ path = "{KV}" {rule} }}').check()
     assert result.returncode == 0 and "would bypass the allow block" in result.stdout, result.stdout
-    assert status_of(agent.start(), KV) == 403
+    refusal = daemons.ask(daemons.UnixConnection(str(agent.start().dir / "agent.sock"), 60), "GET", f"/v1/{KV}")
+    assert refusal.status == 403 and "ignores use_auto_auth_token" in refusal.text
+    assert "would bypass the allow block" in agent.log()
     assert agent.edit(rule, "").ask("POST", "reload").status == 200 and status_of(agent, KV) == 200
 
 
