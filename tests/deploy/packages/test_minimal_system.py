@@ -6,19 +6,26 @@ from box import SUITE, make_image, wait_until
 from instance import Instance
 from release import base_image
 
+UNITS = ("leasekeeperd.service", "leasekeeperd@.service", "notesd.service")
+# The dynamic loader creates a file for each process of the unit, whose owner shows who got the unit's environment.
+TRACE = "Environment=LD_DEBUG=statistics LD_DEBUG_OUTPUT=/run/trace/ld\nReadWritePaths=/run/trace"
+RELOADED = "reload: reading all credentials again"
+
 
 @pytest.fixture
-def image(debs):
-    return make_image(base_image(SUITE), debs, system=["systemd", "systemd-sysv"])
+def image(debs, extra):
+    return make_image(base_image(SUITE), debs, system=["systemd", "systemd-sysv", *extra])
 
 
-@pytest.mark.parametrize("hardening", ["", "InaccessiblePaths=/bin/sh"], ids=["as shipped", "shell forbidden"])
-def test_each_unit_reloads_without_procps(own_box, debs, hardening):
+@pytest.mark.parametrize(("extra", "hardening"), [([], ""), (["procps"], ""), (["procps"], "InaccessiblePaths=/bin/sh")],
+                         ids=["only a shell", "both", "only kill"])
+def test_each_unit_reloads_without_root(own_box, debs, extra, hardening):
     box = own_box.box
     box.install(debs)
-    box.sh("test ! -e /bin/kill")
-    for unit in ("leasekeeperd.service", "leasekeeperd@.service", "notesd.service"):
-        box.put(f"/etc/systemd/system/{unit}.d/hardening.conf", f"[Service]\n{hardening}\n")
+    box.sh("test -x /bin/kill" if extra else "test ! -e /bin/kill")
+    box.sh("mkdir -m 1777 /run/trace")
+    for unit in UNITS:
+        box.put(f"/etc/systemd/system/{unit}.d/hardening.conf", f"[Service]\n{TRACE}\n{hardening}\n")
     box.sh("systemctl daemon-reload")
     own_box.provision()
     own_box.configure()
@@ -26,15 +33,18 @@ def test_each_unit_reloads_without_procps(own_box, debs, hardening):
     instance = Instance(own_box, "web")
     box.sh(f"systemctl start {instance.unit}")
     pids = {unit: box.pid(unit) for unit in ("leasekeeperd", instance.unit, "notesd")}
+    box.sh("rm /run/trace/*")
 
+    box.sh("systemctl reload notesd")
+    wait_until("notesd to reload", lambda: RELOADED in box.messages("-u notesd"))
     for unit, agent in (("leasekeeperd", own_box), (instance.unit, instance)):
         before = agent.versions()["db"]
         box.sh(f"systemctl reload {unit}")
         wait_until(f"{unit} to rotate", lambda agent=agent, before=before: agent.versions()["db"] > before)
-    box.sh("leasekeeper relogin")  # The reload ran as root, and must leave the credentials readable.
-    box.sh("systemctl reload notesd")
-    wait_until("notesd to reload", lambda: "reload: reading all credentials again" in box.messages("-u notesd"))
 
     for unit, pid in pids.items():
         box.wait_state(unit, "active")
         assert box.pid(unit) == pid
+    assert box.messages("-u notesd").count(RELOADED) == 1
+    users = set(box.sh("stat -c %u /run/trace/*").split())
+    assert len(users) == len(UNITS) and "0" not in users
