@@ -26,7 +26,8 @@ PREFIX_TOP  := /$(firstword $(subst /, ,$(PREFIX)))
 install_units = install -d $(DESTDIR)$(UNIT_DIR) && for u in $(1); do f=systemd/$$(echo $$u | tr -d @); [ -e $$f ] || f=$$f.in; \
         case $$u in *@*) derive='-f systemd/instance.sed' ;; *) derive= ;; esac; \
         sed -E -e 's,@sbindir@,$(PREFIX)/sbin,; s,@sysconfdir@,$(SYSCONF_DIR),; /^InaccessiblePaths=/s, -$(PREFIX_TOP)( |$$),\1,' $$derive $$f \
-        >$(DESTDIR)$(UNIT_DIR)/$$u && chmod 0644 $(DESTDIR)$(UNIT_DIR)/$$u || exit 1; done
+        >$(DESTDIR)$(UNIT_DIR)/$$u && chmod 0644 $(DESTDIR)$(UNIT_DIR)/$$u || exit 1; done \
+        $(if $(DESTDIR),,&& . systemd/static/reload.sh && units_adapt_reload $(UNIT_DIR) $(filter %.service,$(1)))
 install: install-agent $(BUILD)/notesd $(LIB)
 	install -D -m 0755 $(BUILD)/notesd $(DESTDIR)$(PREFIX)/sbin/notesd
 	$(call install_units,$(APP_UNITS))

@@ -43,6 +43,8 @@ cd "$(dirname "$0")"
 . ./services.sh
 # shellcheck source=systemd/static/restart.sh
 . ./restart.sh
+# shellcheck source=systemd/static/reload.sh
+. ./reload.sh
 files=$(find bin sbin lib share ! -type d)
 
 # The running system is changed only if systemd will find the units.
@@ -117,6 +119,7 @@ if [ "$action" = install ]; then
         is_first=true
         [ ! -e "$unit_dir/leasekeeperd.service" ] || is_first=false
         install_files
+        [ -n "$destdir" ] || units_adapt_reload "$unit_dir" leasekeeperd.service leasekeeperd@.service
         if $is_system; then
                 if $is_first; then services_enable; fi
                 services_install "$prefix" || fail "the files are installed, but setting up the service failed; see the messages above"

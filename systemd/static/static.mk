@@ -30,7 +30,7 @@ static: $(STATIC_LIBS)/versions
 	$(Q)cd $(STATIC_DIR) && mv stage/usr/local stage/$(STATIC_NAME) && \
 	install -m 0755 stage/$(STATIC_NAME)/sbin/leasekeeperd stage/$(STATIC_NAME)/bin/leasekeeper . && \
 	install -m 0755 $(CURDIR)/systemd/static/install.sh stage/$(STATIC_NAME)/ && \
-	install -m 0644 $(CURDIR)/systemd/static/services.sh $(CURDIR)/systemd/static/restart.sh stage/$(STATIC_NAME)/ && \
+	install -m 0644 $(addprefix $(CURDIR)/systemd/static/,services.sh restart.sh reload.sh) stage/$(STATIC_NAME)/ && \
 	tar -czf stage/tarball -C stage --owner=0 --group=0 --numeric-owner --sort=name $(STATIC_NAME) && \
 	mv stage/tarball $(STATIC_NAME).tar.gz && rm -r stage
 	@echo $(STATIC_DIR)/$(STATIC_NAME).tar.gz

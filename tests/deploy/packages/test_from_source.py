@@ -2,7 +2,7 @@
 
 import pytest
 
-from box import INSTALL, TOP, derive_image, run
+from box import INSTALL, TOP, derive_image, run, wait_until
 from instance import Instance
 from manual import code_of
 
@@ -52,6 +52,15 @@ def test_uninstall_stops_the_daemons_that_it_removes(running):
     box.wait_up()
     running.wait_ready()
     running.app.add("installed again")
+
+
+def test_units_reload_without_the_kill_program(running):
+    box = running.box
+    box.sh("rm /bin/kill && ! systemctl reload leasekeeperd")
+    box.sh(f"set -e; {MAKE}{code_of('README.md', 'make deps-build')}")
+    before = running.versions()["db"]
+    box.sh(f"systemctl reload {' '.join(UNITS)}")
+    wait_until("the rotation", lambda: running.versions()["db"] > before)
 
 
 def test_uninstall_leaves_the_daemons_to_a_package(running, debs):

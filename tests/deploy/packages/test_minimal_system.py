@@ -17,8 +17,7 @@ def image(debs, extra):
     return make_image(base_image(SUITE), debs, system=["systemd", "systemd-sysv", *extra])
 
 
-@pytest.mark.parametrize(("extra", "hardening"), [([], ""), (["procps"], ""), (["procps"], "InaccessiblePaths=/bin/sh")],
-                         ids=["only a shell", "both", "only kill"])
+@pytest.mark.parametrize(("extra", "hardening"), [([], ""), (["procps"], "InaccessiblePaths=/bin/sh")], ids=["only a shell", "only kill"])
 def test_each_unit_reloads_without_root(own_box, debs, extra, hardening):
     box = own_box.box
     box.install(debs)
@@ -48,3 +47,9 @@ def test_each_unit_reloads_without_root(own_box, debs, extra, hardening):
     assert box.messages("-u notesd").count(RELOADED) == 1
     users = set(box.sh("stat -c %u /run/trace/*").split())
     assert len(users) == len(UNITS) and "0" not in users
+
+    box.sh("rm -r /run/trace")  # systemd can no longer set up the sandbox, so the reload must fail.
+    for unit in pids:
+        box.sh(f"! systemctl reload {unit}")
+    box.sh("mkdir -m 1777 /run/trace")
+    box.sh(f"systemctl reload {' '.join(pids)}")

@@ -32,6 +32,8 @@ def test_static_agent_is_installed_upgraded_and_removed(products, own_box, way):
     box.copy_in(products[1], "/var/tmp/agent.rpm")
     box.sh(f"apt-get update -qq && {INSTALL} rpm" if way == "rpm" else "cd /var/tmp && tar -xzf agent.tar.gz --strip-components=1")
     box.sh(f"ln -s {prefix}/bin/leasekeeper /usr/local/sbin/")  # /opt is not in PATH.
+    if way == "tarball":
+        box.sh("rm /bin/kill")  # A minimal Debian lacks it.
 
     box.sh(install)
     assert box.sh("systemctl is-enabled leasekeeperd run-leasekeeper.mount").split() == ["enabled", "enabled"]
@@ -50,6 +52,10 @@ def test_static_agent_is_installed_upgraded_and_removed(products, own_box, way):
         wait_until("both agents to be active", lambda: all(map(box.is_active, units)))
     assert not {0, *pids} & {box.pid(unit) for unit in units} and box.show("leasekeeperd.socket", "InvocationID") == socket
     assert box.try_sh("systemctl is-enabled leasekeeperd").stdout == "disabled\n"
+
+    before = web.versions()["db"]
+    box.sh(f"systemctl reload {' '.join(units)}")
+    wait_until("the rotation", lambda: web.versions()["db"] > before)
 
     assert "d /run/leasekeeper " in box.sh("systemd-tmpfiles --cat-config")  # what a boot applies
 
