@@ -41,7 +41,8 @@ def test_killed_fifty_times_with_a_lease_of_an_hour(stand):
 
 
 @pytest.mark.fault(26)
-@pytest.mark.slow  # A request for credentials must fit between two kills, which needs an idle machine.
+@pytest.mark.slow
+@pytest.mark.alone  # A request for credentials must fit between two kills, which needs an idle machine.
 def test_killed_fifty_times_with_a_role_of_10_s_and_30_s(stand):
     """No login; leases: those that were due, and at most one more for a kill between Vault's answer and the saving."""
     stand.start({"default_ttl": "10s", "max_ttl": "30s", "quota": False})
