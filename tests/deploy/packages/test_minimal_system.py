@@ -17,7 +17,8 @@ def image(debs, extra):
     return make_image(base_image(SUITE), debs, system=["systemd", "systemd-sysv", *extra])
 
 
-@pytest.mark.parametrize(("extra", "hardening"), [([], ""), (["procps"], "InaccessiblePaths=/bin/sh")], ids=["only a shell", "only kill"])
+@pytest.mark.parametrize(("extra", "hardening"), [([], ""), (["procps"], "InaccessiblePaths=/bin/sh")],
+                         ids=["only a shell", "only kill"])
 def test_each_unit_reloads_without_root(own_box, debs, extra, hardening):
     box = own_box.box
     box.install(debs)
