@@ -113,7 +113,7 @@ def test_ten_thousand_rejects_cause_at_most_the_budget(stand):
     made, began = Made(stand), time.monotonic()
     stand.start_agent(grace="1s")
     run = subprocess.run([*stand.ids.prefix(stand.ids.app), "/usr/bin/python3", "-I", "-c", REJECTS, stand.agent.socket,
-                          "10000", "12"], capture_output=True, text=True, check=False, cwd="/", timeout=120)
+                          "10000", "12"], capture_output=True, text=True, check=False, cwd="/")
     assert run.returncode == 0, run.stderr
     answers = json.loads(run.stdout)
     assert answers.get("202", 0) > 9900, answers

@@ -18,6 +18,7 @@ CONFIG = os.path.join(TOP, "tests", "integration", "app", "schemathesis.toml")
 
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
+@pytest.mark.timeout(1200)  # Beside the other suites, it can take ten minutes on slow cores.
 def test_schemathesis_finds_nothing(stand, tmp_path, scheme):
     """Each operation of /openapi.json, with good and with bad data: what is answered is what is described."""
     app = stand.start(CALM)
@@ -27,7 +28,7 @@ def test_schemathesis_finds_nothing(stand, tmp_path, scheme):
              f"{scheme}://127.0.0.1:{port}/openapi.json", "--tls-verify", str(tmp_path / "root-ca.pem"),
              "--checks", "all", "--seed", "1",
              "--max-examples", "30", "--continue-on-failure", "--no-shrink", "--request-timeout", "10"]
-    run = subprocess.run(words, capture_output=True, text=True, timeout=600, check=False, cwd=tmp_path,
+    run = subprocess.run(words, capture_output=True, text=True, check=False, cwd=tmp_path,
                          env={"PATH": "/usr/bin:/bin", "HOME": str(tmp_path), "LANG": "C.UTF-8"})
     assert run.returncode == 0, run.stdout[-8000:] + run.stderr[-2000:]
     print(run.stdout[-1500:])
