@@ -1,6 +1,7 @@
 """The load generator for notesd. It records the outcome and the latency of every request, and retries nothing."""
 
 import collections
+import contextlib
 import dataclasses
 import http.client
 import json
@@ -16,6 +17,7 @@ from servers import wait_until
 NOTES = "/api/v1/notes"
 ENOUGH = 100
 DB_WAIT_SECONDS = 5  # The default of notesd's --db-wait.
+RESTART_SECONDS = 20  # TimeoutStopSec= of notesd.service.
 
 
 def latency_limit(process) -> float:
@@ -132,6 +134,7 @@ class Load:
         self.clients = clients or [Client(app, f"{name} {scheme} {kind} {n}", scheme == "https", kind == "kept")
                                    for kind in ("kept", "new") for scheme in ("http", "https") for n in range(each)]
         self._pause, self._ended, self._crashes = pause, threading.Event(), []
+        self._restarts: list[tuple[float, float]] = []
         self._threads = [threading.Thread(target=self._run, args=[client], daemon=True) for client in self.clients]
 
     def _run(self, client: Client) -> None:
@@ -185,11 +188,25 @@ class Load:
         """Wait until more than this many requests have been sent in total, or one has failed."""
         wait_until(f"{requests} requests", lambda: self.requests > requests or self.failures or self._crashes, step=0.05)
 
+    @contextlib.contextmanager
+    def restarting(self):
+        """Allow more time for the requests that overlap the block, in which systemd restarts notesd.
+
+        They wait in the socket, where --db-wait does not apply, and a container's wait for a CPU is not excused.
+        """
+        begun = time.monotonic()
+        yield
+        self._restarts.append((begun, time.monotonic()))
+
+    def _limit(self, request: Request) -> float:
+        overlaps = any(request.begun <= ended and begun <= request.ended for begun, ended in self._restarts)
+        return request.limit_seconds + (RESTART_SECONDS if overlaps else 0)
+
     def check_requests(self, may_fail=lambda request: False) -> None:
         """No request failed, unless may_fail() allows it, and none was slow. Time spent waiting for a CPU is excused."""
         failed = [str(r) for r in self.log if not r.is_good() and not may_fail(r)]
         assert not failed, "\n".join([self.summary(), *failed[:20]])
-        slow = [f"slower than {r.limit_seconds:g} s: {r}" for r in self.log if r.seconds - r.queued_seconds > r.limit_seconds]
+        slow = [f"slower than {self._limit(r):g} s: {r}" for r in self.log if r.seconds - r.queued_seconds > self._limit(r)]
         assert not slow, "\n".join([self.summary(), *slow[:20]])
 
     def check(self, stand, may_fail=lambda request: False) -> None:

@@ -141,7 +141,8 @@ def test_restart_of_the_app_under_load(deployed):
     with Unchanged(deployed), Load(deployed.app, each=2, name="restart-app") as load:
         for _ in range(3):
             settle(deployed, load)
-            deployed.box.sh("systemctl restart notesd")
+            with load.restarting():
+                deployed.box.sh("systemctl restart notesd")
         settle(deployed, load, 40)
         load.wait_enough()
     load.check(deployed.stand)
@@ -446,10 +447,12 @@ def test_upgrade_under_load(own_box, debs, packages):
     before = d.box.sh(sums)
     with Unchanged(d), Load(d.app, each=1, name="upgrade") as load:
         carry_load(load, 10)
-        said = d.box.install(debs)
-        d.wait_ready()
+        with load.restarting():
+            said = d.box.install(debs)
+            d.wait_ready()
         settle(d, load, 40)
         load.wait_enough()
+    assert "connections still open" not in d.box.journal()
     assert "~earlier" in said and "conff" not in said.lower()
     assert d.box.sh(sums) == before
     assert not set(pids) & {d.box.pid(unit) for unit in ("leasekeeperd", "notesd")}

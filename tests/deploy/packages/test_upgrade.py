@@ -152,10 +152,12 @@ def test_package_upgrade_keeps_configuration_state_and_services(own_box, version
     before = d.box.sh(sums), outputs.checksums()
     with Unchanged(d), Load(d.app, each=1, name=f"from-{version}") as load:
         carry_load(load, 25)
-        d.box.install(debs, APT_INSTALL)
-        d.wait_ready()
+        with load.restarting():
+            d.box.install(debs, APT_INSTALL)
+            d.wait_ready()
         carry_load(load, 25)
     load.check(d.stand)
+    assert "connections still open" not in d.box.journal()
     assert (d.box.sh(sums), outputs.checksums()) == before
     assert d.status()["version"] == VERSION
     assert not pids & {d.box.pid(unit) for unit in units}

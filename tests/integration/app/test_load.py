@@ -45,6 +45,25 @@ def test_slow_or_failed_request_fails_the_check(stand):
         check_one_request(app, 18, {})
 
 
+def test_only_a_request_that_overlaps_a_restart_gets_more_time(monkeypatch):
+    client = load.Client(None, "timed")
+    checked = load.Load(clients=[client])
+    with monkeypatch.context() as patch:
+        patch.setattr(load, "time", types.SimpleNamespace(monotonic=iter([100, 110]).__next__))
+        with checked.restarting():
+            pass
+
+    def check(begun, ended):
+        client.log = [load.Request(client, None, load.NOTES, "", 7, begun, ended, status=200)]
+        checked.check_requests()
+
+    check(99, 108)
+    check(109, 135)
+    for begun, ended, limit in [(91, 99, 7), (101, 129, 27), (111, 119, 7)]:
+        with pytest.raises(AssertionError, match=f"slower than {limit} s"):
+            check(begun, ended)
+
+
 def test_crashed_client_fails_the_load():
     with pytest.raises(AssertionError, match="crashed"), load.Load(app=object()) as running:
         running.wait_enough()
