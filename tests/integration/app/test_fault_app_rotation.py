@@ -7,6 +7,7 @@ import signal
 import socket
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -118,8 +119,9 @@ def test_certificates_change_under_a_hundred_connections_and_new_ones(stand):
         for _ in range(5):
             assert stand.agent.ask("POST", "/agent/v1/rotate/tls").status == 202
             wait_for_another()
-            for k in kept:
-                k.ask()
+            # One at a time, each would queue behind all six threads, and on a busy machine the last would reach the idle timeout.
+            with ThreadPoolExecutor(len(threads)) as pool:
+                list(pool.map(Kept.ask, kept))
     finally:
         time.sleep(0.5)
         ended.set()
