@@ -11,7 +11,8 @@ def make_ssh(stand, ttl, **settings):
     stand.provision(**settings)
     mount = f"{stand.names.prefix}ssh"
     stand.vault.call("POST", f"sys/mounts/{mount}", {"type": "ssh"})
-    stand.vault.call("POST", f"{mount}/config/ca", {"generate_signing_key": True})
+    # On a busy machine, generating the default 4096-bit RSA key can outlast the request.
+    stand.vault.call("POST", f"{mount}/config/ca", {"generate_signing_key": True, "key_type": "ed25519"})
     stand.vault.call("POST", f"{mount}/roles/ops", {
         "key_type": "ca", "allow_user_certificates": True, "allowed_users": "*", "ttl": ttl,
         "allowed_extensions": "permit-pty", "algorithm_signer": "default"})
