@@ -384,10 +384,20 @@ class Agent:
         except (OSError, http.client.HTTPException):
             return 0
 
+    def _awaits_outputs(self) -> bool:
+        """Health turns ok just before the files are written. A degraded agent may never write them, and a quiet log never says so."""
+        log = self.log()
+        if " starts\n" not in log or "ready: " in log:
+            return False
+        try:
+            return self.ask("GET", "health").json()["status"] != "degraded"
+        except (OSError, http.client.HTTPException):
+            return True
+
     def is_ready(self):
         """Only a generated configuration is known to have a socket. The reference reports no readiness beyond its login."""
         if self.config:
-            return self.health() == 200
+            return self.health() == 200 and not self._awaits_outputs()
         return ("authentication successful" if self.is_reference else "ready: ") in self.log()
 
     def wait_ready(self, seconds=DEADLINE_SECONDS):
